@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { OwnCluster } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { repositoryPath } from "./support/repository-path.ts";
 
 /**
@@ -11,7 +11,7 @@ export const DASHBOARD = "deploy/grafana/balsa.json";
 
 /** Returns the page `/metrics` of a node that has just started. */
 export async function metricsPage(): Promise<string> {
-  await using cluster = await OwnCluster.start({ size: 1, http: true });
+  await using cluster = await ProcessCluster.start({ size: 1, http: true });
   return await (await fetch(`http://${cluster.node("n1").http}/metrics`)).text();
 }
 

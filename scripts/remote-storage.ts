@@ -20,7 +20,7 @@ import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { sizeText } from "#dist/common/event-text.js";
 import { parseDurationMs, parseSizeBytes } from "#dist/runtime/config/quantity.js";
-import { BALSA, OwnCluster } from "#dist/chaos/own-cluster.js";
+import { BALSA, ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { appendFileTo, balsaAt } from "./support/cluster-commands.ts";
 
 /**
@@ -114,12 +114,12 @@ async function createBucket(): Promise<void> {
 
 /** Kills one node after the other, as soon as all are well again. */
 class Kills {
-  readonly #cluster: OwnCluster;
+  readonly #cluster: ProcessCluster;
   readonly #ends = new AbortController();
   readonly #done: Promise<void>;
   count = 0;
 
-  constructor(cluster: OwnCluster) {
+  constructor(cluster: ProcessCluster) {
     this.#cluster = cluster;
     this.#done = this.#run();
   }
@@ -163,7 +163,7 @@ async function writeInput(path: string, bytes: number): Promise<string> {
 }
 
 /** Returns the SHA-256 of all records, as a node serves them. */
-async function readFrom(cluster: OwnCluster, id: string): Promise<string> {
+async function readFrom(cluster: ProcessCluster, id: string): Promise<string> {
   const where = ["--from-node", id, "--endpoints", cluster.endpoints.join(), "--timeout", "4m"];
   const words = [BALSA, "tail", "-o", "start", "-e", ...where];
   const tail = spawn(process.execPath, words, { stdio: ["ignore", "pipe", "inherit"] });
@@ -199,7 +199,7 @@ async function readableFiles(directories: readonly string[]): Promise<number> {
   return count;
 }
 
-async function demonstrate(cluster: OwnCluster, server: Server, folder: string): Promise<void> {
+async function demonstrate(cluster: ProcessCluster, server: Server, folder: string): Promise<void> {
   const input = join(folder, "input");
   const expected = await writeInput(input, parseSizeBytes(values.size));
   const inputBytes = statSync(input).size;
@@ -259,7 +259,7 @@ async function main(): Promise<void> {
     ...(!values.plain && { "encryption.key.file": keys }),
   };
   const directory = join(folder, "nodes");
-  const cluster = await OwnCluster.create({
+  const cluster = await ProcessCluster.create({
     directory,
     segmentBytes: String(SEGMENT_BYTES),
     settings,

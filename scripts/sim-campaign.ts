@@ -7,7 +7,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { addStrikes, type Strikes, strikeTable } from "#dist/sim/campaign/strikes.js";
+import { addFaultCounts, type FaultCounts, faultCountTable } from "#dist/sim/campaign/strikes.js";
 import { FAULT_KINDS } from "#dist/sim/faults/mixes.js";
 
 const BALSA = fileURLToPath(new URL("../bin/balsa.js", import.meta.url));
@@ -45,7 +45,7 @@ interface SearchResult {
   readonly reads: number;
   readonly rareStates: Readonly<Record<string, number>>;
   readonly faults: Readonly<Record<string, number>>;
-  readonly strikes: Strikes;
+  readonly strikes: FaultCounts;
   readonly neverReached: readonly string[];
   readonly failures: readonly { readonly name: string; readonly replay: string }[];
 }
@@ -103,8 +103,8 @@ for (const { name, share, flags } of SETTINGS) {
   console.log(row(name, result));
 }
 
-const strikes = results.map((result) => result.strikes).reduce(addStrikes);
-const [heading = [], ...rows] = strikeTable(strikes);
+const strikes = results.map((result) => result.strikes).reduce(addFaultCounts);
+const [heading = [], ...rows] = faultCountTable(strikes);
 console.log();
 for (const cells of [heading, heading.map(() => "---"), ...rows])
   console.log(`| ${cells.join(" | ")} |`);

@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { BALSA, OwnCluster } from "#dist/chaos/own-cluster.js";
+import { BALSA, ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { repositoryPath } from "../support/repository-path.ts";
 import { cpuTimeOfEndedChildrenUs, cpuTimesUs } from "./cpu-time.ts";
@@ -18,7 +18,7 @@ type Program = () => number | Promise<number>;
  * appends.
  */
 export async function measureCommands(
-  cluster: OwnCluster,
+  cluster: ProcessCluster,
   directory: string,
   rounds: number,
 ): Promise<readonly Figure[]> {
@@ -70,7 +70,7 @@ function cpuMsOf(words: readonly string[]): number {
 
 /** Returns the CPU time of a node from the start of its process until it accepts appends. */
 async function cpuMsOfStart(directory: string): Promise<number> {
-  await using cluster = await OwnCluster.create({ directory: join(directory, "one"), size: 1 });
+  await using cluster = await ProcessCluster.create({ directory: join(directory, "one"), size: 1 });
   cluster.start("n1");
   await balsaAt(cluster, "wait", "--for", "leader");
   return cpuTimesUs(cluster.pids) / 1000;

@@ -1,5 +1,5 @@
 import { type Client, codecs, connect } from "balsa";
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { FailoverLoad } from "./failover-load.ts";
 import type { Figure } from "./figure.ts";
@@ -23,7 +23,7 @@ export interface Kill {
 
 /** Kills the leader `count` times while a client appends, and starts it again each time. */
 export async function measureFailover(
-  cluster: OwnCluster,
+  cluster: ProcessCluster,
   count: number,
 ): Promise<readonly Kill[]> {
   const client = await connect({ endpoints: cluster.endpoints });
@@ -46,7 +46,7 @@ export async function measureFailover(
   return kills;
 }
 
-async function killLeader(cluster: OwnCluster, client: Client, load: FailoverLoad): Promise<Kill> {
+async function killLeader(cluster: ProcessCluster, client: Client, load: FailoverLoad): Promise<Kill> {
   const { leader: leaderId } = await client.admin.status();
   if (leaderId === null) throw new Error("no leader to kill");
   const next = load.firstAckOfNextTerm();
@@ -71,7 +71,7 @@ interface Told {
 }
 
 /** Returns the survivors' trace events since the wall-clock time `sinceMs`. */
-async function storySince(cluster: OwnCluster, sinceMs: number): Promise<readonly Told[]> {
+async function storySince(cluster: ProcessCluster, sinceMs: number): Promise<readonly Told[]> {
   const events = "preVote.started,election,leader";
   const text = await balsaAt(cluster, "trace", "--last", "30s", "--event", events, "-w", "ndjson");
   const [head = "{}", ...lines] = text.trimEnd().split("\n");

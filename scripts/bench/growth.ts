@@ -1,4 +1,4 @@
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { withCluster } from "../support/cluster-commands.ts";
 import { runLoad } from "./child.ts";
 import { columns, numberText } from "./figure.ts";
@@ -66,7 +66,7 @@ export async function measureGrowth(
   seconds: number,
 ): Promise<readonly GrowthSeries[]> {
   const measure = async (
-    cluster: OwnCluster,
+    cluster: ProcessCluster,
     count: number,
     load: Partial<Load> = {},
   ): Promise<GrowthPoint> => {

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { loadOf } from "./cases.ts";
 import { runLoad } from "./child.ts";
 import { cpuTimesUs } from "./cpu-time.ts";
@@ -27,7 +27,7 @@ export async function shareOfCore(
 }
 
 /** Measures three idle nodes, first with an empty log and then with a filled one. */
-export async function measureIdle(cluster: OwnCluster): Promise<readonly Figure[]> {
+export async function measureIdle(cluster: ProcessCluster): Promise<readonly Figure[]> {
   const { pids } = cluster;
   const share = await shareOfCore(pids);
   const rssMib = Math.max(...pids.map((pid) => memoryOf(pid).rssMib));

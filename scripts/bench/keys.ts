@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type View } from "balsa";
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { balsaAt, withCluster } from "../support/cluster-commands.ts";
 import { cpuTimesUs } from "./cpu-time.ts";
 import { type Figure, median } from "./figure.ts";
@@ -19,7 +19,7 @@ const VALUE = Buffer.alloc(100, "a");
 
 /** A cluster whose compacted log has some single appends, then `keyCount` keys from a bulk load. */
 interface KeyedLog {
-  readonly cluster: OwnCluster;
+  readonly cluster: ProcessCluster;
   readonly view: View;
   readonly keyCount: number;
 }
@@ -150,7 +150,7 @@ async function longestTurnMs({ cluster, view }: KeyedLog, key: () => string): Pr
 }
 
 /** Switches the meters of `turn-meter.ts` on or off. Returns the longest turn that they saw. */
-async function switchTurnMeters(cluster: OwnCluster): Promise<number> {
+async function switchTurnMeters(cluster: ProcessCluster): Promise<number> {
   const longest = cluster.nodes.map(async ({ nodeId: id, outputPath }) => {
     const answers = () => [...readFileSync(outputPath, "utf8").matchAll(/longest turn: (\S+)\n/g)];
     const before = answers().length;

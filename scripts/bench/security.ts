@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { OwnCluster, type OwnClusterOptions } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/own-cluster.js";
 import { filesOf } from "#dist/chaos/own-config.js";
 import { runBalsa } from "../support/cluster-commands.ts";
 import type { BenchmarkName } from "./benchmarks.ts";
@@ -13,7 +13,7 @@ import type { Load, Run } from "./load.ts";
 interface Protection {
   readonly name: BenchmarkName;
   readonly title: string;
-  readonly options: Pick<OwnClusterOptions, "certificates" | "settings">;
+  readonly options: Pick<ProcessClusterOptions, "certificates" | "settings">;
   readonly load?: Pick<Load, "tls">;
 }
 
@@ -86,8 +86,8 @@ async function measure(
   seconds: number,
   rounds: number,
 ): Promise<readonly Figure[]> {
-  const secured = await OwnCluster.create({ directory: join(directory, "secured"), ...options });
-  const plain = await OwnCluster.create({ directory: join(directory, "plain") });
+  const secured = await ProcessCluster.create({ directory: join(directory, "secured"), ...options });
+  const plain = await ProcessCluster.create({ directory: join(directory, "plain") });
   const clusters = [plain, secured];
   const runs = new Map<Compared, { readonly secured: Run; readonly plain: Run }[]>();
   try {

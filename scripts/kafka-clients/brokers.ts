@@ -1,5 +1,5 @@
 import kafkajs, { type Admin, type MemberDescription } from "kafkajs";
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { balsaAt } from "../support/cluster-commands.ts";
 import type { KafkaCluster } from "../real-kafka/kafka-cluster.ts";
 import { waitFor } from "./program.ts";
@@ -21,7 +21,7 @@ export interface Brokers {
   readonly keepsLastRecord: boolean;
 }
 
-export function balsaBrokers(cluster: OwnCluster): Brokers {
+export function balsaBrokers(cluster: ProcessCluster): Brokers {
   return {
     addresses: cluster.brokers,
     topicOfGroups: "default",

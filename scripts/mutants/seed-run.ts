@@ -1,5 +1,5 @@
 import { runSimulation } from "../../src/sim/run.ts";
-import { DEFAULT_RUN, type Planted, type RunOptions } from "../../src/sim/options.ts";
+import { DEFAULT_RUN, type OptionOverrides, type RunOptions } from "../../src/sim/options.ts";
 import type { SimulationChoice } from "./mutant.ts";
 import { failedRun, type Finding } from "./seed-report.ts";
 import { watchCores } from "./watch-cores.ts";
@@ -16,7 +16,7 @@ function cpuSeconds(): number {
 }
 
 /** The failed checks of one simulation; an error of the simulation itself is one, too. */
-async function judgeSeed(options: RunOptions, fixed: Planted): Promise<readonly Finding[]> {
+async function judgeSeed(options: RunOptions, fixed: OptionOverrides): Promise<readonly Finding[]> {
   try {
     const { violations } = await runSimulation(options, fixed);
     return violations.map(({ check, name, message }) => ({ check, name, message }));

@@ -5,10 +5,10 @@ import { type RunnerTestCase, type RunnerTestSuite, TestRunner } from "vitest";
 import { planned } from "./plan.ts";
 
 /** A program that takes this many times the steps of the unchanged one counts as endless. */
-const PATIENCE = 20;
+const STEP_LIMIT_FACTOR = 20;
 const MIN_STEPS = 100_000;
 /** A program that takes this many times as long is endless, too. It may wait without any step. */
-const TIME_PATIENCE = 5;
+const TIME_LIMIT_FACTOR = 5;
 const MIN_MS = 1_000;
 
 /** The state that all test files of a process share. */
@@ -50,8 +50,8 @@ class Switch {
     this.#steps = 0;
     const startedMs = performance.now();
     await run();
-    const limitMs = TIME_PATIENCE * (performance.now() - startedMs) + MIN_MS;
-    const limit = PATIENCE * this.#steps + MIN_STEPS;
+    const limitMs = TIME_LIMIT_FACTOR * (performance.now() - startedMs) + MIN_MS;
+    const limit = STEP_LIMIT_FACTOR * this.#steps + MIN_STEPS;
     for (const number of open) {
       this.#number = number;
       this.#steps = 0;

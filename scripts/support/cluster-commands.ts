@@ -2,10 +2,10 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { promisify } from "node:util";
-import { BALSA, OwnCluster, type OwnClusterOptions } from "#dist/chaos/own-cluster.js";
+import { BALSA, ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/own-cluster.js";
 
 /** This timeout is enough for killed nodes to restart on a busy or slow machine. */
-const PATIENCE = ["--timeout", "4m"] as const;
+const LONG_TIMEOUT = ["--timeout", "4m"] as const;
 
 const run = promisify(execFile);
 
@@ -19,7 +19,7 @@ export async function runBalsa(...words: readonly string[]): Promise<string> {
  * Runs a `balsa` command against the cluster, and returns what it printed.
  * @throws if it fails, with the last output of the nodes that had exited by themselves
  */
-export async function balsaAt(cluster: OwnCluster, ...words: readonly string[]): Promise<string> {
+export async function balsaAt(cluster: ProcessCluster, ...words: readonly string[]): Promise<string> {
   try {
     return await runBalsa(...words, ...flagsFor(cluster));
   } catch (cause) {
@@ -29,7 +29,7 @@ export async function balsaAt(cluster: OwnCluster, ...words: readonly string[]):
 }
 
 /** Runs `balsa append < path`. Rejects with its output unless every line was acknowledged. */
-export async function appendFileTo(cluster: OwnCluster, path: string): Promise<void> {
+export async function appendFileTo(cluster: ProcessCluster, path: string): Promise<void> {
   const input = openSync(path, "r");
   const words = [BALSA, "append", "--quiet", ...flagsFor(cluster)];
   const append = spawn(process.execPath, words, { stdio: [input, "ignore", "pipe"] });
@@ -40,16 +40,16 @@ export async function appendFileTo(cluster: OwnCluster, path: string): Promise<v
   if (code !== 0) throw new Error(`balsa append ended with ${code}: ${said}`);
 }
 
-function flagsFor({ endpoints, tls }: OwnCluster): readonly string[] {
+function flagsFor({ endpoints, tls }: ProcessCluster): readonly string[] {
   const identity = tls ? ["--tls-ca", tls.ca, "--tls-cert", tls.cert, "--tls-key", tls.key] : [];
-  return [...PATIENCE, "--endpoints", endpoints.join(), ...identity];
+  return [...LONG_TIMEOUT, "--endpoints", endpoints.join(), ...identity];
 }
 
 /** Starts a cluster, waits until it takes appends, and removes it after `use`. */
 export async function withCluster<T>(
-  options: OwnClusterOptions,
-  use: (cluster: OwnCluster) => Promise<T>,
+  options: ProcessClusterOptions,
+  use: (cluster: ProcessCluster) => Promise<T>,
 ): Promise<T> {
-  await using cluster = await OwnCluster.start(options);
+  await using cluster = await ProcessCluster.start(options);
   return await use(cluster);
 }

@@ -4,7 +4,7 @@ import { type Client, codecs, connect, LogError, type LogRecord } from "../clien
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
 import type { ReadOperation } from "../sim/observations/history.ts";
 import { answerOf } from "../sim/observations/read-log.ts";
-import { type ChaosNode, driverMs } from "./cluster.ts";
+import { type ChaosNode, driverNowMs } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
 import type { Consistency, NodeCalls } from "./node-calls.ts";
 
@@ -35,7 +35,7 @@ export interface LoadContext {
 }
 
 /** One client that generates load on a log. It works until `pace.stopped` is true. */
-type LoadClient = (pace: Pace) => Promise<void>;
+type LoadClient = (pace: ClientPacing) => Promise<void>;
 
 /** The kinds of clients that work on a log. */
 export interface Load {
@@ -111,8 +111,8 @@ export class Workload implements Disposable {
     setMaxListeners(0, stopping, closing);
     this.#load = load;
     this.#context = { ...log, endpoints: log.nodes.map(({ client }) => client), closing };
-    const idlesFromMs = load.idles === true ? driverMs() : undefined;
-    const pace = (at: number) => new Pace(seededRandom(seed * 31 + at), stopping, idlesFromMs);
+    const idlesFromMs = load.idles === true ? driverNowMs() : undefined;
+    const pace = (at: number) => new ClientPacing(seededRandom(seed * 31 + at), stopping, idlesFromMs);
     this.#working = Promise.all(load.clients(this.#context).map((client, at) => client(pace(at))));
     // `stop` reports the error; until then nobody waits for the promise.
     this.#working.catch(() => undefined);
@@ -141,7 +141,7 @@ export class Workload implements Disposable {
 }
 
 /** The random pauses and choices of one client. */
-export class Pace {
+export class ClientPacing {
   readonly stopping: AbortSignal;
   readonly #random: Random;
   /**
@@ -175,7 +175,7 @@ export class Pace {
 
   #idleMsLeft(): number {
     if (this.#idlesFromMs === undefined) return 0;
-    const intoPeriodMs = (driverMs() - this.#idlesFromMs) % IDLE_PERIOD_MS;
+    const intoPeriodMs = (driverNowMs() - this.#idlesFromMs) % IDLE_PERIOD_MS;
     return intoPeriodMs < AWAKE_MS ? 0 : IDLE_PERIOD_MS - intoPeriodMs;
   }
 }
@@ -196,7 +196,7 @@ interface ProducingOptions extends Pick<LoadContext, "closing" | "endpoints"> {
 async function produce(
   { name, endpoints, timeoutMs, maxRecords, closing }: ProducingOptions,
   history: RunHistory,
-  pace: Pace,
+  pace: ClientPacing,
 ): Promise<void> {
   await using client = await connected(endpoints, timeoutMs, pace);
   if (client === undefined) return;
@@ -231,7 +231,7 @@ async function produce(
 async function connected(
   endpoints: readonly string[],
   maxElapsedMs: number,
-  pace: Pace,
+  pace: ClientPacing,
 ): Promise<Client | undefined> {
   while (!pace.stopped)
     try {
@@ -262,7 +262,7 @@ async function readAtRandom(
   nodes: readonly ChaosNode[],
   calls: NodeCalls,
   history: RunHistory,
-  pace: Pace,
+  pace: ClientPacing,
 ): Promise<void> {
   /** The log start that a node reported when it refused a read. */
   let start = 0;
@@ -277,7 +277,7 @@ async function readAtRandom(
       consistency,
       from,
       session,
-      invokedMs: driverMs(),
+      invokedMs: driverNowMs(),
       settledMs: undefined,
       answer: undefined,
     };
@@ -290,13 +290,13 @@ async function readAtRandom(
         minHighWatermark: session === true ? sessionEnd : undefined,
         signal: AbortSignal.timeout(READ_TIMEOUT_MS),
       });
-      operation.settledMs = driverMs();
+      operation.settledMs = driverNowMs();
       operation.answer = answerOf(page, from);
       seenEnd = Math.max(seenEnd, page.highWatermark);
     } catch (thrown) {
       // A read that gets no answer proves nothing and violates no guarantee.
       if (!(thrown instanceof LogError)) throw thrown;
-      operation.settledMs = driverMs();
+      operation.settledMs = driverNowMs();
       if (thrown.code !== "OFFSET_TRIMMED") return;
       start = Math.max(start, thrown.logStartOffset ?? 0);
       seenEnd = Math.max(seenEnd, start);
@@ -314,7 +314,7 @@ async function follow(
   node: ChaosNode,
   start: number,
   history: RunHistory,
-  pace: Pace,
+  pace: ClientPacing,
 ): Promise<void> {
   let position = start;
   const tailOnce = async (): Promise<void> => {
@@ -329,14 +329,14 @@ async function follow(
       onTrimmed: "skip-to-start",
     });
     let skipped = 0;
-    let invokedMs = driverMs();
+    let invokedMs = driverNowMs();
     for await (const batch of tail.batches()) {
       const from = position + tail.skipped - skipped;
       skipped = tail.skipped;
       position = (batch.at(-1)?.offset ?? from - 1) + 1;
       const highWatermark = position + tail.lag;
       history.reads.push(readOf(node, batch, { from, invokedMs, highWatermark }, history));
-      invokedMs = driverMs();
+      invokedMs = driverNowMs();
     }
   };
   while (!pace.stopped) {
@@ -369,7 +369,7 @@ function readOf(
     consistency: "local",
     from,
     invokedMs,
-    settledMs: driverMs(),
+    settledMs: driverNowMs(),
     answer: { values, offsets, highWatermark, logStartOffset: 0, compactedTo },
   };
 }

@@ -55,6 +55,6 @@ export interface ChaosCluster {
 }
 
 /** Reads the driver's monotonic clock, in milliseconds. All times in a history use this clock. */
-export function driverMs(): number {
+export function driverNowMs(): number {
   return performance.now();
 }

@@ -21,7 +21,7 @@ import type {
   RunRecord,
 } from "../sim/observations/history.ts";
 import { LOCK_FILE } from "../storage/disk/layout.ts";
-import { driverMs } from "./cluster.ts";
+import { driverNowMs } from "./cluster.ts";
 
 interface KeyOfRecord {
   readonly key: string;
@@ -116,7 +116,7 @@ export class RunHistory {
   #add(append: Omit<ChaosAppend, "invokedMs" | "settledMs" | "outcome" | "offset">): ChaosAppend {
     const operation: ChaosAppend = {
       ...append,
-      invokedMs: driverMs(),
+      invokedMs: driverNowMs(),
       settledMs: undefined,
       outcome: "unknown",
       offset: undefined,
@@ -128,7 +128,7 @@ export class RunHistory {
   acknowledge(operation: AppendOperation, offset: number): void {
     operation.outcome = "acknowledged";
     operation.offset = offset;
-    operation.settledMs = driverMs();
+    operation.settledMs = driverNowMs();
     this.#acknowledged++;
     const { client, values } = operation;
     this.#ends.set(client, Math.max(this.acknowledgedEnd(client), offset + values.length));
@@ -137,7 +137,7 @@ export class RunHistory {
   fail(operation: ChaosAppend, { code, outcome }: LogError): void {
     operation.error = code;
     operation.outcome = outcome;
-    operation.settledMs = driverMs();
+    operation.settledMs = driverNowMs();
   }
 
   /** Returns the offset after the last record that this client knows to be acknowledged. */

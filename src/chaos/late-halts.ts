@@ -14,14 +14,14 @@ const LOOK_EVERY_MS = 200;
  */
 export function restartLateHalts(cluster: ChaosCluster, faults: readonly Fault[]): Disposable {
   const look = (): void => {
-    for (const nodeId of dueToRun(faults)) void cluster.start(nodeId);
+    for (const nodeId of nodesToRestart(faults)) void cluster.start(nodeId);
   };
   const timer = cluster.disks === undefined ? undefined : setInterval(look, LOOK_EVERY_MS);
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
 /** Returns the nodes that an earlier fault may have halted and that no active fault keeps down. */
-export function dueToRun(faults: readonly Fault[]): ReadonlySet<NodeId> {
+export function nodesToRestart(faults: readonly Fault[]): ReadonlySet<NodeId> {
   const due = new Set(faults.flatMap(({ mayHalt = [] }) => mayHalt));
   for (const { mayHalt = [], stopped = [], untilMs } of faults)
     if (untilMs === undefined) for (const nodeId of [...mayHalt, ...stopped]) due.delete(nodeId);

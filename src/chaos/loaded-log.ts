@@ -4,16 +4,16 @@ import { uncheckedIn } from "../sim/checkers/index.ts";
 import type { ReadLog, Recovery, RunRecord, SealedFile } from "../sim/observations/history.ts";
 import { namedLogPath } from "../storage/disk/layout.ts";
 import { type Load, Workload } from "./clients.ts";
-import { type ChaosCluster, type ChaosNode, driverMs } from "./cluster.ts";
+import { type ChaosCluster, type ChaosNode, driverNowMs } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
 import {
   foreignAppends,
   NodeCalls,
   readLogOf,
   sealedFilesOf,
-  unseenBelowStart,
+  countDeletedUnread,
 } from "./node-calls.ts";
-import { recover, whenTrue } from "./recovery.ts";
+import { recover, pollUntil } from "./recovery.ts";
 
 export interface LoadOptions {
   readonly cluster: ChaosCluster;
@@ -65,8 +65,8 @@ export class LoadedLog implements Disposable {
     const { cluster, signal } = this.#options;
     const finish = async (): Promise<void> => {
       // If the log was just created, its clients may not have completed a read yet.
-      await whenTrue(async () => hasAnsweredRead(this.history), signal);
-      await whenTrue(async () => (await this.#workload?.isDone()) ?? true, signal);
+      await pollUntil(async () => hasAnsweredRead(this.history), signal);
+      await pollUntil(async () => (await this.#workload?.isDone()) ?? true, signal);
       signal.throwIfAborted();
       await this.stop();
     };
@@ -98,7 +98,7 @@ export class LoadedLog implements Disposable {
    * @throws LogError
    */
   async readBeforeDeletion(node: ChaosNode): Promise<() => LogHistory> {
-    const untilMs = driverMs();
+    const untilMs = driverNowMs();
     const log = await readLogOf(node, this.calls, "linearizable");
     return () => this.#historyOf([log], this.history.until(untilMs));
   }
@@ -147,7 +147,7 @@ function hasAnsweredRead({ reads }: Pick<RunRecord, "reads">): boolean {
 }
 
 function uncheckedAmong(record: RunRecord): readonly string[] {
-  const unseen = unseenBelowStart(record);
+  const unseen = countDeletedUnread(record);
   return [
     ...uncheckedIn(record),
     ...(hasAnsweredRead(record) ? [] : ["no read was answered"]),

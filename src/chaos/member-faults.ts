@@ -3,7 +3,7 @@ import type { Admin } from "../client/admin/admin.ts";
 import type { ClusterMember } from "../client/admin/members.ts";
 import { connect, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
-import { type ChaosCluster, driverMs } from "./cluster.ts";
+import { type ChaosCluster, driverNowMs } from "./cluster.ts";
 import type { PreparedFault } from "./prepared-fault.ts";
 
 const CHANGE_LIMIT_MS = 60_000;
@@ -66,9 +66,9 @@ async function untilVoter(
   node: NodeId,
   step: (admin: Admin, member: ClusterMember | undefined) => Promise<void>,
 ): Promise<void> {
-  const deadlineMs = driverMs() + CHANGE_LIMIT_MS;
+  const deadlineMs = driverNowMs() + CHANGE_LIMIT_MS;
   let votes = false;
-  while (!votes && driverMs() < deadlineMs) {
+  while (!votes && driverNowMs() < deadlineMs) {
     // A node exits when it learns of its removal, even if it has been added again since.
     await cluster.start(node);
     await withAdmin(cluster, async (admin) => {

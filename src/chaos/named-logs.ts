@@ -13,11 +13,11 @@ import type {
 import { hasFollowedCatalogue, traceOfLog } from "../sim/observations/named-logs-record.ts";
 import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { fullLoad, idleLoad, lightLoad, type Load } from "./clients.ts";
-import { type ChaosNode, driverMs } from "./cluster.ts";
+import { type ChaosNode, driverNowMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
 import { LoadedLog, type LoadOptions, type LogHistory } from "./loaded-log.ts";
 import { JOBS_LOG, jobsLoad, RESULTS_LOG, resultsLoad } from "./pipeline.ts";
-import { whenTrue } from "./recovery.ts";
+import { pollUntil } from "./recovery.ts";
 
 /** The shortest time for which a log exists before the driver tries to delete it. */
 const LIFE_MS_MIN = 2000;
@@ -78,7 +78,7 @@ export class NamedLogs implements Disposable {
 
   /** Creates logs that exist until the run ends. @throws LogError */
   async create(plans: readonly LogPlan[]): Promise<void> {
-    const deadlineMs = driverMs() + CREATION_LIMIT_MS;
+    const deadlineMs = driverNowMs() + CREATION_LIMIT_MS;
     // Delete existing logs with these names first. A reused data directory may still have them from
     // an earlier run, with jobs that this run's checks do not expect.
     await this.#insist(async ({ logs }) => {
@@ -124,7 +124,7 @@ export class NamedLogs implements Disposable {
     let isIdle = false;
     const idle = this.#working.finally(() => (isIdle = true));
     idle.catch(() => undefined);
-    await whenTrue(async () => isIdle, this.#options.signal);
+    await pollUntil(async () => isIdle, this.#options.signal);
     this.#isGivingUp = true;
     await idle;
     const live = this.#logs.filter(({ deletedMs }) => deletedMs === undefined);
@@ -208,13 +208,13 @@ export class NamedLogs implements Disposable {
     const isDeleted = await this.#insist(({ logs }) => logs.delete(name, { id }).then(() => true));
     if (isDeleted === undefined) return;
     change.outcome = "acknowledged";
-    log.deletedMs = driverMs();
+    log.deletedMs = driverNowMs();
     this.#options.log(`the log ${name} is deleted`);
     await log.load.stop();
   }
 
   #begin(kind: CatalogueChange["kind"], name: string, id: LogId | undefined): CatalogueChange {
-    const change: CatalogueChange = { kind, name, id, invokedMs: driverMs(), outcome: "unknown" };
+    const change: CatalogueChange = { kind, name, id, invokedMs: driverNowMs(), outcome: "unknown" };
     this.#changes.push(change);
     return change;
   }
@@ -228,7 +228,7 @@ export class NamedLogs implements Disposable {
     deadlineMs = Infinity,
   ): Promise<T | undefined> {
     const endpoints = this.#options.cluster.nodes.map(({ client }) => client);
-    while (!this.#isGivingUp && !this.#options.signal.aborted && driverMs() < deadlineMs)
+    while (!this.#isGivingUp && !this.#options.signal.aborted && driverNowMs() < deadlineMs)
       try {
         await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_LIMIT_MS } });
         return await request(client);
@@ -246,7 +246,7 @@ export class NamedLogs implements Disposable {
       hasFollowedCatalogue(one) &&
       one.open.every(({ members }) => members.roles === one.members.roles);
     let held: readonly HeldLogs[] | undefined;
-    await whenTrue(async () => {
+    await pollUntil(async () => {
       const asked = Promise.all(cluster.nodes.map((node) => this.#heldBy(node)));
       held = await asked.catch(() => held);
       return held?.every(isSettled) === true;

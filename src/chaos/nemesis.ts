@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeId } from "../common/brand.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
 import type { Fault } from "../sim/observations/history.ts";
-import { type ChaosCluster, driverMs } from "./cluster.ts";
+import { type ChaosCluster, driverNowMs } from "./cluster.ts";
 import { prepareFault } from "./faults.ts";
 import type { PreparedFault } from "./prepared-fault.ts";
 import { type FaultPlan, FAULTS, type RangeMs, type Scenario } from "./scenario.ts";
@@ -83,7 +83,7 @@ export class Nemesis {
     { facts, begin, end }: PreparedFault,
     lastsMs: number,
   ): Promise<void> {
-    const fault = { kind: plan.do, atMs: driverMs(), untilMs: undefined, target, ...facts };
+    const fault = { kind: plan.do, atMs: driverNowMs(), untilMs: undefined, target, ...facts };
     const noted: { -readonly [Key in keyof Fault]: Fault[Key] } = fault;
     this.faults.push(noted);
     const whom = plan.do === "kill-all" || plan.do === "ring" ? "" : ` ${target}`;
@@ -93,7 +93,7 @@ export class Nemesis {
       await this.#sleep(lastsMs);
     } finally {
       await end();
-      noted.untilMs = driverMs();
+      noted.untilMs = driverNowMs();
     }
   }
 

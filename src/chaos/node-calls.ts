@@ -193,7 +193,7 @@ export function foreignAppends(logs: readonly ReadLog[], history: RunHistory): A
  * Counts the acknowledged records that retention deleted before the logs were read and that no
  * reader received. The run cannot check whether these records were ever in the log.
  */
-export function unseenBelowStart({ appends, reads, logs }: Omit<RunRecord, "nodes">): number {
+export function countDeletedUnread({ appends, reads, logs }: Omit<RunRecord, "nodes">): number {
   const starts = logs.map(({ snapshotEnd = 0 }) => snapshotEnd);
   const start = starts.length === 0 ? 0 : Math.min(...starts);
   if (start === 0) return 0;

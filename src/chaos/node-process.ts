@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, fstatSync, openSync, readSync } from "node:fs";
 import type { NodeId } from "../common/brand.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
-import { driverMs, type UnexpectedExit } from "./cluster.ts";
+import { driverNowMs, type UnexpectedExit } from "./cluster.ts";
 import type { Reaper } from "./reaper.ts";
 import { Throttle } from "./throttle.ts";
 
@@ -165,7 +165,7 @@ export class NodeProcess {
     // If the node has logged a fatal error (`node.halted`), that line's time counts as the time of
     // the exit, because the process may take seconds longer to end.
     const halted = logged.find((fields) => fields?.["event"] === "node.halted")?.["time"];
-    const atMs = typeof halted === "number" ? halted - performance.timeOrigin : driverMs();
+    const atMs = typeof halted === "number" ? halted - performance.timeOrigin : driverNowMs();
     const plain = lines.filter((_, at) => logged[at] === undefined);
     const text = plain.slice(-QUOTED_LINES).join("\n");
     return { nodeId, code, atMs, how: text === "" ? reason : `${reason}: ${text}` };

@@ -8,7 +8,7 @@ import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { PROXIES_VARIABLE } from "../server/peer-proxies.ts";
-import { type ChaosCluster, driverMs } from "./cluster.ts";
+import { type ChaosCluster, driverNowMs } from "./cluster.ts";
 import { confirmedLeader } from "./confirmed-leader.ts";
 import { DiskSwitches, SWITCH_VARIABLE } from "./disk-switch.ts";
 import {
@@ -24,12 +24,12 @@ import { type NodeCommand, type NodeExit, NodeProcess } from "./node-process.ts"
 import { NodeTrace } from "./node-trace.ts";
 import {
   type ConfigOptions,
-  configureFounders,
+  configureInitialNodes,
   configureJoiner,
   filesOf,
   type IdentityFiles,
-  type OwnNode,
-  ownNode,
+  type NodeLayout,
+  nodeLayout,
   PORTS_OF_NODE,
 } from "./own-config.ts";
 import { Reaper } from "./reaper.ts";
@@ -50,7 +50,7 @@ const POLL_MS = 25;
 const EXIT_IO = 6;
 const START_ATTEMPTS = 3;
 
-export interface OwnClusterOptions extends ConfigOptions {
+export interface ProcessClusterOptions extends ConfigOptions {
   /** The directory for all files, which is created if it is missing. By default it is temporary. */
   readonly directory?: string | undefined;
   /** The number of nodes. The default is 3. */
@@ -73,15 +73,15 @@ export interface OwnClusterOptions extends ConfigOptions {
  * `startCluster`, `balsa chaos run --own`, the tests and the benchmarks all start their nodes here.
  * No node outlives the driver, and no node keeps the driver from exiting.
  */
-export class OwnCluster implements ChaosCluster, AsyncDisposable {
-  nodes: readonly OwnNode[] = [];
+export class ProcessCluster implements ChaosCluster, AsyncDisposable {
+  nodes: readonly NodeLayout[] = [];
   links: LinkThread | undefined;
   readonly disks: DiskSwitches | undefined;
   readonly failpoints: FailpointJournal | undefined;
   readonly directory: string;
   /** When the cluster was created, on this process's `performance.now()` clock. */
-  readonly createdMs: number = driverMs();
-  readonly #options: OwnClusterOptions;
+  readonly createdMs: number = driverNowMs();
+  readonly #options: ProcessClusterOptions;
   readonly #reaper: Reaper;
   readonly #ports: number[] = [];
   /** The newest process of each node. */
@@ -92,7 +92,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   readonly #trace = new NodeTrace();
   readonly #closed = new AbortController();
 
-  private constructor(options: OwnClusterOptions) {
+  private constructor(options: ProcessClusterOptions) {
     this.#options = options;
     this.directory = options.directory ?? mkdtempSync(join(tmpdir(), "balsa-cluster-"));
     mkdirSync(this.directory, { recursive: true });
@@ -103,15 +103,15 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   }
 
   /** Writes the configuration files, and starts no node. */
-  static async create(options: OwnClusterOptions = {}): Promise<OwnCluster> {
-    const cluster = new OwnCluster(options);
+  static async create(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
+    const cluster = new ProcessCluster(options);
     try {
       for (let n = 1; n <= (options.size ?? 3); n++) await cluster.#addNode(`n${n}`);
       if (options.faults) {
         cluster.links = await LinkThread.open(cluster.nodes, options.environment ?? process.env);
         writeFileSync(join(cluster.directory, PROXIES_FILE), JSON.stringify(cluster.links.proxies));
       }
-      configureFounders(cluster.nodes, options);
+      configureInitialNodes(cluster.nodes, options);
       return cluster;
     } catch (thrown) {
       await cluster.close();
@@ -120,9 +120,9 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
   }
 
   /** Starts a cluster, and resolves when all nodes listen and have a leader. */
-  static async start(options: OwnClusterOptions = {}): Promise<OwnCluster> {
+  static async start(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
     for (let attempt = 1; ; attempt++) {
-      const cluster = await OwnCluster.create(options);
+      const cluster = await ProcessCluster.create(options);
       const isNew = !cluster.nodes.some(({ dataDirectory }) => existsSync(dataDirectory));
       try {
         await cluster.startAll();
@@ -170,7 +170,7 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     return [...this.#processes.values()].flatMap(({ pid }) => pid ?? []);
   }
 
-  node(nodeId: NodeId): OwnNode {
+  node(nodeId: NodeId): NodeLayout {
     const found = this.nodes.find((node) => node.nodeId === nodeId);
     if (found === undefined) throw new Error(`no node ${nodeId}`);
     return found;
@@ -346,10 +346,10 @@ export class OwnCluster implements ChaosCluster, AsyncDisposable {
     return this.remove();
   }
 
-  async #addNode(nodeId: NodeId): Promise<OwnNode> {
+  async #addNode(nodeId: NodeId): Promise<NodeLayout> {
     const ports = await reservePorts(PORTS_OF_NODE);
     this.#ports.push(...ports);
-    const node = ownNode(this.directory, nodeId, ports);
+    const node = nodeLayout(this.directory, nodeId, ports);
     this.nodes = [...this.nodes, node];
     return node;
   }

@@ -26,7 +26,7 @@ export interface ConfigOptions {
  * The addresses and files of a node. The node listens at `http` and `kafka` only if `ConfigOptions`
  * enables those ports.
  */
-export interface OwnNode extends ChaosNode {
+export interface NodeLayout extends ChaosNode {
   readonly peer: string;
   readonly http: string;
   readonly kafka: string;
@@ -41,7 +41,7 @@ export interface IdentityFiles {
   readonly key: string;
 }
 
-export function ownNode(directory: string, nodeId: NodeId, ports: readonly number[]): OwnNode {
+export function nodeLayout(directory: string, nodeId: NodeId, ports: readonly number[]): NodeLayout {
   return {
     nodeId,
     client: `127.0.0.1:${ports[0]}`,
@@ -63,22 +63,22 @@ export function filesOf(directory: string, name: string): IdentityFiles {
   return { ca: join(directory, "ca.crt"), cert, key };
 }
 
-export function configureFounders(nodes: readonly OwnNode[], options: ConfigOptions): void {
+export function configureInitialNodes(nodes: readonly NodeLayout[], options: ConfigOptions): void {
   const clients = Object.fromEntries(nodes.map(({ nodeId, client }) => [nodeId, client]));
   const voters = Object.fromEntries(nodes.map(({ nodeId, peer }) => [nodeId, peer]));
   for (const node of nodes) writeConfig(node, { cluster: { voters, clients } }, options);
 }
 
 export function configureJoiner(
-  node: OwnNode,
-  members: readonly OwnNode[],
+  node: NodeLayout,
+  members: readonly NodeLayout[],
   options: ConfigOptions,
 ): void {
   const cluster = { join: members.map(({ peer }) => peer).join(",") };
   writeConfig(node, { cluster, listen: { client: node.client, peer: node.peer } }, options);
 }
 
-function writeConfig(node: OwnNode, membership: object, options: ConfigOptions): void {
+function writeConfig(node: NodeLayout, membership: object, options: ConfigOptions): void {
   const { certificates, http, kafka, segmentBytes, settings } = options;
   const config = {
     node: { id: node.nodeId, "data-dir": node.dataDirectory },

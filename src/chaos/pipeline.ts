@@ -4,8 +4,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { codecs, connect, type Job, type Log, LogError } from "../client/index.ts";
 import { MAX_JOB_ATTEMPTS } from "../common/limits.ts";
-import { type Load, type LoadContext, type Pace, reader } from "./clients.ts";
-import { driverMs } from "./cluster.ts";
+import { type Load, type LoadContext, type ClientPacing, reader } from "./clients.ts";
+import { driverNowMs } from "./cluster.ts";
 import type { ChaosAppend, RunHistory } from "./history.ts";
 
 export const JOBS_LOG = "chaos-jobs";
@@ -64,7 +64,7 @@ export const resultsLoad: Load = {
 interface Run {
   readonly log: Log;
   readonly history: RunHistory;
-  readonly pace: Pace;
+  readonly pace: ClientPacing;
   /** Aborts when the program must end. */
   readonly signal: AbortSignal;
 }
@@ -73,8 +73,8 @@ interface Run {
 function restarted(
   { closing, endpoints, history }: LoadContext,
   main: (run: Run) => Promise<void>,
-): (pace: Pace) => Promise<void> {
-  const runOnce = async (pace: Pace): Promise<void> => {
+): (pace: ClientPacing) => Promise<void> {
+  const runOnce = async (pace: ClientPacing): Promise<void> => {
     await using client = await connect({ endpoints, retry: { maxElapsedMs: PATIENCE_MS } });
     const life = new AbortController();
     void pace.pause(LIFE_MS_MAX).then(() => life.abort());
@@ -105,10 +105,10 @@ async function writeJobs(name: string, run: Run): Promise<void> {
   const producer = log.producer({ codec: codecs.text });
   const view = log.view({ codec: codecs.text });
   const lastOffsetOf = async (key: string): Promise<number | null> => {
-    const read = { client: name, nodeId: "some node", key, invokedMs: driverMs() };
+    const read = { client: name, nodeId: "some node", key, invokedMs: driverNowMs() };
     const entry = await view.entry(key);
     const answer = entry === undefined ? null : { offset: entry.offset, value: entry.value };
-    history.keyReads.push({ ...read, settledMs: driverMs(), answer });
+    history.keyReads.push({ ...read, settledMs: driverNowMs(), answer });
     return answer?.offset ?? null;
   };
   while (!signal.aborted) {
@@ -168,7 +168,7 @@ async function work({ history, log, pace, signal }: Run): Promise<void> {
     operation.job = { offset, value, attempt };
     await sleep(pace.draw(0, JOB_MS_MAX));
     if (attempt === 1 && offset % JOBS_PER_FAILURE === 0) throw new Error("a planned failure");
-    operation.job.returnedMs = driverMs();
+    operation.job.returnedMs = driverNowMs();
     return [{ value: valueOf(operation) }];
   };
   await log.queue(QUEUE, { source: JOBS_LOG, order: "key", codec: codecs.text }).work(handle, {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { codecs, connect, LogError } from "../client/index.ts";
 import type { Recovery } from "../sim/observations/history.ts";
-import { type ChaosCluster, driverMs } from "./cluster.ts";
+import { type ChaosCluster, driverNowMs } from "./cluster.ts";
 import type { RunHistory } from "./history.ts";
 import type { NodeCalls } from "./node-calls.ts";
 
@@ -22,12 +22,12 @@ export async function recover(
   signal: AbortSignal,
 ): Promise<Recovery> {
   for (const { nodeId } of cluster.nodes) await cluster.start(nodeId);
-  const healedMs = driverMs();
-  const waitFor = (condition: () => Promise<boolean>) => whenTrue(condition, signal);
+  const healedMs = driverNowMs();
+  const waitFor = (condition: () => Promise<boolean>) => pollUntil(condition, signal);
   const leaderMs = await waitFor(async () => (await cluster.leader()) !== undefined);
   const acknowledgedMs = await waitFor(() => appendOne(cluster, history));
   await finishClients();
-  const finishedMs = driverMs();
+  const finishedMs = driverNowMs();
   const reachedMs = await waitFor(() => haveEqualLogs(cluster, calls));
   // The time that the clients took to finish does not count.
   const equalMs = reachedMs === undefined ? undefined : healedMs + (reachedMs - finishedMs);
@@ -39,13 +39,13 @@ export async function recover(
  * Polls the condition, and returns the time at which it became true. Returns undefined after a
  * timeout or an abort.
  */
-export async function whenTrue(
+export async function pollUntil(
   condition: () => Promise<boolean>,
   signal: AbortSignal,
 ): Promise<number | undefined> {
-  const deadlineMs = driverMs() + LIMIT_MS;
-  while (driverMs() < deadlineMs && !signal.aborted) {
-    if (await condition()) return driverMs();
+  const deadlineMs = driverNowMs() + LIMIT_MS;
+  while (driverNowMs() < deadlineMs && !signal.aborted) {
+    if (await condition()) return driverNowMs();
     await sleep(CHECK_EVERY_MS);
   }
   return undefined;

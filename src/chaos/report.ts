@@ -167,7 +167,7 @@ export function reportText(report: ChaosReport): string {
   const lines: readonly (readonly [string, string])[] = [
     ["scenario", `${report.scenario}, seed ${report.seed}, ${seconds(report.durationMs)}`],
     ["appends", appendsOf(report)],
-    ["reads", `${grouped(report.reads)} answered, tails among them`],
+    ["reads", `${formatCount(report.reads)} answered, tails among them`],
     ["faults", kinds.join(", ") || "none"],
     ["kills", String(report.kills)],
     ["leader changes", String(report.leaderChanges)],
@@ -192,7 +192,7 @@ function loadLines({ load }: ChaosReport): readonly (readonly [string, string])[
   const { conditions, group, queue, wakeUps } = load;
   const list = (numbers: Readonly<Record<string, number>>): string =>
     Object.entries(numbers)
-      .map(([what, count]) => `${grouped(count)} ${what}`)
+      .map(([what, count]) => `${formatCount(count)} ${what}`)
       .join(", ");
   return [
     ["conditions", list({ held: conditions.held, refused: conditions.refused })],
@@ -208,14 +208,14 @@ function commandText({ durationMs, how, passed }: CommandReport): string {
 
 function appendsOf({ acknowledged, failed, unknown, records }: ChaosReport): string {
   return (
-    `${grouped(acknowledged)} acknowledged, ${grouped(failed)} failed, ` +
-    `${grouped(unknown)} unknown; ${grouped(records)} records in the log`
+    `${formatCount(acknowledged)} acknowledged, ${formatCount(failed)} failed, ` +
+    `${formatCount(unknown)} unknown; ${formatCount(records)} records in the log`
   );
 }
 
 function logText({ acknowledged, deleted, verdict }: LogReport): string {
   const fate = deleted ? ", then deleted" : "";
-  return `${grouped(acknowledged)} acknowledged${fate}; ${VERDICTS[verdict]}`;
+  return `${formatCount(acknowledged)} acknowledged${fate}; ${VERDICTS[verdict]}`;
 }
 
 function checksOf(skipped: Verdict["skipped"]): string {
@@ -251,7 +251,7 @@ function longestWithoutAck({ appends }: RunRecord, startedMs: number, endedMs: n
 }
 
 /** Formats `1757680` as `1 757 680`. */
-function grouped(value: number): string {
+function formatCount(value: number): string {
   return value.toLocaleString("en-US").replaceAll(",", " ");
 }
 

@@ -6,7 +6,7 @@ import { backgroundScheduler } from "../common/system-ports.ts";
 import { judge, type Verdict, type Violation } from "../sim/checkers/index.ts";
 import type { Fault, RunRecord } from "../sim/observations/history.ts";
 import { fullLoad } from "./clients.ts";
-import { type ChaosCluster, driverMs } from "./cluster.ts";
+import { type ChaosCluster, driverNowMs } from "./cluster.ts";
 import { RunHistory } from "./history.ts";
 import { LATE_HALT_MS, restartLateHalts } from "./late-halts.ts";
 import { LoadedLog, type LoadOptions } from "./loaded-log.ts";
@@ -108,11 +108,11 @@ export async function judgeUnderLoad(
   await others?.create(initialLogs(program !== undefined));
   const history = others?.historyOf(MAIN_LOG) ?? defaultLog.history;
   const reports = setInterval(() => log(`${history.acknowledged} acknowledged`), REPORT_EVERY_MS);
-  const startedMs = driverMs();
+  const startedMs = driverNowMs();
   if (program === undefined) defaultLog.start(fullLoad, endOffset);
   others?.start(namedLogs);
   const faults = await injectFaults(history).finally(() => clearInterval(reports));
-  const endedMs = driverMs();
+  const endedMs = driverNowMs();
   others?.stop();
   signal.throwIfAborted();
   log("faults are over; the cluster recovers");
@@ -150,11 +150,11 @@ async function readAndJudge(
 }
 
 async function firstLeader(cluster: ChaosCluster, signal: AbortSignal): Promise<void> {
-  const deadlineMs = driverMs() + FIRST_LEADER_MS;
+  const deadlineMs = driverNowMs() + FIRST_LEADER_MS;
   while ((await cluster.leader()) === undefined) {
     signal.throwIfAborted();
     const exits = cluster.unexpectedExits().map(({ nodeId, how }) => `${nodeId} ended: ${how}`);
-    if (driverMs() > deadlineMs || exits.length === cluster.nodes.length)
+    if (driverNowMs() > deadlineMs || exits.length === cluster.nodes.length)
       throw new LogError(
         "NO_QUORUM",
         ["no node leads: there is nothing to break", ...exits].join("; "),

@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 
 /** A certificate and its private key, in PEM. */
-export interface Issued {
+export interface IssuedCertificate {
   readonly certificate: string;
   readonly key: string;
 }
@@ -63,17 +63,17 @@ export class Authority {
   }
 
   /** @throws if one of the texts is not PEM, or the key is of another kind */
-  static async read({ certificate, key }: Issued): Promise<Authority> {
+  static async read({ certificate, key }: IssuedCertificate): Promise<Authority> {
     const der = x509.PemConverter.decodeFirst(key);
     const imported = await webcrypto.subtle.importKey("pkcs8", der, ALGORITHM, true, ["sign"]);
     return new Authority(new x509.X509Certificate(certificate), imported);
   }
 
-  get pem(): Issued {
+  get pem(): IssuedCertificate {
     return { certificate: pemOf(this.#certificate), key: keyPem(this.#key) };
   }
 
-  async issue({ name, hosts }: Subject, { from, to }: Validity): Promise<Issued> {
+  async issue({ name, hosts }: Subject, { from, to }: Validity): Promise<IssuedCertificate> {
     const keys = await newKeys();
     const isNode = name.startsWith("balsa:node:");
     const { clientAuth, serverAuth } = x509.ExtendedKeyUsage;

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Log, QueueInfo } from "../client/index.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
-import { namingLog } from "../common/log-hints.ts";
+import { withLogFlag } from "../common/log-hints.ts";
 import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { Scope } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
@@ -166,7 +166,7 @@ export async function findSources(
     "TIMEOUT",
     `${who} sealed the log ${name} before entry ${firstIndex} in time`,
     {
-      hint: namingLog("`balsa status` shows how far each node is", name),
+      hint: withLogFlag("`balsa status` shows how far each node is", name),
     },
   );
 }

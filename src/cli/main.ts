@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 import { runCommandLine } from "./program.ts";
-import { leaveWhenOutputFails, neverWaitForTerminal } from "./output/terminal.ts";
+import { exitWhenOutputFails, neverWaitForTerminal } from "./output/terminal.ts";
 
-leaveWhenOutputFails();
+exitWhenOutputFails();
 neverWaitForTerminal();
 process.exitCode = await runCommandLine(process.argv.slice(2));

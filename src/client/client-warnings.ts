@@ -1,11 +1,11 @@
-import { Mistakes } from "./mistakes.ts";
+import { UsageWarnings } from "./mistakes.ts";
 
 let warn = (text: string): void => process.emitWarning(text, "BalsaWarning");
 
 /**
  * The usage mistakes of all clients in this process. Each is reported once, as a process warning.
  */
-export const processMistakes = new Mistakes((text) => warn(text));
+export const usageWarnings = new UsageWarnings((text) => warn(text));
 
 /** Sends the client library's warnings to `to`, so that the `balsa` command can format them. */
 export function redirectWarnings(to: (text: string) => void): void {

@@ -12,7 +12,7 @@ import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
 import { invalid, kindOf } from "./producer/append-arguments.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/calls.ts";
-import { processMistakes } from "./client-warnings.ts";
+import { usageWarnings } from "./client-warnings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";
 import { refuseOtherLog } from "./log-option.ts";
 import type { Names } from "./mistakes.ts";
@@ -45,8 +45,8 @@ export async function connect(
       `the first argument of connect() is ${kindOf(given)}`,
       'give the addresses of members, as "127.0.0.1:7101" or ["127.0.0.1:7101"]',
     );
-  processMistakes.checkOptions("connect()", given, CLIENT_OPTIONS);
-  processMistakes.checkOptions("connect(…, options)", call, { ...CALL_OPTIONS, ...IDENTITY });
+  usageWarnings.checkOptions("connect()", given, CLIENT_OPTIONS);
+  usageWarnings.checkOptions("connect(…, options)", call, { ...CALL_OPTIONS, ...IDENTITY });
   // `connect(address, { tls })` clearly asks for TLS, and must not connect without it.
   const misplaced = call as Identity | null;
   const { tls = misplaced?.tls, token = misplaced?.token } = given;
@@ -66,7 +66,7 @@ export async function connect(
     random: systemRandom,
     network: new ClientConnections(await accessOf({ tls, token: checkedToken(token) })),
     startSpan: startAppend,
-    mistakes: processMistakes,
+    mistakes: usageWarnings,
     processName: `${hostname()}:${process.pid}`,
   };
   return openClient(ports, endpoints, given, call ?? {});
@@ -84,7 +84,7 @@ function checkedToken(token: Identity["token"]): Identity["token"] {
       newest.catch(() => undefined);
       const advice = "Renew the token in the background, and return the newest one.";
       const text = () => `does not wait for the promise that "token" returns. ${advice}`;
-      processMistakes.report("connect()", "token()", text);
+      usageWarnings.report("connect()", "token()", text);
     }
     return newest as string;
   };

@@ -8,7 +8,7 @@ import {
   callCluster,
   type CallOptions,
   type ClientContext,
-  sawEnd,
+  recordLogEnd,
 } from "./connection/calls.ts";
 import type { LeaderInfo } from "./connection/endpoints.ts";
 import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
@@ -144,7 +144,7 @@ export class LogHandle implements Log {
     warnOfFurtherPartitions(this.#context, "concerns");
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const answer = await callCluster(this.#context, "read", "Offsets", request, options);
-    sawEnd(this.#context, answer.highWatermark);
+    recordLogEnd(this.#context, answer.highWatermark);
     return { logStartOffset: answer.logStartOffset, highWatermark: answer.highWatermark };
   }
 

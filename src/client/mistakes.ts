@@ -62,7 +62,7 @@ const MAX_NAME_LENGTH = 64;
  * Warns about options and fields that Balsa ignores, once for each mistake. Plain JavaScript has no
  * compiler that would find them, and an error would break a program that works.
  */
-export class Mistakes {
+export class UsageWarnings {
   readonly #warn: (text: string) => void;
   readonly #reported = new Map<string, Set<string>>();
 
@@ -228,7 +228,7 @@ export class Mistakes {
  * release use this instead of warnings, because no working program can have such a mistake.
  * @throws LogError INVALID_ARGUMENT
  */
-export function refuseMistakes(call: string, given: unknown, names: AnyNames, path = ""): void {
+export function rejectUnknownOptions(call: string, given: unknown, names: AnyNames, path = ""): void {
   if (given === undefined || given === null || !isOptions(given)) {
     const place = path === "" ? `the options of ${call} are` : `${path.slice(0, -1)} is`;
     throw invalid(`${place} ${kindOf(given)}`, `write { ${listOf(names)} }`);
@@ -244,7 +244,7 @@ export function refuseMistakes(call: string, given: unknown, names: AnyNames, pa
     if (typeof rule !== "object") continue;
     const choices = rule["oneOf"] as AnyNames | undefined;
     if (choices === undefined) {
-      if (typeof value === "object") refuseMistakes(call, value, rule, `${name}.`);
+      if (typeof value === "object") rejectUnknownOptions(call, value, rule, `${name}.`);
     } else if (typeof value !== "string" || !Object.hasOwn(choices, value))
       throw invalid(
         `${name} is ${typeof value === "string" ? quoted([value]) : kindOf(value)}`,

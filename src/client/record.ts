@@ -13,7 +13,7 @@ import {
   withRunAt,
 } from "../wire/records/record-batch.ts";
 import { classOf, invalid, kindOf } from "./producer/append-arguments.ts";
-import type { Mistakes, Names } from "./mistakes.ts";
+import type { UsageWarnings, Names } from "./mistakes.ts";
 
 /** A record of the log. */
 export interface LogRecord<V = Uint8Array> {
@@ -97,7 +97,7 @@ const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
 export function encodeInputs<V>(
   inputs: readonly Appendable<V>[],
   codec: Codec<V>,
-  mistakes?: Mistakes,
+  mistakes?: UsageWarnings,
   runAtMs?: number,
 ): Uint8Array {
   if (!Array.isArray(inputs))
@@ -157,7 +157,7 @@ const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset)$/i;
 export function toBatchRecord<V>(
   input: Appendable<V>,
   codec: Codec<V>,
-  mistakes?: Mistakes,
+  mistakes?: UsageWarnings,
 ): BatchRecord {
   if (typeof input === "string" || input instanceof Uint8Array)
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };

@@ -15,7 +15,7 @@ export function withPort(address: string, port: number): string {
 }
 
 /** Whether a port at `host:port` listens on all addresses of its machine. */
-export function isEverywhere(address: string): boolean {
+export function isWildcardAddress(address: string): boolean {
   return ["0.0.0.0", "::", "0:0:0:0:0:0:0:0"].includes(hostOf(address));
 }
 
@@ -59,7 +59,7 @@ interface SiteHeaders {
  * `Origin` then names that site. A site can also point its own name at this machine (DNS
  * rebinding), and `Host` then has that name.
  */
-export function foreignSite(
+export function crossSiteRefusal(
   { host = "", origin }: SiteHeaders,
   scheme: string,
   isOwnName: (name: string) => boolean,

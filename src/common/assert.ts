@@ -11,7 +11,7 @@ export function assert(condition: boolean, sentence: string): asserts condition 
 }
 
 /** Throws the error of a broken invariant, for rules whose `sentence` is costly to build. */
-export function broken(sentence: string): never {
+export function failInvariant(sentence: string): never {
   throw new AssertionError(sentence);
 }
 

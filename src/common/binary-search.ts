@@ -2,7 +2,7 @@
  * Counts, by binary search, the positions below `length` for which `holds` is true. `holds` must be
  * true up to some position, and false from there on.
  */
-export function countHolding(length: number, holds: (position: number) => boolean): number {
+export function partitionPoint(length: number, holds: (position: number) => boolean): number {
   let low = 0;
   let high = length;
   while (low < high) {

@@ -10,12 +10,12 @@ class Amounts<Party> {
   readonly byParty = new Map<Party, number>();
   total = 0;
 
-  of(party: Party): number {
+  amountOf(party: Party): number {
     return this.byParty.get(party) ?? 0;
   }
 
   set(party: Party, amount: number): void {
-    this.total += amount - this.of(party);
+    this.total += amount - this.amountOf(party);
     this.byParty.delete(party);
     if (amount > 0) this.byParty.set(party, amount);
   }
@@ -62,7 +62,7 @@ export class Budget {
 
   /** Records that the holder has nothing, so it will not be asked to release. */
   leave(holder: Holder): void {
-    if (this.#amounts.of(holder) > 0) this.#departures++;
+    if (this.#amounts.amountOf(holder) > 0) this.#departures++;
     this.#amounts.set(holder, 0);
   }
 
@@ -99,13 +99,13 @@ export class Allowance<Party> {
   /** Returns how much more the party may take. */
   room(party: Party): number {
     const { total } = this.#amounts;
-    const own = this.#amounts.of(party);
+    const own = this.#amounts.amountOf(party);
     if (own === total) return Number.POSITIVE_INFINITY;
     return Math.max(0, this.#limit - total, this.#floor - own);
   }
 
   add(party: Party, amount: number): void {
-    this.set(party, this.#amounts.of(party) + amount);
+    this.set(party, this.#amounts.amountOf(party) + amount);
   }
 
   set(party: Party, amount: number): void {

@@ -48,7 +48,7 @@ export function logAsLastWord(log: string): string {
 }
 
 /** Adds `--log` to the commands that a text advises, which would otherwise act on another log. */
-export function namingLog(text: string, log: string | undefined): string {
+export function withLogFlag(text: string, log: string | undefined): string {
   if (log === undefined) return text;
   return text.replaceAll(COMMAND, (whole, command: string) => {
     if (/ --(log|help)\b/.test(command)) return whole;
@@ -65,7 +65,7 @@ export function namingLog(text: string, log: string | undefined): string {
 export function messageAbout(log: string | undefined, message: string): string {
   if (log === undefined || log === DEFAULT_LOG_NAME) return message;
   const isNamed = message.match(/(?<!-)\blog [\w.@-]+/g)?.includes(`log ${log}`) === true;
-  return namingLog(isNamed ? message : `log ${log}: ${message}`, log);
+  return withLogFlag(isNamed ? message : `log ${log}: ${message}`, log);
 }
 
 /** Returns a copy of the error that names its log in the message and in every advised command. */
@@ -75,7 +75,7 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
   const plain = withoutHint(error);
   // This message already names the missing log, which may be the source of a group.
   const message = code === "LOG_NOT_FOUND" ? plain : messageAbout(log, plain);
-  const hint = error.hint && namingLog(error.hint, log);
+  const hint = error.hint && withLogFlag(error.hint, log);
   if (message === plain && hint === error.hint) return error;
   return withReason(reasonOf(error), copyError(error, { message, hint, cause }));
 }
@@ -85,7 +85,7 @@ export function errorAbout(log: string | undefined, error: LogError): LogError {
  * records. Such a log can return all records of one key (the key's history), and these reads fail
  * by default once old records were deleted. For any other log, returns an empty string.
  */
-export function costToHistories(settings: { readonly keyIndex: boolean } | undefined): string {
+export function keyHistoryWarning(settings: { readonly keyIndex: boolean } | undefined): string {
   if (settings?.keyIndex !== true) return "";
   return (
     "; after that, reading the history of any key, even a new one, fails without " +

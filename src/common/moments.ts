@@ -76,7 +76,7 @@ export interface Moment {
  * A node calls this function at each named point (moment) at which a test can inject a fault. If a
  * failpoint kills the node there, the call does not return.
  */
-export type Reach = <Name extends MomentName>(name: Name, facts: MomentFacts[Name]) => void;
+export type FailpointHook = <Name extends MomentName>(name: Name, facts: MomentFacts[Name]) => void;
 
 /** What a failpoint does to the node. `disconnect` ends the node's connections to its clients. */
 export const FAILPOINT_ACTIONS = ["kill", "pause", "disconnect"] as const;

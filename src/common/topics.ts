@@ -4,14 +4,14 @@ import { MAX_EARLY_LOGS } from "./limits.ts";
 import { isEarlyLogName, type NamedLog, sequenceOf } from "./log-id.ts";
 import { partitionOf, partitionsOf } from "./partition-name.ts";
 
-export type Some<T> = readonly [T, ...T[]];
+export type NonEmptyArray<T> = readonly [T, ...T[]];
 
 export function topicOf(logName: string): string {
   return partitionOf(logName).topic;
 }
 
 /** Gathers the items that have the same key, and keeps their order. */
-export function gatherBy<T>(items: readonly T[], keyOf: (item: T) => unknown): readonly Some<T>[] {
+export function groupByKey<T>(items: readonly T[], keyOf: (item: T) => unknown): readonly NonEmptyArray<T>[] {
   const found = new Map<unknown, [T, ...T[]]>();
   for (const item of items) {
     const key = keyOf(item);
@@ -41,7 +41,7 @@ export function versionForLogs(names: readonly string[]): number {
 
 /** Lists the names of logs for people, as in `bills, orders, orders@1 to orders@24`. */
 export function namesText(names: readonly string[]): string {
-  const short = gatherBy(names, topicOf).map((all) =>
+  const short = groupByKey(names, topicOf).map((all) =>
     all.length > 3 ? `${all[0]}, ${all[1]} to ${all.at(-1)}` : all.join(", "),
   );
   return short.join(", ");
@@ -56,7 +56,7 @@ export function byCreation(one: Pick<NamedLog, "id">, other: Pick<NamedLog, "id"
  * new topic are separate groups. A topic's partition 0 is created first, so in the order of
  * creation, each partition 0 begins a new group.
  */
-export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly Some<Log>[] {
+export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly NonEmptyArray<Log>[] {
   const topics: [Log, ...Log[]][] = [];
   for (const log of logs.toSorted(byCreation)) {
     const { topic, partition } = partitionOf(log.name);

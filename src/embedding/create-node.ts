@@ -4,7 +4,7 @@ import { LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { checkIsGiven, invalid, kindOf } from "../client/producer/append-arguments.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
-import { processMistakes } from "../client/client-warnings.ts";
+import { usageWarnings } from "../client/client-warnings.ts";
 import type { Names } from "../client/mistakes.ts";
 import { loadConfig } from "../server/node-config.ts";
 import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
@@ -86,7 +86,7 @@ export async function createNode<Result>(
   options: NodeOptions<Result>,
 ): Promise<EmbeddedNode<Result>> {
   checkArgument(options);
-  processMistakes.checkOptions("createNode()", options, NODE_OPTIONS);
+  usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
   const { config: file, settings = {}, stateMachine, onFatal = throwUncaught } = options;
   for (const name of Object.keys(settings))
     if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name))

@@ -1,5 +1,5 @@
 import { setMaxListeners } from "node:events";
-import { processMistakes } from "../client/client-warnings.ts";
+import { usageWarnings } from "../client/client-warnings.ts";
 import {
   CONDITION_OPTIONS,
   conditionIn,
@@ -20,7 +20,7 @@ import { HighWatermarkWaiters } from "../runtime/replica/reads/high-watermark-wa
 import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
 import { encodeRecordBatch } from "../wire/records/record-batch.ts";
-import { snapshotHeader, SnapshotReader, type StateSnapshot } from "./state-snapshots.ts";
+import { stateSnapshotHeader, StateSnapshotReader, type StateSnapshot } from "./state-snapshots.ts";
 
 /**
  * A state that is computed from the records of the log. Each node has its own copy, and all copies
@@ -128,7 +128,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
    */
   #position = Offset(0);
   readonly #applied = new HighWatermarkWaiters(Offset(0));
-  #snapshots = new SnapshotReader();
+  #snapshots = new StateSnapshotReader();
   /** The start of the log, as far as this node knows. */
   #logStart = 0;
   /**
@@ -163,8 +163,8 @@ export class ReplicatedState<Result> implements StateNode<Result> {
 
   async append(input: AppendInput, options: StateAppendOptions = {}): Promise<Result> {
     refuseOtherLog(options);
-    processMistakes.checkOptions("node.append()", options, APPEND_OPTIONS);
-    const expect = conditionIn("node.append()", { ...options }, [input], processMistakes);
+    usageWarnings.checkOptions("node.append()", options, APPEND_OPTIONS);
+    const expect = conditionIn("node.append()", { ...options }, [input], usageWarnings);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { clock, producer } = this.#options;
     const { signal } = this.#stopping;
@@ -189,7 +189,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   }
 
   async readable(options: StateCallOptions = {}): Promise<void> {
-    processMistakes.checkOptions("node.readable()", options, STATE_CALL_OPTIONS);
+    usageWarnings.checkOptions("node.readable()", options, STATE_CALL_OPTIONS);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const { node, scheduler } = this.#options;
     await this.#within(timeoutMs, async (signal) => {
@@ -264,7 +264,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   #seekSnapshotFrom(logStart: number): void {
     this.#logStart = logStart;
     this.#position = Offset(logStart);
-    this.#snapshots = new SnapshotReader();
+    this.#snapshots = new StateSnapshotReader();
   }
 
   /** Ends all calls if the committed log has no snapshot from which to restore the state. */
@@ -338,7 +338,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
       snapshot.set(piece, at);
       at += piece.length;
     }
-    this.#snapshots = new SnapshotReader();
+    this.#snapshots = new StateSnapshotReader();
     await called(what, () => machine.restore(snapshot));
     this.#next = this.#position = Offset(covered);
     if (!this.#embedded.isLost || this.#isStopped) return;
@@ -393,7 +393,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const pieces = Math.max(1, Math.ceil(content.length / pieceBytes));
     for (let piece = 0; ; piece++) {
       const value = content.subarray(piece * pieceBytes, (piece + 1) * pieceBytes);
-      const headers = [snapshotHeader(covered, id, piece, pieces)];
+      const headers = [stateSnapshotHeader(covered, id, piece, pieces)];
       const payload = encodeRecordBatch([{ key: undefined, value, headers }]);
       const ack = await new Promise<AppendAck | LogError>((settle) =>
         node.defaultLog

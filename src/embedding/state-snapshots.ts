@@ -18,7 +18,7 @@ export interface StateSnapshot {
  * without the first piece of another snapshot between them. This rule makes all nodes find the same
  * snapshots, wherever they begin to read.
  */
-export class SnapshotReader {
+export class StateSnapshotReader {
   #id: string | undefined;
   #pieces = 0;
   #bytes = 0;
@@ -51,13 +51,13 @@ export class SnapshotReader {
  * Whether a batch of records holds a piece of a snapshot of the user's state machine. Such
  * snapshots are stored in the log, as records with a special header.
  */
-export function isSnapshotPiece(batch: Uint8Array): boolean {
+export function isStateSnapshotPiece(batch: Uint8Array): boolean {
   const [first] = decodeRecordBatch(batch);
   return first?.headers.some(({ name }) => name === SNAPSHOT_HEADER) === true;
 }
 
 /** Returns the header that marks a record as piece number `piece` of the snapshot `id`. */
-export function snapshotHeader(
+export function stateSnapshotHeader(
   covered: number,
   id: string,
   piece: number,

@@ -4,7 +4,7 @@ import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import type { TimeIndex } from "./time-index.ts";
-import { Turns } from "./turns.ts";
+import { TimeSlicer } from "./turns.ts";
 
 /** The batches that are decompressed and not yet counted as unanswered appends. */
 export const MAX_KAFKA_DECOMPRESSIONS = 4;
@@ -18,7 +18,7 @@ export class KafkaBudgets {
   readonly decompressions = new Semaphore(MAX_KAFKA_DECOMPRESSIONS);
   readonly reads: Semaphore;
   readonly lookups: Semaphore;
-  readonly turns: Turns;
+  readonly turns: TimeSlicer;
   /**
    * Each log's two indexes for searches by time. One uses the timestamps that producers gave, and
    * the other the times at which the records were appended.
@@ -32,6 +32,6 @@ export class KafkaBudgets {
     this.memory = new Budget(limits.kafkaMemoryBytes);
     this.reads = new Semaphore(limits.kafkaReads);
     this.lookups = new Semaphore(limits.kafkaLookups);
-    this.turns = new Turns(clock, scheduler);
+    this.turns = new TimeSlicer(clock, scheduler);
   }
 }

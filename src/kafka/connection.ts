@@ -10,7 +10,7 @@ import { RequestWindow } from "./request-window.ts";
 /** The largest request. It holds the largest batch, or default-sized batches of many topics. */
 export const MAX_REQUEST_BYTES = 16 << 20;
 /** The largest request of a caller without rights. It holds the longest token. */
-export const MAX_STRANGER_REQUEST_BYTES = 16 << 10;
+export const MAX_UNAUTHORIZED_REQUEST_BYTES = 16 << 10;
 /** Up to this much of a connection is not counted, because closing it would free too little. */
 const FREE_CONNECTION_BYTES = 8 << 10;
 
@@ -188,7 +188,7 @@ export class KafkaConnection implements KafkaSession, Holder {
 
   #allowsSize(size: number): boolean {
     if (size < 0 || size > MAX_REQUEST_BYTES) return false;
-    if (size <= MAX_STRANGER_REQUEST_BYTES) return true;
+    if (size <= MAX_UNAUTHORIZED_REQUEST_BYTES) return true;
     this.#hasShownRights ||= this.identify(this.token).rights.length > 0;
     return this.#hasShownRights;
   }

@@ -15,7 +15,7 @@ import type { FETCH } from "./protocol/data.ts";
 import { emptyBatch, firstBatches, type StoredBatch, translateBatches } from "./records/batches.ts";
 import { usesCreateTime } from "./times.ts";
 
-type Asked = RequestOf<typeof FETCH>["topics"][number]["partitions"][number];
+type FetchPartition = RequestOf<typeof FETCH>["topics"][number]["partitions"][number];
 type Answer = ResponseOf<typeof FETCH>["topics"][number]["partitions"][number];
 
 /** A fetch waits at most this long, so that a lost right or leadership is soon noticed. */
@@ -94,7 +94,7 @@ class PartitionFetch {
   readonly #call: KafkaCall;
   readonly #topic: string;
   readonly #name: string;
-  readonly #asked: Asked;
+  readonly #asked: FetchPartition;
   readonly #batches: Buffer[] = [];
   #served: ServiceContext | undefined;
   #bytes = 0;
@@ -103,7 +103,7 @@ class PartitionFetch {
   #error: KafkaCode = "NONE";
   #message: string | undefined;
 
-  constructor(context: KafkaContext, call: KafkaCall, topic: string, asked: Asked) {
+  constructor(context: KafkaContext, call: KafkaCall, topic: string, asked: FetchPartition) {
     this.#context = context;
     this.#call = call;
     this.#topic = topic;

@@ -43,7 +43,7 @@ export async function logOfPartition(
     });
     const found = [DEFAULT_LOG, ...logs].find((log) => log.name === name);
     if (found === undefined) throw unknownLog(name);
-    return node.of(found.id);
+    return node.logById(found.id);
   };
   return budgets.lookups.run(() => budgets.turns.run(lookUp));
 }
@@ -74,7 +74,7 @@ export async function ledPartition(
   const log = await logOfPartition(context, topic, index, need, call);
   if (!log.replica().proposals.open)
     throw new LogError("NOT_LEADER", `${log.nodeId} does not lead the log ${log.name}`);
-  return context.service.logs.of(log.id);
+  return context.service.logs.contextOf(log.id);
 }
 
 export interface ByTopic<Partition> {

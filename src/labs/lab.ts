@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import type { Planted } from "../sim/options.ts";
+import type { OptionOverrides } from "../sim/options.ts";
 import type { Simulation } from "../sim/cluster/simulation.ts";
 import type { ScriptedCluster } from "./scripted-cluster.ts";
 import type { ScenarioClient } from "./scenario-client.ts";
@@ -39,7 +39,7 @@ export interface Scenario {
   readonly story: string;
   /** Default: 3. */
   readonly nodes?: number;
-  readonly sizes?: Planted;
+  readonly sizes?: OptionOverrides;
   /** Begins when n1 leads an empty log. @throws DamageFound */
   play(cluster: ScriptedCluster, client: ScenarioClient): Promise<void>;
 }
@@ -49,7 +49,7 @@ interface Cluster {
   readonly nodes: number;
   /** As `balsa sim run --faults`. */
   readonly faults: string;
-  readonly sizes?: Planted;
+  readonly sizes?: OptionOverrides;
   /** Called before the first node starts. */
   prepare?(simulation: Simulation): void;
 }

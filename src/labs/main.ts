@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import { EXIT } from "../cli/failure.ts";
 import { printFailure } from "../cli/output/print-failure.ts";
-import { leaveWhenOutputFails } from "../cli/output/terminal.ts";
+import { exitWhenOutputFails } from "../cli/output/terminal.ts";
 import { SMALL_LABS, findLab } from "./small-labs.ts";
 import { WHOLE_LABS } from "./whole-labs.ts";
 import { check } from "./check.ts";
@@ -96,7 +96,7 @@ async function main(args: string[]): Promise<boolean> {
   return smallLab(verb, new WorkingCopy(lab, folder), values);
 }
 
-leaveWhenOutputFails();
+exitWhenOutputFails();
 // Unlike the default, this runs the handlers of "exit", which end the grader.
 process.once("SIGINT", () => process.exit(EXIT.interrupted));
 process.once("SIGTERM", () => process.exit(EXIT.terminated));

@@ -3,7 +3,7 @@ import type { RaftStatus } from "../raft/index.ts";
 import type { NodePorts } from "../runtime/context.ts";
 import { isLeader, type SimHost } from "../sim/cluster/host.ts";
 import { Simulation } from "../sim/cluster/simulation.ts";
-import type { Planted } from "../sim/options.ts";
+import type { OptionOverrides } from "../sim/options.ts";
 import { JumpingClock } from "../sim/sandbox/sandbox-clock.ts";
 import { withChannel } from "../sim/sandbox/sandbox-operator.ts";
 import { sandboxOptions } from "../sim/sandbox/sandbox-variants.ts";
@@ -51,7 +51,7 @@ export class ScriptedCluster {
   #repeated: PeerMessage | undefined;
   readonly #delivered: { from: string; to: string; message: PeerMessage }[] = [];
 
-  constructor(nodes: number, sizes: Planted, emit: (record: SceneRecord) => void) {
+  constructor(nodes: number, sizes: OptionOverrides, emit: (record: SceneRecord) => void) {
     this.emit = emit;
     this.simulation = new Simulation(1, {
       ...sandboxOptions({ seed: 1, nodes, actions: [], variant: "batches" }),

@@ -128,7 +128,7 @@ const LAST_ATTEMPT_MS = 100;
 const RETRY_EVERY_MS = 25;
 
 /** Waits for changes of the node's state, with time limits. */
-export class Patience {
+export class StateWaiter {
   readonly #log: Pick<LogApi, "healthy" | "onChange">;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;

@@ -10,7 +10,7 @@ export type SendToNode = (to: NodeId, body: Body) => void;
 /** Answers a call of another node. An error is sent back as text. */
 type Answerer = (from: NodeId, question: Body) => Promise<Body>;
 
-interface Asked {
+interface PendingCall {
   readonly of: NodeId;
   readonly answer: Deferred<Body>;
 }
@@ -31,7 +31,7 @@ export class PeerCalls {
   readonly #send: SendToNode;
   readonly #scheduler: Scheduler;
   readonly #session: string;
-  readonly #asked = new Map<string, Asked>();
+  readonly #asked = new Map<string, PendingCall>();
   readonly #heard = new Set<string>();
   readonly #answerers = new Map<string, Answerer>();
   #count = 0;

@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { LogOffsets } from "../runtime/replica/reads/read-api.ts";
 import type { CommandApplier } from "./command-applier.ts";
-import type { AdaptedLog, Attempt, LeaderCalls, Patience } from "./leader-calls.ts";
+import type { AdaptedLog, Attempt, LeaderCalls, StateWaiter } from "./leader-calls.ts";
 import { type Body, unavailable, undecided, WorkbenchError } from "./message.ts";
 import { type Command, encodeCommand, type StateMachines } from "./state-machines.ts";
 
@@ -13,14 +13,14 @@ export class ReplicatedService {
   readonly #log: Pick<AdaptedLog, "replica">;
   readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
-  readonly #patience: Patience;
+  readonly #patience: StateWaiter;
   readonly #endMs: number;
 
   constructor(
     log: Pick<AdaptedLog, "replica">,
     applier: CommandApplier,
     leader: LeaderCalls,
-    patience: Patience,
+    patience: StateWaiter,
     endMs: number,
   ) {
     this.#log = log;

@@ -9,7 +9,7 @@ import { randomHex } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { LogNode } from "../runtime/node.ts";
 import { DEFAULT_LOG_SETTINGS } from "../statemachine/settings.ts";
-import { LeaderCalls, Patience } from "./leader-calls.ts";
+import { LeaderCalls, StateWaiter } from "./leader-calls.ts";
 import type { Body } from "./message.ts";
 import { PeerCalls, type SendToNode } from "./peer-calls.ts";
 import { JsonPeerTransport, TRANSPORT_TYPES } from "./peer-transport.ts";
@@ -37,7 +37,7 @@ export class RunningNode {
   readonly #calls: PeerCalls;
   readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
-  readonly #patience: Patience;
+  readonly #patience: StateWaiter;
   readonly #segments: SegmentListing;
 
   private constructor(
@@ -60,7 +60,7 @@ export class RunningNode {
       `${node.nodeId}.${session}`,
     );
     this.#leader = new LeaderCalls(node.defaultLog, calls);
-    this.#patience = new Patience(node.defaultLog, clock, scheduler);
+    this.#patience = new StateWaiter(node.defaultLog, clock, scheduler);
     this.#segments = new SegmentListing(node.defaultLog, this.#applier, this.#patience, clock);
     this.ready = this.#patience.untilHealthy(FORMED_WITHIN_MS);
     this.#applier.start();

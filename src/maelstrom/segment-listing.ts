@@ -2,7 +2,7 @@ import type { Offset } from "../common/brand.ts";
 import type { Clock } from "../common/ports.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type { SegmentStatus } from "../storage/types.ts";
-import type { Patience } from "./leader-calls.ts";
+import type { StateWaiter } from "./leader-calls.ts";
 import type { Body } from "./message.ts";
 import type { CommandApplier } from "./command-applier.ts";
 
@@ -24,14 +24,14 @@ interface ShownSegment {
 export class SegmentListing {
   readonly #log: Pick<LogApi, "status">;
   readonly #applier: CommandApplier;
-  readonly #patience: Patience;
+  readonly #patience: StateWaiter;
   readonly #clock: Clock;
   #waiting: (() => void)[] = [];
 
   constructor(
     log: Pick<LogApi, "status">,
     applier: CommandApplier,
-    patience: Patience,
+    patience: StateWaiter,
     clock: Clock,
   ) {
     this.#clock = clock;

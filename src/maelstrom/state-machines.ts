@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { unreachable } from "../common/assert.ts";
-import { countHolding } from "../common/binary-search.ts";
+import { partitionPoint } from "../common/binary-search.ts";
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { countRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
@@ -180,7 +180,7 @@ export class ValueLog {
   /** Returns at most `limit` values in order, starting at `offset`. */
   read(offset: number, limit: number): readonly LoggedValue[] {
     const values = this.#values;
-    const first = countHolding(values.length, (at) => (values[at]?.offset ?? 0) < offset);
+    const first = partitionPoint(values.length, (at) => (values[at]?.offset ?? 0) < offset);
     return values.slice(first, first + limit);
   }
 }

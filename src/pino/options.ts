@@ -1,7 +1,7 @@
 import { invalid, kindOf } from "../client/producer/append-arguments.ts";
 import { checkClusterId, checkIdentity, IDENTITY, readEndpoints } from "../client/client.ts";
 import type { ClientOptions } from "../client/index.ts";
-import { type Names, refuseMistakes } from "../client/mistakes.ts";
+import { type Names, rejectUnknownOptions } from "../client/mistakes.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
 /** The options of the transport. pino copies them to another thread, so none can be a function. */
@@ -59,7 +59,7 @@ const MIN_BUFFERED_BYTES = 4096;
 export function settingsOf(given: TransportOptions | undefined): TransportSettings {
   const own = Object.entries(given ?? {}).filter(([name]) => !ADDED_BY_PINO.test(name));
   const options = Object.fromEntries(own) as Partial<TransportOptions>;
-  refuseMistakes("the transport", options, TRANSPORT_OPTIONS);
+  rejectUnknownOptions("the transport", options, TRANSPORT_OPTIONS);
   const { tls, token, clusterId, log = DEFAULT_LOG_NAME, keyField } = options;
   const { maxBufferedBytes = 32 << 20, flushTimeoutMs = 5000 } = options;
   checkIdentity({ tls, token });

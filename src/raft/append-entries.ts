@@ -10,7 +10,7 @@ import { followConfiguration } from "./reconfiguration.ts";
 import { backtrackIndex, replicateTo, sendHeartbeats } from "./replication.ts";
 import { type Entry, firstConflict, followerCommit, matches } from "./rules/matching.ts";
 import {
-  counts,
+  countsForQuorum,
   type FollowedLeader,
   type LeaderState,
   type RaftState,
@@ -241,10 +241,10 @@ function recordConflict(
   readRound: number,
 ): void {
   if (denies(conflict, follower.matchIndex)) {
-    if (counts(state, from)) checkDenial(state, leader, from, follower, readRound);
+    if (countsForQuorum(state, from)) checkDenial(state, leader, from, follower, readRound);
     // A follower that does not count toward a majority may have lost entries that it had
     // acknowledged, so the leader sends them again.
-    if (!counts(state, from)) follower.reset(next(conflict.prevLogIndex));
+    if (!countsForQuorum(state, from)) follower.reset(next(conflict.prevLogIndex));
   }
   if (follower.isFresh(conflict.prevLogIndex)) follower.probeAt(backtrackIndex(state, conflict));
 }

@@ -7,7 +7,7 @@ import { noopCommitted } from "./reads.ts";
 import { configure, mayChangeTo } from "./reconfiguration.ts";
 import { isStorageFull, replicateToAll, sendHeartbeat } from "./replication.ts";
 import { nextCommitIndex, storedOnMajority } from "./rules/commit.ts";
-import { counts, leaderIdOf, type LeaderState, membershipOf, type RaftState } from "./state.ts";
+import { countsForQuorum, leaderIdOf, type LeaderState, membershipOf, type RaftState } from "./state.ts";
 import type { Membership, RejectReason } from "./types.ts";
 
 /**
@@ -102,7 +102,7 @@ export function advanceCommitIndex(state: RaftState, leader: LeaderState): void 
  */
 function durableOnQuorum(state: RaftState, leader: LeaderState): number {
   const storedBy = (voter: NodeId): LogIndex => {
-    if (!counts(state, voter)) return ZERO_INDEX;
+    if (!countsForQuorum(state, voter)) return ZERO_INDEX;
     return voter === state.config.nodeId
       ? state.log.durableIndex
       : (leader.followers.get(voter)?.matchIndex ?? ZERO_INDEX);

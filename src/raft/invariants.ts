@@ -1,4 +1,4 @@
-import { broken } from "../common/assert.ts";
+import { failInvariant } from "../common/assert.ts";
 import type { NodeId, Term } from "../common/brand.ts";
 import type { Effect } from "./effects.ts";
 import type { RaftEvent } from "./events.ts";
@@ -38,9 +38,9 @@ export class InvariantChecker {
     for (const effect of effects) this.#follow(effect, after);
     const canAsk = after.role === "leader" || after.role === "follower";
     if (after.resting && this.#waitingReads.size > 0)
-      broken(`${after.nodeId}: no read waits at a node that rests`);
+      failInvariant(`${after.nodeId}: no read waits at a node that rests`);
     if (!canAsk && this.#waitingReads.size > 0)
-      broken(`${after.nodeId}: a read waits only at a leader or a follower`);
+      failInvariant(`${after.nodeId}: a read waits only at a leader or a follower`);
     this.#before = after;
   }
 
@@ -54,11 +54,11 @@ export class InvariantChecker {
   #follow(effect: Effect, { nodeId }: RaftStatus): void {
     if (effect.type === "readReady" || effect.type === "readRejected") {
       if (!this.#waitingReads.delete(effect.requestId))
-        broken(`${nodeId}: a read is answered once`);
+        failInvariant(`${nodeId}: a read is answered once`);
     } else if (effect.type === "sendSnapshot") {
       const { to, term } = effect;
       if (this.#transfers.get(to) === term)
-        broken(`${nodeId}: one transfer goes to ${to} at a time`);
+        failInvariant(`${nodeId}: one transfer goes to ${to} at a time`);
       this.#transfers.set(to, term);
     }
   }
@@ -188,11 +188,11 @@ export function checkState(state: RaftStatus): void {
   checkRules(state, OF_LEADER);
   for (const peer of state.peers)
     for (const [sentence, holds] of OF_PEER)
-      if (!holds(peer, state)) broken(`${state.nodeId}: ${sentence} (${peer.peer})`);
+      if (!holds(peer, state)) failInvariant(`${state.nodeId}: ${sentence} (${peer.peer})`);
 }
 
 function checkRules(state: RaftStatus, rules: readonly StateRule[]): void {
-  for (const [sentence, holds] of rules) if (!holds(state)) broken(`${state.nodeId}: ${sentence}`);
+  for (const [sentence, holds] of rules) if (!holds(state)) failInvariant(`${state.nodeId}: ${sentence}`);
 }
 
 /** One step of the core, as seen from outside. */
@@ -330,7 +330,7 @@ export function checkStep(step: Step): void {
 
 function checkStepRules(rules: readonly StepRule[], step: Step): void {
   for (const [sentence, holds] of rules)
-    if (!holds(step)) broken(`${step.after.nodeId}: ${sentence} (${step.event.type})`);
+    if (!holds(step)) failInvariant(`${step.after.nodeId}: ${sentence} (${step.event.type})`);
 }
 
 function reportsRest(step: Step): boolean {

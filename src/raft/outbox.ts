@@ -82,7 +82,7 @@ export class Outbox {
   }
 }
 
-/** What {@link DiskWatch} observes after every step. */
+/** What {@link DiskMonitor} observes after every step. */
 interface Watched {
   readonly nowMs: number;
   readonly log: RaftLog;
@@ -94,7 +94,7 @@ interface Watched {
  * Tracks the state of this node's own disk. A leader whose disk hangs still sends heartbeats, so
  * only the node itself can notice the problem, by measuring how long its writes take.
  */
-export class DiskWatch {
+export class DiskMonitor {
   /** True while the free space is below the limit. */
   low = false;
   /**
@@ -128,7 +128,7 @@ export class DiskWatch {
    * Excludes the last `ms` from the time for which writes count as stalled, because this process
    * was paused or short of CPU time.
    */
-  excuse(ms: number): void {
+  extendTimeout(ms: number): void {
     if (this.#logSinceMs !== undefined) this.#logSinceMs += ms;
     if (this.#hardStateSinceMs !== undefined) this.#hardStateSinceMs += ms;
   }

@@ -9,10 +9,10 @@ import type { LeaderState, RaftState } from "./state.ts";
 /**
  * Extends every timeout for a peer or the disk by `ms`, the time for which the process did not run.
  */
-export function excuse(state: RaftState, ms: number): void {
+export function extendTimeouts(state: RaftState, ms: number): void {
   const { disk, role } = state;
-  disk.excuse(ms);
-  if (role.role === "leader") return excuseFollowers(role, ms);
+  disk.extendTimeout(ms);
+  if (role.role === "leader") return extendLeaderTimeouts(role, ms);
   const leader = role.role === "follower" ? role.leader : undefined;
   // If the connection to the leader has closed, the leader is probably gone, and its silence is not
   // due to this node's pause. So the election is not postponed.
@@ -27,7 +27,7 @@ export function excuse(state: RaftState, ms: number): void {
  * Extends a leader's timeouts. Heartbeats are not postponed, because the followers still expect
  * them.
  */
-function excuseFollowers(leader: LeaderState, ms: number): void {
+function extendLeaderTimeouts(leader: LeaderState, ms: number): void {
   for (const follower of leader.followers.values()) follower.silentSinceMs += ms;
   leader.faultySinceMs += ms;
   const { transfer } = leader;

@@ -23,8 +23,8 @@ import { FIT, hasCause } from "./handicap.ts";
 import { larger, RaftLog, ZERO_INDEX } from "./log.ts";
 import { membersOf } from "../common/membership.ts";
 import type { ReceivedMessage } from "./messages.ts";
-import { DiskWatch, Outbox } from "./outbox.ts";
-import { excuse } from "./patience.ts";
+import { DiskMonitor, Outbox } from "./outbox.ts";
+import { extendTimeouts } from "./patience.ts";
 import { expireForwardedReads, recvReadIndex, recvReadIndexResult, requestRead } from "./reads.ts";
 import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
@@ -38,7 +38,7 @@ import {
   snapshotSent,
 } from "./snapshots.ts";
 import {
-  counts,
+  countsForQuorum,
   diskStalled,
   type FollowerState,
   handicapOf,
@@ -158,7 +158,7 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "heardAtRest":
       return heardAtRest(state, event);
     case "excused":
-      return excuse(state, event.ms);
+      return extendTimeouts(state, event.ms);
     case "woken":
       return;
     case "diskBusy":
@@ -166,7 +166,7 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "peerAdmitted":
       return peerAdmitted(state, event.peer, event.admitted);
     case "disowned":
-      return disowned(state);
+      return revokeVoting(state);
     case "applied":
       return recordApplied(state, event.index);
     case "faultyChanged":
@@ -219,7 +219,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     random,
     log,
     outbox: new Outbox(onDisk.hardState),
-    disk: new DiskWatch(),
+    disk: new DiskMonitor(),
     peers,
     peersOf,
     hardState,
@@ -341,7 +341,7 @@ function streamClosed(state: RaftState, peer: NodeId): void {
   if (role.role === "leader") {
     const follower = role.followers.get(peer);
     if (follower === undefined) return;
-    if (counts(state, peer)) follower.streamClosed();
+    if (countsForQuorum(state, peer)) follower.streamClosed();
     else follower.reset(firstProbe(state, role));
   } else if (role.role === "follower" && role.leader?.leaderId === peer) {
     role.leader.streamOpen = false;
@@ -366,7 +366,7 @@ function streamBusy(state: RaftState, peer: NodeId): void {
 /** Sets whether a node counts toward a majority, and forgets what its other disk acknowledged. */
 function peerAdmitted(state: RaftState, nodeId: NodeId, admitted: boolean): void {
   if (nodeId === state.config.nodeId) {
-    if (!admitted) return disowned(state);
+    if (!admitted) return revokeVoting(state);
     state.mayVote = true;
   }
   const peer = state.peers.get(nodeId);
@@ -380,7 +380,7 @@ function peerAdmitted(state: RaftState, nodeId: NodeId, admitted: boolean): void
 }
 
 /** Stops this node from voting and leading, because the cluster does not know its disk. */
-function disowned(state: RaftState): void {
+function revokeVoting(state: RaftState): void {
   state.mayVote = false;
   const { hardState, role } = state;
   if (role.role !== "follower") becomeFollower(state, hardState.currentTerm, undefined);
@@ -524,6 +524,6 @@ function repairsTooLong(state: RaftState, leader: LeaderState): boolean {
   if (leader.repair !== undefined || log.firstFaulty > commitIndex) return true;
   return [...leader.followers].some(
     ([peer, { firstFaulty, matchIndex }]) =>
-      counts(state, peer) && firstFaulty === undefined && matchIndex >= commitIndex,
+      countsForQuorum(state, peer) && firstFaulty === undefined && matchIndex >= commitIndex,
   );
 }

@@ -7,7 +7,7 @@ import { majorityOf } from "../common/membership.ts";
 import { followConfiguration } from "./reconfiguration.ts";
 import { replicateToAll, sendHeartbeats } from "./replication.ts";
 import {
-  counts,
+  countsForQuorum,
   knownCommit,
   type LeaderState,
   mayLead,
@@ -68,7 +68,7 @@ export function recordMissing(state: RaftState, { peer, term, entry }: EntryMiss
   const { hardState, log, outbox, role } = state;
   const { index, term: ofTerm } = entry;
   if (role.role !== "leader" || role.repair === undefined) return;
-  if (term !== hardState.currentTerm || !counts(state, peer)) return;
+  if (term !== hardState.currentTerm || !countsForQuorum(state, peer)) return;
   if (index !== log.firstFaulty || ofTerm !== log.termAt(index)) return;
   if (role.repair.index !== index) role.repair = { index, deniedBy: new Set() };
   role.repair.deniedBy.add(peer);
@@ -88,7 +88,7 @@ export function recordMissing(state: RaftState, { peer, term, entry }: EntryMiss
 export function isProvenUncommitted(state: RaftState, { deniedBy, index }: Repair): boolean {
   const voters = state.log.configurations.votersOf(index);
   if (voters === undefined || index <= knownCommit(state)) return false;
-  const others = voters.filter((voter) => !deniedBy.has(voter) || !counts(state, voter));
+  const others = voters.filter((voter) => !deniedBy.has(voter) || !countsForQuorum(state, voter));
   return others.length < majorityOf(voters);
 }
 

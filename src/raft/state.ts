@@ -3,7 +3,7 @@ import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { withLowDisk } from "./handicap.ts";
 import { larger, type RaftLog, previous } from "./log.ts";
-import type { DiskWatch, Outbox } from "./outbox.ts";
+import type { DiskMonitor, Outbox } from "./outbox.ts";
 import type { Progress } from "./progress.ts";
 import { hasMajority } from "../common/membership.ts";
 import { isVoterOf } from "./membership.ts";
@@ -118,7 +118,7 @@ export interface RaftState {
   readonly random: Random;
   readonly log: RaftLog;
   readonly outbox: Outbox;
-  readonly disk: DiskWatch;
+  readonly disk: DiskMonitor;
   /** The members of the configuration `peersOf`, except this node. */
   readonly peers: Map<NodeId, Peer>;
   /** The configuration from which `peers` was built. `followConfiguration` keeps it the newest. */
@@ -227,7 +227,7 @@ export function otherVoters(state: RaftState): readonly NodeId[] {
  * Whether the answers of `node` can count toward a majority: it runs on the disk that the cluster
  * knows, and has lost nothing. This does not check that the node is a voter.
  */
-export function counts({ config, hardState, mayVote, peers }: RaftState, node: NodeId): boolean {
+export function countsForQuorum({ config, hardState, mayVote, peers }: RaftState, node: NodeId): boolean {
   if (node === config.nodeId) return mayVote;
   const known = peers.get(node);
   return known?.admitted === true && known.forgotIn !== hardState.currentTerm;
@@ -235,7 +235,7 @@ export function counts({ config, hardState, mayVote, peers }: RaftState, node: N
 
 /** Whether `says` is true for a majority of the voters that count. */
 export function hasQuorum(state: RaftState, says: (voter: NodeId) => boolean): boolean {
-  return hasMajority(membershipOf(state), (voter) => counts(state, voter) && says(voter));
+  return hasMajority(membershipOf(state), (voter) => countsForQuorum(state, voter) && says(voter));
 }
 
 /** Whether this node's disk has finished no write for longer than the longest election timeout. */

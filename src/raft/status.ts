@@ -1,5 +1,5 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
-import { counts, handicapOf, leaderIdOf, type LeaderState, type RaftState } from "./state.ts";
+import { countsForQuorum, handicapOf, leaderIdOf, type LeaderState, type RaftState } from "./state.ts";
 import type { PeerProgressStatus } from "./progress.ts";
 import { fitterFollower } from "./transfer.ts";
 import type { Configuration, EntryId, Role } from "./types.ts";
@@ -60,7 +60,7 @@ function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgre
       inflightMessages: follower.inflightMessages,
       inflightBytes: follower.inflightBytes,
       lastContactMs: follower.lastContactMs,
-      admitted: counts(state, peer),
+      admitted: countsForQuorum(state, peer),
       diskLow: follower.diskLow,
       handicap: follower.handicap,
     });

@@ -4,7 +4,7 @@ import { FIT, handicapText, hasCause, mayTakeOver } from "./handicap.ts";
 import type { TimeoutNow } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import {
-  counts,
+  countsForQuorum,
   diskStalled,
   handicapOf,
   hasQuorum,
@@ -94,7 +94,7 @@ function obstacle(
   follower: Progress | undefined,
 ): string | undefined {
   if (follower === undefined) return `${peer} is not another voter`;
-  if (!membershipOf(state).voters.includes(peer) || !counts(state, peer))
+  if (!membershipOf(state).voters.includes(peer) || !countsForQuorum(state, peer))
     return `${peer} does not vote`;
   const silentMs = state.nowMs - follower.silentSinceMs;
   if (silentMs > state.config.electionTimeoutMsMin) return `${peer} does not answer`;

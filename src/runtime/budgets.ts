@@ -15,7 +15,7 @@ import { StartingLogs } from "./starting-logs.ts";
 import { LowDisk } from "./low-disk.ts";
 import { PeerDelays } from "./peers/peer-delays.ts";
 import { PeriodicChecks } from "./periodic-checks.ts";
-import { ProcessorWatch } from "./processor-watch.ts";
+import { EventLoopMonitor } from "./processor-watch.ts";
 import { JobBudget } from "./replica/queues/job-budget.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -73,7 +73,7 @@ export class NodeBudgets {
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;
   readonly lowDisk: LowDisk;
-  readonly processor: ProcessorWatch;
+  readonly processor: EventLoopMonitor;
   readonly peerDelays: PeerDelays;
   readonly checks: PeriodicChecks;
   readonly tick: SharedTick;
@@ -95,7 +95,7 @@ export class NodeBudgets {
     this.storage = new StorageBudgets(fileSystem, this.busyLogs, limits);
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
-    this.processor = new ProcessorWatch(clock, scheduler, options.heartbeatIntervalMs);
+    this.processor = new EventLoopMonitor(clock, scheduler, options.heartbeatIntervalMs);
     this.peerDelays = new PeerDelays(clock);
     this.checks = new PeriodicChecks(scheduler);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);

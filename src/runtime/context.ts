@@ -3,7 +3,7 @@ import type { FatalError } from "../common/errors.ts";
 import type { FrameBlock } from "../common/frame.ts";
 import type { CompressionType } from "../common/limits.ts";
 import type { LogId, LogRef } from "../common/log-id.ts";
-import type { Moment, Reach } from "../common/moments.ts";
+import type { Moment, FailpointHook } from "../common/moments.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { Effect, RaftEvent, RaftStatus } from "../raft/index.ts";
@@ -17,10 +17,10 @@ import type { BudgetOptions, NodeBudgets } from "./budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
-import type { LinkWatch } from "./peers/link-watch.ts";
+import type { SlowLinkDetector } from "./peers/link-watch.ts";
 import type { Problem } from "./problems.ts";
 import type { EmbeddedState } from "./replica/embedded-state.ts";
-import type { Neighbour } from "./replica/holds/consumers.ts";
+import type { SiblingLog } from "./replica/holds/consumers.ts";
 import type { Timeouts, TimeoutsContext } from "./replica/timeouts.ts";
 import type { SharedTick } from "./shared-tick.ts";
 import type { Tracer } from "./tracer.ts";
@@ -134,7 +134,7 @@ export interface LogContext extends Surroundings {
   /** The observer of {@link NodePorts}, bound to this log. */
   readonly observe?: ((unstarted: RaftStatus) => StepObserver) | undefined;
   /** The hook for failpoints in tests (`atMoment` of {@link NodePorts}), bound to this log. */
-  readonly reach?: Reach | undefined;
+  readonly reach?: FailpointHook | undefined;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
   /** The resources that all logs of the node share. */
@@ -147,7 +147,7 @@ export interface LogContext extends Surroundings {
   /** Returns why this node cannot read the existing log `id`, or undefined if it can. */
   readonly whyUnreadable: (id: LogId) => string | undefined;
   /** Returns this node's copy of the log `id`, or undefined if that log is not open. */
-  readonly neighbour: (id: LogId) => Neighbour | undefined;
+  readonly neighbour: (id: LogId) => SiblingLog | undefined;
   /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
   /**
@@ -183,7 +183,7 @@ export interface LogPolicy {
 }
 
 interface DefaultLog {
-  readonly link: LinkWatch;
+  readonly link: SlowLinkDetector;
   readonly members: ClusterMembers;
   /**
    * The boot id that connections present for all logs. A log with its own id would look like a new

@@ -12,7 +12,7 @@ import { ClusterMembers } from "./cluster-members.ts";
 import type { LogPolicy, LogContext, NodeOptions, NodePorts } from "./context.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
-import { immediateTimeouts, TimeoutsInTurns } from "./replica/timeouts.ts";
+import { immediateTimeouts, StaggeredTimeouts } from "./replica/timeouts.ts";
 import type { SharedTick } from "./shared-tick.ts";
 import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
 
@@ -118,7 +118,7 @@ function choicesForNamedLog(ports: NodePorts, { budgets, closed, logRef }: LogPa
       managesCluster: false,
       pathPrefix: `${LOGS_DIRECTORY}/${logRef.id}/`,
       tick,
-      timeouts: (context, isReady) => new TimeoutsInTurns(context, isReady),
+      timeouts: (context, isReady) => new StaggeredTimeouts(context, isReady),
       // After a restart, a third of all logs want a transfer at once. A transfer can wait, but an
       // election cannot, so transfers are skipped while syncs are waiting.
       handOver: (transfer) =>

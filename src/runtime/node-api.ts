@@ -90,7 +90,7 @@ export interface NodeApi {
    * Returns the log with this id.
    * @throws LogError LOG_NOT_FOUND if it is deleted, UNAVAILABLE while it is not open on this node
    */
-  of(id: LogId): LogApi;
+  logById(id: LogId): LogApi;
   /** Returns the log with this name, or undefined if this node has not tried to open it yet. */
   named(name: string): LogApi | undefined;
   /** Returns the logs of this node, the default log first. Some may be closed as corrupt. */

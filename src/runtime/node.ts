@@ -18,7 +18,7 @@ import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { LocalLog, type LogHost } from "./local-log.ts";
 import { asFatal } from "./log-context.ts";
 import { CatalogueChanges } from "./logs/catalogue-changes.ts";
-import { type ClosedLog, maySpareVote } from "./logs/closed-log.ts";
+import { type ClosedLog, canBecomeNonVoter } from "./logs/closed-log.ts";
 import { LogMembers } from "./logs/log-members.ts";
 import { NamedLogs } from "./logs/named-logs.ts";
 import { RemoteEraser } from "./logs/remote-eraser.ts";
@@ -27,8 +27,8 @@ import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
-import { OldCopyWatch } from "./peers/old-copy.ts";
-import { runsLate } from "./peers/peer-delays.ts";
+import { OldCopyDetector } from "./peers/old-copy.ts";
+import { isEventLoopBusy } from "./peers/peer-delays.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import type { Leadership } from "./replica/leadership.ts";
 import type { ProcessorLoad } from "./processor-watch.ts";
@@ -118,7 +118,7 @@ export class LogNode implements NodeApi {
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
       ...logOptions(options, budgets),
       diskForgot: (reason) => this.#diskForgot(reason),
-      maySpareVote: () => maySpareVote(this.#default),
+      canBecomeNonVoter: () => canBecomeNonVoter(this.#default),
     });
     this.#named = new NamedLogs(host, this.#default, directories);
     this.#members = new LogMembers(this.#default, this.#named);
@@ -203,7 +203,7 @@ export class LogNode implements NodeApi {
     return id === DEFAULT_LOG.id ? this.#default : this.#named.find(id);
   }
 
-  of(id: LogId): LogApi {
+  logById(id: LogId): LogApi {
     return this.find(id) ?? this.#named.get(id);
   }
 
@@ -245,7 +245,7 @@ export class LogNode implements NodeApi {
 
   problemsOfPeer(nodeId: NodeId): readonly Problem[] {
     const lostShare = this.#context.budgets.peerDelays.lostShare(nodeId) ?? 0;
-    return problemsOf({ processorShort: runsLate(lostShare) ? lateText(lostShare) : undefined });
+    return problemsOf({ processorShort: isEventLoopBusy(lostShare) ? lateText(lostShare) : undefined });
   }
 
   whyNotReady(): string | undefined {
@@ -384,7 +384,7 @@ export class LogNode implements NodeApi {
     const { tracer, members } = this.#context;
     const { peerHandler, validation } = this.#default;
     const { authenticates = false } = this.#ports.transport;
-    const oldCopy = new OldCopyWatch(this.#default, authenticates, (evidence) =>
+    const oldCopy = new OldCopyDetector(this.#default, authenticates, (evidence) =>
       this.#retire(evidence),
     );
     return {

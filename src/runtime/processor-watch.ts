@@ -59,7 +59,7 @@ export interface ProcessorLoad {
  * this delay to tell its own slowness from a fault of its peers
  * (docs/internals/raft.md#a-slow-processor). No safety rule depends on these measurements.
  */
-export class ProcessorWatch implements ProcessorLoad {
+export class EventLoopMonitor implements ProcessorLoad {
   delayMs = 0;
   isShort = false;
   /** The total time by which the node's events have been delayed since its start. */

@@ -1,5 +1,5 @@
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
-import { namingLog } from "../common/log-hints.ts";
+import { withLogFlag } from "../common/log-hints.ts";
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
@@ -105,7 +105,7 @@ export class Tracer {
 function withLogOption(facts: TraceFacts, log: string | undefined): TraceFacts {
   const named = { ...facts };
   for (const [key, fact] of Object.entries(facts))
-    if (typeof fact === "string") named[key] = namingLog(fact, log);
+    if (typeof fact === "string") named[key] = withLogFlag(fact, log);
   return named;
 }
 

@@ -27,7 +27,7 @@ const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
   }),
 );
 
-export const NEEDS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAMED_NEEDS]);
+export const REQUIRED_RIGHTS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAMED_NEEDS]);
 
 /**
  * The call that is logged only once per connection, because a backup makes it thousands of times.
@@ -86,7 +86,7 @@ interface AccessOptions {
 export class AccessControl implements PortGuard {
   rules: AccessRules | undefined;
   /** The node, which maps log ids to names. It is set when the node's port opens. */
-  node: Pick<NodeApi, "of" | "defaultLog"> | undefined;
+  node: Pick<NodeApi, "logById" | "defaultLog"> | undefined;
   readonly #options: AccessOptions;
   /** For each connection, the calls that are logged only once and have already been logged. */
   readonly #logged = new WeakMap<Connection, Set<string>>();
@@ -105,7 +105,7 @@ export class AccessControl implements PortGuard {
     const { rights, fault } = this.#identify(call);
     const named = NAMED_NEEDS.get(call.path);
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
-    const need = NEEDS.get(call.path) ?? "any";
+    const need = REQUIRED_RIGHTS.get(call.path) ?? "any";
     if (log !== DEFAULT_LOG_NAME && rights.length > 0)
       return grants(rights, need, log) ? undefined : denied(need, log);
     if (suffice(rights, need, nameOf(call))) return undefined;
@@ -153,7 +153,7 @@ export class AccessControl implements PortGuard {
    */
   ended(call: GuardedCall, result: string, log?: string): void {
     const { path, connection } = call;
-    if (NEEDS.get(path) !== "admin") return;
+    if (REQUIRED_RIGHTS.get(path) !== "admin") return;
     const { identity } = this.#identify(call);
     const name = nameOf(call);
     // Denied calls are also logged only once, so that a caller without rights cannot flood the log.
@@ -182,7 +182,7 @@ export class AccessControl implements PortGuard {
 
   #withName(logId: LogId): Pick<AdminAction, "log" | "logId"> {
     try {
-      return this.node === undefined ? { logId } : { log: this.node.of(logId).name, logId };
+      return this.node === undefined ? { logId } : { log: this.node.logById(logId).name, logId };
     } catch {
       // The log is deleted or not yet open here.
       return { logId };
@@ -195,7 +195,7 @@ export class AccessControl implements PortGuard {
     const logId = logIdIn(call.headers[LOG_ID_KEY]);
     if (logId instanceof LogError) return logId;
     try {
-      const name = this.node?.of(logId).name ?? "";
+      const name = this.node?.logById(logId).name ?? "";
       if (grants(rights, need, name)) return undefined;
       return denied(need, grants(rights, "any", name) ? name : undefined);
     } catch (thrown) {

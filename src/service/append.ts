@@ -6,7 +6,7 @@ import type {
   AppendAck,
   AppendBatch,
   Expectation,
-  Settle,
+  AppendCallback,
 } from "../runtime/replica/appends/append-api.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { accept, isOwnError, type ServerDuplex, visibleError } from "../wire/call-network.ts";
@@ -54,7 +54,7 @@ export async function delayLimit({ log }: ServiceContext): Promise<DelayLimitRes
 }
 
 /** Appends the batch. If the replica is not ready, `settle` receives the error like any other. */
-export function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: Settle): void {
+export function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: AppendCallback): void {
   let replica: ReplicaApi;
   try {
     replica = log.replica();
@@ -268,7 +268,7 @@ class AppendStream {
     const span = continueSpan?.(traceparent, log.name);
     const release = this.#pending.reserve(batch, this.#share);
     const waiting = { sequence, recordCount, bytes: batch.length, span, release };
-    const settle: Settle = (result) => this.#answer(waiting, result);
+    const settle: AppendCallback = (result) => this.#answer(waiting, result);
     try {
       proposals.append({ payload: batch, recordCount, producer, expect, span }, settle);
     } catch (thrown) {

@@ -12,7 +12,7 @@ const MAX_TAIL_LAG_MS = 2000;
  * Ends the calls that need a leader, such as linearizable tails, when this node has no leader or
  * lags behind it. Their clients then move to another node, and do not wait here in silence.
  */
-export class FollowerWatch {
+export class FollowerMonitor {
   readonly #context: ServiceContext;
   readonly #unsubscribe: () => void;
   #cancelLeaderless: Cancel | undefined;

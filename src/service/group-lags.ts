@@ -6,7 +6,7 @@ import type { LogApi, NodeApi } from "../runtime/node-api.ts";
  */
 export async function measureLags(node: NodeApi, logs = node.logs()): Promise<void> {
   const measured = logs.map(async (log) => {
-    const readerOf = (source = log.id) => node.of(source).replica().reader;
+    const readerOf = (source = log.id) => node.logById(source).replica().reader;
     await log.recoveredReplica?.cursors.measureLags(readerOf);
   });
   await Promise.all(measured);
@@ -18,7 +18,7 @@ export async function measureLags(node: NodeApi, logs = node.logs()): Promise<vo
  */
 export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
   await log.recoveredReplica?.queues.surveySources((id = log.id) => {
-    const source = node.of(id);
+    const source = node.logById(id);
     const { reader, settings } = source.replica();
     return { reader, settings: settings.current(), segments: () => source.status().segments };
   });

@@ -130,7 +130,7 @@ export function isShown(log: LogApi, rights: readonly string[]): boolean {
  */
 export function sourceLog(node: NodeApi, id: SourceId): LogApi | undefined {
   try {
-    return node.of(id);
+    return node.logById(id);
   } catch (thrown) {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") return undefined;
     throw thrown;

@@ -118,7 +118,7 @@ export class NodeService {
 
 function contextOf(logs: ServedLogs, call: ServerCall): Received<ServiceContext> {
   try {
-    return logs.of(call.logId);
+    return logs.contextOf(call.logId);
   } catch (thrown) {
     logs.defaultContext.log.unexpected(thrown);
     return LogError.from(thrown);

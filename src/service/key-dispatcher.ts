@@ -177,7 +177,7 @@ class KeyDispatcher {
         if (key === undefined) continue;
         const from = (frame.header.baseOffset + at) as Offset;
         const to = (from + 1) as Offset;
-        for (const tails of this.#subscribers.of(keyName(key))) {
+        for (const tails of this.#subscribers.forKey(keyName(key))) {
           const range = matches.get(tails);
           if (range === undefined) matches.set(tails, { from, to });
           else range.to = to;

@@ -32,7 +32,7 @@ export class KeySubscribers<T> {
    * Returns one set of subscribers for each subscribed key or prefix that matches a key.
    * @param name the key, in the form that {@link keyName} returns
    */
-  of(name: string): ReadonlySet<T>[] {
+  forKey(name: string): ReadonlySet<T>[] {
     const ofKey = this.#ofKey.get(name);
     const found = ofKey === undefined ? [] : [ofKey];
     for (const length of this.#prefixLengths.keys()) {

@@ -265,7 +265,7 @@ export async function extendLog(
       hint: "create another log",
     });
   const log = await administeredLog(node, id, caller);
-  const replica = node.of(id).replica();
+  const replica = node.logById(id).replica();
   const { reader } = replica;
   await reader.offsets("linearizable").catch((thrown: unknown) => {
     throw unconfirmedLog(log.name, LogError.from(thrown));

@@ -3,7 +3,7 @@ import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { OpenCalls, type ServiceContext, ServiceMetrics, shuttingDown } from "./context.ts";
-import { FollowerWatch } from "./follower-watch.ts";
+import { FollowerMonitor } from "./follower-watch.ts";
 
 type Shared = Omit<ServiceContext, "log" | "calls" | "metrics">;
 
@@ -28,11 +28,11 @@ export class ServedLogs {
    * Returns the context of a log.
    * @throws LogError LOG_NOT_FOUND if the log is deleted, UNAVAILABLE while it is not open here
    */
-  of(logId: LogId): ServiceContext {
+  contextOf(logId: LogId): ServiceContext {
     // The context of the default log outlives `close`, and then ends every call itself.
     if (logId === DEFAULT_LOG.id) return this.defaultContext;
     if (this.#isClosed) throw shuttingDown();
-    const log = this.#shared.node.of(logId);
+    const log = this.#shared.node.logById(logId);
     log.deleted.throwIfAborted();
     return this.#served.get(log)?.context ?? this.#serve(log, log.registry);
   }
@@ -46,7 +46,7 @@ export class ServedLogs {
   #serve(log: LogApi, registry: NodeMetrics): ServiceContext {
     const calls = new OpenCalls();
     const context = { ...this.#shared, log, calls, metrics: new ServiceMetrics(registry, calls) };
-    const watch = new FollowerWatch(context);
+    const watch = new FollowerMonitor(context);
     const end = (reason: LogError): void => {
       this.#served.delete(log);
       watch.stop();

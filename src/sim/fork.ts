@@ -1,6 +1,6 @@
 import type { Workload } from "./clients/workload.ts";
 import type { Nemesis } from "./faults/nemesis.ts";
-import type { CutWatch } from "./observations/cut-watch.ts";
+import type { TruncationObserver } from "./observations/cut-watch.ts";
 import type { ForkedNode } from "./observations/disks-record.ts";
 import type { RunRecord } from "./observations/history.ts";
 import { appendTo, outcomeOf } from "./refusals.ts";
@@ -15,7 +15,7 @@ const MEET_MS = 15_000;
 export async function recordFork(
   { faults, simulation }: Nemesis,
   workload: Workload,
-  watch: CutWatch,
+  watch: TruncationObserver,
 ): Promise<RunRecord> {
   const { defaultLog, trace, witnesses } = simulation;
   workload.stop();

@@ -316,7 +316,7 @@ export const DEFAULT_RUN: Omit<RunOptions, "seed"> = {
 };
 
 /** Options that a test sets instead of the drawn ones. */
-export type Planted = Partial<SimulationOptions>;
+export type OptionOverrides = Partial<SimulationOptions>;
 
 /** Returns the command line that repeats the run. */
 export function replayLine({

@@ -34,7 +34,7 @@ const STEADY_MS = 6000;
  * Puts a steady load on many logs, and limits each node's CPU to about twice what the load needs.
  * Then it injects one brief disturbance, and records whether the load is served again.
  */
-export async function outlastTrigger(
+export async function runOverload(
   nemesis: Nemesis,
   workload: Workload,
 ): Promise<OverloadRecord> {

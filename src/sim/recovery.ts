@@ -1,13 +1,13 @@
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
-import { CalmWorkers } from "./clients/calm-work.ts";
+import { DrainWorkers } from "./clients/calm-work.ts";
 import { workThroughBacklog } from "./clients/groups.ts";
 import type { Workload } from "./clients/workload.ts";
 import type { Delays, Fault, Recovery } from "./observations/history.ts";
 import { isLeader, type SimHost } from "./cluster/host.ts";
 import { HEARTBEAT_INTERVAL_MS } from "./options.ts";
 import type { Backlog } from "./observations/programs-record.ts";
-import type { CalmWork } from "./observations/queues-record.ts";
+import type { DrainWork } from "./observations/queues-record.ts";
 import type { SimLog } from "./cluster/sim-log.ts";
 import type { Simulation } from "./cluster/simulation.ts";
 
@@ -61,12 +61,12 @@ export async function recoverNamedLog(
 ): Promise<Recovery> {
   const { log } = workload.operations;
   const healedMs = simulation.time.nowMs;
-  const whenTrue = async (condition: () => boolean) =>
+  const pollUntil = async (condition: () => boolean) =>
     (await simulation.runUntil(condition, LIMIT_MS)) ? simulation.time.nowMs : undefined;
   const leads = (host: SimHost) => log.isLedBy(host) && log.on(host)?.healthy === true;
-  const leaderMs = await whenTrue(() => simulation.running.some(leads));
+  const leaderMs = await pollUntil(() => simulation.running.some(leads));
   const acknowledgedMs = await appendUntilAcknowledged(simulation, workload);
-  const equalMs = await whenTrue(() => haveEqualCommits(simulation, log));
+  const equalMs = await pollUntil(() => haveEqualCommits(simulation, log));
   const states = statesOf(simulation, log);
   return { healedMs, limitMs: LIMIT_MS, leaderMs, acknowledgedMs, equalMs, states };
 }
@@ -164,11 +164,11 @@ export async function measureBacklog(
 export async function finishJobs(
   { last, operations: { simulation }, queue }: Workload,
   faults: Fault[],
-): Promise<CalmWork | undefined> {
+): Promise<DrainWork | undefined> {
   const { home } = queue ?? {};
   if (queue === undefined || home === undefined || home.log.deletedMs !== undefined)
     return undefined;
-  const workers = new CalmWorkers(queue, home);
+  const workers = new DrainWorkers(queue, home);
   let isDone = false;
   void workers.run(last, faults).then(() => (isDone = true));
   const isQuiet = () => isDone && simulation.logs.every((log) => haveEqualCommits(simulation, log));

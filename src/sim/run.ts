@@ -13,13 +13,13 @@ import { repairClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import { copyDisksOfPast } from "./faults/disk-copies.ts";
 import { recordFork } from "./fork.ts";
-import { CutWatch } from "./observations/cut-watch.ts";
-import { outlastFault } from "./lasting.ts";
+import { TruncationObserver } from "./observations/cut-watch.ts";
+import { runPermanentFault } from "./lasting.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
 import { NamedLogs } from "./named-logs.ts";
-import { ELECTION_TIMEOUT_MS_MAX, type Planted, type RunOptions } from "./options.ts";
-import { outlastTrigger } from "./overload.ts";
+import { ELECTION_TIMEOUT_MS_MAX, type OptionOverrides, type RunOptions } from "./options.ts";
+import { runOverload } from "./overload.ts";
 import type { PastKind } from "./past/kinds.ts";
 import { hasEarlyFaults } from "./past/plan.ts";
 import { playPast } from "./past/play.ts";
@@ -43,7 +43,7 @@ import {
   surviveLosses,
 } from "./refusals.ts";
 import { searchAfterLag } from "./observations/purge-search.ts";
-import { RetentionWatch } from "./observations/retention-watch.ts";
+import { RetentionObserver } from "./observations/retention-watch.ts";
 import {
   boundsOf,
   namesOf,
@@ -52,7 +52,7 @@ import {
   sealedFiles,
 } from "./observations/run-record.ts";
 import type { Simulation, SimulationEvent } from "./cluster/simulation.ts";
-import { StampWatch } from "./observations/stamp-watch.ts";
+import { TimestampObserver } from "./observations/stamp-watch.ts";
 
 /** The cluster has this time to form before the first fault, in seven of eight simulations. */
 const FORMING_MS = 10_000;
@@ -110,13 +110,13 @@ export interface RunResult {
  */
 export async function runSimulation(
   options: RunOptions,
-  planted: Planted = {},
+  planted: OptionOverrides = {},
   watch: (simulation: Simulation) => void = () => undefined,
 ): Promise<RunResult> {
   const simulation = createSimulation(options, planted);
   const maintenance = simulation.options.maintenance === true;
   const rareStates = new RareStates(simulation);
-  const cutWatch = new CutWatch(simulation);
+  const cutWatch = new TruncationObserver(simulation);
   copyDisksOfPast(simulation);
   watch(simulation);
   for (const host of simulation.members) simulation.start(host);
@@ -124,8 +124,8 @@ export async function runSimulation(
   const { calls, operations } = workload;
   rareStates.watchClients(operations);
   const samples = sampleBounds(simulation);
-  const retention = new RetentionWatch(simulation);
-  const stamps = new StampWatch(simulation);
+  const retention = new RetentionObserver(simulation);
+  const stamps = new TimestampObserver(simulation);
   simulation.watchers.push(...(maintenance ? [retention] : []), stamps);
   const nemesis = await beginFaults(workload, options);
   rareStates.watchFaults(nemesis.faults);
@@ -217,8 +217,8 @@ async function endureFaults(
   await nemesis.simulation.runFor(last === undefined ? faultsMs : faultsMs * RANDOM_FAULTS_SHARE);
   nemesis.stop();
   if (last === undefined) return {};
-  if (last.trigger === true) return { overload: await outlastTrigger(nemesis, workload) };
-  return { progress: await outlastFault(nemesis, workload) };
+  if (last.trigger === true) return { overload: await runOverload(nemesis, workload) };
+  return { progress: await runPermanentFault(nemesis, workload) };
 }
 
 function resultOf(

@@ -143,7 +143,7 @@ export function stepByStep(step: () => boolean): Promise<void> {
 const nextTurn = setImmediate;
 
 /** Lets the machine's event loop run timers, signal handlers and messages of other threads. */
-export function letMachineTurn(): Promise<void> {
+export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     nextTurn(resolve);
   });

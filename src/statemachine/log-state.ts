@@ -27,7 +27,7 @@ import {
 } from "./holds.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
 import { isCursorControl, CursorTable, namesFields, namesOfFields } from "./cursors.ts";
-import { keepsLess, nextPurge, type PurgeMark, purgeOfFields } from "./purge.ts";
+import { purgesMore, nextPurge, type PurgeMark, purgeOfFields } from "./purge.ts";
 import { isQueueControl } from "./queue-controls.ts";
 import { queuesImage, queuesOfImage } from "./queue-image.ts";
 import { QueueTable } from "./queues.ts";
@@ -36,12 +36,12 @@ import {
   remoteFields,
   remoteOfFields,
   type RemoteSegments,
-  switched,
+  applyRemoteSetting,
   trimmed,
 } from "./remote-segments.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
-const NO_SNAPSHOT: SnapshotMark = { index: LogIndex(0), timestamp: 0 };
+const NO_SNAPSHOT_MARK: SnapshotMark = { index: LogIndex(0), timestamp: 0 };
 
 /** Lookups by time treat everything before the oldest of these periods as one period. */
 const MAX_PERIODS = 100;
@@ -81,7 +81,7 @@ export class LogState {
   #appliedIndex = LogIndex(0);
   #highWatermark = Offset(0);
   #logStartOffset = Offset(0);
-  #snapshot = NO_SNAPSHOT;
+  #snapshot = NO_SNAPSHOT_MARK;
   #purge: PurgeMark | undefined;
   #isPurgeOutdated = false;
   #settings: LogSettings | undefined;
@@ -124,7 +124,7 @@ export class LogState {
    * The point up to which the cleanup policy may delete or compact segments. Its index is 0 before
    * the first snapshot.
    */
-  get snapshot(): SnapshotMark {
+  get snapshotMark(): SnapshotMark {
     return this.#snapshot;
   }
 
@@ -254,9 +254,9 @@ export class LogState {
     if (control.control === "version") this.#reachVersion(control.version);
     if (control.control === "settings") {
       this.#holds = holdsUnder(this.#holds, control.settings, this.#settings === undefined);
-      this.#isPurgeOutdated ||= keepsLess(control.settings, this.#settings);
+      this.#isPurgeOutdated ||= purgesMore(control.settings, this.#settings);
       this.#settings = control.settings;
-      this.#remote = switched(this.#remote, control.settings.remoteStorageEnable, index);
+      this.#remote = applyRemoteSetting(this.#remote, control.settings.remoteStorageEnable, index);
     }
     if (
       control.control === "upload" ||

@@ -44,7 +44,7 @@ export function nextPurge(
 }
 
 /** Whether a purge under `next` may remove records that one under `before` had to keep. */
-export function keepsLess(next: LogSettings, before: LogSettings = next): boolean {
+export function purgesMore(next: LogSettings, before: LogSettings = next): boolean {
   return (
     next.minCompactionLagMs < before.minCompactionLagMs ||
     next.deleteRetentionMs < before.deleteRetentionMs ||

@@ -67,14 +67,14 @@ export interface Release extends Faults {
 }
 
 /** The ways in which a job is closed. A job is `lost` if retention or a restore deleted it. */
-export const CLOSINGS = ["finished", "deadLetters", "dropped", "lost", "compacted"] as const;
-export type Closing = (typeof CLOSINGS)[number];
+export const CLOSE_REASONS = ["finished", "deadLetters", "dropped", "lost", "compacted"] as const;
+export type CloseReason = (typeof CLOSE_REASONS)[number];
 
 /**
  * A dead-letter log, to which a queue copies the jobs that have failed for good. `end` is the
  * offset after the last job that the queue has copied there.
  */
-export interface LetterLog {
+export interface DeadLetterLog {
   readonly log: LogId;
   readonly end: number;
 }
@@ -112,12 +112,12 @@ export interface Deal extends Opening {
   readonly control: "deal";
   readonly id: number;
   /** The offsets of the open jobs that are closed, by the way in which they are closed. */
-  readonly close: Readonly<Partial<Record<Closing, readonly number[]>>>;
+  readonly close: Readonly<Partial<Record<CloseReason, readonly number[]>>>;
   /**
    * The end offsets of the dead-letter logs, which receive the jobs that have failed for good. A
    * restore from a backup uses them to tell whether some of those jobs are missing.
    */
-  readonly letters?: readonly LetterLog[] | undefined;
+  readonly letters?: readonly DeadLetterLog[] | undefined;
   readonly release: readonly Release[];
   readonly give: readonly { readonly holder: Holder; readonly offsets: readonly number[] }[];
   /** The earliest time at which the rate limit lets the next job start. It may be fractional. */
@@ -189,11 +189,11 @@ function isDeal(fields: JsonFields): fields is JsonFields & Deal {
   const isAssignment = (assignment: unknown): boolean =>
     isPlainObject(assignment) && isHolder(assignment["holder"]) && areCounts(assignment["offsets"]);
   const isClosing = ([closing, offsets]: [string, unknown]): boolean =>
-    CLOSINGS.some((known) => known === closing) && areCounts(offsets);
+    CLOSE_REASONS.some((known) => known === closing) && areCounts(offsets);
   if (!isCount(id) || !isOpening(fields) || !Number.isFinite(nextStartMs) || resume !== true)
     return false;
   if (!isPlainObject(close) || !Object.entries(close).every(isClosing)) return false;
-  if (!areLetterLogs(letters)) return false;
+  if (!areDeadLetterLogs(letters)) return false;
   if (!Array.isArray(release) || !release.every(isRelease)) return false;
   return Array.isArray(give) && give.every(isAssignment);
 }
@@ -233,7 +233,7 @@ export function isHolder(value: unknown): value is Holder {
   return areCounts([id, leaseMs, maxAttempts]) && isOptionalLog(deadLetters);
 }
 
-export function areLetterLogs(value: unknown): value is readonly LetterLog[] {
+export function areDeadLetterLogs(value: unknown): value is readonly DeadLetterLog[] {
   const isLetterLog = (one: unknown): boolean =>
     isPlainObject(one) && isOptionalLog(one["log"] ?? null) && isCount(one["end"]);
   return Array.isArray(value) && value.every(isLetterLog);

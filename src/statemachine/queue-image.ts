@@ -5,9 +5,9 @@ import { isCount, isPlainObject, type JsonFields } from "../common/json-fields.t
 import { JOB_ROW_BYTES, type OpenJob, OpenJobs, UNKNOWN_KEY } from "./open-jobs.ts";
 import {
   areCounts,
-  areLetterLogs,
+  areDeadLetterLogs,
   areSettings,
-  CLOSINGS,
+  CLOSE_REASONS,
   isDefinition,
   isHolder,
   isRelease,
@@ -79,7 +79,7 @@ export function queuesOfImage(value: unknown, rows: Uint8Array): QueueTable | un
 function queueOf(fields: JsonFields, jobs: OpenJobs): Queue | undefined {
   const { deadLetterLogs, definition, id, next, stopped, totals } = fields;
   if (!isDefinition(definition) || !isCount(id) || !isCount(next)) return undefined;
-  if (!areLetterLogs(deadLetterLogs)) return undefined;
+  if (!areDeadLetterLogs(deadLetterLogs)) return undefined;
   if (typeof stopped !== "boolean" || !areTotals(totals)) return undefined;
   const { nextStartMs = 0, secret, settings = firstSettings(definition) } = fields;
   if (typeof nextStartMs !== "number" || !areSettings(settings)) return undefined;
@@ -104,6 +104,6 @@ function isOpenJob(value: unknown): value is Omit<OpenJob, "keyHash"> {
 }
 
 function areTotals(value: unknown): value is QueueTotals {
-  const names = [...CLOSINGS, "failedAttempts"];
+  const names = [...CLOSE_REASONS, "failedAttempts"];
   return isPlainObject(value) && areCounts(names.map((name) => value[name]));
 }

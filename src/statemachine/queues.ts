@@ -15,10 +15,10 @@ import {
   UNKNOWN_KEY,
 } from "./open-jobs.ts";
 import {
-  type Closing,
-  CLOSINGS,
+  type CloseReason,
+  CLOSE_REASONS,
   type Deal,
-  type LetterLog,
+  type DeadLetterLog,
   type Opening,
   type QueueControl,
   type QueueDefinition,
@@ -35,7 +35,7 @@ import {
 const REMEMBERED_DEAD_LETTER_LOGS = 8;
 
 /** How many jobs were closed in each way, and how many attempts have failed. */
-export type QueueTotals = Record<Closing | "failedAttempts", number>;
+export type QueueTotals = Record<CloseReason | "failedAttempts", number>;
 
 interface QueueState {
   /** No other queue of the log ever has this id. */
@@ -51,7 +51,7 @@ interface QueueState {
   secret: StoredText | undefined;
   readonly totals: QueueTotals;
   /** The dead-letter logs that the workers of this queue have used. */
-  deadLetterLogs: readonly LetterLog[];
+  deadLetterLogs: readonly DeadLetterLog[];
   /**
    * Whether the queue waits for an operator, because its source log has lost records that the queue
    * had already read. A restore from a backup or a rescue of the cluster can cause that.
@@ -226,7 +226,7 @@ function shift(queue: QueueState, jumpMs: number): void {
 
 function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   const { jobs, totals } = queue;
-  for (const closing of CLOSINGS)
+  for (const closing of CLOSE_REASONS)
     for (const offset of deal.close[closing] ?? []) close(queue, closing, offset);
   for (const letters of deal.letters ?? []) rememberLetters(queue, letters);
   for (const release of deal.release) {
@@ -290,11 +290,11 @@ function nextAttempt({ attempt, step }: OpenJob): number {
   return step === "bury" ? attempt : attempt + 1;
 }
 
-function close(queue: QueueState, closing: Closing, offset: number): void {
+function close(queue: QueueState, closing: CloseReason, offset: number): void {
   if (queue.jobs.delete(offset)) queue.totals[closing]++;
 }
 
-function rememberLetters(queue: QueueState, { end, log }: LetterLog): void {
+function rememberLetters(queue: QueueState, { end, log }: DeadLetterLog): void {
   const known = queue.deadLetterLogs.find((one) => one.log === log);
   if (known !== undefined && known.end >= end) return;
   const others = queue.deadLetterLogs.filter((one) => one !== known);

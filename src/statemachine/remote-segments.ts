@@ -28,7 +28,7 @@ export interface RemoteSegments {
 type RemoteControl = Extract<Control, { control: "upload" | "uploaded" | "erased" }>;
 
 /** Applies the settings of entry `index`, which switch remote storage on or off. */
-export function switched(
+export function applyRemoteSetting(
   remote: RemoteSegments | undefined,
   enabled: boolean,
   index: LogIndex,

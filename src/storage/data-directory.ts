@@ -4,7 +4,7 @@ import { type Random, randomHex } from "../common/ports.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
 import { IDENTITY_FORMAT, initialChain, openIdentity } from "./disk/identity.ts";
-import { IDENTITY_FILE, isOurs, join, LOG_DIRECTORY } from "./disk/layout.ts";
+import { IDENTITY_FILE, isBalsaFile, join, LOG_DIRECTORY } from "./disk/layout.ts";
 import { type PairedRecord, readRecordPair, winnerOf } from "./disk/paired-record.ts";
 import { DEFAULT_SPACE_MARKS, DirectorySpace, type SpaceMarks } from "./disk/reserve.ts";
 import { StoredJournal } from "./journal/stored-journal.ts";
@@ -128,7 +128,7 @@ export function withNewDisk(identity: DiskIdentity, random: Random, forgot: stri
 }
 
 function refuseForeign(directory: string, names: readonly string[]): void {
-  const foreign = names.find((name) => !isOurs(name));
+  const foreign = names.find((name) => !isBalsaFile(name));
   if (foreign === undefined) return;
   throw new FatalError(
     "config",

@@ -37,7 +37,7 @@ const NEW_LOG_BYTES = 20 << 10;
 const NEW_LOG_INODES = 10;
 
 /** The identity that is written into the directory of a new named log. */
-export interface LogFounding {
+export interface InitialIdentity {
   readonly log: NamedIdentity;
   readonly cluster: ClusterIdentity;
 }
@@ -56,7 +56,7 @@ export interface NamedDirectoriesOptions extends LogOptions {
    * it has lost one log's files. If true, the node rejoins as if with a new disk, which costs it
    * its vote in all logs. If false, it keeps its vote and leaves that one log closed.
    */
-  readonly maySpareVote: () => boolean;
+  readonly canBecomeNonVoter: () => boolean;
 }
 
 /**
@@ -109,7 +109,7 @@ export class NamedDirectories {
     // later.
     const used = await Promise.all(ready.map((id) => this.#wasUsed(id).catch(() => true)));
     const lost = ready.filter((_, at) => used[at] === false);
-    if (lost.length > 0 && this.#options.maySpareVote()) {
+    if (lost.length > 0 && this.#options.canBecomeNonVoter()) {
       await this.#options.diskForgot(missingText(lost));
       await this.#mark(lost, "creating");
     }
@@ -157,7 +157,7 @@ export class NamedDirectories {
    * @param founding The identity for a log that is in the state `creating`.
    * @throws FatalError in the same cases as `openDataDirectory`, and if the hard state is lost.
    */
-  async open(id: LogId, founding?: LogFounding): Promise<NamedDirectory> {
+  async open(id: LogId, founding?: InitialIdentity): Promise<NamedDirectory> {
     const fileSystem = this.#fileSystem;
     const path = namedLogPath(this.#path, id);
     const notes: string[] = [];
@@ -177,7 +177,7 @@ export class NamedDirectories {
         `neither ${hardStatePair.paths.join(" nor ")} is intact, so the term and the vote are lost`,
       );
     if (stored !== undefined && (await storedJournal.isDetached({ logId: id, path }, stored))) {
-      if (!this.#options.maySpareVote())
+      if (!this.#options.canBecomeNonVoter())
         throw new CorruptionError(`${path} is a copy without its journal`);
       await this.#options.diskForgot(
         `the directory of the log ${log.name} is a copy without its journal`,
@@ -335,7 +335,7 @@ export class NamedDirectories {
   async #openIdentity(
     id: LogId,
     names: readonly string[],
-    founding: LogFounding | undefined,
+    founding: InitialIdentity | undefined,
     notes: string[],
   ): Promise<{ readonly identity: DiskIdentity; readonly log: NamedIdentity }> {
     const path = namedLogPath(this.#path, id);

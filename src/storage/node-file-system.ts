@@ -3,7 +3,7 @@ import fs from "node:fs/promises";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { broken } from "../common/assert.ts";
+import { failInvariant } from "../common/assert.ts";
 import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import {
   byteLengthOf,
@@ -206,7 +206,7 @@ export class NodeFile implements File {
     for (let written = 0; written < total; ) {
       const writing = descriptors.write(this.#fd, rest, position + written);
       const bytesWritten = await failing("write", this.path, writing);
-      if (bytesWritten === 0) broken(`a write to ${this.path} wrote nothing and reported no error`);
+      if (bytesWritten === 0) failInvariant(`a write to ${this.path} wrote nothing and reported no error`);
       written += bytesWritten;
       if (written < total) rest = chunksAfter(rest, bytesWritten);
     }
@@ -234,7 +234,7 @@ export class NodeFile implements File {
   }
 
   #check(): void {
-    if (!this.#open) broken(`${this.path} was closed`);
+    if (!this.#open) failInvariant(`${this.path} was closed`);
   }
 }
 

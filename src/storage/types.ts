@@ -216,7 +216,7 @@ export interface FaultyEntry extends EntryId {
 }
 
 /** Whether a log holds an entry that another node needs. */
-export type Possession =
+export type EntryPresence =
   | { readonly kind: "have"; readonly frame: Uint8Array }
   /** The log, including its unsynced entries, ends before the entry or has another term there. */
   | { readonly kind: "dontHave" }

@@ -1,4 +1,4 @@
-import { listed } from "../common/event-text.ts";
+import { joinNames } from "../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { failpointText } from "../common/moment-text.ts";
 import type { FailpointAction, MomentName } from "../common/moments.ts";
@@ -186,10 +186,10 @@ function linksText(cut: readonly Link[], nodes: readonly string[]): string {
   const reached = nodes.map((from) => nodes.filter((to) => !isCut(from, to)).join(" "));
   const groups = [...new Set(reached)];
   if (groups.join(" ").split(" ").length === nodes.length)
-    return `The network is split into ${listed(groups.map((group) => `[${group}]`))}`;
+    return `The network is split into ${joinNames(groups.map((group) => `[${group}]`))}`;
   const senders = nodes.flatMap((from) => {
     const lost = nodes.filter((to) => isCut(from, to));
-    return lost.length === 0 ? [] : [`from ${from} to ${listed(lost)}`];
+    return lost.length === 0 ? [] : [`from ${from} to ${joinNames(lost)}`];
   });
   return `The network loses all messages ${senders.join(", ")}`;
 }

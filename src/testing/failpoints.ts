@@ -1,7 +1,7 @@
 // The part of `failAt` that the simulated and the real test cluster share: its types, the checks of
 // its arguments, and the object that it returns.
 import { invalid, shownOption } from "../client/producer/append-arguments.ts";
-import { refuseMistakes } from "../client/mistakes.ts";
+import { rejectUnknownOptions } from "../client/mistakes.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName } from "../common/log-id.ts";
 import {
@@ -74,7 +74,7 @@ export function failpointRule(
   options: FailpointOptions = {},
 ): FailpointRule & { readonly timeoutMs: number } {
   checkMoment(moment);
-  refuseMistakes("cluster.failAt()", options, OPTIONS);
+  rejectUnknownOptions("cluster.failAt()", options, OPTIONS);
   const { action = "kill", log, node, skip = 0, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   if (!FAILPOINT_ACTIONS.includes(action))
     throw invalid(
@@ -201,7 +201,7 @@ export class Failpoints {
  * forgets to await `failAt` would otherwise get undefined from `.reached`, and pass without waiting
  * for the fault.
  */
-export function needingAwait<T>(arming: Promise<T>): Promise<T> {
+export function guardMissingAwait<T>(arming: Promise<T>): Promise<T> {
   return Object.defineProperty(arming, "reached", {
     get() {
       throw invalid(

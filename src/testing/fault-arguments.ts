@@ -3,7 +3,7 @@
 // INVALID_ARGUMENT, unless they say otherwise.
 import type { DiskFault } from "../chaos/disk-switch.ts";
 import { invalid, shownOption } from "../client/producer/append-arguments.ts";
-import { refuseMistakes } from "../client/mistakes.ts";
+import { rejectUnknownOptions } from "../client/mistakes.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { storedName } from "../common/partition-name.ts";
@@ -82,7 +82,7 @@ export function checkVerbOptions(
       `the options of cluster.${verb}() are ${shownOption(options)}`,
       `name one node, and give an object with some of ${Object.keys(known).join(", ")}`,
     );
-  refuseMistakes(`cluster.${verb}()`, options, known);
+  rejectUnknownOptions(`cluster.${verb}()`, options, known);
 }
 
 /**

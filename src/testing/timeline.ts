@@ -1,4 +1,4 @@
-import { eventText, listed } from "../common/event-text.ts";
+import { eventText, joinNames } from "../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { offsetsText } from "../common/moment-text.ts";
 import { printable } from "../common/printable.ts";
@@ -136,7 +136,7 @@ function textOf(line: Line, ofDefaultLog: string): string {
   const nodes = [...new Set(line.map((each) => each.node ?? ""))].sort();
   const upTo = Math.max(...line.map(({ facts }) => Number(facts["upTo"])));
   const verb = nodes.length > 1 ? "have" : "has";
-  return `${place}${listed(nodes)} ${verb} a snapshot that covers entries 1 to ${upTo}`;
+  return `${place}${joinNames(nodes)} ${verb} a snapshot that covers entries 1 to ${upTo}`;
 }
 
 /**
@@ -189,5 +189,5 @@ function gapText(lines: readonly Line[]): string {
     ...counted("failed call", "test.failure"),
   ];
   const size = lines.length === 1 ? "1 line is" : `${lines.length} lines are`;
-  return `${size} left out${parts.length === 0 ? "" : `, with ${listed(parts)}`}`;
+  return `${size} left out${parts.length === 0 ? "" : `, with ${joinNames(parts)}`}`;
 }

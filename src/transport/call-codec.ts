@@ -32,7 +32,7 @@ import type {
   SnapshotOffer,
   SnapshotRequest,
   SnapshotResponse,
-  Standing,
+  MembershipStatus,
 } from "./peer-transport.ts";
 
 /**
@@ -189,7 +189,7 @@ const STANDINGS = {
   removed: "REMOVED",
 } as const;
 
-function standingOf({ standing }: WireMeeting): Standing | undefined {
+function standingOf({ standing }: WireMeeting): MembershipStatus | undefined {
   const known = ["stranger", "unreached", "member", "removed"] as const;
   return known.find((one) => STANDINGS[one] === standing);
 }

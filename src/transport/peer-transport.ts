@@ -56,7 +56,7 @@ export function isAnswer({ type }: ReceivedMessage): boolean {
  * - `member`: It is a member, and has been reached.
  * - `removed`: The leader knows that it was removed.
  */
-export type Standing = "stranger" | "unreached" | "member" | "removed";
+export type MembershipStatus = "stranger" | "unreached" | "member" | "removed";
 
 /** The address at which the other members reach a member. */
 export interface MemberAddress {
@@ -97,7 +97,7 @@ export interface Handshake {
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
   /** The receiver's status in the sender's cluster. It is set only in answers. */
-  readonly standing?: Standing | undefined;
+  readonly standing?: MembershipStatus | undefined;
   /** Where clients reach the sender. */
   readonly clientAddress?: string | undefined;
   /** True if the sender's own log names the sender's disk. The receiver's log may be too old to. */

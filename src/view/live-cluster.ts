@@ -139,7 +139,7 @@ export class LiveCluster {
   get leader(): string | undefined {
     const pictures = [...this.#nodes.keys()].map((node) => ({
       node,
-      ...this.#scene.pictures.of(node),
+      ...this.#scene.pictures.pictureOf(node),
     }));
     const leaders = pictures.filter(({ role, process }) => role === "leader" && process === "up");
     return leaders.sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0]?.node;
@@ -287,7 +287,7 @@ class WatchedNode {
     const nowMs = this.#nowMs();
     this.#waitingSinceMs = nowMs;
     const { view } = status;
-    const { process } = this.#scene.pictures.of(nodeId);
+    const { process } = this.#scene.pictures.pictureOf(nodeId);
     // The process must have resumed before its first new event.
     if (process === "paused" || process === "unreachable") {
       const [first] = view?.events ?? [];
@@ -296,7 +296,7 @@ class WatchedNode {
     }
     if (view) this.#tellEvents(view, nowMs);
     this.#enter("up", undefined);
-    const before = this.#scene.pictures.of(nodeId);
+    const before = this.#scene.pictures.pictureOf(nodeId);
     const now = pictureOf(status, before, nowMs);
     if (nowMs - this.#answeredMs < MAX_GAP_MS) this.#tellEntries(before, now, nowMs);
     this.#scene.pictures.change(nodeId, nowMs, { ...now, isElsewhere: this.#isElsewhere });
@@ -352,7 +352,7 @@ class WatchedNode {
     const { nodeId } = this.node;
     const event = eventOf(this.#seen, process, this.#known?.wasKilled === true);
     this.#seen = process;
-    if (this.#scene.pictures.of(nodeId).process === process) return;
+    if (this.#scene.pictures.pictureOf(nodeId).process === process) return;
     this.#enteredMs = timeMs;
     const facts = { reason };
     if (event !== undefined) this.#emit({ kind: "event", timeMs, node: nodeId, event, facts });

@@ -1,5 +1,5 @@
 import { hasMajority, majorityOf } from "../common/membership.ts";
-import { listed } from "../common/event-text.ts";
+import { joinNames } from "../common/event-text.ts";
 import type {
   AppendRecord,
   EventRecord,
@@ -49,23 +49,23 @@ export class Moment {
   /** The members, and the other nodes that run or have a log. Unused spare nodes are left out. */
   get known(): readonly string[] {
     return this.nodes.filter((node) => {
-      const { lastIndex = 0, process } = this.of(node);
+      const { lastIndex = 0, process } = this.viewOf(node);
       return process === "up" || lastIndex > 0 || this.membershipOf(node) !== undefined;
     });
   }
 
-  of(node: string): NodeView {
+  viewOf(node: string): NodeView {
     return this.history.at(node, this.timeMs) ?? {};
   }
 
   get running(): readonly string[] {
-    return this.nodes.filter((node) => this.of(node).process === "up");
+    return this.nodes.filter((node) => this.viewOf(node).process === "up");
   }
 
   /** The nodes whose process has ended or does not answer. Paused nodes are not included. */
   get stopped(): readonly string[] {
     return this.nodes.filter((node) => {
-      const { process } = this.of(node);
+      const { process } = this.viewOf(node);
       return process === "down" || process === "halted" || process === "unreachable";
     });
   }
@@ -74,20 +74,20 @@ export class Moment {
   get unheard(): readonly string[] {
     const { outgoing = [], voters } = this.members;
     return [...new Set([...voters, ...outgoing])].filter(
-      (node) => (this.of(node).process ?? "unreachable") === "unreachable",
+      (node) => (this.viewOf(node).process ?? "unreachable") === "unreachable",
     );
   }
 
   /** The leader of the highest term. An older one may not know yet that it was replaced. */
   get leader(): string | undefined {
-    const leaders = this.running.filter((node) => this.of(node).role === "leader");
+    const leaders = this.running.filter((node) => this.viewOf(node).role === "leader");
     return leaders.sort((a, b) => this.termOf(b) - this.termOf(a))[0];
   }
 
   /** The leader, once it accepts appends. */
   get readyLeader(): string | undefined {
     const { leader } = this;
-    return leader !== undefined && this.of(leader).ready === true ? leader : undefined;
+    return leader !== undefined && this.viewOf(leader).ready === true ? leader : undefined;
   }
 
   /** The running nodes other than the leader. The list is empty while there is no leader. */
@@ -103,7 +103,7 @@ export class Moment {
   get members(): MembersPicture {
     const { leader, nodes } = this;
     const known = (leader === undefined ? nodes : [leader]).flatMap(
-      (node) => this.of(node).members ?? [],
+      (node) => this.viewOf(node).members ?? [],
     );
     const newest = known.sort((a, b) => b.index - a.index)[0];
     return newest === undefined || newest.voters.length === 0
@@ -128,24 +128,24 @@ export class Moment {
     const { outgoing, voters } = this.members;
     const groups = outgoing === undefined ? [voters] : [voters, outgoing];
     const needed = groups.map((voters) => {
-      const among = groups.length === 1 ? voters.length : listed(voters);
+      const among = groups.length === 1 ? voters.length : joinNames(voters);
       return `${majorityOf(voters)} of ${among}`;
     });
     return `a majority is ${needed.join(", and ")}`;
   }
 
   termOf(node: string): number {
-    return this.of(node).term ?? 0;
+    return this.viewOf(node).term ?? 0;
   }
 
   /** Last entry that any node knows to be committed. */
   get commitIndex(): number {
-    return Math.max(0, ...this.nodes.map((node) => this.of(node).commitIndex ?? 0));
+    return Math.max(0, ...this.nodes.map((node) => this.viewOf(node).commitIndex ?? 0));
   }
 
   /** Committed records since the beginning of the log. */
   get records(): number {
-    return Math.max(0, ...this.nodes.map((node) => this.of(node).highWatermark ?? 0));
+    return Math.max(0, ...this.nodes.map((node) => this.viewOf(node).highWatermark ?? 0));
   }
 
   /** Whether all members run and have the committed entries. */
@@ -155,7 +155,7 @@ export class Moment {
     return (
       this.readyLeader !== undefined &&
       members.every((node) => this.running.includes(node)) &&
-      members.every((node) => (this.of(node).commitIndex ?? 0) >= enough)
+      members.every((node) => (this.viewOf(node).commitIndex ?? 0) >= enough)
     );
   }
 
@@ -170,7 +170,7 @@ export class Moment {
   /** A node that was cut off while it led, and has entries that it could not commit. */
   get strandedLeader(): string | undefined {
     return this.running.find((node) => {
-      const { lastIndex = 0, commitIndex = 0, term } = this.of(node);
+      const { lastIndex = 0, commitIndex = 0, term } = this.viewOf(node);
       const hasLed = this.history
         .rolesOf(node)
         .some((period) => period.role === "leader" && period.term === term);
@@ -186,7 +186,7 @@ export class Moment {
 
   /** Sealed segments of `node`, oldest first. */
   sealedOf(node: string): NonNullable<NodeView["segments"]> {
-    return this.of(node).segments?.filter(({ state }) => state === "sealed") ?? [];
+    return this.viewOf(node).segments?.filter(({ state }) => state === "sealed") ?? [];
   }
 
   /**
@@ -194,7 +194,7 @@ export class Moment {
    * such windows.
    */
   windowOf(node: string): InflightWindow | undefined {
-    const { maxInflightMessages: size, peers, lastIndex = 0 } = this.of(this.leader ?? "");
+    const { maxInflightMessages: size, peers, lastIndex = 0 } = this.viewOf(this.leader ?? "");
     const peer = peers?.find((one) => one.node === node);
     if (size === undefined || peer === undefined) return undefined;
     const { inflightMessages: used, nextIndex } = peer;
@@ -209,7 +209,7 @@ export class Moment {
 
   /** Returns the term of an entry on a node, or undefined if the node's log lacks the entry. */
   termAt(node: string, index: number): number | undefined {
-    const { terms = [], lastIndex = 0 } = this.of(node);
+    const { terms = [], lastIndex = 0 } = this.viewOf(node);
     return index > lastIndex ? undefined : terms.findLast(([first]) => first <= index)?.[1];
   }
 

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { foreignSite, isThisMachine } from "../common/address.ts";
+import { crossSiteRefusal, isThisMachine } from "../common/address.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { Overview } from "../common/scene/overview.ts";
 import {
@@ -212,7 +212,7 @@ export class ViewServer {
   async #route(request: IncomingMessage, response: ServerResponse): Promise<void> {
     normalizeTarget(request);
     const { method = "", headers, url = "/" } = request;
-    const foreign = foreignSite(headers, "http", isThisMachine);
+    const foreign = crossSiteRefusal(headers, "http", isThisMachine);
     if (foreign !== undefined) throw new RequestError(foreign.status, foreign.message);
     const [path = "/", search] = url.split("?", 2);
     const file = path === "/" ? "index.html" : path.slice(1);

@@ -2,7 +2,7 @@ import {
   EVENT_TEXTS,
   eventText,
   type EventTexts,
-  listed,
+  joinNames,
   RECOVERING,
   readsText,
   text as factText,
@@ -339,7 +339,7 @@ export function wordsOf(
   nowMs = Infinity,
 ): { readonly names: string; readonly text: string } {
   const names = nodes.filter(({ timeMs }) => timeMs <= nowMs).map(({ node }) => node);
-  return { names: listed(names.sort()), text: names.length > 1 ? plural(text) : text };
+  return { names: joinNames(names.sort()), text: names.length > 1 ? plural(text) : text };
 }
 
 const PLURALS: Readonly<Record<string, string>> = {
@@ -377,7 +377,7 @@ export function headlineOf(history: SceneHistory, nowMs: number): string {
     corruptEverywhere(moment) ??
     (leader === undefined ? withoutLeader(moment) : withLeader(moment, leader));
   const believers = running
-    .filter((node) => node !== leader && moment.of(node).role === "leader")
+    .filter((node) => node !== leader && moment.viewOf(node).role === "leader")
     .map((node) => `${node} still believes that it leads term ${moment.termOf(node)}.`);
   return [start, ...missing, ...change, ...believers].join(" ");
 }
@@ -385,10 +385,10 @@ export function headlineOf(history: SceneHistory, nowMs: number): string {
 /** Nodes that all lack an entry elect one leader after another, and none of them can go on. */
 function corruptEverywhere(moment: Moment): string | undefined {
   const { running } = moment;
-  const [index, ...others] = running.map((node) => moment.of(node).firstFaulty);
+  const [index, ...others] = running.map((node) => moment.viewOf(node).firstFaulty);
   const isEverywhere = index !== undefined && others.every((other) => other === index);
   if (!isEverywhere || !moment.isMajority(running)) return undefined;
-  return `Stopped: entry ${index} is corrupt on ${listed(running)}.`;
+  return `Stopped: entry ${index} is corrupt on ${joinNames(running)}.`;
 }
 
 function withoutLeader(moment: Moment): string {
@@ -397,15 +397,15 @@ function withoutLeader(moment: Moment): string {
     return moment.isMajority([...running, ...unheard])
       ? "No majority answers."
       : "No majority runs: nothing can be appended.";
-  const candidate = running.find((node) => moment.of(node).role?.endsWith("andidate"));
+  const candidate = running.find((node) => moment.viewOf(node).role?.endsWith("andidate"));
   if (candidate === undefined) return "No leader yet.";
-  const { role, term } = moment.of(candidate);
+  const { role, term } = moment.viewOf(candidate);
   const asks = role === "candidate" ? `is a candidate in term ${term}` : ASKS;
   return `No leader: ${candidate} ${asks}.`;
 }
 
 function withLeader(moment: Moment, leader: string): string {
-  const { commitIndex, firstFaulty, ready, term } = moment.of(leader);
+  const { commitIndex, firstFaulty, ready, term } = moment.viewOf(leader);
   const leads = `${leader} leads term ${term}`;
   const cut = moment.history.cutLinksAt(moment.timeMs);
   const reached = moment.running.filter(
@@ -421,7 +421,7 @@ function withLeader(moment: Moment, leader: string): string {
   if (commitIndex === undefined) return `${leads}.`;
   // Use the highest commit index of any node. In a student's own Raft, a leader may append no entry
   // at the start of its term, so its own commit index can be behind another node's.
-  const count = Math.max(...moment.running.map((node) => moment.of(node).commitIndex ?? 0));
+  const count = Math.max(...moment.running.map((node) => moment.viewOf(node).commitIndex ?? 0));
   return `${leads}. ${count} ${count === 1 ? "entry is" : "entries are"} committed.`;
 }
 
@@ -432,17 +432,17 @@ function changeOf({ members }: Moment): readonly string[] {
   const { outgoing, voters } = members;
   if (outgoing === undefined) return [];
   return [
-    `The voters change from ${listed(outgoing)} to ${listed(voters)}: ` +
+    `The voters change from ${joinNames(outgoing)} to ${joinNames(voters)}: ` +
       "until that is committed, a majority of each is needed.",
   ];
 }
 
 /** Returns sentences such as `n1 and n3 are down.` and `n2 is paused.` */
 function missingOf(moment: Moment, nodes: readonly string[]): readonly string[] {
-  const stateOf = (node: string) => moment.of(node).process ?? "not known yet";
+  const stateOf = (node: string) => moment.viewOf(node).process ?? "not known yet";
   const states = new Set(nodes.map(stateOf).filter((state) => state !== "up"));
   return [...states].map((state) => {
     const names = nodes.filter((node) => stateOf(node) === state);
-    return `${listed(names)} ${names.length === 1 ? "is" : "are"} ${state}.`;
+    return `${joinNames(names)} ${names.length === 1 ? "is" : "are"} ${state}.`;
   });
 }

@@ -121,7 +121,7 @@ class TestScene {
     else if (event === "job.dealt")
       this.records.push({ kind: "event", timeMs, node, event, facts });
     else if (!SILENT.has(event)) this.#scene.add({ timeMs, node, term, event, facts });
-    pictures.change(node, timeMs, positionsAfter(happened, pictures.of(node)));
+    pictures.change(node, timeMs, positionsAfter(happened, pictures.pictureOf(node)));
     if (!this.#isSimulated) this.#infer(happened, node);
     if (event === "append.stamped" || event === "append.followerSynced")
       this.#addBatch(happened, node);
@@ -134,7 +134,7 @@ class TestScene {
   #addBatch({ timeMs, facts }: RunEvent, node: string): void {
     const { pictures } = this.#scene;
     const [index, baseOffset] = [Number(facts["index"]), Number(facts["offset"])];
-    const last = pictures.of(node).batches?.at(-1);
+    const last = pictures.pictureOf(node).batches?.at(-1);
     const firstIndex = (last?.lastIndex ?? 0) + 1;
     const nextOffset = last === undefined ? 0 : last.baseOffset + last.recordCount;
     const between = { firstIndex, lastIndex: index - 1, baseOffset, recordCount: 0 };
@@ -160,7 +160,7 @@ class TestScene {
     if (node !== undefined && facts["isWiped"] === true) pictures.change(node, timeMs, EMPTY_LOG);
     if (node === undefined || process === undefined) return;
     // The end of a pause does not revive a node that was killed meanwhile.
-    if (process === "up" && pictures.of(node).process !== "paused") return;
+    if (process === "up" && pictures.pictureOf(node).process !== "paused") return;
     const ended = { role: undefined, ready: undefined, leaderId: undefined };
     pictures.change(node, timeMs, { process, ...(process === "down" && ended) });
   }
@@ -188,14 +188,14 @@ class TestScene {
     if (!isNoop && !event.startsWith("append.")) return;
     const { pictures } = this.#scene;
     const index = Number(facts["noopIndex"] ?? facts["index"]);
-    const { leaderId = node, term = 0 } = pictures.of(node);
-    const terms = withRun(pictures.of(leaderId).terms, index, Number(facts["term"] ?? term));
+    const { leaderId = node, term = 0 } = pictures.pictureOf(node);
+    const terms = withRun(pictures.pictureOf(leaderId).terms, index, Number(facts["term"] ?? term));
     const isCommit = isNoop || event === "append.committed";
     const isTold = isCommit && !this.#isStoppedAt(node, timeMs);
     if (isTold) this.#toldCommits.set(node, index);
     const followers = isTold ? this.#followersOf(node) : [];
     for (const each of [node, ...(isNoop ? followers : [])]) {
-      const { lastIndex = 0, durableIndex = 0 } = pictures.of(each);
+      const { lastIndex = 0, durableIndex = 0 } = pictures.pictureOf(each);
       pictures.change(each, timeMs, {
         terms,
         lastIndex: Math.max(index, lastIndex),
@@ -205,7 +205,7 @@ class TestScene {
     if (isCommit) pictures.change(node, timeMs, { commitIndex: index });
     const told = this.#toldCommits.get(leaderId) ?? 0;
     for (const each of event === "append.followerSynced" ? [node] : followers) {
-      const { lastIndex = 0, commitIndex: known = 0 } = pictures.of(each);
+      const { lastIndex = 0, commitIndex: known = 0 } = pictures.pictureOf(each);
       const commitIndex = Math.min(Math.max(known, told), lastIndex);
       pictures.change(each, timeMs, { commitIndex });
     }
@@ -224,7 +224,7 @@ class TestScene {
   /** Returns the followers of `leader` that are running and that its messages can reach. */
   #followersOf(leader: string): readonly string[] {
     return this.#nodes.filter((node) => {
-      const { process, leaderId } = this.#scene.pictures.of(node);
+      const { process, leaderId } = this.#scene.pictures.pictureOf(node);
       const isReached = process === "up" && !this.#cut.includes(`${leader}>${node}`);
       return node !== leader && leaderId === leader && isReached;
     });

@@ -29,7 +29,7 @@ export class TraceScene {
   }
 
   add({ timeMs, node, term, event, facts }: TracedEvent): void {
-    const { process = "up" } = this.pictures.of(node);
+    const { process = "up" } = this.pictures.pictureOf(node);
     const changes = CHANGES[event]?.(facts, node);
     this.pictures.change(node, timeMs, { process, ...(term > 0 && { term }), ...changes });
     this.#emit({ kind: "event", timeMs, node, term, event, facts });

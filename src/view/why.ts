@@ -1,4 +1,4 @@
-import { listed } from "../common/event-text.ts";
+import { joinNames } from "../common/event-text.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
 import { refusalText } from "./vote-refusals.ts";
@@ -28,7 +28,7 @@ class ClusterMoment extends Moment {
   readonly #cut = this.history.cutLinksAt(this.timeMs);
 
   runs(node: string): boolean {
-    return this.of(node).process === "up";
+    return this.viewOf(node).process === "up";
   }
 
   /** Whether the messages of `sender` arrive at `node`. */
@@ -49,7 +49,7 @@ class ClusterMoment extends Moment {
 
   /** Says why `other` does not answer `node`. Returns undefined if it does answer. */
   trouble(node: string, other: string): string | undefined {
-    const { process = "not known yet" } = this.of(other);
+    const { process = "not known yet" } = this.viewOf(other);
     if (process !== "up") return `${other} is ${process}.`;
     return this.reach(node, other) ? undefined : `The link between ${node} and ${other} is cut.`;
   }
@@ -75,7 +75,7 @@ function termAt({ terms = [] }: NodeView, index: number): number | undefined {
 
 function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
   const source = "src/raft/commit.ts (Raft paper, sections 5.3 and 5.4.2)";
-  const view = moment.of(node);
+  const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
   if (index < (view.firstIndex ?? 1))
     return answer(`It was committed, and a snapshot has replaced it on ${node}.`);
@@ -83,17 +83,17 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
     return answer(`${node} has no entry ${index}: its log ends with ${view.lastIndex ?? 0}.`);
   const term = termAt(view, index);
   const having = moment.nodes.filter((other) => {
-    const { durableIndex = 0, firstIndex = 1, terms } = moment.of(other);
+    const { durableIndex = 0, firstIndex = 1, terms } = moment.viewOf(other);
     // The snapshot of that node has the committed entry, which may not be this one.
     if (index < firstIndex) return index <= (view.commitIndex ?? 0);
     return (
-      durableIndex >= index && (terms === undefined || termAt(moment.of(other), index) === term)
+      durableIndex >= index && (terms === undefined || termAt(moment.viewOf(other), index) === term)
     );
   });
-  const synced = `${listed(having) || "No node"} synced it; ${moment.majorityText}.`;
+  const synced = `${joinNames(having) || "No node"} synced it; ${moment.majorityText}.`;
   const rival = moment.nodes.find((other) => {
-    const { commitIndex = 0, firstIndex = 1 } = moment.of(other);
-    const otherTerm = termAt(moment.of(other), index);
+    const { commitIndex = 0, firstIndex = 1 } = moment.viewOf(other);
+    const otherTerm = termAt(moment.viewOf(other), index);
     const hasCommitted = firstIndex <= index && index <= commitIndex;
     return hasCommitted && term !== undefined && otherTerm !== undefined && otherTerm !== term;
   });
@@ -131,7 +131,7 @@ function whyPending(moment: ClusterMoment, entry: Pending): Omit<Answer, "source
   const answer = (reason: string, facts: readonly string[] = [synced]) => ({ reason, facts });
   const { leader } = moment;
   const hasCommitted = (other: string) =>
-    index <= (moment.of(other).commitIndex ?? 0) && moment.termAt(other, index) === term;
+    index <= (moment.viewOf(other).commitIndex ?? 0) && moment.termAt(other, index) === term;
   if (moment.nodes.some(hasCommitted))
     return answer(`It is committed. ${node} has not heard of it yet.`, [
       leader === undefined
@@ -149,7 +149,7 @@ function whyPending(moment: ClusterMoment, entry: Pending): Omit<Answer, "source
     return answer(`No: ${rival} has committed another entry ${index}. ${node} loses its own.`);
   if (leader === undefined)
     return answer("No node leads, and only a leader commits.", [synced, ...withoutLeader(moment)]);
-  const { firstIndex = 1, lastIndex = 0, term: led } = moment.of(leader);
+  const { firstIndex = 1, lastIndex = 0, term: led } = moment.viewOf(leader);
   if (index < firstIndex)
     return answer(
       `An entry ${index} is committed, and a snapshot has replaced it on ${leader}. ` +
@@ -176,7 +176,7 @@ function whyPending(moment: ClusterMoment, entry: Pending): Omit<Answer, "source
 function withoutLeader(moment: ClusterMoment): readonly string[] {
   const { running, majorityText } = moment;
   if (running.length === 0) return [`No node runs; ${majorityText}.`];
-  const run = `${listed(running)} ${running.length === 1 ? "runs" : "run"}`;
+  const run = `${joinNames(running)} ${running.length === 1 ? "runs" : "run"}`;
   if (!moment.isMajority(running)) return [`Only ${run}; ${majorityText}.`];
   const canElect = running.some((node) => moment.isMajority(moment.reached(node)));
   return [canElect ? `${run}, and can elect one.` : `${run}, but none reaches a majority.`];
@@ -184,24 +184,24 @@ function withoutLeader(moment: ClusterMoment): readonly string[] {
 
 function whyLeader(moment: ClusterMoment, node: string): Answer {
   const source = "src/raft/election.ts (Raft paper, sections 5.2 and 5.4.1)";
-  const view = moment.of(node);
+  const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
   const trouble = moment.runs(node) ? undefined : `${node} is ${view.process ?? "not known yet"}.`;
   if (trouble !== undefined) return answer(trouble);
   const { leader } = moment;
   if (view.role === "leader") {
     const voters = votesFor(moment, node, view.term ?? 0);
-    const votes = voters.length === 0 ? [] : [`${listed([node, ...voters].sort())} voted for it.`];
+    const votes = voters.length === 0 ? [] : [`${joinNames([node, ...voters].sort())} voted for it.`];
     const isAlone = !moment.isMajority(moment.reached(node));
     const twin = moment.running.find(
       (other) =>
-        other !== node && moment.of(other).role === "leader" && moment.termOf(other) === view.term,
+        other !== node && moment.viewOf(other).role === "leader" && moment.termOf(other) === view.term,
     );
     if (twin !== undefined)
       return answer(`${twin} leads term ${view.term} too. That must never happen.`, votes);
     if (leader !== node)
       return answer(
-        `It only believes so. ${leader} leads term ${moment.of(leader ?? "").term}, which is ` +
+        `It only believes so. ${leader} leads term ${moment.viewOf(leader ?? "").term}, which is ` +
           `newer; ${node} steps down when it hears of it.`,
         votes,
       );
@@ -224,7 +224,7 @@ function whyLeader(moment: ClusterMoment, node: string): Answer {
   const reached = moment.reached(node);
   if (!moment.isMajority(reached))
     return answer(
-      `It reaches only ${listed(reached)}; ${moment.majorityText}.`,
+      `It reaches only ${joinNames(reached)}; ${moment.majorityText}.`,
       moment.known.flatMap((other) => moment.trouble(node, other) ?? []),
     );
   if (refusals.length > 0) return answer("Others did not vote for it.", refusals);
@@ -283,7 +283,7 @@ const SEGMENT_TEXTS: Readonly<Record<string, string>> = {
 
 function whySegment(moment: ClusterMoment, node: string, file: string): Answer {
   const source = "src/runtime/replica/maintenance/retention.ts";
-  const { segments = [], snapshotIndex = 0 } = moment.of(node);
+  const { segments = [], snapshotIndex = 0 } = moment.viewOf(node);
   const segment = segments.find((each) => each.file === file);
   if (segment === undefined) return { reason: "It does not: it was deleted.", facts: [], source };
   const { firstIndex, lastIndex, reason = "" } = segment;
@@ -299,7 +299,7 @@ function whySegment(moment: ClusterMoment, node: string, file: string): Answer {
 function whyRead(moment: ClusterMoment, node: string): Answer {
   const source = "src/raft/reads.ts (Raft thesis, section 6.4)";
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
-  const { process, appliedIndex = 0 } = moment.of(node);
+  const { process, appliedIndex = 0 } = moment.viewOf(node);
   if (process !== "up") return answer(`${node} is ${process ?? "not known yet"}.`);
   const { leader } = moment;
   if (leader === undefined)
@@ -309,11 +309,11 @@ function whyRead(moment: ClusterMoment, node: string): Answer {
     );
   if (!moment.reach(node, leader))
     return answer(`${node} asks the leader ${leader} what is committed, and does not reach it.`);
-  const { ready, commitIndex = 0, term } = moment.of(leader);
+  const { ready, commitIndex = 0, term } = moment.viewOf(leader);
   if (!moment.isMajority(moment.reached(leader)))
     return answer(
       `${leader} must hear from a majority that it still leads, and reaches only ` +
-        `${listed(moment.reached(leader))}.`,
+        `${joinNames(moment.reached(leader))}.`,
     );
   if (ready === false)
     return answer(`${leader} has not committed an entry of its term ${term} yet.`);

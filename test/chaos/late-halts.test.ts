@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { dueToRun, restartLateHalts } from "../../src/chaos/late-halts.ts";
+import { nodesToRestart, restartLateHalts } from "../../src/chaos/late-halts.ts";
 import { eventually } from "../support/until.ts";
 
 const diskFault = (untilMs) => ({ kind: "sync-error", atMs: 0, untilMs, mayHalt: ["n3"] });
@@ -12,7 +12,7 @@ it.each([
   ["it is killed", [diskFault(1), kill("n3", undefined)], []],
   ["it was only killed", [kill("n3", 1)], []],
 ])("knows whether a node should run when %s", (_when, faults, due) => {
-  expect([...dueToRun(faults)]).toEqual(due);
+  expect([...nodesToRestart(faults)]).toEqual(due);
 });
 
 it("keeps starting a node after its fault, because it may halt later", async () => {

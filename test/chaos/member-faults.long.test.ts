@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { newDiskFault, removeFault } from "../../src/chaos/member-faults.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { connect } from "../../src/client/index.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 let scratch;
 let cluster;
@@ -13,8 +13,8 @@ let client;
 
 beforeAll(async () => {
   scratch = mkdtempSync(join(tmpdir(), "balsa-member-faults-"));
-  cluster = await OwnCluster.start({ directory: scratch, segmentBytes: "64KiB", faults: true });
-  client = await connect({ endpoints: cluster.nodes.map((node) => node.client), retry: PATIENT });
+  cluster = await ProcessCluster.start({ directory: scratch, segmentBytes: "64KiB", faults: true });
+  client = await connect({ endpoints: cluster.nodes.map((node) => node.client), retry: LONG_RETRY });
   for (const name of ["a", "b", "c"]) await client.logs.create(name, {}, { ifNotExists: true });
 });
 

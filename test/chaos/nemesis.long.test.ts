@@ -1,10 +1,10 @@
 import { expect, it, vi } from "vitest";
 import { Nemesis } from "../../src/chaos/nemesis.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { parseScenario } from "../../src/chaos/scenario.ts";
 
 /** Kills nodes with almost no pause between the kills, until `stop` aborts. */
-function inject(cluster: OwnCluster, stop: AbortController): Promise<void> {
+function inject(cluster: ProcessCluster, stop: AbortController): Promise<void> {
   const faults = [{ do: "kill", node: "any", for: "1ms-2ms" }];
   const text = JSON.stringify({ summary: "No calm", calm: "1ms-2ms", faults });
   const scenario = parseScenario("test", text, "the test");
@@ -12,7 +12,7 @@ function inject(cluster: OwnCluster, stop: AbortController): Promise<void> {
 }
 
 it("lets a killed node come back before the next fault, however short the calm is", async () => {
-  await using cluster = await OwnCluster.start({ size: 1 });
+  await using cluster = await ProcessCluster.start({ size: 1 });
   const stop = new AbortController();
   const kill = cluster.kill.bind(cluster);
   const wasServing: boolean[] = [];
@@ -26,7 +26,7 @@ it("lets a killed node come back before the next fault, however short the calm i
 });
 
 it("ends although a restarted node never listens", async () => {
-  await using cluster = await OwnCluster.start({ size: 1 });
+  await using cluster = await ProcessCluster.start({ size: 1 });
   const stop = new AbortController();
   const listening = cluster.listening.bind(cluster);
   using waits = vi.spyOn(cluster, "listening").mockImplementation((nodeId, signal) => {

@@ -4,7 +4,7 @@ import {
   foreignAppends,
   NodeCalls,
   readLogOf,
-  unseenBelowStart,
+  countDeletedUnread,
 } from "../../src/chaos/node-calls.ts";
 import { reportOf } from "../../src/chaos/report.ts";
 import { LogIndex, Offset, Term } from "../../src/common/brand.ts";
@@ -92,7 +92,7 @@ describe("A log that is read back after a run", () => {
     const record = await readBack();
     expect(record.logs).toMatchObject([{ snapshotEnd: 99 }, { snapshotEnd: 99 }]);
     expect(judge(record, CHECKS).violations).toEqual([]);
-    expect(unseenBelowStart(record)).toBe(0);
+    expect(countDeletedUnread(record)).toBe(0);
   });
 
   it("cannot be checked for records that were deleted before they were read", async () => {
@@ -103,7 +103,7 @@ describe("A log that is read back after a run", () => {
     const read = { client: "r", nodeId: "n1", consistency: "local", from: 10, ...times } as const;
     const record = await readBack([{ ...read, answer }]);
     expect(unseen).not.toBe(seen);
-    expect(unseenBelowStart(record)).toBe(1);
+    expect(countDeletedUnread(record)).toBe(1);
   });
 });
 

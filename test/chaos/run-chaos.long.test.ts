@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ChaosCluster } from "../../src/chaos/cluster.ts";
 import type { RunHistory } from "../../src/chaos/history.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import type { ChaosReport } from "../../src/chaos/report.ts";
 import { judgeUnderLoad } from "../../src/chaos/run.ts";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";
@@ -159,7 +159,7 @@ describe("the verdict", () => {
 
   /** The planted fault resets all three disks to an older state, which no crash can do. */
   it("reports lost records when every disk is replaced by an older copy", async () => {
-    const cluster = await OwnCluster.start({ segmentBytes: "64KiB", faults: true });
+    const cluster = await ProcessCluster.start({ segmentBytes: "64KiB", faults: true });
     try {
       const { signal } = new AbortController();
       const options = { cluster, seed: 1, signal, log: () => {} };

@@ -3,7 +3,7 @@ import { readArguments } from "../../src/cli/arguments/arguments.ts";
 import { logFlag } from "../../src/cli/arguments/log-flag.ts";
 import { BALSA } from "../../src/cli/command-list.ts";
 import type { Command, CommandGroup } from "../../src/cli/command.ts";
-import { COMMANDS_OF_A_LOG, namingLog } from "../../src/common/log-hints.ts";
+import { COMMANDS_OF_A_LOG, withLogFlag } from "../../src/common/log-hints.ts";
 import { type Advice, adviceInAlerts, adviceInSource, COMPUTED } from "../support/advice.ts";
 
 const [IN_SOURCE, IN_ALERTS] = [adviceInSource(), adviceInAlerts()];
@@ -59,7 +59,7 @@ async function faultsIn(all: readonly Advice[]): Promise<readonly string[]> {
 describe("a command that Balsa advises", () => {
   it("parses, and gets the name of its log, in every text of the source", async () => {
     const advice = IN_SOURCE.filter(({ text }) => !MENTIONS.some((one) => text.includes(one)));
-    const named = advice.map((one) => ({ ...one, text: namingLog(one.text, "-x@2") }));
+    const named = advice.map((one) => ({ ...one, text: withLogFlag(one.text, "-x@2") }));
     expect(named.length).toBeGreaterThan(100);
     expect(await faultsIn(named)).toEqual([]);
   });

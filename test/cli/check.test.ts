@@ -8,7 +8,7 @@ import { isFault } from "../../src/cli/health/finding.ts";
 import { mayStop } from "../../src/cli/health/may-stop.ts";
 import { parseMetrics } from "../../src/cli/health/metrics-page.ts";
 import { inEveryLog } from "../../src/cli/health/named-logs.ts";
-import type { Observed } from "../../src/cli/health/observed.ts";
+import type { ClusterObservation } from "../../src/cli/health/observed.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { problemsOf } from "../../src/runtime/problems.ts";
 import type { WireMember } from "../../src/wire/messages/admin-messages.ts";
@@ -33,7 +33,7 @@ function cluster({
   readonly metrics?: Readonly<Record<string, string | LogError>>;
   readonly status?: Readonly<Record<string, Partial<WireNodeStatus>>>;
   readonly unconfirmed?: LogError;
-} = {}): Observed {
+} = {}): ClusterObservation {
   const roles = { n1: "voter", n2: "voter", n3: "voter", ...members };
   const ids = Object.keys(roles);
   const nodes = ids.map((nodeId) => {
@@ -65,7 +65,7 @@ function cluster({
   };
 }
 
-function found(name: string, observed: Observed): string | readonly string[] | undefined {
+function found(name: string, observed: ClusterObservation): string | readonly string[] | undefined {
   const result = CHECKS[name]?.(observed);
   if (typeof result === "string" || result === undefined) return result;
   return result.map(({ level, what }) => `${level}: ${what}`);
@@ -184,7 +184,7 @@ describe("without a leader, the check", () => {
 });
 
 describe("a check finds", () => {
-  it.each<readonly [string, string, Observed, string]>([
+  it.each<readonly [string, string, ClusterObservation, string]>([
     [
       "a node without the state machine of the others",
       "state",
@@ -367,7 +367,7 @@ describe("stopping a node", () => {
     expect(mayStop(observed, "n4")).toMatch(/^n4 does not vote/);
   });
 
-  it.each<readonly [string, Observed]>([
+  it.each<readonly [string, ClusterObservation]>([
     ["n3 is down", cluster({ down: ["n3"] })],
     ["n3 is far behind", cluster({ lacks: { n3: 4000 } })],
     [
@@ -453,7 +453,7 @@ it("says what a node waits for before the cluster bootstrap", async () => {
 });
 
 describe("the checks with named logs", () => {
-  const withLogs = (ofDefault: Observed, logs: Readonly<Record<string, Observed>>): Observed => ({
+  const withLogs = (ofDefault: ClusterObservation, logs: Readonly<Record<string, ClusterObservation>>): ClusterObservation => ({
     ...ofDefault,
     named: Object.entries(logs).map(([name, log]) => ({ name, ...log })),
   });

@@ -12,7 +12,7 @@ import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";
 import { connect } from "../../src/index.ts";
 import { hashOfToken } from "../../src/service/access.ts";
 import { loadProto, LOG_PROTO } from "../../src/wire/protos.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 import { eventually } from "../support/until.ts";
@@ -29,12 +29,12 @@ tokens:
 `;
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-logs-"));
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   const file = join(directory, "access.yaml");
   writeFileSync(file, ACCESS);
-  cluster = await OwnCluster.start({
+  cluster = await ProcessCluster.start({
     segmentBytes: "1MiB",
     http: true,
     settings: { "access.file": file },
@@ -260,7 +260,7 @@ describe("A stock gRPC client", () => {
   });
 
   it("is not left out of a backup by a program of an earlier release", async () => {
-    await using single = await OwnCluster.start({ segmentBytes: "1MiB", size: 1 });
+    await using single = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
     await balsaAt(single, "append", "x");
     await balsaAt(single, "log", "create", "orders");
     const { program } = new PreviousRelease("58ebfe4e");
@@ -272,7 +272,7 @@ describe("A stock gRPC client", () => {
   });
 
   it("is refused by a node of an earlier release, as Balsa's client is", async () => {
-    await using old = await OwnCluster.create({ size: 1 });
+    await using old = await ProcessCluster.create({ size: 1 });
     await old.startAll(new PreviousRelease("58ebfe4e").program);
     await using client = await connect({ endpoints: old.endpoints });
     const id = "1-0123456789abcdef";

@@ -7,7 +7,7 @@ import { connect } from "../../src/index.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { segmentsOf } from "../runtime/replica/maintenance/segments.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
 
 const COUNT = 30_000;
@@ -43,7 +43,7 @@ const run = (...words: string[]) =>
 
 describe("a cluster with 30 000 segments", () => {
   it("lists none of them on connect, or for a call that does not show them", async () => {
-    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     await client.admin.settings();
     await client.admin.members();
     await client.admin.names();
@@ -54,7 +54,7 @@ describe("a cluster with 30 000 segments", () => {
   });
 
   it("gives a program all of them", async () => {
-    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     // On a slow machine a member may not answer within its one second.
     const { members } = await eventually("all members answer", async () => {
       const status = await client.admin.status();

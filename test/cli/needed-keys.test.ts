@@ -34,7 +34,7 @@ describe("the keys that a data directory needs", () => {
         ports: (nodeId, ports) => ({
           ...ports,
           encryption: aesCipher(keys),
-          remoteStore: store.of(nodeId),
+          remoteStore: store.forNode(nodeId),
         }),
       },
     );

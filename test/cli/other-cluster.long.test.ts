@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
-import { PATIENT, withinSomeLimit } from "../support/until.ts";
+import { LONG_RETRY, withinSomeLimit } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
@@ -46,7 +46,7 @@ describe("programs that outlive a restore", () => {
     expect((await cluster.balsa(["backup", "create", "store"])).code).toBe(0);
     importing.child.stdin?.write("4\n5\n6\n");
     await importing.says("5\t");
-    await using client = await connect({ endpoints: cluster.file().endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.file().endpoints, retry: LONG_RETRY });
     const group = client.group("g", { autoCommit: false });
     const records = group[Symbol.asyncIterator]();
     for (let offset = 0; offset < 6; offset++) await records.next();

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { judge } from "../../src/cli/health/checks.ts";
 import { parseMetrics } from "../../src/cli/health/metrics-page.ts";
-import { CHECKED_METRICS, type Observed } from "../../src/cli/health/observed.ts";
+import { CHECKED_METRICS, type ClusterObservation } from "../../src/cli/health/observed.ts";
 import { overviewOf } from "../../src/cli/health/overview.ts";
 import { OverviewRounds } from "../../src/cli/page/overview-rounds.ts";
 import { LogError } from "../../src/common/errors.ts";
@@ -16,7 +16,7 @@ interface Differences {
 }
 
 /** Returns three nodes with the logs `default` and `log1` to `log99`, all of which n1 leads. */
-function cluster({ status = {}, down, metrics = "" }: Differences = {}): Observed {
+function cluster({ status = {}, down, metrics = "" }: Differences = {}): ClusterObservation {
   const ids = ["n1", "n2", "n3"];
   const page = typeof metrics === "string" ? parseMetrics(metrics) : metrics;
   const observed = (name: string) => ({
@@ -34,7 +34,7 @@ function cluster({ status = {}, down, metrics = "" }: Differences = {}): Observe
   });
   const names = Array.from({ length: 99 }, (_, at) => `log${at + 1}`);
   const named = names.map((name) => ({ name, ...observed(name) }));
-  return { ...observed("default"), named } as unknown as Observed;
+  return { ...observed("default"), named } as unknown as ClusterObservation;
 }
 
 const CORRUPT = {
@@ -122,7 +122,7 @@ describe("the metrics that a round requests", () => {
 describe("the rounds of the overview", () => {
   function rounds() {
     const state = { nowMs: 0, asked: 0, end: 50, failure: undefined as Error | undefined };
-    const observe = async (): Promise<Observed> => {
+    const observe = async (): Promise<ClusterObservation> => {
       state.asked++;
       if (state.failure !== undefined) throw state.failure;
       return cluster({ status: { default: { highWatermark: state.end } } });

@@ -51,7 +51,7 @@ async function childOf(worker: RunningBalsa): Promise<number> {
   return Number(/child (\d+)/.exec(worker.output)?.[1]);
 }
 
-function untilGone(pid: number): Promise<unknown> {
+function untilExited(pid: number): Promise<unknown> {
   return eventually(`the end of the process ${pid}`, () => {
     try {
       process.kill(pid, 0);
@@ -160,17 +160,17 @@ describe("balsa queue work", () => {
     // A signal that follows another one at once counts as the same.
     await sleep(100);
     stopped.child.kill("SIGTERM");
-    await untilGone(first);
+    await untilExited(first);
     expect(await stopped.finished).toMatchObject({ code: 143 });
 
     // The worker may die before it has told its guard the id of the process.
     const file = join(node.directory, "pid");
     const killed = startWorker(flags, `sleep 600 & echo $! > ${file}; kill -9 $PPID; wait`);
     expect((await killed.finished).stderr).toContain("the worker is gone");
-    await untilGone(Number(readFileSync(file, "utf8")));
+    await untilExited(Number(readFileSync(file, "utf8")));
 
     const limited = startWorker(`${flags} --job-timeout 500ms --max-attempts 1 -e`, HANGS);
-    await untilGone(await childOf(limited));
+    await untilExited(await childOf(limited));
     expect(await limited.finished).toMatchObject({ code: 5 });
     expect(await described("hanging")).toMatchObject({ jobs: [{ state: "parked", key: "k" }] });
     await stdoutOf("queue delete q --log hanging --yes");

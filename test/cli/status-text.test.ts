@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { statusText, unraisedText } from "../../src/cli/commands/status.ts";
+import { statusText, pendingUpgradeText } from "../../src/cli/commands/status.ts";
 import { transferText } from "../../src/cli/output/numbers.ts";
 import type { WireNodeStatus } from "../../src/wire/messages/log-messages.ts";
 
@@ -41,13 +41,13 @@ describe("the status during an upgrade", () => {
   const nodes = [node("n1", { clusterVersion: 8 }), node("n2", { clusterVersion: 0 })];
 
   it("names the logs that are not raised yet", () => {
-    expect(unraisedText(nodes, [log("a", 7), log("b", 8), log("c", 7)])).toBe(
+    expect(pendingUpgradeText(nodes, [log("a", 7), log("b", 8), log("c", 7)])).toBe(
       "These logs are not raised to cluster version 8 yet: a, c.\n",
     );
   });
 
   it("says nothing about logs that are raised or not open", () => {
-    expect(unraisedText(nodes, [log("a", 8), log("b")])).toBe("");
+    expect(pendingUpgradeText(nodes, [log("a", 8), log("b")])).toBe("");
   });
 });
 

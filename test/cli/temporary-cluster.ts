@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import type { ClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
-import { signalGroup, survivorsOf } from "../../src/cli/supervisor/processes.ts";
+import { signalGroup, liveProcesses } from "../../src/cli/supervisor/processes.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
 /** A directory with a Procfile and three config files on free ports, and its processes. */
@@ -96,13 +96,13 @@ export class TemporaryCluster implements AsyncDisposable {
   async survivors(): Promise<readonly number[]> {
     const nodes = this.#seen.flatMap((file) => file.nodes);
     const processes = nodes.flatMap(({ process }) => process ?? []);
-    return [...new Set((await survivorsOf(processes)).map(({ pid }) => pid))];
+    return [...new Set((await liveProcesses(processes)).map(({ pid }) => pid))];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.hasFile) this.file();
     const supervisors = this.#seen.map(({ supervisor }) => supervisor);
-    for (const { pid } of await survivorsOf(supervisors)) process.kill(pid, "SIGKILL");
+    for (const { pid } of await liveProcesses(supervisors)) process.kill(pid, "SIGKILL");
     for (const { child } of this.#running) child.kill("SIGKILL");
     await Promise.all(this.#running.map(({ finished }) => finished));
     for (const pid of await this.survivors()) signalGroup(pid, "SIGKILL");

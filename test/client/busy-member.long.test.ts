@@ -1,15 +1,15 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, connect } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { eventually } from "../support/until.ts";
 
 const RECORDS = 600;
 
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await OwnCluster.start({ segmentBytes: "1MiB", size: 1 });
+  cluster = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
   client = await connect({ endpoints: cluster.endpoints });
   await client.producer().appendBatch(Array.from({ length: RECORDS }, () => ({ value: "v" })));
 });

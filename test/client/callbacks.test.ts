@@ -3,7 +3,7 @@ import { within } from "../../src/common/scope.ts";
 import { connect } from "../../src/index.ts";
 import { ClientConnections } from "../../src/wire/grpc/client-connections.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
-import { PATIENT, turns } from "../support/until.ts";
+import { LONG_RETRY, turns } from "../support/until.ts";
 
 /** Returns the process warnings during `action`, and fails on an unhandled rejection. */
 async function survive(action: () => Promise<unknown>): Promise<string[]> {
@@ -42,7 +42,7 @@ describe("A callback that fails", () => {
 
   it.each(["tail", "group"])("ends the loop of a %s if it is an async onSkipped", async (kind) => {
     await using cluster = await startFakeCluster(1);
-    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     for (const value of ["a", "b"]) await client.producer().append(value);
     for (const node of cluster.nodes) node.logStartOffset = 1;
     const onSkipped = rejecting("no pager");
@@ -73,7 +73,7 @@ describe("A callback that fails", () => {
 describe("A promise that the program never asked for", () => {
   it("does not end the process when a logger reads lastSequence", async () => {
     await using cluster = await startFakeCluster(1);
-    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     const producer = client.producer();
     await survive(async () => Reflect.has(producer.lastSequence, "then"));
     await expect(producer.lastSequence).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });

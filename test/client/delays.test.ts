@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { runAtIn } from "../../src/client/producer/delays.ts";
-import { Mistakes } from "../../src/client/mistakes.ts";
+import { UsageWarnings } from "../../src/client/mistakes.ts";
 import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
 import type { DelayOptions, LogError } from "../../src/index.ts";
 import { ProposalQueue } from "../../src/runtime/replica/appends/proposals.ts";
@@ -137,7 +137,7 @@ describe("A producer with a wrong clock", () => {
     const rightMs = program.clock.wallMs.bind(program.clock);
     vi.spyOn(program.clock, "wallMs").mockImplementation(() => Math.max(5, rightMs() + skewMs));
     const warnings: string[] = [];
-    const mistakes = new Mistakes((text) => warnings.push(text));
+    const mistakes = new UsageWarnings((text) => warnings.push(text));
     const client = await cluster.result(program.connect({ mistakes }));
     const [producer, delayMs, startMs] = [client.producer(), 180_000, rightMs()];
     const runAt = Math.ceil(program.clock.wallMs() + 600_000);

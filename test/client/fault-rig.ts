@@ -54,12 +54,12 @@ export function refusing(code: ErrorCode): NodeFault {
   return (_simulation, { service }) => {
     if (service === undefined) throw new Error("the node is down");
     const { logs } = service;
-    const of = logs.of.bind(logs);
-    logs.of = (id) => {
+    const of = logs.contextOf.bind(logs);
+    logs.contextOf = (id) => {
       if (id === logs.defaultContext.log.id) return of(id);
       throw new LogError(code, "the replica is closed");
     };
-    return () => (logs.of = of);
+    return () => (logs.contextOf = of);
   };
 }
 

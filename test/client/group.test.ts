@@ -7,17 +7,17 @@ import {
   type GroupOptions,
   type LogRecord,
 } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually, turns } from "../support/until.ts";
 
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 let client: Client;
 /** The offset at which the records of the current test begin. */
 let from: number;
 
 beforeAll(async () => {
-  cluster = await OwnCluster.start({ segmentBytes: "1MiB", size: 1 });
+  cluster = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
   client = await connect({ endpoints: cluster.endpoints });
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { connect } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const times = <T>(count: number, make: (at: number) => T) =>
   Array.from({ length: count }, (_, at) => make(at));
@@ -12,7 +12,7 @@ const first = (records: AsyncIterable<{ offset: number }>) =>
 describe("one client", () => {
   it("serves 600 groups, and can still append and make other calls", async () => {
     await using cluster = await startFakeCluster(1);
-    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     await client.producer().append({ value: "a" });
     const groups = times(600, (at) => client.group(`group-${at}`));
     for (const { value } of await Promise.all(groups.map(first))) expect(value.offset).toBe(0);
@@ -22,7 +22,7 @@ describe("one client", () => {
 
   it("refuses stream 6145 of any kind, and has room again when one is closed", async () => {
     await using cluster = await startFakeCluster(1);
-    await using client = await connect({ endpoints: cluster.addresses, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     const producer = client.producer();
     await producer.append({ value: "a" });
     await producer.close();

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
-import { processMistakes } from "../../src/client/client-warnings.ts";
-import { Mistakes, type Names } from "../../src/client/mistakes.ts";
+import { usageWarnings } from "../../src/client/client-warnings.ts";
+import { UsageWarnings, type Names } from "../../src/client/mistakes.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
@@ -14,8 +14,8 @@ const js = (given: unknown) => given as never;
  */
 async function warningsOf(action: () => unknown): Promise<string[]> {
   using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  const fresh = new Mistakes((text) => process.emitWarning(text, "BalsaWarning"));
-  using _ = vi.spyOn(processMistakes, "report").mockImplementation(fresh.report.bind(fresh));
+  const fresh = new UsageWarnings((text) => process.emitWarning(text, "BalsaWarning"));
+  using _ = vi.spyOn(usageWarnings, "report").mockImplementation(fresh.report.bind(fresh));
   await action();
   return emit.mock.calls
     .filter(([, type]) => type === js("BalsaWarning"))
@@ -343,7 +343,7 @@ describe("The warning about an option", () => {
 
   function warningsFor(...options: unknown[]): string[] {
     const warnings: string[] = [];
-    const mistakes = new Mistakes((text) => warnings.push(text));
+    const mistakes = new UsageWarnings((text) => warnings.push(text));
     for (const given of options) mistakes.checkOptions("tail()", given, NAMES);
     return warnings;
   }

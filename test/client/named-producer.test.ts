@@ -1,14 +1,14 @@
 import { setImmediate } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, codecs, connect, LogError, type Producer } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await OwnCluster.start({ segmentBytes: "1MiB", size: 1 });
+  cluster = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
   client = await connect({ endpoints: cluster.endpoints });
 });
 

@@ -1,11 +1,11 @@
 import { expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { codecs, connect } from "../../src/index.ts";
 import { until } from "../support/until.ts";
 
 /** A paused process keeps its connections and answers nothing, not even a ping. */
 it("Appends, tails and groups continue in order when the leader is paused", async () => {
-  await using cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
+  await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
   await using client = await connect({
     endpoints: cluster.endpoints,
   });

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { processMistakes } from "../../src/client/client-warnings.ts";
+import { usageWarnings } from "../../src/client/client-warnings.ts";
 import type { Log } from "../../src/client/index.ts";
 import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs } from "../../src/index.ts";
@@ -89,7 +89,7 @@ describe("The handle of a topic", () => {
 
   it("warns in each call that uses only partition 0, unless that was named", async () => {
     const { client } = await started(2);
-    using report = vi.spyOn(processMistakes, "report").mockReturnValue();
+    using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
     const warns = async (log: string, call: (handle: Log) => Promise<unknown>) => {
       report.mockClear();
       await call(client.log(log));

@@ -2,11 +2,11 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
 import { afterEach, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { connect } from "../../src/index.ts";
 import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** `IDLE_CLIENTS=10000 npx vitest run test/cluster/backpressure.long.test.ts` opens more. */
 const IDLE_CLIENTS = Number(process.env["IDLE_CLIENTS"] ?? 500);
@@ -41,7 +41,7 @@ async function idleClient(address: string): Promise<ClientHttp2Session> {
 }
 
 describe("the memory of a leader", () => {
-  let cluster: OwnCluster | undefined;
+  let cluster: ProcessCluster | undefined;
   const idle: ClientHttp2Session[] = [];
 
   afterEach(async () => {
@@ -50,8 +50,8 @@ describe("the memory of a leader", () => {
   });
 
   it("is bounded while a follower and a reader stall, and a client only writes", async () => {
-    cluster = await OwnCluster.start();
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    cluster = await ProcessCluster.start();
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const { members } = await client.admin.status();
     const leader = members.find(({ role }) => role === "leader");
     const follower = members.find(({ role }) => role === "follower");

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
@@ -15,7 +15,7 @@ it(
   "a cluster that grows from one node to five, loses two, is restarted and shrinks to three " +
     "keeps all records of four producers, once and in order",
   async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "1MiB", size: 1 });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
     const clients = await AppendingClients.start(PRODUCERS, cluster.endpoints, {
       inFlight: 32,
       pauseMs: 200,

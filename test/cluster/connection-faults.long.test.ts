@@ -40,7 +40,7 @@ import {
 } from "../support/faulty-link.ts";
 import { ProcessWatch } from "../support/process-watch.ts";
 import { SEED } from "../support/seed.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 // Nodes, clients and links share this process, so one watch sees the errors and leaks of all. The
 // cases run at the same time, because a stall is noticed only after seconds.
@@ -91,8 +91,8 @@ async function startNode(nodeId: Name, hasTls: boolean, flags: Record<string, st
 
 /** Connects, and retries however often the first connection fails. */
 function reach(endpoints: string, hasTls: boolean): Promise<Client> {
-  const options = { endpoints, tls: hasTls ? FILES.admin : undefined, retry: PATIENT };
-  const attempt = () => connect(options, { timeoutMs: PATIENT.maxElapsedMs }).catch(asExpected);
+  const options = { endpoints, tls: hasTls ? FILES.admin : undefined, retry: LONG_RETRY };
+  const attempt = () => connect(options, { timeoutMs: LONG_RETRY.maxElapsedMs }).catch(asExpected);
   return waitFor(`a client of ${endpoints}`, attempt);
 }
 

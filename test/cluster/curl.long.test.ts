@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { membersOf } from "../support/cluster-state.ts";
 import { eventually } from "../support/until.ts";
 
@@ -28,7 +28,7 @@ it("writes each line once when curl repeats a request that failed with the leade
   const directory = mkdtempSync(join(tmpdir(), "balsa-curl-"));
   const file = join(directory, "lines");
   writeFileSync(file, LINES.join("\n"));
-  await using cluster = await OwnCluster.start({ segmentBytes: "1MiB", http: true });
+  await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB", http: true });
   const urlOf = (nodeId: string) => `http://${cluster.node(nodeId).http}/records`;
   const leader = await cluster.waitForLeader();
   const [first = "", second = ""] = cluster.nodeIds.filter((id) => id !== leader);

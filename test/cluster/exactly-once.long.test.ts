@@ -3,9 +3,9 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, it } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const BALSA = "dist/bin/balsa.js";
@@ -19,8 +19,8 @@ beforeAll(async () => {
 
 describe("Programs that are killed and started again, while leaders are killed", () => {
   it("write every order once, and one bill for each", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "64KiB" });
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "64KiB" });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const start = (...words: readonly string[]) => new CrashingProgram(words, cluster.endpoints);
     const numbered = ["--producer", "shop", "--sequence", "0"];
     const patient = ["--timeout", "20m", "--rate", "100", "-k", "order"];

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
@@ -20,13 +20,13 @@ function memoryKb(pid: number): number {
 }
 
 describe("a node whose ports a stranger reaches", () => {
-  let cluster: OwnCluster | undefined;
+  let cluster: ProcessCluster | undefined;
 
   afterEach(async () => cluster?.remove());
 
   /** The other nodes are down, so nobody contradicts what the stranger tells the node. */
   it(`takes ${MESSAGES} hostile messages, stays small, and starts again`, async () => {
-    cluster = await OwnCluster.start({ segmentBytes: "64KiB" });
+    cluster = await ProcessCluster.start({ segmentBytes: "64KiB" });
     await balsaAt(cluster, "append", "one", "two", "three");
     const victim = cluster.node("n1");
     const client = new HostileClient(seededRandom(SEED), victim.peer, victim.client);

@@ -6,14 +6,14 @@ import { CLIENTS } from "../../scripts/kafka-clients/clients.ts";
 import { kills } from "../../scripts/kafka-clients/kills.ts";
 import { Program } from "../../scripts/kafka-clients/program.ts";
 import { Trial } from "../../scripts/kafka-clients/trial.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** `npm run tool -- kafka-clients` runs more clients, and more probes. */
 describe("Stock Kafka clients on three real nodes", () => {
-  let cluster: OwnCluster;
+  let cluster: ProcessCluster;
   let brokers: Brokers;
   let client: Client;
 
@@ -22,9 +22,9 @@ describe("Stock Kafka clients on three real nodes", () => {
     CLIENTS.kcat();
     // In an election that a busy machine causes, kcat with its defaults could write twice.
     const settings = { "raft.election-timeout": "2s-3s" };
-    cluster = await OwnCluster.start({ kafka: true, settings });
+    cluster = await ProcessCluster.start({ kafka: true, settings });
     brokers = balsaBrokers(cluster);
-    client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   });
 
   afterAll(async () => {

@@ -1,7 +1,7 @@
 import { connect as connectTcp, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { type Client, connect } from "../../src/client/index.ts";
 import { hostOf, portOf } from "../../src/common/address.ts";
 import { MAX_MESSAGE_BYTES } from "../../src/common/limits.ts";
@@ -14,20 +14,20 @@ import { batchOf, fetchFrom, produce } from "../kafka/kafka-cluster.ts";
 import { KafkaCaller } from "../support/kafka-caller.ts";
 import { COMPRESSORS, javaSnappy } from "../support/kafka-codecs.ts";
 import { batchAround, bodyOf, bodyWithHeaders } from "../support/kafka-messages.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const times = <T>(length: number, make: (at: number) => T): T[] =>
   Array.from({ length }, (_, at) => make(at));
 
 describe("a leader whose Kafka port gets bad requests", () => {
   const sockets: Socket[] = [];
-  let cluster: OwnCluster;
+  let cluster: ProcessCluster;
   let client: Client;
   let before: { leader: string | null; term: number };
 
   beforeAll(async () => {
-    cluster = await OwnCluster.start({ kafka: true });
-    client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    cluster = await ProcessCluster.start({ kafka: true });
+    client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const { leader, term } = await client.admin.status();
     before = { leader, term };
   });

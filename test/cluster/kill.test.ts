@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import type { MomentName } from "../../src/common/moments.ts";
 import { failpointsOfProcesses } from "../../src/testing/real/failpoints.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
@@ -28,7 +28,7 @@ async function progress(clients: AppendingClients): Promise<void> {
 }
 
 async function killTheLeader(
-  cluster: OwnCluster,
+  cluster: ProcessCluster,
   clients: AppendingClients,
   moment: MomentName,
 ): Promise<void> {
@@ -42,13 +42,13 @@ async function killTheLeader(
   await progress(clients);
 }
 
-async function cutThePower(cluster: OwnCluster, clients: AppendingClients): Promise<void> {
+async function cutThePower(cluster: ProcessCluster, clients: AppendingClients): Promise<void> {
   await Promise.all(cluster.nodeIds.map((id) => cluster.kill(id)));
   for (const id of cluster.nodeIds) cluster.start(id);
   await progress(clients);
 }
 
-async function copiesOf(cluster: OwnCluster): Promise<readonly Copy[]> {
+async function copiesOf(cluster: ProcessCluster): Promise<readonly Copy[]> {
   const copies: Copy[] = [];
   for (const id of cluster.nodeIds) copies.push(await copyOf(cluster, id));
   return copies;
@@ -56,7 +56,7 @@ async function copiesOf(cluster: OwnCluster): Promise<readonly Copy[]> {
 
 describe("three processes whose leader is killed again and again", () => {
   it("keep every acknowledged record, once, at its offset, on all three", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "64KiB", failpoints: true });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "64KiB", failpoints: true });
     const clients = await AppendingClients.start(CLIENTS, cluster.endpoints, { named: true });
     await progress(clients);
     for (const moment of MOMENTS) await killTheLeader(cluster, clients, moment);

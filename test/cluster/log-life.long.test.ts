@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
 import {
   copyOf,
@@ -12,7 +12,7 @@ import {
   untilSettled,
   verifyData,
 } from "../support/cluster-state.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts";
 import { DiskSampler } from "../support/disk-sampler.ts";
 import { KeyedWriter } from "../support/keyed-writer.ts";
@@ -32,7 +32,7 @@ function tell(facts: object): void {
   if (VERBOSE) console.log(JSON.stringify(facts));
 }
 
-function logStartBeyond(cluster: OwnCluster, offset: number): Promise<number> {
+function logStartBeyond(cluster: ProcessCluster, offset: number): Promise<number> {
   return eventually(`a log start beyond ${offset}`, async () => {
     const starts = (await membersOf(cluster)).map(({ logStartOffset }) => logStartOffset);
     return starts.find((start) => start > offset);
@@ -51,7 +51,7 @@ async function tooLate(address: string): Promise<LogError | undefined> {
 }
 
 /** Waits until all nodes have applied everything, and deleted what they need not keep. */
-async function quiet(cluster: OwnCluster, keptBytes = Number.POSITIVE_INFINITY): Promise<void> {
+async function quiet(cluster: ProcessCluster, keptBytes = Number.POSITIVE_INFINITY): Promise<void> {
   await eventually("nothing is left that may go", async () => {
     const members = await membersOf(cluster);
     const rest = members.map(({ segments: [, ...younger] }) =>
@@ -68,7 +68,7 @@ async function quiet(cluster: OwnCluster, keptBytes = Number.POSITIVE_INFINITY):
 }
 
 /** Checks that all nodes have identical sealed files, and that `balsa verify` passes. */
-async function expectEqualLogs(cluster: OwnCluster, atLeast: number): Promise<void> {
+async function expectEqualLogs(cluster: ProcessCluster, atLeast: number): Promise<void> {
   await stopHealthy(cluster);
   await verifyData(cluster);
   const directories = cluster.dataDirectories;
@@ -78,7 +78,7 @@ async function expectEqualLogs(cluster: OwnCluster, atLeast: number): Promise<vo
 }
 
 /** Checks that every node serves the repeated lines of the file, from the log start on. */
-async function expectLines(cluster: OwnCluster, lines: number, fed: number): Promise<void> {
+async function expectLines(cluster: ProcessCluster, lines: number, fed: number): Promise<void> {
   const start = (await membersOf(cluster))[0]?.logStartOffset ?? 0;
   const end = fed * lines;
   for (const id of cluster.nodeIds) {
@@ -101,7 +101,7 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
   afterAll(() => rmSync(directory, { recursive: true }));
 
   it("hold a bounded part of a file through kills; one that is wiped gets a snapshot", async () => {
-    await using cluster = await OwnCluster.start({
+    await using cluster = await ProcessCluster.start({
       segmentBytes: "1MiB",
       settings: { "log.retention.bytes": "8MiB" },
     });
@@ -137,7 +137,7 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
 const MAX_DISK_BYTES = 48 * MIB;
 
 /** Waits until these nodes have compacted and deleted the log's entries up to `index`. */
-async function compactedTo(cluster: OwnCluster, index: number, nodeIds: readonly string[]) {
+async function compactedTo(cluster: ProcessCluster, index: number, nodeIds: readonly string[]) {
   await eventually(`${nodeIds.join()} compacted to ${index}`, async () => {
     const members = (await membersOf(cluster)).filter(({ id }) => nodeIds.includes(id));
     const gone = members.every(({ segments: [first] }) => (first?.firstIndex ?? 0) > index);
@@ -149,9 +149,9 @@ async function compactedTo(cluster: OwnCluster, index: number, nodeIds: readonly
  * Compacts the whole log on all nodes, however little of it is dirty, and waits for that. A node
  * may have compacted just before, and would otherwise rightly wait for more records.
  */
-async function compactAll(cluster: OwnCluster): Promise<void> {
-  await using client = await connect({ endpoints: [...cluster.endpoints], retry: PATIENT });
-  const patience = { timeoutMs: PATIENT.maxElapsedMs };
+async function compactAll(cluster: ProcessCluster): Promise<void> {
+  await using client = await connect({ endpoints: [...cluster.endpoints], retry: LONG_RETRY });
+  const patience = { timeoutMs: LONG_RETRY.maxElapsedMs };
   await client.admin.changeSettings({ minCleanableDirtyRatio: 0 }, patience);
   const { index } = await client.admin.triggerSnapshot(patience);
   await compactedTo(cluster, index, cluster.nodeIds);
@@ -161,7 +161,7 @@ const ROUNDS = 25;
 const WIPED_AFTER = 12;
 
 /** Restarts the node with an empty disk, once the others lack the first entry of the log. */
-async function loseDisk(cluster: OwnCluster, nodeId: string): Promise<void> {
+async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> {
   await cluster.kill(nodeId);
   cluster.wipe(nodeId);
   await compactedTo(
@@ -174,7 +174,7 @@ async function loseDisk(cluster: OwnCluster, nodeId: string): Promise<void> {
 
 describe("three processes that compact a package database", () => {
   const start = () =>
-    OwnCluster.start({
+    ProcessCluster.start({
       segmentBytes: "1MiB",
       settings: {
         "log.cleanup.policy": "compact",
@@ -184,7 +184,7 @@ describe("three processes that compact a package database", () => {
     });
 
   /** Checks that the records of every node result in the map that the writer has. */
-  async function expectMap(cluster: OwnCluster, writer: KeyedWriter): Promise<void> {
+  async function expectMap(cluster: ProcessCluster, writer: KeyedWriter): Promise<void> {
     for (const id of cluster.nodeIds) {
       const { state, records, faults } = await mapOf(cluster, id);
       tell({ id, records, keys: state.size, written: writer.written });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const JOBS = 35_000;
 const BATCH = 1000;
@@ -27,8 +27,8 @@ function valuesByKey(records: readonly Keyed[]): ReadonlyMap<Keyed["key"], Keyed
 
 describe("A queue whose nodes and workers are killed", () => {
   it("writes exactly one result for each of 35 000 jobs, in the order of each key", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "256KiB" });
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "256KiB" });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const [orders, bills] = [await client.logs.create("orders"), await client.logs.create("bills")];
     const producer = orders.producer();
     for (let at = 0; at < JOBS; at += BATCH)

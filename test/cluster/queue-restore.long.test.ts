@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { type Client, codecs, connect, type Job } from "../../src/index.ts";
 import { listBackups, logsOf, storedPath } from "../../src/storage/backup/backup-folder.ts";
@@ -13,7 +13,7 @@ import { eventually } from "../support/until.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-queue-restore-"));
 const folder = join(directory, "backups");
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 /** What a stock worker of the old cluster says when it comes back with its job. */
 let comeback: object;
 
@@ -39,7 +39,7 @@ function restore(...flags: readonly string[]) {
 }
 
 beforeAll(async () => {
-  cluster = await OwnCluster.start({ directory, size: 1 });
+  cluster = await ProcessCluster.start({ directory, size: 1 });
   await using client = await connect({ endpoints: cluster.endpoints });
   // Without the queue, a backup would copy the logs in this order.
   for (const name of ["bad", "orders", "bills"]) await client.logs.create(name);

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { filesOf } from "../../src/chaos/own-config.ts";
 import { runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { LiveQueues } from "../../src/cli/page/live-queues.ts";
@@ -16,7 +16,7 @@ const DENIED = { code: "PERMISSION_DENIED" };
 const FULL = ["read:orders", "read:bills", "append:bills"];
 const OF_ORDERS = { source: "orders", order: "key", codec: codecs.text } as const;
 
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 let directory: string;
 let admin: Client;
 /** The rights and the expiry of each token. The name of a token is also its secret. */
@@ -52,7 +52,7 @@ beforeAll(async () => {
     "access.file": join(directory, "access.yaml"),
     "encryption.key.command": `echo ${"5a".repeat(32)}`,
   };
-  cluster = await OwnCluster.start({ directory, certificates, settings, size: 1 });
+  cluster = await ProcessCluster.start({ directory, certificates, settings, size: 1 });
   admin = await connect({ endpoints: cluster.endpoints, tls: filesOf(certificates, "admin") });
   for (const name of ["bills", "bad"]) await admin.logs.create(name);
   await (await admin.logs.create("orders")).producer().append({ key: "secret key", value: "one" });

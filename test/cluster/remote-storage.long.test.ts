@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { appendFileTo, balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
@@ -23,14 +23,14 @@ const KEPT_BYTES = Number(process.env["KEPT_MIB"] ?? 4) * MIB;
 const SEGMENT_BYTES = KEPT_BYTES / 4;
 
 let folder: string;
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "balsa-remote-"));
   mkdirSync(join(folder, "store"));
   const keys = join(folder, "keys");
   writeFileSync(keys, "5a".repeat(32));
-  cluster = await OwnCluster.start({
+  cluster = await ProcessCluster.start({
     segmentBytes: String(SEGMENT_BYTES),
     settings: {
       "encryption.key.file": keys,

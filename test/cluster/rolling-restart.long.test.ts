@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
@@ -48,7 +48,7 @@ class Reader {
 
 describe("a rolling restart", () => {
   it("fails no append and no linearizable read, because leaders hand over first", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
     const clients = await AppendingClients.start(2, cluster.endpoints, { pauseMs: PAUSE_MS });
     const readers = cluster.endpoints.map(() => new Reader(cluster.endpoints));
     const progress = async () => {

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../src/common/cluster-version.ts";
@@ -50,7 +50,7 @@ function progress(...all: readonly AppendingClients[]): Promise<void> {
 }
 
 /** Returns what a client of `library` sees: the first records, the members and the settings. */
-async function seenBy({ connect, codecs }: Library, cluster: OwnCluster) {
+async function seenBy({ connect, codecs }: Library, cluster: ProcessCluster) {
   await using client = await connect({ endpoints: cluster.endpoints });
   const records = [];
   for await (const record of client.tail({ from: "start", to: PROGRESS, codec: codecs.text }))
@@ -63,7 +63,7 @@ async function seenBy({ connect, codecs }: Library, cluster: OwnCluster) {
 }
 
 /** A client of each release appends all the time, to old nodes and to new ones. */
-async function loadOn(cluster: OwnCluster, library: Library, log = "default") {
+async function loadOn(cluster: ProcessCluster, library: Library, log = "default") {
   const load = { ...LOAD, log: log === "default" ? undefined : log };
   const clients = [
     await AppendingClients.start(1, cluster.endpoints, load),
@@ -85,7 +85,7 @@ async function firstJobIn(log: present.Log): Promise<number | undefined> {
 }
 
 /** Checks that old nodes refuse a key index and queues, and that a backup works without them. */
-async function expectNoQueues(cluster: OwnCluster, hasNamedLogs: boolean): Promise<void> {
+async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): Promise<void> {
   await using client = await present.connect({ endpoints: cluster.endpoints });
   await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");
   for (const log of hasNamedLogs ? [client, client.log("bills")] : [client])
@@ -109,7 +109,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     const library = await previous.library();
     const hasQueues = clusterVersion >= SINCE_VERSION.queues;
     const options = { segmentBytes: SEGMENT_BYTES, kafka: hasQueues };
-    await using cluster = await OwnCluster.create(options);
+    await using cluster = await ProcessCluster.create(options);
     await cluster.startAll(previous.program);
     const billed = hasQueues ? new BilledOrders(cluster) : undefined;
     const hasPartitions = clusterVersion >= SINCE_VERSION.partitions;
@@ -191,7 +191,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
 
 /** Returns what is wrong with what the clients appended to `log`, in the copy of any node. */
 async function lost(
-  cluster: OwnCluster,
+  cluster: ProcessCluster,
   log: string,
   all: readonly AppendingClients[],
 ): Promise<readonly string[]> {

@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { type Client, codecs, connect, type Log } from "../../src/index.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const SHOP = "dist/examples/10-shop.js";
@@ -27,11 +27,11 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 /** The programs of the example: two that write bills, and one that takes orders. */
 class Shop implements AsyncDisposable {
   readonly billing: readonly CrashingProgram[];
-  readonly #cluster: OwnCluster;
+  readonly #cluster: ProcessCluster;
   readonly #bills: Log;
   #checkout: CrashingProgram | undefined;
 
-  constructor(cluster: OwnCluster, client: Client) {
+  constructor(cluster: ProcessCluster, client: Client) {
     this.#cluster = cluster;
     this.#bills = client.log("bills");
     this.billing = [1, 2].map(() => new CrashingProgram([SHOP, "bill"], cluster.endpoints));
@@ -89,16 +89,16 @@ async function setTax(client: Client): Promise<void> {
   });
 }
 
-async function restored(name: string, ...flags: readonly string[]): Promise<OwnCluster> {
+async function restored(name: string, ...flags: readonly string[]): Promise<ProcessCluster> {
   const directory = join(folder, name);
   await runBalsa("restore", join(folder, "backups"), "--data-dir", directory, ...flags);
-  return OwnCluster.start({ directory });
+  return ProcessCluster.start({ directory });
 }
 
 describe("The shop", () => {
   it("bills each order once, through kills and the replacement of a member", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     await setTax(client);
     for (const name of ["orders", "bills"]) await client.logs.create(name);
     await using shop = new Shop(cluster, client);
@@ -144,7 +144,7 @@ describe("The shop", () => {
 
   it("continues from a backup that was made under load", async () => {
     await using cluster = await restored("whole");
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     expect((await client.log("bills").offsets()).highWatermark).toBeGreaterThan(70_000);
     await using shop = new Shop(cluster, client);
     await shop.takeOrders(ORDERS);
@@ -154,7 +154,7 @@ describe("The shop", () => {
 
   it("stops billing when a restore loses billed orders, until someone seeks", async () => {
     await using cluster = await restored("cut", "--log", "orders", "--to", "1000");
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const bills = client.log("bills");
     // The source grows beyond the group's position again before a member joins.
     const again = Array.from({ length: 50_000 }, () => "new");

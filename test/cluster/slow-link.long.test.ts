@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, it } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { connect } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually } from "../support/until.ts";
@@ -24,11 +24,11 @@ async function slowLink(target: string | undefined): Promise<TcpProxy> {
 }
 
 const PATIENT_CONNECT = { timeoutMs: 120_000 };
-let real: OwnCluster;
+let real: ProcessCluster;
 
 // The node starts before the tests, because on a busy machine that blocks this process for seconds.
 beforeAll(async () => {
-  real = await OwnCluster.start({ segmentBytes: "8MiB", size: 1 });
+  real = await ProcessCluster.start({ segmentBytes: "8MiB", size: 1 });
   await using client = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
   await client.producer().append({ value: "first" });
 });

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { connect as connectTls } from "node:tls";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { filesOf } from "../../src/chaos/own-config.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
@@ -20,7 +20,7 @@ import { TlsCredentials } from "../../src/wire/tls/tls.ts";
 import { secure } from "../../src/wire/tls/tls-client.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { HostileClient } from "../support/hostile-client.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ACCESS = `
 clients:
@@ -33,7 +33,7 @@ const LOAD = { inFlight: 16, pauseMs: 40 };
 const HOSTILE_MESSAGES = 3000;
 const FLOOD_CONNECTIONS = 3000;
 
-let cluster: OwnCluster;
+let cluster: ProcessCluster;
 let certificates: string;
 let accessFile: string;
 
@@ -45,7 +45,7 @@ beforeEach(async () => {
   const clients = ["--client", "admin", "--client", "reader"];
   await runBalsa("certs", "create", "n1", "n2", "n3", ...clients, "--dir", certificates);
   const settings = { "access.file": accessFile };
-  cluster = await OwnCluster.start({ directory, certificates, settings });
+  cluster = await ProcessCluster.start({ directory, certificates, settings });
 });
 
 afterEach(async () => cluster.remove());
@@ -77,7 +77,7 @@ async function endOfConnections(files: ReturnType<typeof filesOf>): Promise<void
 }
 
 function connectAs(tls: TlsFiles) {
-  return connect({ endpoints: cluster.endpoints, tls, retry: PATIENT });
+  return connect({ endpoints: cluster.endpoints, tls, retry: LONG_RETRY });
 }
 
 describe("a cluster with TLS", () => {

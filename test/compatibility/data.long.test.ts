@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { membersOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import type { Client, MemberSegments } from "../../src/index.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 // The release writes its files in each run, so they are never old enough to expire.
 const RELEASE = { commit: "58ebfe4e", clusterVersion: 5 };
@@ -61,7 +61,7 @@ describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (lo
     const old = await release.library();
     await using cluster = await nodesIn("nodes", log);
     await cluster.startAll(release.program);
-    await using client = await old.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using client = await old.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     await fill(client, old, log);
     await changeMembers(client, cluster, release);
     await maintained(client, old, cluster, log);
@@ -94,7 +94,7 @@ describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (lo
     await verifyData(cluster, ...remote);
     await cluster.startAll();
     await opensWhole(cluster, { ...backedUp, records: [...backedUp.records, last] });
-    await using reader = await present.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using reader = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     expect(await rolesOf(reader)).toEqual(members);
     await stopHealthy(cluster);
     await verifyData(cluster, ...remote);
@@ -110,14 +110,14 @@ describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (lo
   });
 });
 
-function nodesIn(name: string, { stored }: Log): Promise<OwnCluster> {
+function nodesIn(name: string, { stored }: Log): Promise<ProcessCluster> {
   const settings = {
     "remote.storage.location": join(folder, "store"),
     ...(stored === "encrypted"
       ? { "encryption.key.file": join(folder, "keys") }
       : { "log.compression.type": "deflate" }),
   };
-  return OwnCluster.create({ directory: join(folder, name), size: 1, settings });
+  return ProcessCluster.create({ directory: join(folder, name), size: 1, settings });
 }
 
 /** Writes a named producer's records with keys, headers and tombstones, a group, and settings. */
@@ -150,7 +150,7 @@ function batchFrom(first: number) {
 }
 
 /** n2 joins and votes, n3 is added and removed, and n1 is the preferred leader. */
-async function changeMembers({ admin }: Client, cluster: OwnCluster, release: PreviousRelease) {
+async function changeMembers({ admin }: Client, cluster: ProcessCluster, release: PreviousRelease) {
   await admin.preferLeaders(["n1"]);
   const [unusedPort] = await freePorts(1);
   await admin.addMember({ nodeId: "n3", peerAddress: `127.0.0.1:${unusedPort}` });
@@ -167,7 +167,7 @@ function hasFeatures({ segments }: MemberSegments, { kind, stored }: Log): boole
 }
 
 /** Resolves when each node has compacted, moved and compressed what the test needs. */
-async function maintained(client: Client, old: Library, cluster: OwnCluster, log: Log) {
+async function maintained(client: Client, old: Library, cluster: ProcessCluster, log: Log) {
   const { firstOffset } = KINDS[log.kind];
   await client.admin.triggerSnapshot();
   for (const member of cluster.nodeIds)
@@ -181,7 +181,7 @@ async function maintained(client: Client, old: Library, cluster: OwnCluster, log
 
 /** Returns the records in the copy of one node. */
 async function recordsOf({ connect, codecs }: Library, address: string) {
-  await using client = await connect({ endpoints: [address], retry: PATIENT });
+  await using client = await connect({ endpoints: [address], retry: LONG_RETRY });
   const records = [];
   const all = { from: "start", to: "end", consistency: "local", codec: codecs.text } as const;
   for await (const record of client.tail(all)) {
@@ -191,8 +191,8 @@ async function recordsOf({ connect, codecs }: Library, address: string) {
   return records;
 }
 
-async function contentsOf(library: Library, cluster: OwnCluster, address = cluster.endpoints[0]) {
-  await using client = await library.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+async function contentsOf(library: Library, cluster: ProcessCluster, address = cluster.endpoints[0]) {
+  await using client = await library.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   const { producers, groups } = await client.admin.names();
   return {
     records: await recordsOf(library, address ?? ""),
@@ -212,7 +212,7 @@ async function rolesOf(client: Client) {
  * Checks that the current program has `expected` before and after `balsa upgrade`, and that the
  * named producer and the group work.
  */
-async function opensWhole(cluster: OwnCluster, expected: object): Promise<void> {
+async function opensWhole(cluster: ProcessCluster, expected: object): Promise<void> {
   const versions = async () => [
     ...new Set((await membersOf(cluster)).map((n) => n.clusterVersion)),
   ];
@@ -228,7 +228,7 @@ async function opensWhole(cluster: OwnCluster, expected: object): Promise<void> 
   );
   expect(await contentsOf(present, cluster)).toMatchObject(expected);
 
-  await using client = await present.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+  await using client = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   await using producer = client.producer({ name: "import" });
   expect(await producer.lastSequence).toBe(RECORDS - 1);
   const { highWatermark } = await client.offsets();

@@ -1,14 +1,14 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/embedding/create-node.ts";
 import { connect } from "../../src/index.ts";
 import { verifyData } from "../support/cluster-state.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const RELEASE = "50c5a4a1";
-const CALL = { timeoutMs: PATIENT.maxElapsedMs };
+const CALL = { timeoutMs: LONG_RETRY.maxElapsedMs };
 
 /** Keeps all words in their order, so a record that is lost or applied twice shows. */
 class Words implements present.StateMachine<number> {
@@ -36,7 +36,7 @@ class Words implements present.StateMachine<number> {
 describe(`an embedded state of release ${RELEASE}`, () => {
   it("is restored from the snapshots of either release during a rolling upgrade", async () => {
     const old = await new PreviousRelease(RELEASE).embedding();
-    const cluster = await OwnCluster.create({ segmentBytes: "4KiB" });
+    const cluster = await ProcessCluster.create({ segmentBytes: "4KiB" });
     const running = new Map<string, { node: present.EmbeddedNode<number>; state: Words }>();
     const closeAll = () => Promise.all([...running.values()].map(({ node }) => node.close()));
     onTestFinished(() => closeAll().then(() => cluster.remove()));
@@ -49,7 +49,7 @@ describe(`an embedded state of release ${RELEASE}`, () => {
       return state;
     };
     for (const nodeId of cluster.nodeIds) await start(nodeId, old);
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
 
     const expected: string[] = [];
     /** Appends at every node, until a new snapshot has replaced the earlier ones. */

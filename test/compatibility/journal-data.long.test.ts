@@ -3,12 +3,12 @@ import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import { codecs, connect } from "../../src/index.ts";
 import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** The cluster version of the first release in which all logs share one journal. */
 const SHARED_JOURNAL_VERSION = 8;
@@ -17,9 +17,9 @@ const SHARED_JOURNAL_VERSION = 8;
 class KilledNode {
   /** The values that each log has acknowledged. */
   readonly #values: ReadonlyMap<string, string[]>;
-  readonly #cluster: OwnCluster;
+  readonly #cluster: ProcessCluster;
 
-  constructor(cluster: OwnCluster, logs: readonly string[]) {
+  constructor(cluster: ProcessCluster, logs: readonly string[]) {
     this.#cluster = cluster;
     this.#values = new Map(logs.map((name) => [name, []]));
   }
@@ -100,7 +100,7 @@ class KilledNode {
   }
 
   #connect() {
-    return connect({ endpoints: [this.#cluster.node("n1").client], retry: PATIENT });
+    return connect({ endpoints: [this.#cluster.node("n1").client], retry: LONG_RETRY });
   }
 }
 
@@ -117,7 +117,7 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
   it("opens with the entries in its journals, and goes back without losing any", async () => {
     const { program } = new PreviousRelease(commit);
     const directory = mkdtempSync(join(tmpdir(), "balsa-journals-"));
-    await using cluster = await OwnCluster.create({ directory, size: 1 });
+    await using cluster = await ProcessCluster.create({ directory, size: 1 });
     await cluster.startAll(program);
     const named = clusterVersion >= SINCE_VERSION.logs ? ["orders"] : [];
     for (const name of named) await balsaAt(cluster, "log", "create", name);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
@@ -12,7 +12,7 @@ import * as present from "../../src/index.ts";
 import type { Client, Log } from "../../src/index.ts";
 import { versionsOf } from "../support/cluster-versions.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const COMMIT = "daa994e0";
 const RELEASED_VERSION = 7;
@@ -37,7 +37,7 @@ describe.each(["compressed", "encrypted"])(`named logs of release ${COMMIT}, %s`
     const old = await release.library();
     await using cluster = await nodesIn("nodes", stored);
     await cluster.startAll(release.program);
-    await using client = await old.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using client = await old.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     await fill(client, old);
 
     const backups = join(folder, "backups");
@@ -88,14 +88,14 @@ describe.each(["compressed", "encrypted"])(`named logs of release ${COMMIT}, %s`
   });
 });
 
-function nodesIn(name: string, stored: string): Promise<OwnCluster> {
+function nodesIn(name: string, stored: string): Promise<ProcessCluster> {
   const settings = {
     "remote.storage.location": join(folder, "store"),
     ...(stored === "encrypted"
       ? { "encryption.key.file": join(folder, "keys") }
       : { "log.compression.type": "deflate" }),
   };
-  return OwnCluster.create({ directory: join(folder, name), size: 1, settings });
+  return ProcessCluster.create({ directory: join(folder, name), size: 1, settings });
 }
 
 /** Makes a remote log, a compacted one, a group with a source, and a name that is used twice. */
@@ -145,8 +145,8 @@ async function recordsOf(log: Log) {
   return records;
 }
 
-async function contentsOf({ connect }: Library, cluster: OwnCluster) {
-  await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+async function contentsOf({ connect }: Library, cluster: ProcessCluster) {
+  await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   expect((await client.logs.list()).map(({ name }) => name).toSorted()).toEqual(NAMES);
   const logs = [];
   for (const name of NAMES) {
@@ -167,7 +167,7 @@ async function contentsOf({ connect }: Library, cluster: OwnCluster) {
  * Checks that the current program has `expected` before and after `balsa upgrade`, and that the
  * names work.
  */
-async function opensWhole(cluster: OwnCluster, expected: readonly object[]): Promise<void> {
+async function opensWhole(cluster: ProcessCluster, expected: readonly object[]): Promise<void> {
   await balsaAt(cluster, "wait", "--for", "healthy");
   expect(await contentsOf(present, cluster)).toMatchObject(expected);
   expect(await versionsOf(cluster, NAMES)).toEqual(NAMES.map(() => RELEASED_VERSION));
@@ -175,7 +175,7 @@ async function opensWhole(cluster: OwnCluster, expected: readonly object[]): Pro
   expect(await versionsOf(cluster, NAMES)).toEqual(NAMES.map(() => CLUSTER_VERSION));
   expect(await contentsOf(present, cluster)).toMatchObject(expected);
 
-  await using client = await present.connect({ endpoints: cluster.endpoints, retry: PATIENT });
+  await using client = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   await using importer = client.log("orders").producer({ name: "import" });
   expect(await importer.lastSequence).toBe(ORDERS - 1);
   await using billing = client.log("bills").group("billing", { source: "orders" });

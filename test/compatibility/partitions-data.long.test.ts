@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import { membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
@@ -19,7 +19,7 @@ describe(`partitions and jobs for later of release ${RELEASE.commit}`, () => {
     const folder = mkdtempSync(join(tmpdir(), "balsa-released-partitions-"));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const nodesIn = (name: string) =>
-      OwnCluster.create({ directory: join(folder, name), size: 1, kafka: true });
+      ProcessCluster.create({ directory: join(folder, name), size: 1, kafka: true });
     await using cluster = await nodesIn("nodes");
     await using restored = await nodesIn("restored");
 

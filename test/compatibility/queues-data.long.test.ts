@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
@@ -25,7 +25,7 @@ describe(`a queue, a key index and a Kafka group of release ${COMMIT}`, () => {
     writeFileSync(keys, "5a".repeat(32));
     const settings = stored === "plain" ? {} : { "encryption.key.file": keys };
     const nodesIn = (name: string) =>
-      OwnCluster.create({ directory: join(folder, name), size: 1, kafka: true, settings });
+      ProcessCluster.create({ directory: join(folder, name), size: 1, kafka: true, settings });
 
     const release = new PreviousRelease(COMMIT);
     const old = await release.library();

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it } from "vitest";
-import { driverMs } from "../../src/chaos/cluster.ts";
+import { driverNowMs } from "../../src/chaos/cluster.ts";
 import type { RunHistory } from "../../src/chaos/history.ts";
 import { type ChaosResult, judgeUnderLoad } from "../../src/chaos/run.ts";
 import { connect, LogError } from "../../src/client/index.ts";
@@ -45,13 +45,13 @@ async function without(
 ): Promise<Fault> {
   const leader = await leaderOf(cluster);
   const node = role === "leader" ? leader : await cluster.follower();
-  const atMs = driverMs();
+  const atMs = driverNowMs();
   await cluster[begin](node);
   if (role === "leader") await anotherLeader(cluster, node);
   await progress(history);
   await cluster[end](node);
   const kind = begin === "disconnect" ? "isolate" : begin;
-  const fault: Fault = { kind, atMs, untilMs: driverMs(), stopped: [node] };
+  const fault: Fault = { kind, atMs, untilMs: driverNowMs(), stopped: [node] };
   await progress(history);
   return fault;
 }
@@ -125,7 +125,7 @@ describe.runIf(engine)("three containers on a network of their own", () => {
       const leader = await leaderOf(cluster);
       const follower = await cluster.follower();
       const full = [leader, follower];
-      const atMs = driverMs();
+      const atMs = driverNowMs();
       for (const node of full) await cluster.execute(node, FILL);
       const refused = await eventually("a refusal", async () => {
         const error = await refusal(cluster);
@@ -139,7 +139,7 @@ describe.runIf(engine)("three containers on a network of their own", () => {
 
       for (const node of full) await cluster.execute(node, MAKE_ROOM);
       await progress(history);
-      return [{ kind: "full-disk", atMs, untilMs: driverMs(), mayHalt: [], hinders: true }];
+      return [{ kind: "full-disk", atMs, untilMs: driverNowMs(), mayHalt: [], hinders: true }];
     });
   });
 });

@@ -18,7 +18,7 @@ afterAll(() => authority[Symbol.dispose]());
 /** The arguments of a `balsa` command, and the text that it must print if it must be refused. */
 type Command = readonly [words: string, refusal?: string];
 
-const PATIENCE = { timeout: 120_000, interval: 1000 };
+const LONG_TIMEOUT = { timeout: 120_000, interval: 1000 };
 
 async function succeeding(run: () => Promise<ExecResult | undefined>): Promise<ExecResult> {
   const done = await run();
@@ -53,7 +53,7 @@ async function expectOf(
       const run = async () => containers[0]?.exec(["balsa", ...words.split(" ")]);
       // On a busy machine an election may come between two commands.
       const done =
-        words === "check" ? await vi.waitFor(() => succeeding(run), PATIENCE) : await run();
+        words === "check" ? await vi.waitFor(() => succeeding(run), LONG_TIMEOUT) : await run();
       const { exitCode, output = "" } = done ?? {};
       expect({ words, succeeds: exitCode === 0, output }).toMatchObject({
         succeeds: refusal === undefined,

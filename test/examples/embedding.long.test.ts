@@ -4,7 +4,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { connect } from "../../src/index.ts";
 import { eventually } from "../support/until.ts";
 
@@ -60,7 +60,7 @@ describe("The examples of nodes inside a program", () => {
   });
 
   it("keep balances on three nodes, also when the leader is killed", async () => {
-    const cluster = await OwnCluster.create();
+    const cluster = await ProcessCluster.create();
     const start = (id: string) =>
       new Dialogue(`${PROGRAMS}/8-state-machine.js`, cluster.node(id).configPath);
     const nodes = new Map(cluster.nodes.map(({ nodeId }) => [nodeId, start(nodeId)]));

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { readmeProgram } from "../support/readme-program.ts";
 
@@ -13,11 +13,11 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The examples are compiled against the built package and run as processes, as a reader would. */
 describe("The examples", () => {
-  let cluster: OwnCluster;
+  let cluster: ProcessCluster;
 
   beforeAll(async () => {
     await run("node_modules/.bin/tsc", ["-p", "docs/examples"], { cwd: ROOT });
-    cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
+    cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
   });
 
   afterAll(async () => {

@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt, withCluster } from "../../scripts/support/cluster-commands.ts";
 import { connect } from "../../src/index.ts";
 import { checkExample } from "../support/example-program.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -74,8 +74,8 @@ describe("A Python example", () => {
   });
 
   it("works off a queue and parks a bad job, while the leader is killed", async () => {
-    await using cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
-    await using client = await connect({ endpoints: cluster.endpoints, retry: PATIENT });
+    await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const words = [`${ROOT}docs/examples/4-worker.py`, ...cluster.endpoints];
     const env = { ...process.env, PYTHONPATH: `${ROOT}proto` };
     const worker = spawn(`${directory}/bin/python`, words, { env });

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, membersOf } from "../support/cluster-state.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
@@ -75,7 +75,7 @@ describe("A cluster with an S3 bucket", () => {
   });
 
   it("serves its whole log from every node", async () => {
-    await using cluster = await OwnCluster.start({
+    await using cluster = await ProcessCluster.start({
       segmentBytes: "256KiB",
       settings: {
         "remote.storage.location": `s3://${BUCKET}/logs`,

@@ -5,7 +5,7 @@ import { KafkaBudgets, MAX_KAFKA_DECOMPRESSIONS } from "../../src/kafka/budgets.
 import {
   KafkaConnection,
   MAX_REQUEST_BYTES,
-  MAX_STRANGER_REQUEST_BYTES,
+  MAX_UNAUTHORIZED_REQUEST_BYTES,
   type Serve,
 } from "../../src/kafka/connection.ts";
 import { MessageSplitter } from "../../src/kafka/message-splitter.ts";
@@ -76,8 +76,8 @@ describe("the size of a request", () => {
     [-1, ["append"], true],
     [MAX_REQUEST_BYTES, ["append"], false],
     [MAX_REQUEST_BYTES + 1, ["append"], true],
-    [MAX_STRANGER_REQUEST_BYTES, [], false],
-    [MAX_STRANGER_REQUEST_BYTES + 1, [], true],
+    [MAX_UNAUTHORIZED_REQUEST_BYTES, [], false],
+    [MAX_UNAUTHORIZED_REQUEST_BYTES + 1, [], true],
   ])(
     "is %d with the rights %j, and closes the connection at once: %s",
     (size, rights, isClosed) => {

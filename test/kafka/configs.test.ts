@@ -195,7 +195,7 @@ describe("a change of settings", () => {
     const { admin, cluster, leader, logAt, retentionAt } = await started(3);
     expect(await admin.alter("retention.ms=5000")).toBe("NONE");
     expect([retentionAt(leader, "t@1"), retentionAt(leader, "t@2")]).toEqual([5000, 5000]);
-    const context = cluster.host(leader).service?.logs.of(logAt(leader, "t@1")?.id);
+    const context = cluster.host(leader).service?.logs.contextOf(logAt(leader, "t@1")?.id);
     await expect(context && changeTopicSettings(context, {})).rejects.toThrow(
       "no settings of its own",
     );

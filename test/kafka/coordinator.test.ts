@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Coordinator, GROUP_LIMITS, TAKEOVER_MS } from "../../src/kafka/groups/coordinator.ts";
-import type { Answer, GroupEvent, GroupRequest, Profile } from "../../src/kafka/groups/events.ts";
+import type { Answer, GroupEvent, GroupRequest, MemberMetadata } from "../../src/kafka/groups/events.ts";
 import { bytesOf } from "../../src/kafka/groups/group.ts";
 import "../support/property-settings.ts";
 import { rounds } from "../support/seed.ts";
@@ -9,7 +9,7 @@ import { rounds } from "../support/seed.ts";
 const SESSION_MS = 10_000;
 const REBALANCE_MS = 30_000;
 
-function profileOf(changes: Partial<Profile> = {}, protocols = ["range"]): Profile {
+function profileOf(changes: Partial<MemberMetadata> = {}, protocols = ["range"]): MemberMetadata {
   return {
     instanceId: null,
     partitions: 0,
@@ -25,13 +25,13 @@ function profileOf(changes: Partial<Profile> = {}, protocols = ["range"]): Profi
 }
 
 /** A request, whose answer is filled in when it comes. */
-type Asked = Partial<Answer> & { readonly ticket: number };
+type FetchPartition = Partial<Answer> & { readonly ticket: number };
 
 /** A coordinator with its clock. It fails if a request is answered twice. */
 class Bench {
   nowMs = 0;
   readonly coordinator: Coordinator;
-  readonly open = new Map<number, Asked>();
+  readonly open = new Map<number, FetchPartition>();
   #tickets = 0;
 
   constructor(name = "c1", limits = GROUP_LIMITS) {
@@ -45,14 +45,14 @@ class Bench {
     }
   }
 
-  ask(request: GroupRequest): Asked {
+  ask(request: GroupRequest): FetchPartition {
     const asked = { ticket: ++this.#tickets };
     this.open.set(asked.ticket, asked);
     this.step({ ...request, ...asked });
     return asked;
   }
 
-  abandon({ ticket }: Asked, group = "g"): void {
+  abandon({ ticket }: FetchPartition, group = "g"): void {
     this.open.delete(ticket);
     this.step({ type: "abandoned", group, ticket });
   }
@@ -67,12 +67,12 @@ class Bench {
     this.nowMs = untilMs;
   }
 
-  join(as?: Asked, profile = profileOf(), group = "g"): Asked {
+  join(as?: FetchPartition, profile = profileOf(), group = "g"): FetchPartition {
     return this.ask({ type: "join", group, memberId: as?.joined?.memberId ?? "", profile });
   }
 
   /** Sends a request of a member. A leader assigns each member its own id and the generation. */
-  send(type: "sync" | "heartbeat" | "commit" | "leave", { joined }: Asked, group = "g"): Asked {
+  send(type: "sync" | "heartbeat" | "commit" | "leave", { joined }: FetchPartition, group = "g"): FetchPartition {
     const { generation = -1, memberId = "", members = [] } = joined ?? {};
     const assignments = members.map((one) => ({
       memberId: one.memberId,
@@ -82,20 +82,20 @@ class Bench {
   }
 
   /** Forms a generation of two members, who have not asked for their assignments yet. */
-  pair(): [Asked, Asked] {
+  pair(): [FetchPartition, FetchPartition] {
     const first = this.join();
     const second = this.join();
     return [this.join(first), second];
   }
 
-  stablePair(): [Asked, Asked] {
+  stablePair(): [FetchPartition, FetchPartition] {
     const pair = this.pair();
     for (const member of pair) this.send("sync", member);
     return pair;
   }
 }
 
-const NOBODY: Asked = { ticket: 0 };
+const NOBODY: FetchPartition = { ticket: 0 };
 
 describe("the coordinator of Kafka groups", () => {
   it("makes the oldest member the leader, and hands out its assignments", () => {
@@ -241,7 +241,7 @@ describe("the coordinator of Kafka groups", () => {
 /** A client that follows the protocol, one request at a time. */
 class Consumer {
   #member = NOBODY;
-  #asked: (Asked & { type?: string }) | undefined;
+  #asked: (FetchPartition & { type?: string }) | undefined;
   /** Whether it has an assignment, and has not been told that it is over. */
   works = false;
   readonly group: string;
@@ -261,7 +261,7 @@ class Consumer {
     if (verdict === undefined) return;
     this.works = verdict === "NONE" && type !== "join";
     if (verdict === "UNKNOWN_MEMBER_ID") this.#member = NOBODY;
-    if (verdict === "NONE" && type === "join") this.#member = this.#asked as Asked;
+    if (verdict === "NONE" && type === "join") this.#member = this.#asked as FetchPartition;
     if (assignment !== undefined)
       expect(String(assignment)).toBe(`${this.#member.joined?.memberId} ${this.generation}`);
     const next = this.works ? "heartbeat" : verdict === "NONE" ? "sync" : "join";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { systemScheduler } from "../../src/common/system-ports.ts";
-import { LeaderCalls, Patience } from "../../src/maelstrom/leader-calls.ts";
+import { LeaderCalls, StateWaiter } from "../../src/maelstrom/leader-calls.ts";
 import { PeerCalls } from "../../src/maelstrom/peer-calls.ts";
 import { CommandApplier } from "../../src/maelstrom/command-applier.ts";
 import { requestKind } from "../../src/maelstrom/requests.ts";
@@ -43,7 +43,7 @@ function serviceOf(node: FakeNode, endMs = ANSWER_BY_MS) {
   const replica = new CommandApplier(node, systemScheduler, fail, "s");
   replica.start();
   const leader = new LeaderCalls(node, calls);
-  const patience = new Patience(node, hands.clock, hands.scheduler);
+  const patience = new StateWaiter(node, hands.clock, hands.scheduler);
   const service = new ReplicatedService(node, replica, leader, patience, endMs);
   return { service, hands };
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { eventText } from "../../src/common/event-text.ts";
-import { altered } from "../../src/storage/disk/file-system.ts";
+import { withOverrides } from "../../src/storage/disk/file-system.ts";
 import { LogsCluster } from "./logs/logs-cluster.ts";
 
 describe("a node with much space and few inodes", () => {
@@ -10,7 +10,7 @@ describe("a node with much space and few inodes", () => {
       ports: (nodeId, ports) => {
         const inodes = () => ({ free: free.get(nodeId) ?? 60_000, total: 65_536 });
         const freeSpace = () => Promise.resolve({ freeBytes: 2e9, inodes: inodes() });
-        return { ...ports, fileSystem: altered(ports.fileSystem, { freeSpace }) };
+        return { ...ports, fileSystem: withOverrides(ports.fileSystem, { freeSpace }) };
       },
     });
     const { simulation } = cluster;

@@ -3,7 +3,7 @@ import type { LogSettings } from "../../src/client/admin/settings.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../src/sim/disk/index.ts";
 import { journalBytes, lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
-import { altered, type FileSystem } from "../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../src/storage/disk/file-system.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 
 /** A simulated cluster with named logs, and a producer for each. */
@@ -50,7 +50,7 @@ async function manyLogs(
 
 /** Notes the files of named logs that are open to write. */
 function watched(beneath: FileSystem, open: Set<object>): FileSystem {
-  return altered(beneath, {
+  return withOverrides(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
       if (!path.includes("/logs/") || mode === "read") return file;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { ProcessorWatch } from "../../src/runtime/processor-watch.ts";
+import { EventLoopMonitor } from "../../src/runtime/processor-watch.ts";
 import { SimProcess } from "../../src/sim/cluster/host.ts";
 import { VirtualTime } from "../../src/sim/virtual-time.ts";
 import { LogsCluster } from "./logs/logs-cluster.ts";
@@ -7,7 +7,7 @@ import { LogsCluster } from "./logs/logs-cluster.ts";
 function watched() {
   const time = new VirtualTime();
   const process = new SimProcess(time);
-  const watch = new ProcessorWatch(
+  const watch = new EventLoopMonitor(
     time.clock(() => 0),
     process.scheduler,
     100,

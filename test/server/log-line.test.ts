@@ -7,7 +7,7 @@ import {
   parseLogLine,
 } from "../../src/server/log-line.ts";
 import { REQUIRED_FACTS, TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
-import { NEEDS } from "../../src/service/access.ts";
+import { REQUIRED_RIGHTS } from "../../src/service/access.ts";
 import { HOLE } from "../support/holes.ts";
 
 describe("a line of a node's log", () => {
@@ -49,7 +49,7 @@ describe("a line of a node's log", () => {
       "log a: served a request to take a snapshot, from a client at 127.0.0.1",
     );
     expect(text("Trim", "PERMISSION_DENIED")).toMatch(/refused .*: the caller lacks the right$/);
-    for (const [path] of [...NEEDS].filter(([, need]) => need === "admin")) {
+    for (const [path] of [...REQUIRED_RIGHTS].filter(([, need]) => need === "admin")) {
       const call = path.slice(path.lastIndexOf("/") + 1);
       expect(text(call, "OK")).not.toContain(call);
       expect(text(call, "NOT_LEADER")).toBeUndefined();

@@ -3,7 +3,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { type AccessRules, parseAccess } from "../../src/runtime/config/access-file.ts";
 import { type Right, RIGHT_FORMS, RIGHTS } from "../../src/runtime/config/rights.ts";
-import { AccessControl, type AdminAction, hashOfToken, NEEDS } from "../../src/service/access.ts";
+import { AccessControl, type AdminAction, hashOfToken, REQUIRED_RIGHTS } from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { callStream, callUnary } from "../../src/wire/grpc/grpc-channel.ts";
@@ -97,7 +97,7 @@ const subsets: readonly (readonly Right[])[] = RIGHTS.reduce<Right[][]>(
 describe("every call", () => {
   it("has a row in the table of rights", () => {
     expect(paths.length).toBeGreaterThan(20);
-    expect([...NEEDS.keys()].toSorted()).toEqual(paths.toSorted());
+    expect([...REQUIRED_RIGHTS.keys()].toSorted()).toEqual(paths.toSorted());
   });
 
   it.each(paths.filter((path) => !namedPaths.includes(path)))(
@@ -144,7 +144,7 @@ describe("a right to a named log", () => {
   const ID = "1-0123456789abcdef";
   const refusalOf = (path: string, rights: readonly Right[]) => {
     const access = accessWith({ anonymous: rights });
-    access.node = { of: () => ({ id: ID, name: "shop-orders" }) } as never;
+    access.node = { logById: () => ({ id: ID, name: "shop-orders" }) } as never;
     return access.refusal({ ...callOf(path, {}), headers: { "balsa-log-id": ID } });
   };
 

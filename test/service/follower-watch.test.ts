@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { OpenCalls, type ServiceContext } from "../../src/service/context.ts";
-import { FollowerWatch } from "../../src/service/follower-watch.ts";
+import { FollowerMonitor } from "../../src/service/follower-watch.ts";
 import { SimProcess } from "../../src/sim/cluster/host.ts";
 import { VirtualTime } from "../../src/sim/virtual-time.ts";
 import { FakeNode } from "../support/fake-node.ts";
@@ -12,7 +12,7 @@ function endOfTail(everySecond: (node: FakeNode, second: number) => void) {
   log.follow("n1", 1);
   const calls = new OpenCalls();
   const { scheduler } = new SimProcess(time);
-  const watch = new FollowerWatch({ log, calls, scheduler } as unknown as ServiceContext);
+  const watch = new FollowerMonitor({ log, calls, scheduler } as unknown as ServiceContext);
   const signal = calls.track({ cancelled: false, onClose: () => undefined });
   calls.needLeader(signal);
   for (let second = 1; second <= 20; second++)

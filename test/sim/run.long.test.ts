@@ -3,7 +3,7 @@ import { FAULT_MIXES } from "../../src/sim/faults/mixes.ts";
 import type { FaultKind } from "../../src/sim/faults/nemesis.ts";
 import {
   DEFAULT_RUN,
-  type Planted,
+  type OptionOverrides,
   replayLine,
   type SimulationOptions,
 } from "../../src/sim/options.ts";
@@ -247,7 +247,7 @@ const OLD_BUGS: readonly {
 ];
 
 /** Leaves out the features that are newer than those seeds, because they change the whole run. */
-const AS_THEN: Planted = {
+const AS_THEN: OptionOverrides = {
   queues: false,
   keyIndex: undefined,
   kafka: false,
@@ -258,7 +258,7 @@ const AS_THEN: Planted = {
 async function run(
   seed: number,
   faults = DEFAULT_RUN.faults,
-  planted?: Planted,
+  planted?: OptionOverrides,
 ): Promise<RunResult> {
   const result = await runSimulation({ ...DEFAULT_RUN, seed, faults }, planted);
   expect(holesIn(result.events), `seed ${seed}`).toEqual([]);

@@ -61,7 +61,7 @@ describe("a checkpoint's state", () => {
   it("restores the state at that entry", () => {
     const state = LogState.restore(IMAGE, { index: LogIndex(20), nextOffset: Offset(40) });
     expect(state).toMatchObject({ appliedIndex: 20, highWatermark: 40, logStartOffset: 12 });
-    expect(state).toMatchObject({ snapshot: IMAGE.snapshot, settings: IMAGE.settings });
+    expect(state).toMatchObject({ snapshotMark: IMAGE.snapshot, settings: IMAGE.settings });
     expect(state.image()).toEqual(IMAGE);
   });
 

@@ -101,7 +101,7 @@ describe("the log's state", () => {
     const mark = (index: number) => {
       const payload = encodeControl({ control: "snapshot", index: LogIndex(index) });
       state.apply(frameOf("control", payload, { index: 9, offset: 30 }));
-      return state.snapshot;
+      return state.snapshotMark;
     };
     expect([mark(4), mark(3)].map(({ index }) => index)).toEqual([4, 4]);
     expect(mark(9)).toEqual({ index: 8, timestamp: 1 });
@@ -114,9 +114,9 @@ describe("the log's state", () => {
     apply({ control: "snapshot", index: LogIndex(4) }, 6);
     apply({ control: "time" }, 7);
     expect(state.period).toEqual({ index: 7, timestamp: 1 });
-    expect(state.snapshot.period).toBeUndefined();
+    expect(state.snapshotMark.period).toBeUndefined();
     apply({ control: "snapshot", index: LogIndex(6) }, 9);
-    expect(state.snapshot.period).toEqual(state.period);
+    expect(state.snapshotMark.period).toEqual(state.period);
   });
 
   it("reaches the cluster version that an entry names, and never goes back", () => {

@@ -7,7 +7,7 @@ import {
   remoteFields,
   remoteOfFields,
   type RemoteSegments,
-  switched,
+  applyRemoteSetting,
   trimmed,
 } from "../../src/statemachine/remote-segments.ts";
 
@@ -29,7 +29,7 @@ function segment(number: number, attempt = 0): RemoteSegment {
   };
 }
 
-const ON = switched(undefined, true, LogIndex(3)) as RemoteSegments;
+const ON = applyRemoteSetting(undefined, true, LogIndex(3)) as RemoteSegments;
 type Step = Parameters<typeof applyRemote>[1];
 const begin = (number: number, attempt = 0): Step => ({
   control: "upload",
@@ -84,7 +84,7 @@ describe("the segments in a remote store", () => {
   });
 
   it("do not include a running upload once remote storage is switched off", () => {
-    const off = switched(after([begin(0)]), false, LogIndex(9));
+    const off = applyRemoteSetting(after([begin(0)]), false, LogIndex(9));
     expect(off).toEqual({ since: 3, segments: [], leaving: [nameOf(0)] });
   });
 

@@ -22,7 +22,7 @@ async function start(disk, forgot) {
   await root.identity.update((identity) => ({ ...identity, cluster }));
   const directories = new NamedDirectories(fileSystem, "data", root, {
     diskForgot: async (reason) => void forgot.push(reason),
-    maySpareVote: () => true,
+    canBecomeNonVoter: () => true,
   });
   await directories.recover();
   if (!directories.list.logs.has(ID)) await directories.add([ID]);
@@ -58,7 +58,7 @@ describe("the directories of named logs", () => {
     await writeRecord(fileSystem, path, LOG_LIST_FORMAT, readyList(1e9 + ids.length, logs));
     const directories = new NamedDirectories(fileSystem, path, root, {
       diskForgot: (reason) => root.identity.update((old) => withNewDisk(old, random, reason)),
-      maySpareVote: () => true,
+      canBecomeNonVoter: () => true,
     });
     await directories.recover();
     expect(root.identity.current.forgot).toContain(`logs/${ids[0]} and ${ids.length - 1} more`);

@@ -1,8 +1,8 @@
-import { altered, type FileSystem } from "../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../src/storage/disk/file-system.ts";
 
 /** Wraps `beneath` so that syncs of the matching files do nothing and report success. */
 export function withoutSync(path: RegExp, beneath: FileSystem): FileSystem {
-  return altered(beneath, {
+  return withOverrides(beneath, {
     open: async (name, mode) => {
       const file = await beneath.open(name, mode);
       if (!path.test(name)) return file;
@@ -15,5 +15,5 @@ export function withoutSync(path: RegExp, beneath: FileSystem): FileSystem {
 
 /** Wraps `beneath` so that syncs of directories do nothing. */
 export function withoutDirectorySync(beneath: FileSystem): FileSystem {
-  return altered(beneath, { syncDirectory: () => Promise.resolve() });
+  return withOverrides(beneath, { syncDirectory: () => Promise.resolve() });
 }

@@ -1,9 +1,9 @@
 import { expect } from "vitest";
-import type { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import type { Client, Job, Log } from "../../src/index.ts";
 import { readToEnd } from "./kafka-group.ts";
 import type { Library } from "./previous-release.ts";
-import { eventually, PATIENT } from "./until.ts";
+import { eventually, LONG_RETRY } from "./until.ts";
 
 const ORDERS = "keyed-orders";
 const BILLS = "queued-bills";
@@ -18,18 +18,18 @@ const BAD_ORDER = 4;
  * that all three continue exactly where the previous round has left them.
  */
 export class BilledOrders {
-  readonly #nodes: OwnCluster;
+  readonly #nodes: ProcessCluster;
   #orders: readonly number[];
 
   /** @param rounds the number of rounds that have already run on these nodes' logs */
-  constructor(nodes: OwnCluster, rounds = 0) {
+  constructor(nodes: ProcessCluster, rounds = 0) {
     this.#nodes = nodes;
     this.#orders = upTo(rounds * ORDERS_IN_ROUND);
   }
 
   async round(library: Library): Promise<void> {
     const endpoints = this.#nodes.endpoints;
-    await using client = await library.connect({ endpoints, retry: PATIENT });
+    await using client = await library.connect({ endpoints, retry: LONG_RETRY });
     const first = this.#orders.length;
     if (first === 0) await createLogs(client);
     this.#orders = upTo(first + ORDERS_IN_ROUND);

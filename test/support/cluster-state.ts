@@ -1,11 +1,11 @@
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
-import type { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { connect, type MemberStatus } from "../../src/index.ts";
 import type { Copy } from "./cluster-history.ts";
 import { eventually } from "./until.ts";
 
 /** Returns the status of each member, or an empty list if no node answers. */
-export async function membersOf({ endpoints, tls }: OwnCluster): Promise<readonly MemberStatus[]> {
+export async function membersOf({ endpoints, tls }: ProcessCluster): Promise<readonly MemberStatus[]> {
   try {
     await using client = await connect({ endpoints, tls, retry: false });
     return (await client.admin.status({ timeoutMs: 5000 })).members;
@@ -15,7 +15,7 @@ export async function membersOf({ endpoints, tls }: OwnCluster): Promise<readonl
 }
 
 /** Resolves when all nodes have the same start and end, and all full segments are sealed. */
-export async function untilSettled(cluster: OwnCluster): Promise<void> {
+export async function untilSettled(cluster: ProcessCluster): Promise<void> {
   await eventually("all nodes at the same start and end, their segments sealed", async () => {
     const nodes = await membersOf(cluster);
     const ends = new Set(nodes.map((node) => `${node.logStartOffset}-${node.highWatermark}`));
@@ -26,7 +26,7 @@ export async function untilSettled(cluster: OwnCluster): Promise<void> {
 }
 
 /** Returns all records of a log, read from the node's own copy. */
-export async function copyOf(cluster: OwnCluster, nodeId: string, log = "default"): Promise<Copy> {
+export async function copyOf(cluster: ProcessCluster, nodeId: string, log = "default"): Promise<Copy> {
   const where = ["-o", "start", "-e", "-f", "%o %v\\n", "--from-node", nodeId];
   const printed = await balsaAt(cluster, "tail", "--log", log, ...where);
   const lines = printed.split("\n").slice(0, -1);
@@ -38,7 +38,7 @@ export async function copyOf(cluster: OwnCluster, nodeId: string, log = "default
 }
 
 /** Stops all nodes gracefully. @throws if a node had exited by itself */
-export async function stopHealthy(cluster: OwnCluster): Promise<void> {
+export async function stopHealthy(cluster: ProcessCluster): Promise<void> {
   const casualties = cluster.casualties();
   if (casualties.length > 0) throw new Error(casualties.join("\n"));
   await cluster.stop();
@@ -46,7 +46,7 @@ export async function stopHealthy(cluster: OwnCluster): Promise<void> {
 
 /** Runs `balsa verify` on every data directory. @throws if it does not exit with 0 */
 export async function verifyData(
-  { nodes }: OwnCluster,
+  { nodes }: ProcessCluster,
   ...flags: readonly string[]
 ): Promise<void> {
   await runBalsa("verify", ...nodes.map(({ dataDirectory }) => dataDirectory), ...flags);

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { expect } from "vitest";
 import { connect } from "../../src/index.ts";
-import { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { membersOf } from "./cluster-state.ts";
 import { eventually } from "./until.ts";
 
@@ -53,7 +53,7 @@ class Example implements Disposable {
  * must also find the end of a named log.
  */
 export async function checkExample(program: Program): Promise<void> {
-  await using cluster = await OwnCluster.start({ segmentBytes: "1MiB" });
+  await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
   await using client = await connect({ endpoints: cluster.endpoints });
   const append = (value: string) => client.producer().append({ value });
   const orders = await client.logs.create("orders");

@@ -144,7 +144,7 @@ export class FakeNode implements NodeApi, LogApi {
     return id === this.id ? this : undefined;
   }
 
-  of(id: LogId): LogApi {
+  logById(id: LogId): LogApi {
     if (id !== this.id) throw noNamedLogs();
     return this;
   }

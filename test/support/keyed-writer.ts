@@ -1,6 +1,6 @@
 import { type Client, codecs, connect, LogError, type Producer } from "../../src/index.ts";
 import { type Change, packageRound } from "./real-input.ts";
-import { PATIENT } from "./until.ts";
+import { LONG_RETRY } from "./until.ts";
 
 /** The limit for the bytes of pending appends. */
 const MAX_BUFFERED_BYTES = 1 << 20;
@@ -31,7 +31,7 @@ export class KeyedWriter {
   }
 
   static async connect(endpoints: readonly string[]): Promise<KeyedWriter> {
-    return new KeyedWriter(await connect({ endpoints, retry: PATIENT }));
+    return new KeyedWriter(await connect({ endpoints, retry: LONG_RETRY }));
   }
 
   /** Writes one round. Resolves when the producer has all of its records. */
@@ -72,7 +72,7 @@ export class KeyedWriter {
 
   async #append(change: Change): Promise<void> {
     try {
-      await this.#producer.append(change, { timeoutMs: PATIENT.maxElapsedMs });
+      await this.#producer.append(change, { timeoutMs: LONG_RETRY.maxElapsedMs });
     } catch (thrown) {
       const { code, outcome, message } = LogError.from(thrown);
       if (code === "OFFSET_TRIMMED" && outcome === "unknown") this.#unsettled.add(change.key);

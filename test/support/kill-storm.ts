@@ -1,5 +1,5 @@
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
-import type { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { membersOf } from "./cluster-state.ts";
 import { eventually } from "./until.ts";
 
@@ -14,7 +14,7 @@ export interface StormOptions {
  * @returns the nodes that were killed
  */
 export async function killStorm(
-  cluster: OwnCluster,
+  cluster: ProcessCluster,
   { seed, kills }: StormOptions,
 ): Promise<readonly string[]> {
   const random = seededRandom(seed);
@@ -29,7 +29,7 @@ export async function killStorm(
   return fell;
 }
 
-async function isUp(cluster: OwnCluster): Promise<boolean> {
+async function isUp(cluster: ProcessCluster): Promise<boolean> {
   const roles = (await membersOf(cluster)).map(({ role }) => role);
   const whole = roles.length === cluster.nodeIds.length;
   const up = whole && !roles.includes("down") && !roles.includes("waiting");

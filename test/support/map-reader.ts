@@ -1,7 +1,7 @@
 import { codecs, connect } from "../../src/index.ts";
-import type { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
-import { PATIENT } from "./until.ts";
+import { LONG_RETRY } from "./until.ts";
 
 /** The map that one reader has built from the log, and the errors that it noticed. */
 export interface ReadMap {
@@ -32,7 +32,7 @@ class Building implements ReadMap {
 }
 
 /** Builds the map from the node's own copy of the log. */
-export async function mapOf(cluster: OwnCluster, nodeId: string): Promise<ReadMap> {
+export async function mapOf(cluster: ProcessCluster, nodeId: string): Promise<ReadMap> {
   const where = ["-o", "start", "-e", "-w", "ndjson", "--from-node", nodeId];
   const printed = await balsaAt(cluster, "tail", ...where);
   const read = new Building();
@@ -42,7 +42,7 @@ export async function mapOf(cluster: OwnCluster, nodeId: string): Promise<ReadMa
 
 /** Follows the log from its start while it grows and is compacted, until `lastKey` is written. */
 export async function followMap(endpoints: readonly string[], lastKey: string): Promise<ReadMap> {
-  await using client = await connect({ endpoints, retry: PATIENT });
+  await using client = await connect({ endpoints, retry: LONG_RETRY });
   const read = new Building();
   for await (const { offset, key, value } of client.tail({ from: "start", codec: codecs.text })) {
     read.add({ offset, key: String(key), value });

@@ -11,7 +11,7 @@ import { DEFAULT_LOG_POLICY } from "../../src/runtime/log-context.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { RuntimeMetrics } from "../../src/runtime/metrics/runtime-metrics.ts";
 import type { ReplicaContext } from "../../src/runtime/replica/replica-context.ts";
-import { Unrepaired } from "../../src/runtime/replica/repair/unrepaired.ts";
+import { UnrepairedCorruption } from "../../src/runtime/replica/repair/unrepaired.ts";
 import { LogState } from "../../src/statemachine/log-state.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../src/statemachine/settings.ts";
 import { RemoteLog } from "../../src/storage/remote/remote-log.ts";
@@ -102,5 +102,5 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
     state: (state ?? new LogState()) as LogState,
   };
   const core = { mayDiscard: () => false };
-  return { ...context, unrepaired: new Unrepaired({ ...context, core, marks, unread: [] }) };
+  return { ...context, unrepaired: new UnrepairedCorruption({ ...context, core, marks, unread: [] }) };
 }

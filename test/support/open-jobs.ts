@@ -2,7 +2,7 @@ import { expect, onTestFinished } from "vitest";
 import { MAX_LEASE_MS } from "../../src/common/limits.ts";
 import { connect, type Job, type Log, type WorkOptions } from "../../src/index.ts";
 import type { Library } from "./previous-release.ts";
-import { eventually, PATIENT } from "./until.ts";
+import { eventually, LONG_RETRY } from "./until.ts";
 
 const LOG = "open-jobs";
 const QUEUE = "hooks";
@@ -26,7 +26,7 @@ export class OpenJobs {
   #endRunningJob: (() => void) | undefined;
 
   static async open(release: Library, endpoints: readonly string[]): Promise<OpenJobs> {
-    const client = await release.connect({ endpoints, retry: PATIENT });
+    const client = await release.connect({ endpoints, retry: LONG_RETRY });
     const log = await client.logs.create(LOG, { segmentBytes: SEGMENT_BYTES });
     const jobs = new OpenJobs(endpoints, log);
     onTestFinished(async () => {
@@ -46,7 +46,7 @@ export class OpenJobs {
    * Allows more open jobs. A job of a new key then runs, and jobs of the blocked keys still wait.
    */
   async enlargeWindow(): Promise<void> {
-    await using client = await connect({ endpoints: this.#endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: this.#endpoints, retry: LONG_RETRY });
     const { admin } = client.log(LOG);
     expect(await admin.queues()).toMatchObject([{ window: WINDOW }]);
     expect(this.#calls).toEqual({ parked: [0], delayed: [1], running: [2] });
@@ -60,7 +60,7 @@ export class OpenJobs {
    * Unblocks the first job of each key, and checks that all jobs ran in order, and none too often.
    */
   async finish(): Promise<void> {
-    await using client = await connect({ endpoints: this.#endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: this.#endpoints, retry: LONG_RETRY });
     const { admin } = client.log(LOG);
     const { jobs, window } = await admin.describeQueue(QUEUE, { maxJobs: KEYS.length });
     expect(window).toBe(100_000);

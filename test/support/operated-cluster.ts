@@ -1,12 +1,12 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { OwnCluster, type OwnClusterOptions } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster, type ProcessClusterOptions } from "../../src/chaos/own-cluster.ts";
 import { configureJoiner } from "../../src/chaos/own-config.ts";
 import { type Client, codecs, connect, type MemberStatus } from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { membersOf } from "./cluster-state.ts";
 import { copyDataDirectory } from "./copy-data-directory.ts";
-import { eventually, PATIENT } from "./until.ts";
+import { eventually, LONG_RETRY } from "./until.ts";
 
 /** Returns distinct values, each of which can be found in the bytes of a segment. */
 export function valuesOf(name: string, count: number, bytes = 0): readonly string[] {
@@ -15,18 +15,18 @@ export function valuesOf(name: string, count: number, bytes = 0): readonly strin
 
 /** Real nodes, and what an operator does to their members and their disks over the years. */
 export class OperatedCluster implements AsyncDisposable {
-  readonly own: OwnCluster;
+  readonly own: ProcessCluster;
 
-  private constructor(own: OwnCluster) {
+  private constructor(own: ProcessCluster) {
     this.own = own;
   }
 
-  static async start(options: OwnClusterOptions): Promise<OperatedCluster> {
-    return new OperatedCluster(await OwnCluster.start(options));
+  static async start(options: ProcessClusterOptions): Promise<OperatedCluster> {
+    return new OperatedCluster(await ProcessCluster.start(options));
   }
 
   connect(endpoints = this.own.endpoints): Promise<Client> {
-    return connect({ endpoints, tls: this.own.tls, retry: PATIENT });
+    return connect({ endpoints, tls: this.own.tls, retry: LONG_RETRY });
   }
 
   async start(...nodeIds: readonly string[]): Promise<void> {

@@ -1,9 +1,9 @@
 import { expect } from "vitest";
-import type { OwnCluster } from "../../src/chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { type Client, codecs, connect, type Job, type Log } from "../../src/index.ts";
 import { readToEnd } from "./kafka-group.ts";
 import type { Library } from "./previous-release.ts";
-import { eventually, PATIENT } from "./until.ts";
+import { eventually, LONG_RETRY } from "./until.ts";
 
 const TOPIC = "reminders";
 /** The last partition is added after the topic was created. */
@@ -19,11 +19,11 @@ const DAY_MS = 86_400_000;
  * a job that is due soon and one for the next day, and checks that only the first of them runs.
  */
 export class Reminders {
-  readonly #nodes: OwnCluster;
+  readonly #nodes: ProcessCluster;
   /** When the job for the next day of each round is due. */
   readonly #dueTimes: number[];
 
-  constructor(nodes: OwnCluster, dueTimes: readonly number[] = []) {
+  constructor(nodes: ProcessCluster, dueTimes: readonly number[] = []) {
     this.#nodes = nodes;
     this.#dueTimes = [...dueTimes];
   }
@@ -31,14 +31,14 @@ export class Reminders {
   /**
    * Returns a copy of the current expectations, for nodes that are restored from a backup made now.
    */
-  forRestored(nodes: OwnCluster): Reminders {
+  forRestored(nodes: ProcessCluster): Reminders {
     return new Reminders(nodes, this.#dueTimes);
   }
 
   async round(library: Library): Promise<void> {
     await using client = await library.connect({
       endpoints: this.#nodes.endpoints,
-      retry: PATIENT,
+      retry: LONG_RETRY,
     });
     const round = this.#dueTimes.length;
     if (round === 0) await createTopic(client);
@@ -68,7 +68,7 @@ export class Reminders {
 
   /** Lets the jobs for the next day run now, and checks that each runs once. */
   async finish(): Promise<void> {
-    await using client = await connect({ endpoints: this.#nodes.endpoints, retry: PATIENT });
+    await using client = await connect({ endpoints: this.#nodes.endpoints, retry: LONG_RETRY });
     const jobs = client.log(PARTITIONS[1]);
     expect(await jobs.admin.retryJobs(QUEUE, "delayed")).toBe(this.#dueTimes.length);
     expect(await workUntilOpen(jobs, 0)).toEqual(this.#dueTimes.map((_, at) => 2 * at));

@@ -57,4 +57,4 @@ export async function withinSomeLimit(check: (limitMs: number) => Promise<void>)
 }
 
 /** The retry options for a client whose nodes are killed. The test's own time limit ends a hang. */
-export const PATIENT = { maxElapsedMs: 1_200_000 };
+export const LONG_RETRY = { maxElapsedMs: 1_200_000 };

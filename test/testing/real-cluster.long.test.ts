@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { releasePorts, reservePorts } from "../../src/chaos/free-ports.ts";
-import { BALSA, OwnCluster } from "../../src/chaos/own-cluster.ts";
+import { BALSA, ProcessCluster } from "../../src/chaos/own-cluster.ts";
 import { portOf } from "../../src/common/address.ts";
 import {
   createTestCluster,
@@ -16,7 +16,7 @@ import {
   TestCluster,
 } from "../../src/testing/index.ts";
 import { type Client, codecs } from "../../src/index.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 function listens(address: string): Promise<boolean> {
   const socket = connectSocket(portOf(address), "127.0.0.1");
@@ -70,7 +70,7 @@ describe("a cluster of three real nodes", () => {
 
   beforeAll(async () => {
     cluster = await startCluster(3, { settings: { keyIndex: true }, seed: 1 });
-    client = await cluster.connect({ retry: PATIENT });
+    client = await cluster.connect({ retry: LONG_RETRY });
   });
 
   afterAll(() => cluster?.close());
@@ -244,13 +244,13 @@ describe("the start of real nodes", () => {
     onTestFinished(() => rmSync(directory, { recursive: true }));
     {
       await using first = await startCluster(1, { directory });
-      await (await first.connect({ retry: PATIENT })).producer().append({ value: "old" });
+      await (await first.connect({ retry: LONG_RETRY })).producer().append({ value: "old" });
       await expect(startCluster(1, { directory })).rejects.toThrow("is in use by process");
     }
     writeFileSync(join(directory, "n2.yaml"), "mine");
     await expect(startCluster(2, { directory })).rejects.toThrow("n2.yaml is not a file of");
     await using second = await startCluster(1, { directory });
-    const producer = (await second.connect({ retry: PATIENT })).producer();
+    const producer = (await second.connect({ retry: LONG_RETRY })).producer();
     expect(await producer.append({ value: "new" })).toMatchObject({ offset: 0 });
     expect(readFileSync(join(directory, "n2.yaml"), "utf8")).toBe("mine");
   });
@@ -265,9 +265,9 @@ describe("the start of real nodes", () => {
   it("takes other ports when a program has taken one that was chosen", async () => {
     const other = createServer();
     onTestFinished(() => void other.close());
-    const first = await OwnCluster.create({ size: 1, kafka: true });
+    const first = await ProcessCluster.create({ size: 1, kafka: true });
     await once(other.listen(portOf(first.node("n1").kafka), "127.0.0.1"), "listening");
-    vi.spyOn(OwnCluster, "create").mockResolvedValueOnce(first);
+    vi.spyOn(ProcessCluster, "create").mockResolvedValueOnce(first);
     await using cluster = await startCluster(1);
     expect(first.casualties().join()).toContain("another program listens there");
     expect(await cluster.leader()).toBe("n1");

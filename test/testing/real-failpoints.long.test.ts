@@ -6,7 +6,7 @@ import { BALSA } from "../../src/chaos/own-cluster.ts";
 import { portOf } from "../../src/common/address.ts";
 import { type RealCluster, startCluster } from "../../src/testing/index.ts";
 import type { Client } from "../../src/index.ts";
-import { eventually, PATIENT } from "../support/until.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** The moments themselves are tested in `real-moments.test.ts`. */
 describe("failpoints and verbs on real nodes", () => {
@@ -17,7 +17,7 @@ describe("failpoints and verbs on real nodes", () => {
 
   beforeAll(async () => {
     cluster = await startCluster(3, { seed: 1 });
-    client = await cluster.connect({ retry: PATIENT });
+    client = await cluster.connect({ retry: LONG_RETRY });
   });
 
   afterAll(() => cluster?.close());

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { type RealCluster, startCluster } from "../../src/testing/index.ts";
 import type { Client } from "../../src/index.ts";
-import { PATIENT } from "../support/until.ts";
+import { LONG_RETRY } from "../support/until.ts";
 import { MOMENT_PROOFS } from "./support/moments.ts";
 
 describe("the moments of real nodes", () => {
@@ -10,7 +10,7 @@ describe("the moments of real nodes", () => {
 
   beforeAll(async () => {
     cluster = await startCluster(3);
-    client = await cluster.connect({ retry: PATIENT });
+    client = await cluster.connect({ retry: LONG_RETRY });
   });
 
   afterAll(() => cluster?.close());

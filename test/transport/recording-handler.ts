@@ -12,7 +12,7 @@ import type {
   SnapshotOffer,
   SnapshotSink,
   StagedSnapshot,
-  Standing,
+  MembershipStatus,
 } from "../../src/transport/peer-transport.ts";
 
 /** Records the calls of a transport, and lets a test wait for them. */
@@ -24,7 +24,7 @@ export class RecordingHandler implements PeerHandler {
   /** Members and their addresses, beside the given ones. */
   readonly named = new Map<string, string>();
   /** What it says to those that it meets. */
-  standing: Standing = "member";
+  standing: MembershipStatus = "member";
   /** Calls of nodes that are no members. */
   strangers = 0;
   refusal: string | undefined;

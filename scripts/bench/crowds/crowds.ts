@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createConnection } from "node:net";
 import type { Client } from "balsa";
-import type { OwnNode } from "#dist/chaos/own-config.js";
+import type { NodeLayout } from "#dist/chaos/own-config.js";
 import { MessageSplitter } from "#dist/kafka/message-splitter.js";
 import { decodeResponse, encodeRequest } from "#dist/kafka/protocol/api.js";
 import { FETCH } from "#dist/kafka/protocol/data.js";
@@ -13,7 +13,7 @@ export const QUIET_LOG = "quiet";
 /** What one member of a {@link Crowd} needs to connect and to do its work. */
 export interface Member {
   readonly client: Client;
-  readonly node: OwnNode;
+  readonly node: NodeLayout;
   /** The member's own name. The default log has one record with this key, at `offset`. */
   readonly name: string;
   readonly offset: number;

@@ -2,7 +2,7 @@ import { setMaxListeners } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type Producer } from "balsa";
-import type { OwnNode } from "#dist/chaos/own-config.js";
+import type { NodeLayout } from "#dist/chaos/own-config.js";
 import { deferred } from "#dist/common/promises.js";
 import { withCluster } from "../../support/cluster-commands.ts";
 import { cpuTimesUs } from "../cpu-time.ts";
@@ -144,7 +144,7 @@ function withCrowd(
     const start = async (name: string): Promise<void> => {
       const { offset } = await producer.append({ key: name, value: VALUE });
       const { promise, resolve } = deferred<void>();
-      const node = nodes[0] as OwnNode;
+      const node = nodes[0] as NodeLayout;
       const ready = () => resolve();
       crowd.run({ client, name, node, offset, ready, signal }).catch((thrown: unknown) => {
         failures.push(thrown);

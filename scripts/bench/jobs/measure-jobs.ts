@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { type Client, connect, type Log } from "balsa";
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { withCluster } from "../../support/cluster-commands.ts";
 import type { BenchmarkName } from "../benchmarks.ts";
 import type { Figure } from "../figure.ts";
@@ -16,7 +16,7 @@ const VALUE = Buffer.alloc(100, "a");
 
 /** A new cluster and its client. */
 interface Bench {
-  readonly cluster: OwnCluster;
+  readonly cluster: ProcessCluster;
   readonly client: Client;
   readonly rounds: number;
 }

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, GiveUp, type Job } from "balsa";
-import type { OwnCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { deferred } from "#dist/common/promises.js";
 import { cpuTimesUs } from "../cpu-time.ts";
 import type { Figure } from "../figure.ts";
 import { memoryOf } from "../scale/process-figures.ts";
 import { fill } from "./job-log.ts";
 
-const EARLIER_JOBS = 200_000;
+const BACKLOG_JOBS = 200_000;
 /**
  * The number of jobs whose cost is measured. They run one by one, so that no two share an entry.
  */
@@ -24,7 +24,7 @@ const COSTS = [
 type Costs = Record<(typeof COSTS)[number]["key"] | "memoryMib", readonly number[]>;
 
 /** Runs `measure` on a new cluster. */
-export type OnNewCluster = <T>(measure: (cluster: OwnCluster) => Promise<T>) => Promise<T>;
+export type OnNewCluster = <T>(measure: (cluster: ProcessCluster) => Promise<T>) => Promise<T>;
 
 /** Compares a queue whose earlier jobs are still open with one that has finished as many. */
 export async function measureWaitingJobs(
@@ -54,25 +54,25 @@ export async function measureWaitingJobs(
 }
 
 /** Measures the costs in the most expensive case: an ordered queue with one key per earlier job. */
-async function measureCosts(cluster: OwnCluster, rounds: number, fails: boolean): Promise<Costs> {
+async function measureCosts(cluster: ProcessCluster, rounds: number, fails: boolean): Promise<Costs> {
   await using client = await connect({ endpoints: cluster.endpoints });
   const producer = client.producer();
   const append = (keys: readonly string[]): Promise<unknown> =>
     producer.appendBatch(keys.map((key) => ({ key, value: VALUE })));
   let ran = deferred<void>();
   const handler = ({ offset }: Job): void => {
-    if (offset >= EARLIER_JOBS) ran.resolve();
+    if (offset >= BACKLOG_JOBS) ran.resolve();
     else if (fails) throw offset % 2 === 0 ? new GiveUp("gone") : new Error("refused");
   };
   const runJob = (): Promise<unknown> => Promise.all([(ran = deferred()).promise, append(["one"])]);
   const leader = async (): Promise<string> => (await client.admin.status()).leader ?? "";
-  await fill({ append }, { to: EARLIER_JOBS }, (offset) => `key-${offset}`);
+  await fill({ append }, { to: BACKLOG_JOBS }, (offset) => `key-${offset}`);
   const queue = client.queue("bench", { order: "key" });
   const options = { concurrency: 256, retryDelayMs: 3_600_000, onFailure: () => undefined };
   const working = queue.work(handler, options);
   for (let job = 0; job < SINGLE_JOBS; job++) await runJob();
   const { lag } = await client.admin.describeQueue("bench", { maxJobs: 1 });
-  if (lag >= EARLIER_JOBS !== fails) throw new Error(`the queue has ${lag} open jobs`);
+  if (lag >= BACKLOG_JOBS !== fails) throw new Error(`the queue has ${lag} open jobs`);
   const costs: Record<keyof Costs, number[]> = { cpuUs: [], memoryMib: [], failoverMs: [] };
   while (costs.cpuUs.length < rounds) {
     const pid = cluster.process(await leader()).pid ?? 0;

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "balsa";
-import { OwnCluster } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { FLUSH_ALWAYS } from "../../real-kafka/broker.ts";
 import { KafkaCluster } from "../../real-kafka/kafka-cluster.ts";
@@ -36,7 +36,7 @@ interface Served {
 
 /** Reads at the log's leader, as Kafka's clients do. Returns the records a second. */
 async function readWithOwnClient(
-  cluster: OwnCluster,
+  cluster: ProcessCluster,
   log: string,
   records: number,
 ): Promise<number> {
@@ -85,7 +85,7 @@ async function measureLoad(
 }
 
 async function measureLoads(
-  balsa: OwnCluster,
+  balsa: ProcessCluster,
   kafka: KafkaCluster,
   options: Options,
 ): Promise<readonly Figure[]> {
@@ -121,7 +121,7 @@ export async function measureKafkaPort(options: Options): Promise<readonly Figur
   if (!PORT_LOADS.some(({ name }) => options.names.has(name))) return [];
   exitOnSignals();
   const { directory, nodeFlags } = options;
-  const balsa = await OwnCluster.create({
+  const balsa = await ProcessCluster.create({
     directory: join(directory, "kafka-port"),
     kafka: true,
     nodeFlags,

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { OwnCluster } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster } from "#dist/chaos/own-cluster.js";
 import { MAX_LOGS } from "#dist/common/limits.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { runScript } from "../child.ts";
@@ -26,7 +26,7 @@ interface Options extends Pick<BenchOptions, "names" | "directory" | "rounds"> {
 }
 
 async function measureCluster(logs: number, { directory, nodeFlags }: Options): Promise<Measured> {
-  const cluster = await OwnCluster.start({
+  const cluster = await ProcessCluster.start({
     directory: join(directory, "logs-growth"),
     nodeFlags: (nodeId) => nodeFlags(`${logs}-logs-${nodeId}`),
   });

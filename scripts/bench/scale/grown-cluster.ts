@@ -3,8 +3,8 @@ import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { OwnCluster } from "#dist/chaos/own-cluster.js";
-import type { OwnNode } from "#dist/chaos/own-config.js";
+import { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { NodeLayout } from "#dist/chaos/own-config.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { DirectCalls } from "./direct-calls.ts";
 import type { GrowTask } from "./grow-log.ts";
@@ -21,9 +21,9 @@ export async function runScript(name: string, task: object): Promise<string> {
 
 /** Three nodes whose logs can be made as long as needed, without replication. */
 export class GrownCluster {
-  readonly cluster: OwnCluster;
+  readonly cluster: ProcessCluster;
 
-  private constructor(cluster: OwnCluster) {
+  private constructor(cluster: ProcessCluster) {
     this.cluster = cluster;
   }
 
@@ -32,7 +32,7 @@ export class GrownCluster {
     directory: string,
     nodeFlags: (nodeId: string) => readonly string[],
   ): Promise<GrownCluster> {
-    const grown = new GrownCluster(await OwnCluster.create({ directory, nodeFlags }));
+    const grown = new GrownCluster(await ProcessCluster.create({ directory, nodeFlags }));
     await grown.#up();
     return grown;
   }
@@ -55,7 +55,7 @@ export class GrownCluster {
     await this.#up();
   }
 
-  async leader(): Promise<OwnNode> {
+  async leader(): Promise<NodeLayout> {
     for (;;) {
       for (const node of this.cluster.nodes) {
         const calls = new DirectCalls(node.client);
@@ -67,26 +67,26 @@ export class GrownCluster {
     }
   }
 
-  async follower(): Promise<OwnNode> {
+  async follower(): Promise<NodeLayout> {
     const { nodeId } = await this.leader();
     const follower = this.cluster.nodes.find((node) => node.nodeId !== nodeId);
     if (follower === undefined) throw new Error("a cluster of one has no follower");
     return follower;
   }
 
-  pidOf({ nodeId }: OwnNode): number {
+  pidOf({ nodeId }: NodeLayout): number {
     const pid = this.cluster.process(nodeId).pid;
     if (pid === undefined) throw new Error(`${nodeId} does not run`);
     return pid;
   }
 
   /** Removes the log of `node` from the page cache. */
-  forget(node: OwnNode): void {
+  forget(node: NodeLayout): void {
     dropPageCache(join(node.dataDirectory, "log"));
   }
 
   /** Deletes all data of a stopped node. */
-  wipe(node: OwnNode): void {
+  wipe(node: NodeLayout): void {
     rmSync(node.dataDirectory, { recursive: true });
     mkdirSync(node.dataDirectory);
   }

@@ -1,7 +1,7 @@
 import { type LogIndex, Term } from "#dist/common/brand.js";
 import { type Random, seededRandom } from "#dist/common/ports.js";
 import {
-  applyRest,
+  applyRemaining,
   originOf,
   restoreState,
   termAt,
@@ -72,7 +72,7 @@ class Grower {
     this.#log = log;
     const origin = originOf(this.#data.identity.current);
     const { state } = await restoreState(log, this.#data.checkpoints, origin);
-    await applyRest(log, state);
+    await applyRemaining(log, state);
     this.#image = encodeStateImage(state.image());
     const term = this.#data.hardState.current.currentTerm;
     this.#nowMs = Math.max(this.#nowMs, log.tail.timestamp);

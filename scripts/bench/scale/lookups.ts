@@ -1,6 +1,6 @@
 import type { Offset } from "#dist/common/brand.js";
 import { randomInteger, seededRandom } from "#dist/common/ports.js";
-import { altered } from "#dist/storage/disk/file-system.js";
+import { withOverrides } from "#dist/storage/disk/file-system.js";
 import { openDataDirectory } from "#dist/storage/data-directory.js";
 import type { WriteAheadLog } from "#dist/storage/log/write-ahead-log.js";
 import type { LogListener, SegmentStatus } from "#dist/storage/types.js";
@@ -31,7 +31,7 @@ export interface LookupResult {
 let reads = 0;
 
 /** The machine's file system, wrapped to count reads. */
-const fileSystem = altered(nodeFileSystem, {
+const fileSystem = withOverrides(nodeFileSystem, {
   async open(path, mode) {
     const file = await nodeFileSystem.open(path, mode);
     const read = file.read.bind(file);

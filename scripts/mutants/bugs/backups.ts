@@ -378,8 +378,8 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/restore/restore-plan.ts",
-        find: "keepingBoth(own, other)",
-        replace: "keepingBoth(own, own)",
+        find: "widestRetention(own, other)",
+        replace: "widestRetention(own, own)",
       },
     ],
     test: MANY_LOGS_TEST,

@@ -54,8 +54,8 @@ export const ERASURE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "statemachine/log-state.ts",
-        find: "this.#isPurgeOutdated ||= keepsLess",
-        replace: "this.#isPurgeOutdated &&= keepsLess",
+        find: "this.#isPurgeOutdated ||= purgesMore",
+        replace: "this.#isPurgeOutdated &&= purgesMore",
       },
     ],
     test: "test/runtime/replica/maintenance/purges.long.test.ts",

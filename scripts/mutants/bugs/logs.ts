@@ -53,12 +53,12 @@ export const LOG_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/logs/named-logs.ts",
-        find: "    return foundingOf(log, clusterId);\n",
+        find: "    return initialIdentityOf(log, clusterId);\n",
         replace: `    const { context, recoveredReplica: replica } = this.#defaultLog;
     const voters = context.members.voters.map((nodeId) => {
       return { nodeId, diskId: replica?.members.diskOf(nodeId) ?? "" };
     });
-    return foundingOf({ ...log, voters }, clusterId);
+    return initialIdentityOf({ ...log, voters }, clusterId);
 `,
       },
     ],

@@ -133,7 +133,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/peers/disk-marks.ts",
-        find: "this.of(nodeId)?.diskId === peer.diskId;",
+        find: "this.markOf(nodeId)?.diskId === peer.diskId;",
         replace: "true;",
       },
     ],

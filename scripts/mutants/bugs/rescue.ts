@@ -225,8 +225,8 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/rescue/topic-settings.ts",
-        find: "all.reduce(keepingBoth)",
-        replace: "all.slice(0, 1).reduce(keepingBoth)",
+        find: "all.reduce(widestRetention)",
+        replace: "all.slice(0, 1).reduce(widestRetention)",
       },
     ],
   },

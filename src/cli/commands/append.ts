@@ -19,7 +19,7 @@ import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 import { parseKeyOffset } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";
 import { say } from "../output/terminal.ts";
@@ -336,7 +336,7 @@ class AppendRun {
     }
     if (!this.#args.quiet || unacknowledged > 0) {
       const rest = unacknowledged === 0 ? "" : `; ${unacknowledged} sent and not acknowledged`;
-      const known = skipped === 0 ? "" : `; ${grouped(skipped)} were in the log before`;
+      const known = skipped === 0 ? "" : `; ${formatCount(skipped)} were in the log before`;
       say(`acknowledged: ${this.#progress.line()}${known}${rest}`);
     }
     for (const warning of warnings) say(`warning: ${warning}`);
@@ -425,10 +425,10 @@ class AppendProgress {
   line(): string {
     const { records, bytes, seconds, recordsPerSecond, firstOffset, lastOffset } = this.summary();
     const what =
-      `${counted(records, "record")}, ${sizeText(bytes)} in ${seconds.toFixed(1)} s ` +
-      `(${grouped(recordsPerSecond)} records/s)`;
+      `${pluralize(records, "record")}, ${sizeText(bytes)} in ${seconds.toFixed(1)} s ` +
+      `(${formatCount(recordsPerSecond)} records/s)`;
     if (firstOffset === null || lastOffset === null) return what;
-    if (records === 1) return `1 record, offset ${grouped(firstOffset)}`;
-    return `${what}, offsets ${grouped(firstOffset)} to ${grouped(lastOffset)}`;
+    if (records === 1) return `1 record, offset ${formatCount(firstOffset)}`;
+    return `${what}, offsets ${formatCount(firstOffset)} to ${formatCount(lastOffset)}`;
   }
 }

@@ -25,7 +25,7 @@ import {
 import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 import { printObject, printRows, printVerdicts } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
@@ -74,12 +74,12 @@ export const create = defineCommand({
     const { id, files, bytes, newBytes } = summary;
     const size = `${sizeText(bytes)}, ${sizeText(newBytes)} of it new`;
     const logs = logsOf(backup);
-    const head = `${id}: ${counted(files, "file")}`;
+    const head = `${id}: ${pluralize(files, "file")}`;
     const lines =
       backup.logs === undefined
         ? [`${head}, the log ${rangeText(backup)}: ${size}`]
         : [
-            `${head}, ${counted(logs.length, "log")}: ${size}`,
+            `${head}, ${pluralize(logs.length, "log")}: ${size}`,
             ...logs.map((log) => `${log.name ?? DEFAULT_LOG_NAME}: ${rangeText(log)}`),
             ...(backup.missing ?? []).map(({ name }) => `${name}: NOT COPIED`),
           ];
@@ -117,7 +117,7 @@ async function backUp(
 
 /** Returns a text such as `up to offset 40 000, copied from n2`. */
 function rangeText({ end, nodeId }: BackupLog): string {
-  return `up to offset ${grouped(end.offset)}, copied from ${nodeId}`;
+  return `up to offset ${formatCount(end.offset)}, copied from ${nodeId}`;
 }
 
 /** Replaces the list of a log's files, which may be long, with their count and total size. */
@@ -188,7 +188,7 @@ export const verify = defineCommand({
       ids,
       check,
       ({ id, ok, damage, files, bytes }) =>
-        ok ? `${id}: ok: ${counted(files, "file")}, ${sizeText(bytes)}\n` : `${id}: ${damage}\n`,
+        ok ? `${id}: ok: ${pluralize(files, "file")}, ${sizeText(bytes)}\n` : `${id}: ${damage}\n`,
     );
     const found = verdicts.flatMap(({ damage }) => damage ?? []);
     const all = [...corrupt.map(({ path, what }) => `${path}: ${what}`), ...found];
@@ -247,7 +247,7 @@ export const prune = defineCommand({
       : await pruneBackups(nodeFileSystem, folder, keptOf, notes);
     for (const note of notes) say(note);
     const ids = backups.map(({ id }) => id);
-    const what = `${counted(ids.length, "backup")} and ${counted(files, "file")}`;
+    const what = `${pluralize(ids.length, "backup")} and ${pluralize(files, "file")}`;
     const text = `${dryRun ? "would delete" : "deleted"} ${what}, ${sizeText(bytes)}`;
     await printObject(writeOut, { backups: ids, files, bytes }, [text, ...ids].join("\n  "));
   },

@@ -6,7 +6,7 @@ import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue, parsePath } from "../../runtime/config/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/tls/certificates.ts";
-import type { Authority, Issued, Subject } from "../authority.ts";
+import type { Authority, IssuedCertificate, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
 import { Failure, EXIT, invalidValue } from "../failure.ts";
 import { printRows, write } from "../output/output.ts";
@@ -234,7 +234,7 @@ async function issue(
 ): Promise<void> {
   const { validFor } = await import("../authority.ts");
   for (const subject of subjects) {
-    const made: Issued = await authority.issue(subject, validFor(days));
+    const made: IssuedCertificate = await authority.issue(subject, validFor(days));
     const path = join(dir, subject.file);
     replaceFile(`${path}.key`, made.key, 0o600);
     replaceFile(`${path}.crt`, made.certificate, 0o644);

@@ -141,7 +141,7 @@ async function runOnOwnCluster(
   toRun: ProgramOptions | undefined,
 ): Promise<KeptResult> {
   const { keepHistory } = await import("../../chaos/history.ts");
-  const { OwnCluster } = await import("../../chaos/own-cluster.ts");
+  const { ProcessCluster } = await import("../../chaos/own-cluster.ts");
   const { corruptionIn } = await import("../../chaos/report.ts");
   const { runChaos } = await import("../../chaos/run.ts");
   const directory = keptDirectory(keep);
@@ -149,7 +149,7 @@ async function runOnOwnCluster(
   const removeUnlessKept = (): void => {
     if (!keeping) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   };
-  const cluster = await OwnCluster.start({
+  const cluster = await ProcessCluster.start({
     directory,
     segmentBytes: SEGMENT_BYTES,
     faults: true,

@@ -3,8 +3,8 @@ import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { printRows, writeText } from "../output/output.ts";
 import { findings } from "../health/checks.ts";
-import { isFault, sentence } from "../health/finding.ts";
-import { asPlugin } from "../health/nagios.ts";
+import { isFault, findingText } from "../health/finding.ts";
+import { asNagiosPlugin } from "../health/nagios.ts";
 
 export const check = defineCommand({
   details:
@@ -31,7 +31,7 @@ export const check = defineCommand({
   ],
   async run({ stop, format, writeOut, ...args }) {
     if (format === "nagios") {
-      const { exitCode, text } = await asPlugin(() => findings(stop, args));
+      const { exitCode, text } = await asNagiosPlugin(() => findings(stop, args));
       process.exitCode = exitCode;
       return writeText(text);
     }
@@ -39,7 +39,7 @@ export const check = defineCommand({
     await printRows(writeOut, found, [
       { header: "CHECK", value: ({ name }) => name },
       { header: "RESULT", value: ({ level }) => level },
-      { header: "WHAT", value: sentence },
+      { header: "WHAT", value: findingText },
     ]);
     if (found.some(isFault)) process.exitCode = EXIT.unhealthy;
   },

@@ -26,7 +26,7 @@ import { LocalFailpoints } from "../supervisor/local-failpoints.ts";
 import { LocalNetwork } from "../supervisor/local-network.ts";
 import { setupCommands } from "../supervisor/messages.ts";
 import { requireNoOtherTool } from "../supervisor/other-tool.ts";
-import { stopOrphans, untilGone } from "../supervisor/processes.ts";
+import { stopOrphans, untilExited } from "../supervisor/processes.ts";
 import {
   lastRunPath,
   removeData,
@@ -225,7 +225,7 @@ export const down = defineCommand({
     else {
       using _notice = sayWhileWaiting(() => "the nodes are stopping");
       await askSupervisor(found.file, { verb: "down", nodes: [] });
-      if (!(await untilGone([supervisor], DOWN_PATIENCE_MS)))
+      if (!(await untilExited([supervisor], DOWN_PATIENCE_MS)))
         throw new Failure(
           EXIT.timeout,
           "TIMEOUT",

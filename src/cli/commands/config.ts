@@ -12,7 +12,7 @@ import {
   withSmallerSegments,
 } from "../settings/deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output/output.ts";
 import {
   assignment,
@@ -164,7 +164,7 @@ async function confirmDeletions(
   if (offsets === 0) return;
   const where = isOne ? "" : ` in ${partitions.length} partitions`;
   await confirm(
-    `The log ${topicOf(log.name)} has ${counted(offsets, "offset")}${where}. ` +
+    `The log ${topicOf(log.name)} has ${pluralize(offsets, "offset")}${where}. ` +
       `With these settings, every node deletes for good${isOne ? "" : ", in each partition"}:\n` +
       `${[...deletions].map((records) => `  - ${records}\n`).join("")}Change the settings?`,
     "nothing was changed",

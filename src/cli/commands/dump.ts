@@ -19,7 +19,7 @@ import { defineCommand, integer } from "../command.ts";
 import { logIdAt, pathOfLog, warnIfIncomplete } from "../directories/directory-logs.ts";
 import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../directories/hexdump.ts";
-import { GatheredOutput } from "../output/gathered-output.ts";
+import { BufferedOutput } from "../output/gathered-output.ts";
 import { logFlag } from "../arguments/log-flag.ts";
 import type { OutputFormat } from "../output/output.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
@@ -83,7 +83,7 @@ export const dump = defineCommand({
       yield* hexdump ? hexdumpOf(path, journals) : itemsIn(path, journals, writeOut, records);
     };
     const isWholeLog = from === 0 && to === Number.POSITIVE_INFINITY;
-    const output = new GatheredOutput();
+    const output = new BufferedOutput();
     let heading = "";
     let corrupt: string | undefined;
     // Print while reading, because a log may be larger than memory.

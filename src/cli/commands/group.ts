@@ -24,14 +24,14 @@ import {
   type AdvisedGroup,
   lostAdvice,
   stoppedAdvice,
-  unattendedAdvice,
+  noConsumerAdvice,
 } from "../health/group-advice.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/printable.ts";
-import { gatherBy, namesText, type Some, topicOf } from "../../common/topics.ts";
+import { groupByKey, namesText, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
 import { say } from "../output/terminal.ts";
 import { parseFrom } from "../records/read-position.ts";
@@ -44,8 +44,8 @@ const kafkaFlag = {
 
 const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "GROUP", value: ({ name }) => name ?? "(encrypted)" },
-  { header: "NEXT OFFSET", align: "right", value: ({ nextOffset }) => grouped(nextOffset) },
-  { header: "LAG", align: "right", value: (group) => lagText(group, grouped) },
+  { header: "NEXT OFFSET", align: "right", value: ({ nextOffset }) => formatCount(nextOffset) },
+  { header: "LAG", align: "right", value: (group) => lagText(group, formatCount) },
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
 
@@ -69,13 +69,13 @@ const SOURCE: Column<ConsumerGroup> = { header: "SOURCE", mayBeLong: true, value
 const KIND: Column<ListedGroup> = { header: "KIND", value: ({ kafka }) => (kafka ? "kafka" : "-") };
 
 /** This column is shown only if a Kafka group has positions in several partitions of a topic. */
-const PARTITIONS: Column<Some<ListedGroup>> = {
+const PARTITIONS: Column<NonEmptyArray<ListedGroup>> = {
   header: "PARTITIONS",
   align: "right",
   value: (row) => row.length,
 };
 
-function columnsFor(rows: readonly Some<ListedGroup>[]): readonly Column<Some<ListedGroup>>[] {
+function columnsFor(rows: readonly NonEmptyArray<ListedGroup>[]): readonly Column<NonEmptyArray<ListedGroup>>[] {
   const columns = [
     ...COLUMNS,
     ...(rows.some(([{ source }]) => source !== undefined) ? [SOURCE] : []),
@@ -85,7 +85,7 @@ function columnsFor(rows: readonly Some<ListedGroup>[]): readonly Column<Some<Li
   return [
     ...columns.map((column) => ({
       ...column,
-      value: (row: Some<ListedGroup>) => column.value(joinedPosition(row)),
+      value: (row: NonEmptyArray<ListedGroup>) => column.value(joinedPosition(row)),
     })),
     ...(rows.some((row) => row.length > 1) ? [PARTITIONS] : []),
   ];
@@ -106,14 +106,14 @@ export const list = defineCommand({
     await printJoined(args.writeOut, groups, topicKeyOf, columnsFor);
     for (const note of notes) say(`balsa: ${note}`);
     if (groups.length === 0) await mentionOtherLogs("group", chosenLog(args), args);
-    for (const positions of gatherBy(groups, topicKeyOf)) {
+    for (const positions of groupByKey(groups, topicKeyOf)) {
       const group = joinedPosition(positions);
       const about = advised(group, chosenLog(args));
       const name = printable(group.name ?? "a group");
       for (const one of positions.filter(({ lost }) => lost !== undefined))
         say(`balsa: lost records ${lostText(advised(one, chosenLog(args)))}`);
       if (group.unattended === true)
-        say(`balsa: ${name} has no member: ${unattendedAdvice(about)}`);
+        say(`balsa: ${name} has no member: ${noConsumerAdvice(about)}`);
     }
   },
 });
@@ -146,7 +146,7 @@ const WHY_STOPPED = "its source has lost records that it had passed";
 
 function descriptionOf(
   group: string,
-  positions: Some<ListedGroup>,
+  positions: NonEmptyArray<ListedGroup>,
   log: string | undefined,
 ): string {
   const { lost: _, ...found } = joinedPosition(positions);
@@ -164,7 +164,7 @@ function descriptionOf(
     `lag age      ${lagAgeText(found)}`,
     `members      ${membersText(found)}`,
     ...members.map(({ name, state }) => `  ${state.padEnd(11)}${printable(name || "(no name)")}`),
-    unattended === true && `to do        ${unattendedAdvice(advised(found, log))}`,
+    unattended === true && `to do        ${noConsumerAdvice(advised(found, log))}`,
     `last used    ${new Date(usedTimestamp).toISOString()}`,
     isOne && `id           ${id}`,
   ];
@@ -220,7 +220,7 @@ export const seek = defineCommand({
         if (nextOffset > end)
           say(
             `warning: the log ends at offset ${end}, so ${name} will skip the next ` +
-              `${grouped(nextOffset - end)} records. \`--to end\` skips none of them`,
+              `${formatCount(nextOffset - end)} records. \`--to end\` skips none of them`,
           );
       }
       if (!kafka && (await isKafkaGroup(client, group)))

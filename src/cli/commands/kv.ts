@@ -3,7 +3,7 @@ import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { GatheredOutput } from "../output/gathered-output.ts";
+import { BufferedOutput } from "../output/gathered-output.ts";
 import { type OutputFormat, printObject, write } from "../output/output.ts";
 import { offsetOrTime, parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
@@ -191,7 +191,7 @@ function warnOfTextMarks(value: Buffer): void {
 /** Prints many small objects, each as a line of text or as JSON. */
 class Printer {
   readonly #format: OutputFormat;
-  readonly #output = new GatheredOutput();
+  readonly #output = new BufferedOutput();
 
   constructor(format: OutputFormat) {
     this.#format = format;

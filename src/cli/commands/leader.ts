@@ -15,7 +15,7 @@ import { requireReachable } from "../connection/reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import { printObject, printRows } from "../output/output.ts";
 import { askTraces } from "./trace.ts";
 
@@ -41,7 +41,7 @@ export const show = defineCommand({
     const lines = followers.map(({ nodeId: follower, missing }) =>
       missing === 0
         ? `  ${follower} is up to date`
-        : `  ${follower} lacks ${grouped(missing)} of ${grouped(lastIndex)} entries`,
+        : `  ${follower} lacks ${formatCount(missing)} of ${formatCount(lastIndex)} entries`,
     );
     const facts = { leader: nodeId, term, sinceMs: now?.sinceMs, why: now?.why, followers };
     await printObject(

@@ -2,7 +2,7 @@ import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { partitionOf } from "../../common/partition-name.ts";
-import { gatherBy, type Some, topicOf } from "../../common/topics.ts";
+import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import {
   type ClusterArguments,
@@ -15,7 +15,7 @@ import { askReaders } from "../connection/log-readers.ts";
 import { defineCommand, integer } from "../command.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { logNameIn } from "../arguments/log-flag.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
 import { changesAge, retentionNote } from "../settings/deleting-settings.ts";
 import { assignment, SETTING_NAMES, valueText } from "../settings/settings-text.ts";
@@ -117,7 +117,7 @@ function total(logs: readonly LogInfo[], valueOf: (log: LogInfo) => number | "?"
 }
 
 /** The data of one table row: a single log, or all partitions of a topic. */
-type Row = Some<LogInfo>;
+type Row = NonEmptyArray<LogInfo>;
 
 const COLUMNS: readonly Column<Row>[] = [
   { header: "LOG", mayBeLong: true, value: ([log, next]) => (next ? topicOf(log.name) : log.name) },
@@ -148,7 +148,7 @@ const PARTITIONS: Column<Row> = {
 const NOTE: Column<Row> = {
   header: "NOTE",
   value: (row) =>
-    gatherBy(row.filter(noteOn), noteOn)
+    groupByKey(row.filter(noteOn), noteOn)
       .map((alike) => {
         const names = logsText(alike.map((log) => log.name));
         return alike.length === row.length ? noteOn(alike[0]) : `${names}: ${noteOn(alike[0])}`;
@@ -193,7 +193,7 @@ export const list = defineCommand({
     await printJoined(args.writeOut, rows, (log) => topicOf(log.name), columnsFor);
     if (rows[0]?.unconfirmed === true)
       say("balsa: no majority confirms this list: it may lack new logs, or have deleted ones");
-    if (hidden > 0) say(`balsa: ${counted(hidden, "log")} not shown: you have no right there`);
+    if (hidden > 0) say(`balsa: ${pluralize(hidden, "log")} not shown: you have no right there`);
   },
 });
 
@@ -237,7 +237,7 @@ export const describe = defineCommand({
       ["leader", log.leader === null ? "none" : `${log.leader} in term ${log.term}`],
       ["log start", startOf(log)],
       ["end", endOf(log)],
-      ["bytes", log.notOpen ? "?" : grouped(log.bytes)],
+      ["bytes", log.notOpen ? "?" : formatCount(log.bytes)],
       ...(noteOn(log) === "" ? [] : [["note", noteOn(log)]]),
       ...settings,
     ];
@@ -271,7 +271,7 @@ export const remove = defineCommand({
       const what = logText(args.name, partitions.length);
       const [start, end] = [total(partitions, startOf), total(partitions, endOf)];
       const offsets =
-        start === "?" || end === "?" ? "all its records" : counted(end - start, "offset");
+        start === "?" || end === "?" ? "all its records" : pluralize(end - start, "offset");
       const ids = partitions.flatMap((log) => log.id ?? []);
       for (const reader of id === null ? [] : await askReaders(ids, args))
         say(`warning: ${reader} reads ${args.name}, and cannot continue without it`);

@@ -1,7 +1,7 @@
 import type { NamedProducer } from "../../client/index.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import { type Column, printRows } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
@@ -10,7 +10,7 @@ const COLUMNS: readonly Column<NamedProducer>[] = [
   {
     header: "LAST SEQUENCE",
     align: "right",
-    value: ({ lastSequence }) => (lastSequence === undefined ? "-" : grouped(lastSequence)),
+    value: ({ lastSequence }) => (lastSequence === undefined ? "-" : formatCount(lastSequence)),
   },
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];

@@ -1,13 +1,13 @@
 import type { Client, Log, QueueInfo } from "../../client/index.ts";
-import { listed } from "../../common/event-text.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { joinNames } from "../../common/event-text.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { printable } from "../../common/printable.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { defineCommand } from "../command.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { askAllReaders, readerText } from "../connection/log-readers.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { printObject } from "../output/output.ts";
 import { confirm, say } from "../output/terminal.ts";
 import { adviceOn } from "../queues/queue-text.ts";
@@ -40,21 +40,21 @@ export const redrive = defineCommand({
       const effects = result.redriven === 0 ? [] : await sideEffects(client, log, queue, args);
       for (const effect of effects) say(`warning: ${effect}`);
       if (!dryRun && result.redriven > 0) {
-        const question = `append ${counted(result.redriven, "job")} to the log ${source}?`;
+        const question = `append ${pluralize(result.redriven, "job")} to the log ${source}?`;
         if (effects.length > 0 && !args.yes)
           await confirm(question, "nothing was sent back", "--yes sends without a question");
         result = await log.admin.redriveQueue(name, { from });
       }
       const { missingLogs, redriven, skipped } = result;
       const text =
-        `${dryRun ? "would send" : "sent"} ${counted(redriven, "dead letter")} ` +
+        `${dryRun ? "would send" : "sent"} ${pluralize(redriven, "dead letter")} ` +
         `of ${printable(name)} back to the log ${source}` +
-        (skipped === 0 ? "" : `; skipped ${counted(skipped, "earlier letter")}`);
+        (skipped === 0 ? "" : `; skipped ${pluralize(skipped, "earlier letter")}`);
       await printObject(args.writeOut, { queue: name, dryRun, ...result }, text);
       if (missingLogs > 0)
-        say(`warning: left out ${counted(missingLogs, "deleted or hidden log")} of dead letters`);
+        say(`warning: left out ${pluralize(missingLogs, "deleted or hidden log")} of dead letters`);
       for (const advice of adviceOn(queue))
-        say(namingLog(`balsa: queue ${printable(name)}: ${advice}`, chosenLog(args)));
+        say(withLogFlag(`balsa: queue ${printable(name)}: ${advice}`, chosenLog(args)));
     });
   },
 });
@@ -79,7 +79,7 @@ async function sideEffects(
       (one) => !(one.kind === "queue" && one.log.name === log.name && one.name === queue.name),
     );
   if (others.length > 0)
-    effects.push(`${listed(others.map(readerText))} will get these records again`);
+    effects.push(`${joinNames(others.map(readerText))} will get these records again`);
   if (cleanupPolicy.includes("compact"))
     effects.push(
       `the log ${source.name} is compacted, so each letter replaces the newest record of its key`,

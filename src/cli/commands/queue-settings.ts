@@ -1,10 +1,10 @@
 import type { QueueRate } from "../../client/index.ts";
-import { nameInCommand, namingLog } from "../../common/log-hints.ts";
+import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import { printObject } from "../output/output.ts";
 import { parseRate, rateText } from "../queues/rate.ts";
 
@@ -19,7 +19,7 @@ export const pause = defineCommand({
   examples: [["queue pause send", "while the mail server is down"]],
   async run(args) {
     await withLog(args, ({ admin }) => admin.pauseQueue(args.queue));
-    const undo = namingLog(`\`balsa queue resume ${nameInCommand(args.queue)}\``, chosenLog(args));
+    const undo = withLogFlag(`\`balsa queue resume ${nameInCommand(args.queue)}\``, chosenLog(args));
     const text = `paused the queue ${printable(args.queue)}: no further job starts until ${undo}`;
     await printObject(args.writeOut, { queue: args.queue, paused: true }, text);
   },
@@ -62,7 +62,7 @@ export const set = defineCommand({
       throw badUsage("say what to change: --window or --rate", helpHint(["queue", "set"]));
     await withLog(args, ({ admin }) => admin.changeQueue(args.queue, { window, rate }));
     const changes: string[] = [];
-    if (window !== undefined) changes.push(`a window of ${grouped(window)}`);
+    if (window !== undefined) changes.push(`a window of ${formatCount(window)}`);
     if (rate !== undefined)
       changes.push(rate === null ? "no rate limit" : `a rate limit of ${rateText(rate)}`);
     const text = `the queue ${printable(args.queue)} has ${changes.join(" and ")}`;

@@ -22,7 +22,7 @@ import { chosenLog, logNameIn } from "../arguments/log-flag.ts";
 import { type ArgumentsOf, defineCommand, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { EXIT, invalidValue } from "../failure.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";
 import { jobInputOf } from "../queues/job-input.ts";
@@ -348,7 +348,7 @@ function stopAtSignals(stop: AbortController, processes: JobProcesses): void {
     lastMs = performance.now();
     process.exitCode = exitCode;
     stop.abort();
-    const commands = counted(processes.running, "command");
+    const commands = pluralize(processes.running, "command");
     if (++signals > 2) process.exit();
     if (processes.running > 0)
       say(

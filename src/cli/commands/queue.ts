@@ -1,14 +1,14 @@
 import type { Admin, QueueInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_OPEN_JOBS } from "../../common/limits.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { mentionOtherLogs } from "../connection/log-readers.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 import { printObject, printRows } from "../output/output.ts";
 import { confirm, say } from "../output/terminal.ts";
 import { readKeys } from "../queues/job-keys.ts";
@@ -40,7 +40,7 @@ export const list = defineCommand({
     if (queues.length === 0) await mentionOtherLogs("queue", chosenLog(args), args);
     for (const one of queues)
       for (const advice of adviceOn(one))
-        say(namingLog(`balsa: queue ${printable(one.name ?? "")}: ${advice}`, chosenLog(args)));
+        say(withLogFlag(`balsa: queue ${printable(one.name ?? "")}: ${advice}`, chosenLog(args)));
   },
 });
 
@@ -120,20 +120,20 @@ export const retry = defineCommand({
         waiting = 0,
       } = (await infoOf(admin, args.queue)) ?? {};
       const retried = await admin.retryJobs(args.queue, jobs);
-      const tell = (text: string): void => say(namingLog(`balsa: ${text}`, chosenLog(args)));
+      const tell = (text: string): void => say(withLogFlag(`balsa: ${text}`, chosenLog(args)));
       if (jobs === "parked" && retried < parked) tell(leftParkedText(args.queue, parked - retried));
       if (jobs === "failed" && parked > 0)
-        tell(`left out ${counted(parked, "parked job")}; ${parkedAdvice(args.queue)}`);
+        tell(`left out ${pluralize(parked, "parked job")}; ${parkedAdvice(args.queue)}`);
       const unopened = lag - running - waiting - parked;
       if (jobs === "delayed" && unopened > 0)
         tell(
-          `left out ${counted(unopened, "job")} that the queue has not opened yet; ` +
+          `left out ${pluralize(unopened, "job")} that the queue has not opened yet; ` +
             "it opens jobs while a worker has a free place",
         );
       if (paused) tell(`the queue is paused; ${pausedAdvice(args.queue)}`);
       return retried;
     });
-    const text = `${printable(args.queue)} tries ${counted(count, "job")} again`;
+    const text = `${printable(args.queue)} tries ${pluralize(count, "job")} again`;
     await printObject(args.writeOut, { queue: args.queue, retried: count }, text);
   },
 });
@@ -176,7 +176,7 @@ export const drop = defineCommand({
       const { jobs: parked } = await withAllJobs(admin, args.queue, "parked");
       const meant = jobs === "parked" ? parked.map((job) => job.offset) : jobs;
       if (meant !== "lost" && meant.length === 0) return 0;
-      const which = meant === "lost" ? "the lost jobs" : counted(meant.length, "job");
+      const which = meant === "lost" ? "the lost jobs" : pluralize(meant.length, "job");
       const question = `drop ${which} of the queue ${name}, for good?`;
       await confirm(question, "nothing was dropped", "--yes drops without a question");
       if (jobs !== "parked" || meant === "lost") return admin.dropJobs(args.queue, meant);
@@ -185,7 +185,7 @@ export const drop = defineCommand({
         dropped += await admin.dropJobs(args.queue, meant.slice(at, at + MAX_OPEN_JOBS));
       return dropped;
     });
-    const text = `dropped ${counted(count, "job")} of ${name}`;
+    const text = `dropped ${pluralize(count, "job")} of ${name}`;
     await printObject(args.writeOut, { queue: args.queue, dropped: count }, text);
   },
 });
@@ -216,7 +216,7 @@ export const remove = defineCommand({
     await withLog(args, async ({ admin }) => {
       if (!args.yes) {
         const { lag, totals } = await admin.describeQueue(args.queue, { maxJobs: 1 });
-        const jobs = `${grouped(totals.finished)} finished and ${grouped(lag)} unfinished jobs`;
+        const jobs = `${formatCount(totals.finished)} finished and ${formatCount(lag)} unfinished jobs`;
         const question = `delete the queue ${name}, and forget its ${jobs}?`;
         await confirm(question, "nothing was deleted", "--yes deletes it without a question");
       }

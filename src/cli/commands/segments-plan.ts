@@ -6,10 +6,10 @@ import {
   parseDurationMs,
   parseSizeBytes,
 } from "../../runtime/config/quantity.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { chosenLog, logFlag, topicOption } from "../arguments/log-flag.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
@@ -55,7 +55,7 @@ export const plan = defineCommand({
     );
     if (args.writeOut === "table")
       for (const conflict of planned.conflicts)
-        say(namingLog(`note: ${conflict}`, chosenLog(args)));
+        say(withLogFlag(`note: ${conflict}`, chosenLog(args)));
   },
 });
 
@@ -92,7 +92,7 @@ function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
         ? `${amount(rate)}/s x ${ageText(retentionMs)}`
         : `${amount(retentionBytes)} / ${amount(rate)}/s`,
     ],
-    ["segments", grouped(segments), `${amount(retentionBytes)} / ${size}, and the active one`],
+    ["segments", formatCount(segments), `${amount(retentionBytes)} / ${size}, and the active one`],
     ["a roll every", ageText(plan.rollSeconds * 1000), `${size} / ${amount(rate)}/s`],
     [
       "late by at most",
@@ -100,7 +100,7 @@ function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
       "one segment: it is deleted as a whole",
     ],
     ["rescan at restart", ageText(plan.rescanMs), `${scan}, asked ${ageText(recoveryMs)}`],
-    ["files on a node", grouped(plan.filesPerNode), "a .log and an .index for each segment"],
+    ["files on a node", formatCount(plan.filesPerNode), "a .log and an .index for each segment"],
     [
       "index on a node",
       amount(plan.indexBytesPerNode),

@@ -7,7 +7,7 @@ import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { printRows } from "../output/output.ts";
 import {
   deletionText,
@@ -132,7 +132,7 @@ function totalOf(deleted: readonly Row[]): string {
   if (last === undefined) return "nothing would be deleted";
   const bytes = bytesOf(deleted);
   return (
-    `would be deleted: ${counted(deleted.length, "segment")}, ${sizeText(bytes)}; ` +
+    `would be deleted: ${pluralize(deleted.length, "segment")}, ${sizeText(bytes)}; ` +
     `the log would start at ${last.nextOffset}`
   );
 }

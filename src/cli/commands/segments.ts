@@ -1,11 +1,11 @@
-import { costToHistories, namingLog } from "../../common/log-hints.ts";
+import { keyHistoryWarning, withLogFlag } from "../../common/log-hints.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { neededKeys } from "../directories/needed-keys.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 import { type Column, printObject, printOfTopic, printRows } from "../output/output.ts";
 import {
   deletionText,
@@ -51,7 +51,7 @@ export const list = defineCommand({
     ];
     await printRows(args.writeOut, found.segments, columns);
     if (args.writeOut === "table")
-      for (const line of summaryOf(found)) say(namingLog(line, chosenLog(args)));
+      for (const line of summaryOf(found)) say(withLogFlag(line, chosenLog(args)));
   },
 });
 
@@ -87,7 +87,7 @@ const FILE_COLUMN: Column<SegmentView> = { header: "FILE", value: ({ file }) => 
 /** Describes the size of the log, and the reason why its oldest segment is kept. */
 function summaryOf({ where, segments, live }: FoundSegments): readonly string[] {
   const ends = live && `, offsets ${live.logStartOffset} to ${live.highWatermark}`;
-  const count = ({ length }: readonly unknown[]) => counted(length, "segment");
+  const count = ({ length }: readonly unknown[]) => pluralize(length, "segment");
   const lines = [`${where}: ${count(segments)}, ${sizeText(sizeOf(segments))}${ends ?? ""}`];
   const compressed = segments.filter(({ storedBytes }) => storedBytes !== undefined);
   if (compressed.length > 0) {
@@ -162,13 +162,13 @@ export const info = defineCommand({
 function describe(where: string, segment: SegmentView): string {
   const { file, state, baseOffset, nextOffset, firstIndex, lastIndex, bytes } = segment;
   const { records, reason, explanation, keyIds = [], storedBytes, goesAt } = segment;
-  const held = records === undefined ? "some are compacted away" : `${grouped(records)} records`;
+  const held = records === undefined ? "some are compacted away" : `${formatCount(records)} records`;
   const offsets = nextOffset === baseOffset ? "none" : `${baseOffset} to ${nextOffset - 1}`;
   const rows: [string, string][] = [
     ["file", `${file} of ${where}`],
     ["state", state],
     ["offsets", `${offsets} (${held})`],
-    ["indexes", `${firstIndex} to ${lastIndex} (${grouped(entriesIn(segment))} entries)`],
+    ["indexes", `${firstIndex} to ${lastIndex} (${formatCount(entriesIn(segment))} entries)`],
     ["bytes", `${bytes} (${sizeText(bytes)})`],
     ["first time", timeOf(segment, segment.firstTimestamp)],
     ["last time", timeOf(segment, segment.lastTimestamp)],
@@ -208,7 +208,7 @@ export const trim = defineCommand({
         throw invalidValue("--before-offset", `${beforeOffset}: the log ends at ${highWatermark}`);
       const of = log.id === undefined ? "" : ` of ${log.name}`;
       if (beforeOffset > start && !yes) {
-        const cost = costToHistories(await log.admin.settings());
+        const cost = keyHistoryWarning(await log.admin.settings());
         if (cost !== "") say(`balsa: this deletes records of a log with key.index${cost}`);
         await confirm(
           `delete offsets ${start} to ${beforeOffset - 1}${of} on every node, for good?`,
@@ -220,7 +220,7 @@ export const trim = defineCommand({
       const dropped = Math.max(0, logStartOffset - start);
       const text =
         dropped > 0
-          ? `deleted ${grouped(dropped)} offsets; the log starts at ${logStartOffset}`
+          ? `deleted ${formatCount(dropped)} offsets; the log starts at ${logStartOffset}`
           : `nothing to delete: the log starts at ${logStartOffset}`;
       await printObject(args.writeOut, { logStartOffset, dropped }, text);
     });

@@ -45,7 +45,7 @@ export const search = defineCommand({
     const { seeds, firstSeed, budget, workers = availableParallelism(), writeOut } = args;
     const options = await runOptions(args, firstSeed);
     const { addUp, EMPTY_SUMMARY, neverReached } = await import("../../sim/campaign/summary.ts");
-    const { strikeTable } = await import("../../sim/campaign/strikes.ts");
+    const { faultCountTable } = await import("../../sim/campaign/strikes.ts");
     let endMs = performance.now() + budget;
     process.once("SIGINT", () => {
       endMs = 0;
@@ -76,7 +76,7 @@ export const search = defineCommand({
     await printResult(
       writeOut,
       object,
-      textOf(summary, strikeTable(summary.strikes), never, cpuSeconds),
+      textOf(summary, faultCountTable(summary.strikes), never, cpuSeconds),
     );
     const [first] = failures;
     if (first !== undefined) throw violated(first);

@@ -5,7 +5,7 @@ import type { Manifest } from "../../storage/compaction/manifest.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts";
@@ -13,7 +13,7 @@ import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import { chosenLog, logFlag } from "../arguments/log-flag.ts";
-import { counted, grouped, transferText } from "../output/numbers.ts";
+import { pluralize, formatCount, transferText } from "../output/numbers.ts";
 import { printObject, printOfTopic, printRows, printVerdicts } from "../output/output.ts";
 import { isPath, whereFlag } from "../directories/segment-view.ts";
 import { replacedUpTo, stillKeptText, triggeredText } from "../output/snapshot-text.ts";
@@ -32,7 +32,7 @@ export const trigger = defineCommand({
   async run(args) {
     const taken = await withLog(args, ({ admin }) => admin.triggerSnapshot());
     await printOfTopic(args.writeOut, taken, (one, partition) =>
-      namingLog(triggeredText(one), partition ?? chosenLog(args)),
+      withLogFlag(triggeredText(one), partition ?? chosenLog(args)),
     );
   },
 });
@@ -58,7 +58,7 @@ export const list = defineCommand({
       { header: "STATE", value: ({ damage }) => (damage === "" ? "ok" : `CORRUPT: ${damage}`) },
       { header: "FILE", value: ({ file }) => file },
     ]);
-    if (writeOut === "table") for (const line of lines) say(namingLog(line, chosenLog(args)));
+    if (writeOut === "table") for (const line of lines) say(withLogFlag(line, chosenLog(args)));
   },
 });
 
@@ -117,7 +117,7 @@ function corruptionOf(found: MemberSnapshots["damaged"][number] | undefined): st
 
 function summaryOf(rows: readonly Row[]): string {
   const corrupt = rows.filter(({ damage }) => damage !== "").length;
-  const text = `${counted(rows.length, "file")}, ${sizeText(bytesOf(rows))}`;
+  const text = `${pluralize(rows.length, "file")}, ${sizeText(bytesOf(rows))}`;
   return corrupt === 0 ? text : `${text}, ${corrupt} corrupt`;
 }
 
@@ -196,11 +196,11 @@ function ofManifest(manifest: Manifest): Contents {
     ["up to entry", String(index)],
     ["next offset", String(nextOffset)],
     ["no duplicates", `before offset ${cleanTo}`],
-    ["holds", `${grouped(records)} of ${grouped(nextOffset)} offsets, ${sizeText(bytesOf(files))}`],
+    ["holds", `${formatCount(records)} of ${formatCount(nextOffset)} offsets, ${sizeText(bytesOf(files))}`],
   ];
   for (const file of files) {
     const offsets = `offsets ${file.baseOffset} to ${file.nextOffset - 1}`;
-    const held = `${grouped(file.records)} records, ${sizeText(file.bytes)}`;
+    const held = `${formatCount(file.records)} records, ${sizeText(file.bytes)}`;
     rows.push(["compacted", `${file.name}: ${offsets}, ${held}`]);
   }
   return { object: manifest, rows };
@@ -244,6 +244,6 @@ function verdictOn(path: string, files: readonly SnapshotFile[]) {
 
 function textOf({ path, ok, files, bytes, damaged }: ReturnType<typeof verdictOn>): string {
   const lines = damaged.map(({ file, what }) => `${file}: corrupt: ${what}\n`);
-  const seen = `${counted(files, "file")}, ${sizeText(bytes)}`;
+  const seen = `${pluralize(files, "file")}, ${sizeText(bytes)}`;
   return `${lines.join("")}${path}: ${ok ? "ok" : "CORRUPT"}: ${seen}\n`;
 }

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { shortFailure } from "../../common/connection-failures.ts";
 import { elapsedText } from "../../common/event-text.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import { throwIfLost } from "../../wire/answers/lost-log.ts";
@@ -19,7 +19,7 @@ import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
-import { counted, transferText } from "../output/numbers.ts";
+import { pluralize, transferText } from "../output/numbers.ts";
 import { asTable, type Column, printObject, printRows, wrapped, write } from "../output/output.ts";
 import { Screen } from "../output/screen.ts";
 import { replacedUpTo, stillKeptText } from "../output/snapshot-text.ts";
@@ -89,12 +89,12 @@ async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<strin
   if (found === undefined) return "";
   const more = found.logs.length + found.hidden - 1;
   if (more < 1) return "";
-  const others = `This is the default log; \`balsa log list\` shows ${counted(more, "other")}.\n`;
-  return others + unraisedText(nodes, found.logs);
+  const others = `This is the default log; \`balsa log list\` shows ${pluralize(more, "other")}.\n`;
+  return others + pendingUpgradeText(nodes, found.logs);
 }
 
 /** Returns a line that names the logs whose cluster version is below that of the default log. */
-export function unraisedText(nodes: Nodes, logs: readonly WireListedLog[]): string {
+export function pendingUpgradeText(nodes: Nodes, logs: readonly WireListedLog[]): string {
   const version = Math.max(...nodes.map(({ clusterVersion }) => clusterVersion));
   const names = logs
     .filter(({ name }) => name !== DEFAULT_LOG.name)
@@ -160,7 +160,7 @@ export function statusText(nodes: Nodes, log?: string): string {
   if (up.length > 0 && supported > version)
     parts.push(`VERSION ${version} (\`balsa upgrade\` raises it to ${supported} for good)`);
   const table = asTable(nodes, columnsFor(leaderOf(nodes)));
-  return `${wrapped(parts)}${table}${namingLog(snapshotNote(leaderOf(nodes)), log)}`;
+  return `${wrapped(parts)}${table}${withLogFlag(snapshotNote(leaderOf(nodes)), log)}`;
 }
 
 /**

@@ -5,11 +5,11 @@ import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
-import { GatheredOutput } from "../output/gathered-output.ts";
+import { BufferedOutput } from "../output/gathered-output.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { parseTemplate } from "../records/record-text.ts";
-import { forStdout, leaveForOutput, say } from "../output/terminal.ts";
+import { forStdout, exitOnOutputError, say } from "../output/terminal.ts";
 import { printFailure } from "../output/print-failure.ts";
 import { parseFrom, parseUntil } from "../records/read-position.ts";
 
@@ -92,7 +92,7 @@ export const tail = defineCommand({
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);
     if (args.key !== undefined && args.group === undefined) suggestLast(from);
     if (until !== undefined) explainRange(from, until, startsAtEnd && args.offset === undefined);
-    const output = new GatheredOutput();
+    const output = new BufferedOutput();
     const isArray = args.writeOut === "json";
     const printValue = printerFor(args, output);
     const print = (record: LogRecord): void => {
@@ -174,7 +174,7 @@ async function printAsMember(
   log: Log,
   name: string,
   from: ReadFrom,
-  { output, print }: { readonly output: GatheredOutput; readonly print: (one: LogRecord) => void },
+  { output, print }: { readonly output: BufferedOutput; readonly print: (one: LogRecord) => void },
   args: Arguments,
 ): Promise<void> {
   const { count, key, keyPrefix, onTrimmed } = args;
@@ -187,7 +187,7 @@ async function printAsMember(
   };
   process.on("SIGINT", stopWith(EXIT.interrupted)).on("SIGTERM", stopWith(EXIT.terminated));
   // Ignore the error event, because the failing write reports the same error.
-  process.stdout.on("error", () => {}).off("error", leaveForOutput);
+  process.stdout.on("error", () => {}).off("error", exitOnOutputError);
   let isWriting = false;
   const write = async (record: LogRecord): Promise<void> => {
     print(record);
@@ -201,13 +201,13 @@ async function printAsMember(
   try {
     await printGroup(log, name, { write }, { ...reading, ...signals });
   } catch (thrown) {
-    if (thrown instanceof Error && "syscall" in thrown) leaveForOutput(thrown as Error);
+    if (thrown instanceof Error && "syscall" in thrown) exitOnOutputError(thrown as Error);
     // Exit explicitly, because the unfinished write would keep the process alive.
     if (isWriting) process.exit(printFailure(thrown, process.argv, commandLogOf(args)));
     throw thrown;
   }
   if (isWriting) process.exit();
-  process.stdout.on("error", leaveForOutput);
+  process.stdout.on("error", exitOnOutputError);
 }
 
 /** Yields the wanted records as they arrive. */
@@ -270,7 +270,7 @@ async function reportIfBeyond(log: Log, offset: number): Promise<void> {
 
 const NEWLINE = 0x0a;
 
-function printerFor({ format, writeOut }: Arguments, output: GatheredOutput) {
+function printerFor({ format, writeOut }: Arguments, output: BufferedOutput) {
   const shown = writeOut === "simple" ? (data: string | Uint8Array) => data : forStdout;
   if (format !== undefined) {
     const parts = parseTemplate(format);

@@ -14,7 +14,7 @@ import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
 import type { SimulationEvent } from "../../sim/cluster/simulation.ts";
 import type { TraceResponse } from "../../wire/messages/log-messages.ts";
 import type { Access } from "../../wire/tls/identity.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logAccess, logFlags } from "../connection/cluster-logs.ts";
@@ -176,7 +176,7 @@ export async function askTraces(
     if (answer.status === "fulfilled") answers.push(answer.value);
     else {
       failure = LogError.from(answer.reason);
-      say(namingLog(`balsa: no trace from ${endpoints[at]}: ${failure.message}`, logName));
+      say(withLogFlag(`balsa: no trace from ${endpoints[at]}: ${failure.message}`, logName));
     }
   if (answers.length === 0 && failure !== undefined) throw failure;
   return mergeTraces(answers);

@@ -28,7 +28,7 @@ import { parsePath, parseStoreLocation } from "../../runtime/config/quantity.ts"
 import { type LogPlace, logsIn, onlyLogFlag } from "../directories/directory-logs.ts";
 import { isOnlyMember, stateIn } from "../directories/directory-state.ts";
 import { corruptionFound } from "../failure.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { printVerdicts } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
@@ -173,7 +173,7 @@ async function remoteReferences(
     return undefined;
   });
   if (state?.remote === undefined) return undefined;
-  const { logStartOffset, remote, snapshot } = state;
+  const { logStartOffset, remote, snapshotMark: snapshot } = state;
   const local = first && startOf(first);
   return { segments: remote.segments, logStartOffset, snapshotIndex: snapshot.index, local };
 }
@@ -195,15 +195,15 @@ function textOf({ path, log, ok, counts, findings }: Verdict): string {
   const { segments, sealedSegments, frames, records, bytes } = counts;
   const { checkpoints, compactedFiles, compactedRecords, journaledFrames } = counts;
   const seen = [
-    `${counted(segments, "segment")} (${sealedSegments} sealed)`,
-    counted(frames, "frame"),
-    counted(records, "record"),
+    `${pluralize(segments, "segment")} (${sealedSegments} sealed)`,
+    pluralize(frames, "frame"),
+    pluralize(records, "record"),
   ];
-  if (journaledFrames > 0) seen.push(`${counted(journaledFrames, "frame")} only in the journal`);
-  if (checkpoints > 0) seen.push(counted(checkpoints, "checkpoint"));
+  if (journaledFrames > 0) seen.push(`${pluralize(journaledFrames, "frame")} only in the journal`);
+  if (checkpoints > 0) seen.push(pluralize(checkpoints, "checkpoint"));
   if (compactedFiles > 0) {
-    const files = counted(compactedFiles, "compacted file");
-    seen.push(`${files} with ${counted(compactedRecords, "record")}`);
+    const files = pluralize(compactedFiles, "compacted file");
+    seen.push(`${files} with ${pluralize(compactedRecords, "record")}`);
   }
   const lines = findings.flatMap((finding) => [
     `${placeOf(finding)}: ${finding.kind}: ${finding.what}`,
@@ -224,9 +224,9 @@ function remoteText({ ok, remote }: Verdict, isRead: boolean): string {
   if (remote === undefined) return isRead ? `  remote storage: not read: ${why}\n` : "";
   const { segments, bytes, objectsRead } = remote;
   if (segments === 0 && !isRead) return "";
-  const older = `${counted(segments, "older segment")} only there, ${sizeText(bytes)}`;
+  const older = `${pluralize(segments, "older segment")} only there, ${sizeText(bytes)}`;
   const read = isRead
-    ? `${counted(objectsRead, "object")} read`
+    ? `${pluralize(objectsRead, "object")} read`
     : "not read; --remote-storage-location reads them";
   return `  remote storage: ${older}; ${read}\n`;
 }

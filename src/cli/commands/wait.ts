@@ -5,7 +5,7 @@ import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { clientWarnings, leaderOf } from "../connection/cluster-client.ts";
 import { type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
@@ -51,7 +51,7 @@ export const wait = defineCommand({
     const deadlineMs = Date.now() + timeout;
     let missing: string | undefined;
     using _notice = sayWhileWaiting(() =>
-      namingLog(missing ?? "no node has answered", chosenLog(args)),
+      withLogFlag(missing ?? "no node has answered", chosenLog(args)),
     );
     do {
       const leftMs = Math.max(1, deadlineMs - Date.now());

@@ -1,5 +1,5 @@
 import type { Client } from "../../client/index.ts";
-import type { Mistakes } from "../../client/mistakes.ts";
+import type { UsageWarnings } from "../../client/mistakes.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
@@ -49,10 +49,10 @@ const DIAGNOSIS_TIMEOUT_MS = 2_000;
  * Makes the client library print its warnings in the command line's format. Returns the object
  * through which the library reports them.
  */
-export async function clientWarnings(): Promise<Mistakes> {
-  const { processMistakes, redirectWarnings } = await import("../../client/client-warnings.ts");
+export async function clientWarnings(): Promise<UsageWarnings> {
+  const { usageWarnings, redirectWarnings } = await import("../../client/client-warnings.ts");
   redirectWarnings((text) => say(`warning: ${text}`));
-  return processMistakes;
+  return usageWarnings;
 }
 
 /** Runs `use` with a client, once at least one node of the cluster accepts connections. */

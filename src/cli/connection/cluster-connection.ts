@@ -10,7 +10,7 @@ import type { Access } from "../../wire/tls/identity.ts";
 import { invalidValue } from "../failure.ts";
 import { say } from "../output/terminal.ts";
 import { bestAnswer, type StatusAnswer } from "./best-answer.ts";
-import { inPlainWords } from "./reachability.ts";
+import { connectErrorText } from "./reachability.ts";
 import { TokenFiles } from "./token-file.ts";
 
 /** The flags that name the files with the caller's credentials. */
@@ -164,7 +164,7 @@ export class ClusterConnection {
         return { endpoint, nodes };
       } catch (thrown) {
         const withTls = this.identity().tls !== undefined;
-        throw await inPlainWords(endpoint, LogError.from(thrown), withTls);
+        throw await connectErrorText(endpoint, LogError.from(thrown), withTls);
       }
     });
     const answer = await bestAnswer(endpoints, calls);

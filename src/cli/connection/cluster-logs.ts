@@ -31,7 +31,7 @@ export const logFlags = { ...logFlag, ...clusterFlags } as const satisfies Flags
 export type LogCommandArguments = ClusterArguments & LogArguments;
 
 /** The arguments that say how to reach the nodes, and how long to wait for them. */
-type Reach = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
+type ConnectArguments = Pick<ClusterArguments, "connection" | "endpoints" | "timeout">;
 
 /** Works like {@link withClient}, and also passes the log that the command line names. */
 export function withLog<T>(
@@ -78,7 +78,7 @@ export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
 }
 
 /** @throws LogError LOG_NOT_FOUND only if a majority confirms that the log does not exist */
-export async function askLog(args: Reach, name: string): Promise<ResolveLogResponse> {
+export async function askLog(args: ConnectArguments, name: string): Promise<ResolveLogResponse> {
   const { logService } = await import("../../wire/protos.ts");
   const ask = (wanted?: CatalogueConsistency) =>
     askCatalogue(args, logService().ResolveLog, { name }, wanted);
@@ -144,7 +144,7 @@ const MAJORITY_PATIENCE_MS = 1500;
  * of any node. `wanted` restricts the call to one of these two ways.
  */
 async function askCatalogue<Request extends { readonly consistency: WireConsistency }, Response>(
-  { connection, endpoints: flag, timeout }: Reach,
+  { connection, endpoints: flag, timeout }: ConnectArguments,
   method: Method<Request, Response>,
   request: Omit<Request, "consistency">,
   wanted?: CatalogueConsistency,

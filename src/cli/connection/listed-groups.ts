@@ -3,7 +3,7 @@
 // offsets, one for each partition) are stored in the default log.
 import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { largest } from "../../common/scene/overview.ts";
 import {
@@ -14,7 +14,7 @@ import {
   storedName,
 } from "../../common/partition-name.ts";
 import { printable } from "../../common/printable.ts";
-import { gatherBy, type Some, topicOf } from "../../common/topics.ts";
+import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { sourceText } from "../../wire/answers/group-position.ts";
 import { invalidValue } from "../failure.ts";
 import { say } from "../output/terminal.ts";
@@ -63,7 +63,7 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
       .filter((one) => one.kind === "group" && further.has(one.log.name) && isMeant(one))
       .map((one) => one.log.name);
     const elsewhere = [...new Set(keepers)].map(
-      (name) => `${name} stores groups of its own: ${namingLog("`balsa group list`", name)}`,
+      (name) => `${name} stores groups of its own: ${withLogFlag("`balsa group list`", name)}`,
     );
     return { groups, notes: [...missingPositions(groups, logs), ...elsewhere, ...gaps] };
   });
@@ -77,7 +77,7 @@ function missingPositions(
   groups: readonly ListedGroup[],
   logs: readonly { readonly name: string }[],
 ): readonly string[] {
-  return gatherBy(groups, topicKeyOf).flatMap((positions) => {
+  return groupByKey(groups, topicKeyOf).flatMap((positions) => {
     const [{ kafka, name, source }] = positions;
     if (!kafka || name === undefined || !source) return [];
     const missing = partitionsOf(logs, topicOf(source))
@@ -118,7 +118,7 @@ export function topicKeyOf(group: ListedGroup): unknown {
 }
 
 /** Combines a group's positions in the partitions of a topic into one row for the whole topic. */
-export function joinedPosition(all: Some<ListedGroup>): ListedGroup {
+export function joinedPosition(all: NonEmptyArray<ListedGroup>): ListedGroup {
   const [first] = all;
   if (all.length === 1) return first;
   const sum = (of: "lag" | "lost" | "nextOffset") => all.reduce((s, one) => s + (one[of] ?? 0), 0);
@@ -163,12 +163,12 @@ export async function isKafkaGroup(client: Client, group: string): Promise<boole
 export function selectedPositions(
   named: readonly ListedGroup[],
   log: string | undefined,
-): Some<ListedGroup> | undefined {
+): NonEmptyArray<ListedGroup> | undefined {
   const numberOf = ({ source }: ListedGroup) => partitionOf(source ?? "").partition;
   const positions = named
     .filter((one) => one.kafka && (log === undefined || reads(one, log)))
     .sort((one, other) => numberOf(one) - numberOf(other));
-  const byTopic = gatherBy(positions, topicKeyOf);
+  const byTopic = groupByKey(positions, topicKeyOf);
   if (byTopic.length <= 1) return byTopic[0];
   const topics = byTopic.map(([first]) => topicOf(sourceText(first))).join(", ");
   throw invalidValue("group", `the Kafka group reads ${topics}`, "name one of them with --log");

@@ -1,7 +1,7 @@
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
-import { listed } from "../../common/event-text.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { joinNames } from "../../common/event-text.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { printable } from "../../common/printable.ts";
 import { Semaphore } from "../../common/semaphore.ts";
@@ -61,10 +61,10 @@ export async function mentionOtherLogs(
     .sort();
   if (logs.length === 0) return;
   const more = logs.length > LOGS_SHOWN ? [`${logs.length - LOGS_SHOWN} more`] : [];
-  const names = listed([...logs.slice(0, LOGS_SHOWN), ...more]);
+  const names = joinNames([...logs.slice(0, LOGS_SHOWN), ...more]);
   const others = logs.length === 1 ? `the log ${names} has` : `the logs ${names} have`;
   const command = kind === "queue" ? "`balsa queue list`" : "`balsa group list`";
-  say(`balsa: the log ${here} has no ${kind}s, but ${others} some: ${namingLog(command, logs[0])}`);
+  say(`balsa: the log ${here} has no ${kind}s, but ${others} some: ${withLogFlag(command, logs[0])}`);
 }
 
 /**

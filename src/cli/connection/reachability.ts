@@ -82,7 +82,7 @@ function describeSocketError({ code, message }: NodeJS.ErrnoException): string {
 }
 
 /** Rewrites a connection error of grpc-js in plain words, and adds the address. */
-export async function inPlainWords(
+export async function connectErrorText(
   endpoint: string,
   error: LogError,
   withTls: boolean,

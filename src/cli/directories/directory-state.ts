@@ -4,7 +4,7 @@ import { membersOf } from "../../common/membership.ts";
 import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import { isAbsent } from "../../storage/disk/file-system.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
-import { lookAtPair, winnerOf } from "../../storage/disk/paired-record.ts";
+import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { holdsSnapshots, nonDataFrames } from "../../storage/recovery/dump.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
@@ -44,7 +44,7 @@ export async function isOnlyMember(path: string, journals: Journals): Promise<bo
   // since. A node stores the disk id of every other member that it meets, in `marks`. So this node
   // counts as the only member only if `marks` is empty.
   const names = (await nodeFileSystem.list(path)) ?? [];
-  const disks = winnerOf(await lookAtPair(nodeFileSystem, path, KNOWN_DISKS_FORMAT, names));
+  const disks = winnerOf(await inspectPair(nodeFileSystem, path, KNOWN_DISKS_FORMAT, names));
   return cluster.voters.length === 1 && (disks?.value.marks.size ?? 0) === 0;
 }
 

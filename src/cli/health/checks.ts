@@ -7,7 +7,7 @@ import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { isSuperseded, replaceOldCopy } from "../../wire/answers/superseded.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import {
   type Check,
   critical,
@@ -18,7 +18,7 @@ import {
   warning,
 } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
-import { isDown, lagsOf, observe, type Observed, stoppingCorruptions } from "./observed.ts";
+import { isDown, lagsOf, observe, type ClusterObservation, stoppingCorruptions } from "./observed.ts";
 import { diskFindings } from "./disks.ts";
 import { checkKafkaPorts } from "./kafka-ports.ts";
 import { checkGroups } from "./groups.ts";
@@ -45,7 +45,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       const forgot = nodes.filter(
         ({ nodeId, role }) => role === "nonVoter" && voters.includes(nodeId),
       );
-      const start = down.length > 0 ? `start ${listed(down)}: ` : "";
+      const start = down.length > 0 ? `start ${joinNames(down)}: ` : "";
       const fix = `${start}a majority of the voters must be up and reach each other`;
       // So many voters have lost their disks that the others can never elect a leader.
       const isLost = forgot.length > 0 && voters.length - forgot.length < majorityOf(voters);
@@ -78,7 +78,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const fix =
       "if `balsa status --watch` shows that LAG grows, its disk or its network is too slow";
     return late.map(([nodeId, lag]) => ({
-      ...warning(`${nodeId} lacks ${grouped(lag)} entries`, fix),
+      ...warning(`${nodeId} lacks ${formatCount(lag)} entries`, fix),
       cause: nodeId,
     }));
   },
@@ -130,7 +130,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     if (without !== undefined && hasAccessFile(cluster, without))
       found.push(
         critical(
-          `the access file is missing at ${listed(without)}, so its rights do not hold there`,
+          `the access file is missing at ${joinNames(without)}, so its rights do not hold there`,
           "start every node with the same `access.file`",
         ),
       );
@@ -211,7 +211,7 @@ function renewal(nodeId: string): string {
 }
 
 /** Reports a node that leads although it lacks a committed change of members. */
-function leadsBeside(node: WireNodeStatus, nodes: Observed["nodes"]): Finding | undefined {
+function leadsBeside(node: WireNodeStatus, nodes: ClusterObservation["nodes"]): Finding | undefined {
   const { nodeId, role } = node;
   const witness = nodes.find((other) => isSuperseded(node, other));
   if (role !== "leader" || witness === undefined) return undefined;
@@ -257,7 +257,7 @@ function fixForDown(node: WireNodeStatus, leader: string | undefined): string {
 }
 
 /** Finds followers that do not reach each other, and so could not elect the next leader. */
-function cutsBetween(cluster: Observed): readonly Finding[] {
+function cutsBetween(cluster: ClusterObservation): readonly Finding[] {
   const leader = leaderOf(cluster.nodes)?.nodeId;
   const settled = cluster.nodes
     .filter((node) => whyApart(node, leader) === undefined && node.uptimeMs > REACHED_AFTER_MS)
@@ -270,10 +270,10 @@ function cutsBetween(cluster: Observed): readonly Finding[] {
       ),
   );
   const fix = "check the network between them, and their peer addresses in `balsa members list`";
-  return cuts.length === 0 ? [] : [warning(listed(cuts), fix)];
+  return cuts.length === 0 ? [] : [warning(joinNames(cuts), fix)];
 }
 
-function notReady(cluster: Observed): readonly Finding[] {
+function notReady(cluster: ClusterObservation): readonly Finding[] {
   const fix = "wait until it votes in every log and has caught up; its page /readyz has the reason";
   return pagesOf(cluster)
     .filter(([, page]) => valueIn(page, "balsa_node_ready") === 0)
@@ -281,14 +281,14 @@ function notReady(cluster: Observed): readonly Finding[] {
 }
 
 /** Returns the metrics of the nodes that have provided them. */
-function pagesOf({ metrics }: Observed): readonly (readonly [string, MetricsPage])[] {
+function pagesOf({ metrics }: ClusterObservation): readonly (readonly [string, MetricsPage])[] {
   return [...metrics].flatMap(([nodeId, page]) =>
     page instanceof LogError ? [] : [[nodeId, page] as const],
   );
 }
 
 /** Groups the nodes by the hash of the file that they enforce. Nodes without such a file have 0. */
-function nodesByHash(cluster: Observed, file: string): Map<number, readonly string[]> {
+function nodesByHash(cluster: ClusterObservation, file: string): Map<number, readonly string[]> {
   const nodes = new Map<number, readonly string[]>();
   for (const [nodeId, page] of pagesOf(cluster)) {
     const hash = page.get("balsa_file_hash")?.find(({ labels }) => labels["file"] === file)?.value;
@@ -301,14 +301,14 @@ function nodesByHash(cluster: Observed, file: string): Map<number, readonly stri
  * Whether a node that is not in `without` has an access file. A node that refuses this caller has
  * one.
  */
-function hasAccessFile({ metrics }: Observed, without: readonly string[]): boolean {
+function hasAccessFile({ metrics }: ClusterObservation, without: readonly string[]): boolean {
   return [...metrics].some(([nodeId, page]) =>
     page instanceof LogError ? page.code === "PERMISSION_DENIED" : !without.includes(nodeId),
   );
 }
 
 function differing(what: string, groups: readonly (readonly string[])[]): Finding {
-  const places = groups.map((nodes) => `one at ${listed(nodes)}`);
+  const places = groups.map((nodes) => `one at ${joinNames(nodes)}`);
   return warning(
     `the nodes have different ${what}: ${places.join(", ")}`,
     "copy the right file to every node; a node reads it again by itself",
@@ -317,7 +317,7 @@ function differing(what: string, groups: readonly (readonly string[])[]): Findin
 
 /** Applies `look` to the metrics of every node that answers. Returns `well` if it finds nothing. */
 function ofMetrics(
-  { metrics }: Observed,
+  { metrics }: ClusterObservation,
   well: string,
   look: (nodeId: string, page: MetricsPage) => readonly Finding[],
 ): string | readonly Finding[] {
@@ -333,7 +333,7 @@ function doesNotSay(nodeId: string, { message }: LogError): Finding {
 }
 
 /** Returns what the checks find in one log, without the findings about the nodes as a whole. */
-export function findingsOnLog(log: Observed): readonly Finding[] {
+export function findingsOnLog(log: ClusterObservation): readonly Finding[] {
   return Object.entries(CHECKS).flatMap(([name, look]) =>
     OF_NODES.has(name) ? [] : findingsIn(look(log)),
   );
@@ -341,11 +341,11 @@ export function findingsOnLog(log: Observed): readonly Finding[] {
 
 /** Returns why a node does not take part, or what is wrong with its disk, files or certificate. */
 export function findingsOnNode(
-  cluster: Observed,
-  logs: readonly Observed[],
+  cluster: ClusterObservation,
+  logs: readonly ClusterObservation[],
   node: WireNodeStatus,
 ): readonly Finding[] {
-  const look = (log: Observed, name: string): readonly Finding[] => {
+  const look = (log: ClusterObservation, name: string): readonly Finding[] => {
     const metrics = new Map([...log.metrics].filter(([nodeId]) => nodeId === node.nodeId));
     const nodes = log.nodes.filter(({ nodeId }) => nodeId === node.nodeId);
     return findingsIn(CHECKS[name]?.({ ...log, nodes, metrics }) ?? []);
@@ -360,7 +360,7 @@ function findingsIn(result: ReturnType<Check>): readonly Finding[] {
 }
 
 export interface Findings {
-  readonly cluster: Observed;
+  readonly cluster: ClusterObservation;
   readonly found: readonly NamedFinding[];
 }
 
@@ -372,7 +372,7 @@ export async function findings(
 }
 
 /** Runs all checks, or only the one whether the node `stop` may be stopped. */
-export function judge(cluster: Observed, stop?: string): Findings {
+export function judge(cluster: ClusterObservation, stop?: string): Findings {
   const checks: readonly (readonly [string, Check])[] =
     stop === undefined ? Object.entries(CHECKS) : [["stop", (seen) => mayStop(seen, stop)]];
   const found = checks.flatMap(([name, look]): readonly NamedFinding[] => {

@@ -1,10 +1,10 @@
-import { listed } from "../../common/event-text.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { joinNames } from "../../common/event-text.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { MetricSample } from "../../runtime/metrics/metrics.ts";
 import { lacksInodes } from "../../storage/disk/reserve.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 import { critical, type Finding, warning } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
 
@@ -25,7 +25,7 @@ export function diskFindings(nodeId: string, page: MetricsPage): readonly Findin
   const free = valueIn(page, "balsa_disk_free_inodes");
   const total = valueIn(page, "balsa_disk_total_inodes");
   if (free === undefined || total === undefined) return spaceFindings(nodeId, page, isLow);
-  const left = `${nodeId} has ${grouped(free)} inodes left of ${grouped(total)}`;
+  const left = `${nodeId} has ${formatCount(free)} inodes left of ${formatCount(total)}`;
   if (isLow && lacksInodes({ inodes: { free, total } }))
     return [
       critical(`${left}, too few to take appends`, FIX_INODES),
@@ -56,7 +56,7 @@ function fixOf(page: MetricsPage): string {
   const largest = sizesIn(page)[0]?.labels["log"] ?? DEFAULT_LOG_NAME;
   return (
     "free some space, or delete the oldest segments of a large log for good, as with " +
-    namingLog("`balsa config set retention.bytes=…`", largest)
+    withLogFlag("`balsa config set retention.bytes=…`", largest)
   );
 }
 
@@ -76,5 +76,5 @@ function largestLogs(page: MetricsPage): string {
   const largest = sizes
     .slice(0, LOGS_SHOWN)
     .map(({ labels, value }) => `${labels["log"] ?? DEFAULT_LOG_NAME} (${bytesText(value)})`);
-  return `; its logs take ${all}, and the largest are ${listed(largest)}`;
+  return `; its logs take ${all}, and the largest are ${joinNames(largest)}`;
 }

@@ -1,10 +1,10 @@
 import type { Level } from "../../common/scene/overview.ts";
-import type { Observed } from "./observed.ts";
+import type { ClusterObservation } from "./observed.ts";
 
 /**
  * A check returns a sentence if all is well, and otherwise findings. With none, it does not apply.
  */
-export type Check = (cluster: Observed) => string | readonly Finding[];
+export type Check = (cluster: ClusterObservation) => string | readonly Finding[];
 
 export interface Finding {
   readonly level: Level;
@@ -41,6 +41,6 @@ export function isFault({ advisory, level }: Finding): boolean {
   return level !== "ok" && advisory !== true;
 }
 
-export function sentence({ what, fix }: Finding): string {
+export function findingText({ what, fix }: Finding): string {
   return fix === "" ? what : `${what}. To do: ${fix}`;
 }

@@ -1,5 +1,5 @@
 // This file builds the advice about consumer groups that `balsa check` and `balsa group` print.
-import { nameInCommand, namingLog } from "../../common/log-hints.ts";
+import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 
 export interface AdvisedGroup {
   /** The name of the group, or undefined if the name is encrypted. */
@@ -20,7 +20,7 @@ export function stoppedAdvice(group: AdvisedGroup): string {
   return `${seekCommand(group, "OFFSET")} lets it continue there, without the records before`;
 }
 
-export function unattendedAdvice(group: AdvisedGroup): string {
+export function noConsumerAdvice(group: AdvisedGroup): string {
   return (
     "start its consumer, unless it runs on a schedule; " +
     `if nobody needs the group, ${deletionAdvice(group)}`
@@ -32,10 +32,10 @@ export function deletionAdvice({ isOfKafka, log, name }: AdvisedGroup): string {
   return isOfKafka
     ? `\`balsa group delete ${group} --kafka --log default\` deletes its positions ` +
         "in all topics"
-    : namingLog(`\`balsa group delete ${group}\` deletes it with its position`, log);
+    : withLogFlag(`\`balsa group delete ${group}\` deletes it with its position`, log);
 }
 
 function seekCommand({ isOfKafka, log, name }: AdvisedGroup, to: string): string {
   const kafka = isOfKafka ? " --kafka" : "";
-  return namingLog(`\`balsa group seek ${nameInCommand(name)} --to ${to}${kafka}\``, log);
+  return withLogFlag(`\`balsa group seek ${nameInCommand(name)} --to ${to}${kafka}\``, log);
 }

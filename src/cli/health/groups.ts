@@ -5,17 +5,17 @@ import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { printable } from "../../common/printable.ts";
 import { topicOf } from "../../common/topics.ts";
 import type { MetricSample } from "../../runtime/metrics/metrics.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
 import {
   type AdvisedGroup,
   deletionAdvice,
   lostAdvice,
   stoppedAdvice,
-  unattendedAdvice,
+  noConsumerAdvice,
 } from "./group-advice.ts";
 import type { MetricsPage } from "./metrics-page.ts";
-import type { Observed } from "./observed.ts";
+import type { ClusterObservation } from "./observed.ts";
 
 /** A sample of a metric, with the consumer group that its labels name. */
 export interface GroupSample extends MetricSample {
@@ -44,19 +44,19 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
 
   balsa_group_lost_records: ({ group, value }) =>
     critical(
-      `log ${group.log}: retention or a trim has deleted ${counted(value, "record")} before ` +
+      `log ${group.log}: retention or a trim has deleted ${pluralize(value, "record")} before ` +
         `${groupText(group)} read them`,
       `${listAdvice(group)}; ${lostAdvice(group)}; then keep records for longer`,
     ),
 
   balsa_group_unattended(sample) {
     const { group } = sample;
-    const records = counted(groupMetric(sample, "balsa_group_lag") ?? 0, "record");
+    const records = pluralize(groupMetric(sample, "balsa_group_lag") ?? 0, "record");
     const seconds = groupMetric(sample, "balsa_group_lag_seconds");
     const age = seconds === undefined ? "" : `; the oldest is ${elapsedText(seconds * 1000)} old`;
     const found = warning(
       `log ${group.log}: ${groupText(group)} has no member for ${records}${age}`,
-      `${unattendedAdvice(group)}; ${listAdvice(group)}`,
+      `${noConsumerAdvice(group)}; ${listAdvice(group)}`,
     );
     // The warning does not change the exit code, because the group of a consumer that runs on a
     // schedule normally has no member between runs.
@@ -132,7 +132,7 @@ export function groupSampleOf(sample: MetricSample, page: MetricsPage): GroupSam
 }
 
 /** Returns the highest sample above 0 on any node, for each log and kind of group. */
-function worstByLog({ metrics }: Observed, metric: string): readonly GroupSample[] {
+function worstByLog({ metrics }: ClusterObservation, metric: string): readonly GroupSample[] {
   const worst = new Map<string, GroupSample>();
   for (const page of metrics.values()) {
     if (page instanceof LogError) continue;

@@ -1,4 +1,4 @@
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { type Check, warning } from "./finding.ts";
 import { isDown } from "./observed.ts";
 
@@ -14,14 +14,14 @@ export const checkKafkaPorts: Check = ({ nodes }) => {
     .filter(([, names]) => names.length > 1)
     .map(([address, names]) =>
       warning(
-        `${listed(names)} send Kafka's clients to the same address, ${address}`,
+        `${joinNames(names)} send Kafka's clients to the same address, ${address}`,
         "give each node an `advertise.kafka` that leads to that node alone",
       ),
     );
   if (closed !== undefined)
     found.push(
       warning(
-        `the Kafka port is closed at ${listed(closed)}, so Kafka's clients wait for the logs ` +
+        `the Kafka port is closed at ${joinNames(closed)}, so Kafka's clients wait for the logs ` +
           "that are led there",
         "start every node with `listen.kafka`, or none",
       ),

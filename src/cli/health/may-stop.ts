@@ -1,15 +1,15 @@
 import { LogError } from "../../common/errors.ts";
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { invalidValue } from "../failure.ts";
 import { critical, type Finding, unknown } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
-import { isDown, lagsOf, type Observed } from "./observed.ts";
+import { isDown, lagsOf, type ClusterObservation } from "./observed.ts";
 
 /** Checks whether the other nodes can go on if this one stops. */
-export function mayStop(cluster: Observed, nodeId: string): string | readonly Finding[] {
+export function mayStop(cluster: ClusterObservation, nodeId: string): string | readonly Finding[] {
   const { members, metrics, name, nodes } = cluster;
   const names = members.map((one) => one.nodeId);
   const member = members.find((one) => one.nodeId === nodeId);
@@ -50,11 +50,11 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   const needed = majorityOf(voters);
   const unseen = ready.filter((one) => metrics.get(one) instanceof LogError);
   if (ready.length >= needed && ready.length - unseen.length < needed)
-    return [unknown(`the disks and entries of ${listed(unseen)} could not be checked`)];
+    return [unknown(`the disks and entries of ${joinNames(unseen)} could not be checked`)];
   if (ready.length >= needed) {
     const spare = ready.length - unseen.length - needed;
     const more = spare === 0 ? "no other voter may fail meanwhile" : `${spare} more may fail`;
-    return `${listed(ready)} go on without ${nodeId}; ${more}`;
+    return `${joinNames(ready)} go on without ${nodeId}; ${more}`;
   }
   const why = [...problems].map(([other, problem]) => `${other} ${problem}`).join(", ");
   if (why === "") return [critical(`without ${nodeId} there is no majority`, moreVoters(members))];
@@ -62,7 +62,7 @@ export function mayStop(cluster: Observed, nodeId: string): string | readonly Fi
   return [{ ...stops, cause: [...problems.keys()].join() }];
 }
 
-function moreVoters(members: Observed["members"]): string {
+function moreVoters(members: ClusterObservation["members"]): string {
   const learner = members.find(({ role }) => role === "learner")?.nodeId;
   const step =
     learner === undefined

@@ -1,14 +1,14 @@
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { EXIT, reportOf } from "../failure.ts";
 import { isDown, lagsOf } from "./observed.ts";
-import { sentence } from "./finding.ts";
+import { findingText } from "./finding.ts";
 import type { Findings } from "./checks.ts";
 
 /** The levels from the best to the worst, each with its exit code as a Nagios plugin. */
 const PLUGIN_CODES = { ok: 0, unknown: 3, warning: 1, critical: 2 } as const;
 
 /** Returns the text and the exit code in the form of a Nagios plugin. It never throws. */
-export async function asPlugin(
+export async function asNagiosPlugin(
   look: () => Promise<Findings>,
 ): Promise<{ readonly exitCode: number; readonly text: string }> {
   try {
@@ -20,7 +20,7 @@ export async function asPlugin(
     const lag = Math.max(0, ...lagsOf(cluster).values());
     const data = `up=${up};;;0;${cluster.nodes.length} lag=${lag};${MAX_LAG_ENTRIES};;0`;
     const [first = "", ...others] = sorted.map((one) =>
-      pluginLine(`${one.name}: ${sentence(one)}`),
+      pluginLine(`${one.name}: ${findingText(one)}`),
     );
     const lines = [`BALSA ${worst.toUpperCase()} - ${first} | ${data}`, ...others];
     return { exitCode: PLUGIN_CODES[worst], text: `${lines.join("\n")}\n` };

@@ -1,8 +1,8 @@
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import type { Check, Finding } from "./finding.ts";
-import type { Observed } from "./observed.ts";
+import type { ClusterObservation } from "./observed.ts";
 
 /** A finding names at most this many logs, and counts the rest. */
 const NAMES_SHOWN = 3;
@@ -14,7 +14,7 @@ interface LogFinding extends Finding {
 
 /** Runs a check on every log. The worst log decides the level, and each cause is shown once. */
 export function inEveryLog(check: Check): Check {
-  return (cluster: Observed) => {
+  return (cluster: ClusterObservation) => {
     const { named = [] } = cluster;
     const ofDefault = check(cluster);
     const byCause = new Map<string, [LogFinding, ...LogFinding[]]>();
@@ -55,7 +55,7 @@ function merged(all: readonly [LogFinding, ...LogFinding[]], hasNamedLogs: boole
   return {
     level,
     what: `${prefix}${what}${suffix}`,
-    fix: namingLog(fix, target),
+    fix: withLogFlag(fix, target),
     ...(all.every(({ advisory }) => advisory) && { advisory: true }),
   };
 }
@@ -64,5 +64,5 @@ function merged(all: readonly [LogFinding, ...LogFinding[]], hasNamedLogs: boole
 export function logsText(names: readonly string[]): string {
   const more = names.length - NAMES_SHOWN;
   const shown = more > 0 ? [...names.slice(0, NAMES_SHOWN), `${more} more`] : names;
-  return `${names.length === 1 ? "log" : "logs"} ${listed(shown)}`;
+  return `${names.length === 1 ? "log" : "logs"} ${joinNames(shown)}`;
 }

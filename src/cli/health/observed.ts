@@ -10,7 +10,7 @@ import { type MetricsPage, parseMetrics } from "./metrics-page.ts";
 import { askQueueFacts, type QueueFacts } from "./observed-queues.ts";
 
 /** The state of the cluster that the checks examine. */
-export interface Observed {
+export interface ClusterObservation {
   /** The name of the log. Undefined for the default log. */
   readonly name?: string;
   readonly nodes: readonly WireNodeStatus[];
@@ -28,7 +28,7 @@ export interface Observed {
   readonly unseen?: string | undefined;
 }
 
-interface ObservedLog extends Observed {
+interface ObservedLog extends ClusterObservation {
   readonly name: string;
 }
 
@@ -69,7 +69,7 @@ export function isDown({ role }: WireNodeStatus): boolean {
 
 /** Returns the corruption that stops the leader or, if there is none, any of the nodes. */
 export function stoppingCorruptions(
-  nodes: Observed["nodes"],
+  nodes: ClusterObservation["nodes"],
 ): readonly NonNullable<WireNodeStatus["corruption"]>[] {
   const leader = leaderOf(nodes);
   const asked = leader === undefined ? nodes : [leader];
@@ -77,7 +77,7 @@ export function stoppingCorruptions(
 }
 
 /** How many entries each node that answers lacks, as the leader sees it. */
-export function lagsOf({ nodes }: Observed): ReadonlyMap<string, number> {
+export function lagsOf({ nodes }: ClusterObservation): ReadonlyMap<string, number> {
   const leader = leaderOf(nodes);
   const up = new Set(nodes.filter((node) => !isDown(node)).map(({ nodeId }) => nodeId));
   const peers = (leader?.peers ?? []).filter(({ nodeId }) => up.has(nodeId));
@@ -89,14 +89,14 @@ export function lagsOf({ nodes }: Observed): ReadonlyMap<string, number> {
 }
 
 /** Asks all nodes. A node that does not answer becomes a finding, not an error. */
-export async function observe(args: Asking): Promise<Observed> {
+export async function observe(args: Asking): Promise<ClusterObservation> {
   const endpoints = resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const nodes = await args.connection.askStatus(endpoints, args.timeout);
   return args.connection.sharing(() => observeLogs(nodes, args));
 }
 
-async function observeLogs(nodes: Observed["nodes"], args: Asking): Promise<Observed> {
+async function observeLogs(nodes: ClusterObservation["nodes"], args: Asking): Promise<ClusterObservation> {
   const [metrics, ofDefault, { logs, unseen }] = await Promise.all([
     askMetrics(nodes, args),
     askLeader(nodes, undefined, args),
@@ -126,7 +126,7 @@ async function observeLogs(nodes: Observed["nodes"], args: Asking): Promise<Obse
  * Adds log names to the nodes' problem reports. When a problem mentions another log, the node gives
  * only that log's id, because some callers have no right to see the name.
  */
-function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Observed["nodes"] {
+function withLogNames(nodes: ClusterObservation["nodes"], logs: readonly LogOnNodes[]): ClusterObservation["nodes"] {
   const named = (what: string): string =>
     logs.reduce((text, { id, name }) => text.replaceAll(id, `${id} (${name})`), what);
   return nodes.map((node) => ({
@@ -143,10 +143,10 @@ function withLogNames(nodes: Observed["nodes"], logs: readonly LogOnNodes[]): Ob
  * caller may see it. The leader's list of segments shows it to callers who may.
  */
 async function withBlockingConsumer(
-  nodes: Observed["nodes"],
+  nodes: ClusterObservation["nodes"],
   logId: LogId | undefined,
   { connection, timeout: timeoutMs }: Asking,
-): Promise<Observed["nodes"]> {
+): Promise<ClusterObservation["nodes"]> {
   const leader = leaderOf(nodes);
   const held = leader?.problems?.find(({ kind }) => kind === "retentionHeld");
   if (leader === undefined || held === undefined) return nodes;
@@ -164,9 +164,9 @@ async function withBlockingConsumer(
 }
 
 async function askMetrics(
-  nodes: Observed["nodes"],
+  nodes: ClusterObservation["nodes"],
   { connection, timeout: timeoutMs }: Asking,
-): Promise<Observed["metrics"]> {
+): Promise<ClusterObservation["metrics"]> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const access = await connection.access();
@@ -190,10 +190,10 @@ function accessHashOf({ configuration, metrics }: DiagnosticsResponse): string {
 }
 
 async function askLeader(
-  nodes: Observed["nodes"],
+  nodes: ClusterObservation["nodes"],
   logId: LogId | undefined,
   { connection, timeout: timeoutMs }: Asking,
-): Promise<Pick<Observed, "members" | "unconfirmed">> {
+): Promise<Pick<ClusterObservation, "members" | "unconfirmed">> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
   const access = await connection.access(logId);

@@ -18,19 +18,19 @@ import { findingsOnLog, findingsOnNode, judge } from "./checks.ts";
 import type { Finding } from "./finding.ts";
 import { findingsOnGroup, type GroupSample, groupSampleOf } from "./groups.ts";
 import { valueIn } from "./metrics-page.ts";
-import { isDown, lagsOf, type Observed, stoppingCorruptions } from "./observed.ts";
+import { isDown, lagsOf, type ClusterObservation, stoppingCorruptions } from "./observed.ts";
 import { pageOfQueues, queuesIn } from "./observed-queues.ts";
 import { findingsOnQueue, valueOfQueue } from "./queues.ts";
 
 /** Where the logs ended in an earlier round. */
-export interface Earlier {
+export interface PreviousEnds {
   readonly ends: ReadonlyMap<string, number>;
   readonly agoMs: number;
 }
 
 type Verdict = Pick<Row, "level" | "what">;
 
-export function overviewOf(cluster: Observed, earlier?: Earlier): Omit<Overview, "ageMs"> {
+export function overviewOf(cluster: ClusterObservation, earlier?: PreviousEnds): Omit<Overview, "ageMs"> {
   const logs = logsOf(cluster);
   const groups = logs.flatMap(groupRows).toSorted(byAttention);
   const queues = logs.flatMap(queueRows).toSorted(byAttention);
@@ -48,25 +48,25 @@ export function overviewOf(cluster: Observed, earlier?: Earlier): Omit<Overview,
 }
 
 /** Returns the committed end of each log whose leader a majority has confirmed. */
-export function endsOf(cluster: Observed): Earlier["ends"] {
+export function endsOf(cluster: ClusterObservation): PreviousEnds["ends"] {
   const confirmed = logsOf(cluster).filter((log) => !isUnconfirmed(log));
   return new Map(confirmed.map((log) => [nameOf(log), leaderOf(log.nodes)?.highWatermark ?? 0]));
 }
 
-function logsOf(cluster: Observed): readonly Observed[] {
+function logsOf(cluster: ClusterObservation): readonly ClusterObservation[] {
   return [cluster, ...(cluster.named ?? [])];
 }
 
-function nameOf({ name }: Observed): string {
+function nameOf({ name }: ClusterObservation): string {
   return name ?? DEFAULT_LOG_NAME;
 }
 
-function isUnconfirmed({ nodes, unconfirmed }: Observed): boolean {
+function isUnconfirmed({ nodes, unconfirmed }: ClusterObservation): boolean {
   return unconfirmed !== undefined || leaderOf(nodes) === undefined;
 }
 
 /** A leader that corruption has stopped still has its role, but does nothing. */
-function workingLeaderOf({ nodes }: Observed): string | undefined {
+function workingLeaderOf({ nodes }: ClusterObservation): string | undefined {
   return stoppingCorruptions(nodes).length > 0 ? undefined : leaderOf(nodes)?.nodeId;
 }
 
@@ -85,7 +85,7 @@ function verdictOf(found: readonly Verdict[]): Verdict {
   return { level: worst?.level ?? "ok", what: worst?.what };
 }
 
-function nodeRows(cluster: Observed): readonly NodeRow[] {
+function nodeRows(cluster: ClusterObservation): readonly NodeRow[] {
   const leaders = logsOf(cluster).map(workingLeaderOf);
   const lags = logsOf(cluster).map(lagsOf);
   return cluster.nodes.map((node) => {
@@ -106,10 +106,10 @@ function nodeRows(cluster: Observed): readonly NodeRow[] {
 }
 
 function logRows(
-  logs: readonly Observed[],
+  logs: readonly ClusterObservation[],
   groups: readonly GroupRow[],
   queues: readonly QueueRow[],
-  earlier: Earlier | undefined,
+  earlier: PreviousEnds | undefined,
 ): readonly LogRow[] {
   const found = logs.map(findingsOnLog);
   // A node that is down is a finding in every log, and must not hide the finding of a single log.
@@ -130,8 +130,8 @@ function logRows(
 }
 
 function numbersOf(
-  log: Observed,
-  earlier: Earlier | undefined,
+  log: ClusterObservation,
+  earlier: PreviousEnds | undefined,
 ): Omit<LogRow, keyof Verdict | "name"> {
   const page = pageOfQueues(log);
   const bytes = page && valueIn(page, "balsa_log_size_bytes", log.name);
@@ -154,7 +154,7 @@ function numbersOf(
 }
 
 /** Returns the groups whose positions this log stores. */
-function groupRows(keeper: Observed): readonly GroupRow[] {
+function groupRows(keeper: ClusterObservation): readonly GroupRow[] {
   const page = pageOfQueues(keeper);
   if (page === undefined) return [];
   const ofGroups = [...page].filter(([metric]) => metric.startsWith("balsa_group_"));
@@ -181,7 +181,7 @@ function groupRows(keeper: Observed): readonly GroupRow[] {
   });
 }
 
-function queueRows(log: Observed): readonly QueueRow[] {
+function queueRows(log: ClusterObservation): readonly QueueRow[] {
   return queuesIn(log).map((queue) => ({
     id: Number(queue.id),
     name: printable(queue.name ?? `(id ${queue.id})`),

@@ -1,10 +1,10 @@
 import { LogError } from "../../common/errors.ts";
 import { elapsedText } from "../../common/event-text.ts";
-import { nameInCommand, namingLog } from "../../common/log-hints.ts";
+import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { QueueDetails, QueueStop } from "../../wire/answers/queue-info.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import {
   BUDGET_ADVICE,
   FAILING_ADVICE,
@@ -18,7 +18,7 @@ import {
 } from "../queues/queue-text.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
-import type { Observed } from "./observed.ts";
+import type { ClusterObservation } from "./observed.ts";
 import { pageOfQueues, type QueueMetrics, queuesIn } from "./observed-queues.ts";
 
 /** A smaller log without retention is only mentioned, because that is how every log begins. */
@@ -55,7 +55,7 @@ interface Facts {
   readonly error: LogError | undefined;
 }
 
-export function findingsOnQueue(queue: QueueMetrics, log: Observed): readonly Finding[] {
+export function findingsOnQueue(queue: QueueMetrics, log: ClusterObservation): readonly Finding[] {
   const { id, name, samples } = queue;
   const answer = log.queueFacts?.details.get(id);
   const facts: Facts = {
@@ -92,7 +92,7 @@ function parkedJobs({ name, valueOf, who }: Facts): Finding | undefined {
   const parked = valueOf("balsa_queue_open_jobs", "parked") ?? 0;
   if (parked === 0) return undefined;
   const fix = `${describeCommand(name)} shows their errors; ${parkedAdvice(name)}`;
-  return warning(`${who} has ${counted(parked, "parked job")}`, fix);
+  return warning(`${who} has ${pluralize(parked, "parked job")}`, fix);
 }
 
 function fullWindow({ details, error, name, valueOf, who }: Facts): Finding | undefined {
@@ -138,7 +138,7 @@ function overBudget({ valueOf, who }: Facts): Finding | undefined {
 function failingWorkers({ details, name, valueOf, who }: Facts): Finding | undefined {
   const count = valueOf("balsa_queue_failing_workers") ?? 0;
   if (count === 0) return undefined;
-  const what = `${who} has ${counted(count, "failing worker")}`;
+  const what = `${who} has ${pluralize(count, "failing worker")}`;
   const which = details && failingText(details);
   const fix = `${FAILING_ADVICE}; ${describeCommand(name)} shows the workers`;
   return warning(which === undefined ? what : `${what}: ${which}`, fix);
@@ -148,10 +148,10 @@ function expiringJobs({ details, valueOf, who }: Facts): Finding | undefined {
   const count = valueOf("balsa_queue_expiring_jobs") ?? 0;
   if (count === 0) return undefined;
   const what =
-    `${who} has ${counted(count, "job")} delayed beyond retention.ms, ` +
+    `${who} has ${pluralize(count, "job")} delayed beyond retention.ms, ` +
     "and stops if retention deletes one";
   const source = details === undefined || details.source === "" ? "SOURCE" : details.source;
-  const command = namingLog(
+  const command = withLogFlag(
     "`balsa config set retention.keep.unprocessed=true`",
     source ?? undefined,
   );
@@ -194,11 +194,11 @@ function backlogText({ valueOf }: Facts): string | undefined {
   if (count <= 0 || seconds === 0) return undefined;
   const age =
     seconds === undefined ? "" : `; the oldest has waited for ${elapsedText(seconds * 1000)}`;
-  return counted(count, "job") + age;
+  return pluralize(count, "job") + age;
 }
 
 /** Each job adds entries to the log of its queue, and only retention or compaction removes them. */
-function growthOf(log: Observed): readonly Finding[] {
+function growthOf(log: ClusterObservation): readonly Finding[] {
   if (log.queueFacts?.keepsAll !== true) return [];
   const page = pageOfQueues(log);
   const bytes = (page && valueIn(page, "balsa_log_size_bytes", log.name)) ?? 0;

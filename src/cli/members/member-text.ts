@@ -2,7 +2,7 @@ import { elapsedText } from "../../common/event-text.ts";
 import type { ClusterMember } from "../../client/admin/members.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import { logsText } from "../health/named-logs.ts";
-import { grouped } from "../output/numbers.ts";
+import { formatCount } from "../output/numbers.ts";
 
 /**
  * Returns the note on a member: the progress and future role of a learner, or the rank of a
@@ -22,7 +22,7 @@ export function catchUpText(catchUp: NonNullable<ClusterMember["catchUp"]>): str
   const { bytesPerSecond, close, connected, missingBytes, missingEntries, remainingMs } = catchUp;
   if (!connected) return "does not answer";
   if (close) return "up to date";
-  const lacks = `lacks ${grouped(missingEntries)} entries`;
+  const lacks = `lacks ${formatCount(missingEntries)} entries`;
   const left = remainingMs === undefined ? "" : `, ${elapsedText(remainingMs)} left`;
   return `${lacks} (${bytesText(missingBytes)}), gets ${bytesText(bytesPerSecond)}/s${left}`;
 }

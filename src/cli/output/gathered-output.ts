@@ -18,7 +18,7 @@ async function writeThrough(bytes: Uint8Array): Promise<void> {
 const CHUNK_BYTES = 256 << 10;
 
 /** Gathers many small pieces into few writes; waits while the reader of stdout is slow. */
-export class GatheredOutput {
+export class BufferedOutput {
   #elements = 0;
   #chunk = Buffer.allocUnsafe(CHUNK_BYTES);
   #length = 0;

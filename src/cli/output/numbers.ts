@@ -1,13 +1,13 @@
 import { ageText } from "../../runtime/config/quantity.ts";
 
 /** Formats `1757680` as `1 757 680`. */
-export function grouped(value: number): string {
+export function formatCount(value: number): string {
   return String(value).replace(/\B(?=(\d{3})+$)/g, " ");
 }
 
 /** Formats a count with its noun, such as `1 file` or `1 200 files`. */
-export function counted(count: number, noun: string): string {
-  return `${grouped(count)} ${noun}${count === 1 ? "" : "s"}`;
+export function pluralize(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Formats a future time as `in 3h`, and a past one as `now`. */

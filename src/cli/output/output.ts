@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import type { OfTopic } from "../../client/index.ts";
 import { printable, printableLines } from "../../common/printable.ts";
-import { gatherBy, type Some } from "../../common/topics.ts";
+import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
 import { exactName } from "../../common/partition-name.ts";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
@@ -42,10 +42,10 @@ export function printJoined<Item>(
   format: OutputFormat,
   items: readonly Item[],
   keyOf: (item: Item) => unknown,
-  columnsFor: (rows: readonly Some<Item>[]) => readonly Column<Some<Item>>[],
+  columnsFor: (rows: readonly NonEmptyArray<Item>[]) => readonly Column<NonEmptyArray<Item>>[],
 ): Promise<void> {
   if (format === "json" || format === "ndjson") return printRows(format, items, []);
-  const rows = gatherBy(items, format === "table" ? keyOf : (item) => item);
+  const rows = groupByKey(items, format === "table" ? keyOf : (item) => item);
   return printRows(format, rows, columnsFor(rows));
 }
 

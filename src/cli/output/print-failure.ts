@@ -1,6 +1,6 @@
 import { type FailureReport, reportOf } from "../failure.ts";
 import { type CommandLog, withOriginOfLog } from "../arguments/log-flag.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { printableLines } from "../../common/printable.ts";
 import { paint, say, wantsColor } from "./terminal.ts";
 
@@ -10,9 +10,9 @@ import { paint, say, wantsColor } from "./terminal.ts";
  */
 export function printFailure(thrown: unknown, words: readonly string[], log?: CommandLog): number {
   const report = withOriginOfLog(reportOf(thrown), log);
-  if (wantsJson(words)) say(namingLog(asJson(report, log), log?.name));
+  if (wantsJson(words)) say(withLogFlag(asJson(report, log), log?.name));
   else for (const line of asText(report, log)) process.stderr.write(`${line}\n`);
-  if (wantsStack(words) && thrown instanceof Error) say(namingLog(stackOf(thrown), log?.name));
+  if (wantsStack(words) && thrown instanceof Error) say(withLogFlag(stackOf(thrown), log?.name));
   return report.exitCode;
 }
 
@@ -21,15 +21,15 @@ function asJson(
   log?: CommandLog,
 ): string {
   const texts = {
-    message: namingLog(message, log?.name),
-    hint: hint && namingLog(hint, log?.name),
+    message: withLogFlag(message, log?.name),
+    hint: hint && withLogFlag(hint, log?.name),
   };
   return JSON.stringify({ error: { code, ...texts, retryable, outcome, ...details } });
 }
 
 function asText({ message, hint }: FailureReport, log?: CommandLog): readonly string[] {
   const color = wantsColor(process.stderr);
-  const linesOf = (text: string) => printableLines(namingLog(text, log?.name)).split("\n");
+  const linesOf = (text: string) => printableLines(withLogFlag(text, log?.name)).split("\n");
   const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
   if (hint === undefined) return lines;
   return [...lines, ...linesOf(hint).map((line) => `  ${paint(color, "dim", line)}`)];

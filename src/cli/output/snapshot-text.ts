@@ -2,7 +2,7 @@
 // delete, and *replaces* those that the node has actually deleted.
 import type { SnapshotCleanup, TriggeredSnapshot } from "../../client/admin/segments.ts";
 import { sizeText } from "../../common/event-text.ts";
-import { counted } from "./numbers.ts";
+import { pluralize } from "./numbers.ts";
 
 /** Describes what `snapshot trigger` did, and how much disk space the snapshot freed. */
 export function triggeredText(snapshot: TriggeredSnapshot): string {
@@ -28,7 +28,7 @@ function headline({ index, offset, cleanup }: TriggeredSnapshot): string {
 function cleanupLines(cleanup: SnapshotCleanup): readonly string[] {
   const { nodeId, deletedSegments, keptSegments, freedBytes, reason, explanation } = cleanup;
   const segments = (count: number, bytes: number): string =>
-    `${counted(count, "segment")} (${sizeText(bytes)})`;
+    `${pluralize(count, "segment")} (${sizeText(bytes)})`;
   const facts: string[] = [];
   if (deletedSegments > 0) facts.push(`deleted ${segments(deletedSegments, cleanup.deletedBytes)}`);
   if (keptSegments > 0) facts.push(`keeps ${segments(keptSegments, cleanup.keptBytes)}`);

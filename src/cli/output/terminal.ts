@@ -35,8 +35,8 @@ export function sayWhileWaiting(why: () => string): Disposable {
 }
 
 /** Ends the process when its output cannot be written. */
-export function leaveWhenOutputFails(): void {
-  process.stdout.on("error", leaveForOutput);
+export function exitWhenOutputFails(): void {
+  process.stdout.on("error", exitOnOutputError);
   // Messages that cannot be printed are lost.
   process.stderr.on("error", () => {});
 }
@@ -45,7 +45,7 @@ export function leaveWhenOutputFails(): void {
  * Ends the process: without an error when the reader has gone away (`| head`), else with a message,
  * for example when the disk is full.
  */
-export function leaveForOutput(error: NodeJS.ErrnoException): never {
+export function exitOnOutputError(error: NodeJS.ErrnoException): never {
   if (error.code === "EPIPE") process.exit(0);
   say(`balsa: the output cannot be written: ${error.message}`);
   process.exit(EXIT.io);

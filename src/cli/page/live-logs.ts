@@ -8,7 +8,7 @@ import type { ViewSource } from "../../view/server.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { askLog } from "../connection/cluster-logs.ts";
-import { observe, type Observed, stoppingCorruptions } from "../health/observed.ts";
+import { observe, type ClusterObservation, stoppingCorruptions } from "../health/observed.ts";
 import { connectPage, LiveSource, type LocalProcesses } from "./live-page.ts";
 import { askLogsOnNodes } from "../connection/log-statuses.ts";
 import { LiveQueues } from "./live-queues.ts";
@@ -77,7 +77,7 @@ export class LiveLogs implements ViewSource {
     }
   }
 
-  async #observe(): Promise<Observed> {
+  async #observe(): Promise<ClusterObservation> {
     const endpoints =
       this.#endpoints ?? (await this.#findNodes()).map(({ address }) => address).join(",");
     this.#endpoints = undefined;
@@ -127,7 +127,7 @@ export class LiveLogs implements ViewSource {
   }
 }
 
-function corruptionOf(nodes: Observed["nodes"]): LogSummary["corruption"] {
+function corruptionOf(nodes: ClusterObservation["nodes"]): LogSummary["corruption"] {
   if (stoppingCorruptions(nodes).length > 0) return "stopsLog";
   return nodes.some(({ corruption }) => corruption) ? "unrepaired" : undefined;
 }

@@ -1,7 +1,7 @@
 import type { Overview } from "../../common/scene/overview.ts";
 import type { Clock } from "../../common/ports.ts";
-import type { Observed } from "../health/observed.ts";
-import { type Earlier, endsOf, overviewOf } from "../health/overview.ts";
+import type { ClusterObservation } from "../health/observed.ts";
+import { type PreviousEnds, endsOf, overviewOf } from "../health/overview.ts";
 
 /** After a round the nodes rest this many times as long as it took, within the limits below. */
 const REST_FACTOR = 4;
@@ -17,14 +17,14 @@ interface Round {
 
 /** Observes the cluster when a page asks for the overview. All pages share one round. */
 export class OverviewRounds {
-  readonly #observe: () => Promise<Observed>;
+  readonly #observe: () => Promise<ClusterObservation>;
   readonly #clock: Pick<Clock, "nowMs">;
   #round: Promise<Round> | undefined;
   /** When the next round may begin. It is Infinity during a round. */
   #nextMs = 0;
-  #last: { readonly beganMs: number; readonly ends: Earlier["ends"] } | undefined;
+  #last: { readonly beganMs: number; readonly ends: PreviousEnds["ends"] } | undefined;
 
-  constructor(observe: () => Promise<Observed>, clock: Pick<Clock, "nowMs">) {
+  constructor(observe: () => Promise<ClusterObservation>, clock: Pick<Clock, "nowMs">) {
     this.#observe = observe;
     this.#clock = clock;
   }

@@ -1,11 +1,11 @@
 // This file shows queues to people.
 import type { OpenJob, QueueDetails, QueueInfo, QueueStop } from "../../client/index.ts";
-import { elapsedText, listed } from "../../common/event-text.ts";
+import { elapsedText, joinNames } from "../../common/event-text.ts";
 import { DEFAULT_QUEUE_WINDOW, MAX_QUEUE_WINDOW } from "../../common/limits.ts";
-import { nameInCommand, namingLog } from "../../common/log-hints.ts";
+import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 import { asTable, type Column } from "../output/output.ts";
 import { rateText } from "./rate.ts";
 
@@ -23,7 +23,7 @@ export function stopText(
   const accept = `\`balsa queue drop ${nameInCommand(name)} --lost\` accepts the loss`;
   if (stop === "trimmed")
     return {
-      why: `retention or a trim has deleted ${counted(trimmed, "job")} that it had not done`,
+      why: `retention or a trim has deleted ${pluralize(trimmed, "job")} that it had not done`,
       fix: `${accept}; then keep records for longer`,
     };
   if (stop === "restored")
@@ -42,7 +42,7 @@ export function parkedAdvice(name: string | undefined): string {
 
 export function leftParkedText(name: string, count: number): string {
   return (
-    `left out ${counted(count, "parked job")} without a record; ` +
+    `left out ${pluralize(count, "parked job")} without a record; ` +
     `\`balsa queue drop ${nameInCommand(name)} --lost\` gives up all such jobs`
   );
 }
@@ -75,7 +75,7 @@ export const FAILING_ADVICE = "repair or stop each such worker";
 export function failingText({ workers = [] }: QueueInfo): string | undefined {
   const names = workers.filter(({ failing }) => failing).map(({ id, name }) => name || String(id));
   if (names.length === 0) return undefined;
-  return `jobs that other workers finish fail on ${printable(listed(names))}`;
+  return `jobs that other workers finish fail on ${printable(joinNames(names))}`;
 }
 
 /** Returns what an operator must do about a queue. */
@@ -86,7 +86,7 @@ export function adviceOn(queue: QueueInfo): readonly string[] {
   const advice: string[] = [];
   if (stop !== undefined) advice.push(`it is stopped, because ${stop.why}; ${stop.fix}`);
   if (paused) advice.push(`it is paused; ${pausedAdvice(name)}`);
-  if (parked > 0) advice.push(`it has ${counted(parked, "parked job")}; ${parkedAdvice(name)}`);
+  if (parked > 0) advice.push(`it has ${pluralize(parked, "parked job")}; ${parkedAdvice(name)}`);
   if (failing !== undefined) advice.push(`${failing}; ${FAILING_ADVICE}`);
   if (overBudget && queue.lag > queue.running + queue.waiting + parked)
     advice.push(`it ${OVER_BUDGET}; ${BUDGET_ADVICE}`);
@@ -100,14 +100,14 @@ function sourceText({ source }: QueueInfo): string {
 
 /** Without a right to the source, or without the source, only the open jobs can be counted. */
 function lagText({ lag, source }: QueueInfo): string {
-  return source === "" || source === null ? "-" : grouped(lag);
+  return source === "" || source === null ? "-" : formatCount(lag);
 }
 
 function noteOn({ delayed = 0, paused, rate, stopped, unconfirmed }: QueueInfo): string {
   const notes = [
     stopped && "stopped",
     paused && "paused",
-    delayed > 0 && `${grouped(delayed)} delayed`,
+    delayed > 0 && `${formatCount(delayed)} delayed`,
     rate && `at most ${rateText(rate)}`,
     unconfirmed && "unconfirmed",
   ];
@@ -117,7 +117,7 @@ function noteOn({ delayed = 0, paused, rate, stopped, unconfirmed }: QueueInfo):
 /** The source and the note are shown only if a queue has one. */
 export function queueColumns(queues: readonly QueueInfo[]): readonly Column<QueueInfo>[] {
   const number = (header: string, of: (queue: QueueInfo) => number): Column<QueueInfo> => {
-    return { header, align: "right", value: (queue) => grouped(of(queue)) };
+    return { header, align: "right", value: (queue) => formatCount(of(queue)) };
   };
   const hasSources = queues.some(({ source }) => source !== undefined);
   return [
@@ -155,13 +155,13 @@ export function windowContentsText(jobs: readonly OpenJob[], isAll = true): stri
   }
   const jobText = ({ dueTimestamp, offset, state }: OpenJob): string =>
     `job ${offset} is ${dueTimestamp === undefined ? state : "delayed"}`;
-  if (byKey.size === 0) return listed(jobs.slice(0, KEYS_SHOWN).map(jobText));
+  if (byKey.size === 0) return joinNames(jobs.slice(0, KEYS_SHOWN).map(jobText));
   const atLeast = isAll ? "" : "at least ";
   const largest = [...byKey].sort(([, a], [, b]) => b.count - a.count).slice(0, KEYS_SHOWN);
-  return listed(
+  return joinNames(
     largest.map(
       ([key, { count, first }]) =>
-        `the key ${key} has ${atLeast}${counted(count, "job")} (${jobText(first)})`,
+        `the key ${key} has ${atLeast}${pluralize(count, "job")} (${jobText(first)})`,
     ),
   );
 }
@@ -203,16 +203,16 @@ function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [str
     workers,
   } = queue;
   const open = [
-    `${grouped(running)} running`,
-    `${grouped(waiting)} waiting${delayed === 0 ? "" : ` (${grouped(delayed)} delayed)`}`,
-    `${grouped(parked)} parked`,
+    `${formatCount(running)} running`,
+    `${formatCount(waiting)} waiting${delayed === 0 ? "" : ` (${formatCount(delayed)} delayed)`}`,
+    `${formatCount(parked)} parked`,
   ];
   const closed = [
-    `${grouped(totals.finished)} finished`,
-    counted(totals.deadLetters, "dead letter"),
-    `${grouped(totals.dropped)} dropped`,
-    `${grouped(totals.lost)} lost`,
-    `${grouped(totals.compacted)} compacted`,
+    `${formatCount(totals.finished)} finished`,
+    pluralize(totals.deadLetters, "dead letter"),
+    `${formatCount(totals.dropped)} dropped`,
+    `${formatCount(totals.lost)} lost`,
+    `${formatCount(totals.compacted)} compacted`,
   ];
   const dueFor =
     oldestDueTimestamp === undefined
@@ -225,25 +225,25 @@ function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [str
     ["lag", lagText(queue)],
     ["open", open.join(", ")],
     ["oldest due", dueFor],
-    ["window", namingLog(windowText(queue), log)],
+    ["window", withLogFlag(windowText(queue), log)],
     ["rate", rate && `at most ${rateText(rate)}`],
     ["closed", closed.join(", ")],
-    ["failed", counted(totals.failedAttempts, "attempt")],
+    ["failed", pluralize(totals.failedAttempts, "attempt")],
     ["offsets", `oldest ${queue.oldestOffset}, next ${queue.nextOffset}`],
-    ["workers", workers === undefined ? "not known without a leader" : grouped(workers.length)],
+    ["workers", workers === undefined ? "not known without a leader" : formatCount(workers.length)],
     ["id", String(queue.id)],
     ["unconfirmed", queue.unconfirmed && "no majority confirms this; it may be out of date"],
-    ...adviceOn(queue).map((advice) => ["to do", namingLog(advice, log)] as const),
+    ...adviceOn(queue).map((advice) => ["to do", withLogFlag(advice, log)] as const),
   ];
   return rows.flatMap(([label, text]) => (text === undefined ? [] : [[label, text] as const]));
 }
 
 function windowText({ jobs, lag, name, parked, running, waiting, window }: QueueDetails): string {
   const open = running + waiting + parked;
-  if (open < window) return grouped(window);
+  if (open < window) return formatCount(window);
   const fillers = jobs.length === 0 ? "" : `: ${windowContentsText(jobs, jobs.length >= open)}`;
   const advice = lag > open && running === 0 ? largerWindowAdvice(name, window) : undefined;
-  return `${grouped(window)}, full${fillers}${advice === undefined ? "" : `; ${advice}`}`;
+  return `${formatCount(window)}, full${fillers}${advice === undefined ? "" : `; ${advice}`}`;
 }
 
 function jobsText(
@@ -263,7 +263,7 @@ function jobsText(
     { header: "LAST ERROR", value: ({ lastError }) => lastError ?? "-" },
   ]);
   const more = chosen.length - shown.length;
-  const count = moreJobsFrom === undefined ? grouped(more) : `at least ${grouped(more)}`;
+  const count = moreJobsFrom === undefined ? formatCount(more) : `at least ${formatCount(more)}`;
   return more === 0 ? table : `${table}and ${count} more; --all shows all open jobs\n`;
 }
 

@@ -4,7 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { say } from "../output/terminal.ts";
 import { BUDGET_ADVICE, parkedAdvice, pausedAdvice, largerWindowAdvice } from "./queue-text.ts";
 
@@ -125,7 +125,7 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
 export function reportLeftJobs(log: string | undefined, name: string, queue: QueueInfo): void {
   const { lag, overBudget, parked, paused, waiting, window } = queue;
   if (lag === 0) return;
-  const left = `the queue ${printable(name)} has ${counted(lag, "job")} left`;
+  const left = `the queue ${printable(name)} has ${pluralize(lag, "job")} left`;
   const unhealthy = (why: string, hint: string | undefined): Failure =>
     new Failure(EXIT.unhealthy, "UNHEALTHY", `${left}, ${why}`, hint);
   if (paused) throw unhealthy("and is paused", pausedAdvice(name));

@@ -11,7 +11,7 @@ import { batchRecordOf, type RecordInput as Input } from "../../wire/records/rec
 import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../wire/records/object-splitter.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { counted } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 
 /** Batches are large enough for speed and far below the limits. */
 const BATCH_RECORDS = 2_000;
@@ -49,7 +49,7 @@ export class InputNotes {
 
   get warnings(): readonly string[] {
     const withoutKey =
-      `${counted(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
+      `${pluralize(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
       String.raw`the --key-delimiter is not in it (a tab is written $'\t')`;
     const ofKeys = this.#withoutKey === 0 ? [] : withoutKey;
     return [this.marks.warning ?? [], ofKeys, this.#arrayNote ?? []].flat();

@@ -1,7 +1,7 @@
 import type { ImportResult } from "../../client/producer/import.ts";
 import { LogError } from "../../common/errors.ts";
 import { EXIT, type FailureCode, ReportedFailure, reportOf } from "../failure.ts";
-import { counted, grouped } from "../output/numbers.ts";
+import { pluralize, formatCount } from "../output/numbers.ts";
 
 /** The flags of `balsa append` that decide how it can be continued. */
 interface Numbering {
@@ -56,8 +56,8 @@ function nextStep(
   const written = skipped + acknowledged;
   if (written + unknown === 0) return "nothing was appended";
   const verb = code === "CLUSTER_MISMATCH" ? "had" : "has";
-  const perhaps = unknown === 0 ? "" : `, and perhaps some of the next ${grouped(unknown)}`;
-  const state = `the log ${verb} the first ${counted(written, "record")} of the input${perhaps}`;
+  const perhaps = unknown === 0 ? "" : `, and perhaps some of the next ${formatCount(unknown)}`;
+  const state = `the log ${verb} the first ${pluralize(written, "record")} of the input${perhaps}`;
   // After a sequence conflict the producer's name may be deleted, and a repetition would write
   // everything again.
   if (producer !== undefined && code !== "SEQUENCE_CONFLICT") {
@@ -66,7 +66,7 @@ function nextStep(
   }
   if (code === "CLUSTER_MISMATCH")
     return `${state}: continue after the last one that \`balsa tail -e\` shows now`;
-  if (unknown === 0) return `${state}: continue with record ${grouped(written + 1)}`;
+  if (unknown === 0) return `${state}: continue with record ${formatCount(written + 1)}`;
   const from = lastOffset === null ? "" : `-o ${lastOffset} `;
   return `${state}: continue after the last one that \`balsa tail ${from}-e\` shows`;
 }
@@ -79,7 +79,7 @@ export function importWarning(
   const known = `the log knows "${producer}" up to sequence ${knownEnd - 1}`;
   if (beyondInput > 0)
     return (
-      `the input has only ${counted(skipped, "record")}, but ${known}, so nothing was appended; ` +
+      `the input has only ${pluralize(skipped, "record")}, but ${known}, so nothing was appended; ` +
       "if this is another input, give it another --producer"
     );
   if (knownEnd > 0 && sequence > knownEnd && acknowledged > 0)

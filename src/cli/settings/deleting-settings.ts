@@ -1,5 +1,5 @@
 import type { LogSettings } from "../../client/index.ts";
-import { costToHistories } from "../../common/log-hints.ts";
+import { keyHistoryWarning } from "../../common/log-hints.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
 import { compacts, deletes, MIN_FITTED_SEGMENT_BYTES } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";
@@ -16,7 +16,7 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
       (applies(settings) ? settings[name] : null) ?? Number.POSITIVE_INFINITY;
     if (limitIn(after) < limitIn(before)) found.push(records(valueText(name, after[name])));
   };
-  const cost = costToHistories(after);
+  const cost = keyHistoryWarning(after);
   lowered("retentionMs", deletes, (age) => `records that are older than ${age}${cost}`);
   lowered("retentionBytes", deletes, (size) => `the oldest records, down to ${size}${cost}`);
   const hasLimit = (after.retentionMs ?? after.retentionBytes) !== null;

@@ -134,13 +134,13 @@ export async function checkSyntax(command: string, parts: readonly SyntaxNode[])
 function failureOf(option: string, script: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     execFile("/bin/sh", [option, script], (error, _, stderr) =>
-      resolve(error === null ? undefined : complaintIn({ stderr, message: error.message })),
+      resolve(error === null ? undefined : shellErrorIn({ stderr, message: error.message })),
     );
   });
 }
 
 /** Returns the shell's message, without the shell's name and the line number. */
-export function complaintIn(error: unknown): string {
+export function shellErrorIn(error: unknown): string {
   const { stderr, message } = error as Error & { readonly stderr?: string };
   return (stderr || message).trim().replace(/^\/bin\/sh: ((line )?\d+: )?/, "");
 }

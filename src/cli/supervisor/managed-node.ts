@@ -8,7 +8,7 @@ import type { ProcessReport, ProcessState } from "./cluster-file.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import type { LocalFailpoints } from "./local-failpoints.ts";
 import type { LocalNetwork } from "./local-network.ts";
-import { WriteWatch } from "./messages.ts";
+import { WriteErrorReporter } from "./messages.ts";
 import { NodeLog, nodeLogPath } from "./node-output.ts";
 import { signalGroup } from "./processes.ts";
 import { shellEnvironment } from "./shell-line.ts";
@@ -32,7 +32,7 @@ export interface FaultTools {
 }
 
 /** How a process ended: by a signal, by an orderly stop, or by itself. */
-type Ending = "killed" | "stopped" | "exited";
+type ExitCause = "killed" | "stopped" | "exited";
 
 /** One node as a child process: its process group, its log, its state. */
 export class ManagedNode {
@@ -48,7 +48,7 @@ export class ManagedNode {
   #sinceMs = Date.now();
   #starts = 0;
   #reason: string | undefined;
-  #ending: Ending | undefined;
+  #ending: ExitCause | undefined;
   #endedAtMs: number | undefined;
   #expected = false;
   /** The first line on stderr that is not a JSON log line. */
@@ -68,7 +68,7 @@ export class ManagedNode {
     this.#tools = tools;
     this.#directory = directory;
     this.#observer = observer;
-    const watch = new WriteWatch(nodeLogPath(spec.dataDirectory), say);
+    const watch = new WriteErrorReporter(nodeLogPath(spec.dataDirectory), say);
     this.#log = new NodeLog(spec.dataDirectory, watch);
   }
 
@@ -163,7 +163,7 @@ export class ManagedNode {
   }
 
   /** How the last process ended. Undefined before the first start, and while it runs. */
-  get ending(): Ending | undefined {
+  get ending(): ExitCause | undefined {
     return this.#ending;
   }
 

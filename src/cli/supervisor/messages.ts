@@ -11,7 +11,7 @@ import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
 const COLORS = ["cyan", "yellow", "magenta", "green", "blue"] as const;
 
 /** Prints one line for each change of state, each node in its own colour. */
-export class Narrator {
+export class StatePrinter {
   readonly #color = wantsColor(process.stdout);
   readonly #output = LineOutput.of(process.stdout, (dropped) => `${missingLines(dropped)}\n`);
   readonly #names: readonly string[];
@@ -120,7 +120,7 @@ function clientIn(directory: string): string | undefined {
 }
 
 /** Reports once that a file cannot be written, and once that it can be written again. */
-export class WriteWatch {
+export class WriteErrorReporter {
   readonly #path: string;
   readonly #say: (text: string) => void;
   #failing = false;

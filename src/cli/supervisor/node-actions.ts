@@ -16,7 +16,7 @@ import { armedText } from "./local-failpoints.ts";
 import type { LocalNetwork } from "./local-network.ts";
 import type { FaultTools, ManagedNode } from "./managed-node.ts";
 import { whyMembersChange } from "./member-changes.ts";
-import type { Narrator } from "./messages.ts";
+import type { StatePrinter } from "./messages.ts";
 
 const LEADER_PATIENCE_MS = 10_000;
 
@@ -98,12 +98,12 @@ type Renewal = (node: ManagedNode) => Promise<ManagedNode>;
 /** The actions of commands on supervised nodes. Each returns a sentence that says what it did. */
 export class NodeActions {
   readonly #nodes: readonly ManagedNode[];
-  readonly #narrator: Narrator;
+  readonly #narrator: StatePrinter;
   readonly #supervisor: Supervision;
   #isRolling = false;
 
   /** `nodes` is the supervisor's own list, which changes with the Procfile. */
-  constructor(nodes: readonly ManagedNode[], narrator: Narrator, supervisor: Supervision) {
+  constructor(nodes: readonly ManagedNode[], narrator: StatePrinter, supervisor: Supervision) {
     this.#nodes = nodes;
     this.#narrator = narrator;
     this.#supervisor = supervisor;

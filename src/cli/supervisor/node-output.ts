@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rename } from "node:fs/promises";
 import { join } from "node:path";
-import { IDENTITY_FILE, isOurs, pairOf } from "../../storage/disk/layout.ts";
-import type { WriteWatch } from "./messages.ts";
+import { IDENTITY_FILE, isBalsaFile, pairOf } from "../../storage/disk/layout.ts";
+import type { WriteErrorReporter } from "./messages.ts";
 
 /**
  * Nodes log only changes of state, so this size holds a year of a quiet cluster or a day of chaos.
@@ -14,7 +14,7 @@ const MAX_WAITING_LINES = 10_000;
 /** Appends a node's JSON lines to a file, and starts a new file when that one is full. */
 export class NodeLog {
   readonly #directory: string;
-  readonly #watch: WriteWatch;
+  readonly #watch: WriteErrorReporter;
   readonly #maxBytes: number;
   readonly #waiting: string[] = [];
   #writing: Promise<void> | undefined;
@@ -22,7 +22,7 @@ export class NodeLog {
   #bytes = 0;
   #lost = 0;
 
-  constructor(dataDirectory: string, watch: WriteWatch, maxBytes = MAX_BYTES) {
+  constructor(dataDirectory: string, watch: WriteErrorReporter, maxBytes = MAX_BYTES) {
     this.#directory = dataDirectory;
     this.#watch = watch;
     this.#maxBytes = maxBytes;
@@ -100,7 +100,7 @@ export class NodeLog {
 
 async function isForeign(directory: string): Promise<boolean> {
   const names = await readdir(directory).catch((): string[] => []);
-  return !names.every(isOurs) && !pairOf(IDENTITY_FILE).some((name) => names.includes(name));
+  return !names.every(isBalsaFile) && !pairOf(IDENTITY_FILE).some((name) => names.includes(name));
 }
 
 function wrap(line: string): string {

@@ -2,7 +2,7 @@ import { runningHolderOf } from "../../storage/node-lock.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clusterFilePath, readClusterFile } from "./cluster-file.ts";
 import { readLocalCluster } from "./local-cluster.ts";
-import { survivorsOf } from "./processes.ts";
+import { liveProcesses } from "./processes.ts";
 
 /**
  * Checks that no other tool, such as honcho, runs the nodes of this Procfile. It tests whether the
@@ -19,7 +19,7 @@ export async function requireNoOtherTool(
   // If an earlier `balsa cluster up` was killed, its nodes may still be running. They do not count
   // as run by another tool.
   const former = readClusterFile(clusterFilePath(cluster.directory))?.nodes ?? [];
-  if ((await survivorsOf(former.flatMap(({ process }) => process ?? []))).length > 0) return;
+  if ((await liveProcesses(former.flatMap(({ process }) => process ?? []))).length > 0) return;
   const running: string[] = [];
   for (const { name, dataDirectory } of cluster.processes) {
     const pid = await runningHolderOf(dataDirectory);

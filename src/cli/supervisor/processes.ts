@@ -16,7 +16,7 @@ export function signalGroup(pid: number, signal: NodeJS.Signals): void {
 }
 
 /** Returns the processes that may still be running. */
-export async function survivorsOf(
+export async function liveProcesses(
   processes: readonly ProcessIdentity[],
 ): Promise<readonly ProcessIdentity[]> {
   const verdicts = await Promise.all(processes.map(verdictOn));
@@ -24,12 +24,12 @@ export async function survivorsOf(
 }
 
 /** Waits for at most `patienceMs`; returns whether all processes have ended. */
-export async function untilGone(
+export async function untilExited(
   processes: readonly ProcessIdentity[],
   patienceMs: number,
 ): Promise<boolean> {
   const endMs = performance.now() + patienceMs;
-  while ((await survivorsOf(processes)).length > 0) {
+  while ((await liveProcesses(processes)).length > 0) {
     if (performance.now() > endMs) return false;
     await sleep(POLL_MS);
   }
@@ -44,9 +44,9 @@ export async function untilGone(
 export async function stopOrphans(
   orphans: readonly ProcessIdentity[],
 ): Promise<readonly ProcessIdentity[]> {
-  await untilGone(await signalProven(orphans, ["SIGTERM", "SIGCONT"]), PATIENCE_MS);
-  await untilGone(await signalProven(orphans, ["SIGKILL"]), PATIENCE_MS);
-  return survivorsOf(orphans);
+  await untilExited(await signalProven(orphans, ["SIGTERM", "SIGCONT"]), PATIENCE_MS);
+  await untilExited(await signalProven(orphans, ["SIGKILL"]), PATIENCE_MS);
+  return liveProcesses(orphans);
 }
 
 /** Signals the processes whose start time proves that they are the recorded ones; returns them. */

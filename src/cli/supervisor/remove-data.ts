@@ -2,8 +2,8 @@ import { existsSync, readFileSync, rmdirSync, rmSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { join, relative, resolve } from "node:path";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
-import { IDENTITY_FILE, isOurs, LOCK_FILE, pairOf } from "../../storage/disk/layout.ts";
-import { lookAtPair, winnerOf } from "../../storage/disk/paired-record.ts";
+import { IDENTITY_FILE, isBalsaFile, LOCK_FILE, pairOf } from "../../storage/disk/layout.ts";
+import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
@@ -101,9 +101,9 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
 async function hasOwnData({ name, nodeId, dataDirectory, doubt }: NodeProcess): Promise<boolean> {
   if (doubt !== undefined) throw refusal(`the data directory of ${name} is not certain: ${doubt}`);
   const names = (await nodeFileSystem.list(dataDirectory))?.filter(isData) ?? [];
-  const foreign = names.find((each) => !isOurs(each));
+  const foreign = names.find((each) => !isBalsaFile(each));
   if (foreign !== undefined) throw refusal(`${join(dataDirectory, foreign)} is not Balsa's`);
-  const pair = await lookAtPair(nodeFileSystem, dataDirectory, IDENTITY_FORMAT, names);
+  const pair = await inspectPair(nodeFileSystem, dataDirectory, IDENTITY_FORMAT, names);
   const owner = winnerOf(pair)?.value.nodeId;
   if (owner !== undefined && owner !== nodeId)
     throw refusal(`${dataDirectory} belongs to ${owner}, not ${nodeId}`);
@@ -114,7 +114,7 @@ async function hasOwnData({ name, nodeId, dataDirectory, doubt }: NodeProcess): 
 }
 
 function isData(name: string): boolean {
-  return !(isOurs(name) && name.startsWith(LOCK_FILE)) && name !== "lost+found";
+  return !(isBalsaFile(name) && name.startsWith(LOCK_FILE)) && name !== "lost+found";
 }
 
 /** Deletes the identity last, so an interrupted deletion can be repeated. */

@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 import { type Command, forEachChild, parse, type SyntaxNode, type Word } from "unbash";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { BIN, shellWord } from "../output/shell-path.ts";
-import { checkSyntax, complaintIn } from "./bash-syntax.ts";
+import { checkSyntax, shellErrorIn } from "./bash-syntax.ts";
 
 /*
  * What a line of a Procfile gives to its node. `unbash` finds the parts of the line. The shell then
@@ -197,11 +197,11 @@ async function dryRun(
   // With -u a variable that is not set is an error. Without, it is empty, as in the real run.
   const { stdout } = await run("-u")
     .catch((error: unknown) => {
-      doubt = complaintIn(error);
+      doubt = shellErrorIn(error);
       return run("+u");
     })
     .catch((error: unknown) => {
-      throw new InvalidValue(complaintIn(error));
+      throw new InvalidValue(shellErrorIn(error));
     });
   const [, directory = cwd, ...rest] = stdout.split("\0").slice(0, -1);
   const environment = Object.fromEntries(

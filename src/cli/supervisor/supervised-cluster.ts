@@ -3,7 +3,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import {
   type ChaosCluster,
   type ChaosNode,
-  driverMs,
+  driverNowMs,
   type UnexpectedExit,
 } from "../../chaos/cluster.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
@@ -71,7 +71,7 @@ export class SupervisedCluster implements ChaosCluster {
     const report = nodes.find((each) => each.nodeId === nodeId);
     if (report?.state !== "down") return;
     if (!this.#mayBeDown.delete(nodeId))
-      this.#exits.push({ nodeId, atMs: driverMs(), how: report.reason ?? "it is down" });
+      this.#exits.push({ nodeId, atMs: driverNowMs(), how: report.reason ?? "it is down" });
     await this.#ask("restart", nodeId);
   }
 

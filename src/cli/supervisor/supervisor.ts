@@ -25,7 +25,7 @@ import {
 } from "./control.ts";
 import { type LocalCluster, type NodeProcess, requireFreePorts } from "./local-cluster.ts";
 import { type FaultTools, ManagedNode } from "./managed-node.ts";
-import { clientOf, Narrator, WriteWatch } from "./messages.ts";
+import { clientOf, StatePrinter, WriteErrorReporter } from "./messages.ts";
 import { writeLastRun } from "./remove-data.ts";
 import { NodeActions, POLL_TIMEOUT_MS } from "./node-actions.ts";
 
@@ -47,8 +47,8 @@ export class Supervisor {
   readonly #connection: ClusterConnection;
   readonly #tools: FaultTools;
   readonly #file: string;
-  readonly #narrator: Narrator;
-  readonly #fileWatch: WriteWatch;
+  readonly #narrator: StatePrinter;
+  readonly #fileWatch: WriteErrorReporter;
   /** The latest write of the cluster file; the next one waits for it. */
   #published: Promise<void> = Promise.resolve();
   #publishAgain: NodeJS.Timeout | undefined;
@@ -77,8 +77,8 @@ export class Supervisor {
     this.#connection = connection;
     this.#readAgain = readAgain;
     this.#file = clusterFilePath(cluster.directory);
-    this.#narrator = new Narrator(cluster.processes.map(({ name }) => name));
-    this.#fileWatch = new WriteWatch(this.#file, (text) => this.#narrator.say(text));
+    this.#narrator = new StatePrinter(cluster.processes.map(({ name }) => name));
+    this.#fileWatch = new WriteErrorReporter(this.#file, (text) => this.#narrator.say(text));
     this.#nodes = cluster.processes.map((spec) => this.#manage(spec));
     this.#actions = new NodeActions(this.#nodes, this.#narrator, {
       connection,

@@ -1,7 +1,7 @@
 import { type CellBatch, CellRunner } from "../../sim/matrix/campaign.ts";
-import { letMachineTurn } from "../../sim/virtual-time.ts";
-import { answerQuestions } from "./worker-process.ts";
+import { yieldToEventLoop } from "../../sim/virtual-time.ts";
+import { serveRequests } from "./worker-process.ts";
 
 const runner = new CellRunner();
 
-answerQuestions((batch: CellBatch) => runner.run(batch, letMachineTurn));
+serveRequests((batch: CellBatch) => runner.run(batch, yieldToEventLoop));

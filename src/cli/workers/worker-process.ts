@@ -17,7 +17,7 @@ interface Answered<A> {
 
 /**
  * Starts `workers` processes that run `file`, and calls `work` once for each. Resolves to the CPU
- * seconds of all processes, this one included. `file` is compiled and calls `answerQuestions`.
+ * seconds of all processes, this one included. `file` is compiled and calls `serveRequests`.
  * @throws Error when a process ends before it has answered
  */
 export async function withWorkers<Q, A>(
@@ -98,7 +98,7 @@ class WorkerProcess<Q, A> {
  * Answers the questions of the parent process, and ends with it. An exception ends the process, and
  * the command.
  */
-export function answerQuestions<Q, A>(answerTo: (question: Q) => Promise<A>): void {
+export function serveRequests<Q, A>(answerTo: (question: Q) => Promise<A>): void {
   process.on("disconnect", () => process.exit());
   // Ctrl-C reaches all processes of a terminal. The parent decides what it means.
   process.on("SIGINT", () => undefined);

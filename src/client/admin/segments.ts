@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_CLEANUP_WAIT_MS } from "../../common/limits.ts";
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type {
   SegmentsResponse,
@@ -48,7 +48,7 @@ export async function triggerSnapshot(
   const answer = await callCluster(context, "change", "TriggerSnapshot", { waitMs }, options);
   const { name } = context.binding;
   if (answer.cleanup === null || name === DEFAULT_LOG_NAME) return answer;
-  const explanation = namingLog(answer.cleanup.explanation, name);
+  const explanation = withLogFlag(answer.cleanup.explanation, name);
   return { ...answer, cleanup: { ...answer.cleanup, explanation } };
 }
 

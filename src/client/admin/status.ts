@@ -5,7 +5,7 @@ import type {
 } from "../../wire/messages/log-messages.ts";
 import { withoutSuperseded } from "../../wire/answers/superseded.ts";
 import type { ClientContext } from "../connection/calls.ts";
-import { turnToLeader } from "../connection/find-leader.ts";
+import { switchToLeader } from "../connection/find-leader.ts";
 
 export type MemberRole =
   | "leader"
@@ -68,6 +68,6 @@ export async function bestStatus(
   const down = nodes.filter(({ role }) => role === "down").length;
   const seesLeader = nodes.some(({ role }) => role === "leader");
   const mayBeCutOff = context.policy.enabled && (seesLeader ? 2 * down > nodes.length : down > 0);
-  const asksAgain = mayBeCutOff && (await turnToLeader(context, signal));
+  const asksAgain = mayBeCutOff && (await switchToLeader(context, signal));
   return asksAgain ? fetch().catch(() => nodes) : nodes;
 }

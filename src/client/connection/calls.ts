@@ -9,7 +9,7 @@ import type { AppendSpan } from "../../wire/tracing.ts";
 import { shownOption } from "../producer/append-arguments.ts";
 import type { TimeLimit } from "../producer/backlog.ts";
 import { refuseDryRun, refuseOtherLog } from "../log-option.ts";
-import type { Mistakes, Names } from "../mistakes.ts";
+import type { UsageWarnings, Names } from "../mistakes.ts";
 import type { ReadWindow } from "../reading/read-window.ts";
 import { isFinal, Retries, type RetryContext } from "./retries.ts";
 
@@ -26,7 +26,7 @@ export interface ClientPorts {
   /** Starts the tracing span of an append, if the program uses tracing. */
   readonly startSpan?: (recordCount: number, log: string) => AppendSpan | undefined;
   /** Warns about options and fields that are ignored. Undefined if only Balsa uses the client. */
-  readonly mistakes?: Mistakes | undefined;
+  readonly mistakes?: UsageWarnings | undefined;
   /** The host and the id of the process, by which operators recognize its workers. */
   readonly processName?: string | undefined;
 }
@@ -54,7 +54,7 @@ export interface ClientContext extends Omit<ClientPorts, "network">, RetryContex
 }
 
 /** Records an end of the log that an acknowledgement or a read has shown. */
-export function sawEnd(context: ClientContext, end: number): void {
+export function recordLogEnd(context: ClientContext, end: number): void {
   context.seenEnd = Math.max(context.seenEnd, end);
 }
 

@@ -119,7 +119,7 @@ export function isTransient({ code }: LogError): boolean {
  * Returns the error to throw when a caller stops waiting. If the wait ended by a timeout, this is
  * the last failure, if there was one, because that failure explains more than the timeout does.
  */
-export function gaveUp(end: LogError, last: LogError | undefined, elapsedMs?: number): LogError {
+export function abandonedCallError(end: LogError, last: LogError | undefined, elapsedMs?: number): LogError {
   if (end.code !== "TIMEOUT" || last === undefined) return end;
   const when = elapsedMs === undefined ? `: ${end.message}` : ` after ${Math.round(elapsedMs)} ms`;
   return copyError(last, { message: `${last.message} (gave up${when})`, outcome: "failed" });
@@ -273,7 +273,7 @@ export class Retries {
     if (isHopeless) return this.#last;
     if (this.#patienceLeftMs > 0) return undefined;
     const waitedMs = nowMs - this.#waitsSinceMs;
-    return gaveUp(new LogError("TIMEOUT", "no node serves the call"), this.#last, waitedMs);
+    return abandonedCallError(new LogError("TIMEOUT", "no node serves the call"), this.#last, waitedMs);
   }
 
   /** Waits until it is time to retry after this error, or the signal aborts. Never rejects. */
@@ -395,6 +395,6 @@ export class Retries {
     // After a timeout, the client avoids the node that did not answer. Otherwise a next call with a
     // short timeout would spend all its time on that node again, and never try another.
     if (address !== undefined && end.code === "TIMEOUT") this.#avoid(address, end);
-    return gaveUp(end, this.#last, this.#elapsedMs);
+    return abandonedCallError(end, this.#last, this.#elapsedMs);
   }
 }

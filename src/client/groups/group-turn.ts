@@ -8,7 +8,7 @@ import type { TailIterator } from "../reading/tail.ts";
 export type Processed<V = unknown> = LogRecord<V> | readonly LogRecord<V>[];
 
 /** The progress of a member through the log during a period in which no other member is active. */
-export interface Turn<V> {
+export interface ActivePeriod<V> {
   readonly generation: number;
   readonly tail: TailIterator<V>;
   /** Ends when the turn ends, which cancels everything that waits for the turn's commits. */
@@ -35,7 +35,7 @@ export interface Span {
  * Records that the program receives `records`, which implies that it has finished all earlier
  * records. Returns the offset after them.
  */
-export function deliver(turn: Turn<unknown>, records: Processed): number {
+export function deliver(turn: ActivePeriod<unknown>, records: Processed): number {
   const { first, next } = offsetsOf(records);
   turn.finished = first;
   turn.delivered = next;
@@ -43,18 +43,18 @@ export function deliver(turn: Turn<unknown>, records: Processed): number {
 }
 
 /** Records that the log has the results of all records before `next`. */
-export function appended(turn: Turn<unknown>, next: number): void {
+export function appended(turn: ActivePeriod<unknown>, next: number): void {
   turn.appended = next;
   if (next === turn.givenUp) turn.givenUp = undefined;
 }
 
 /** Returns the offset after all records that the program has received or that were filtered out. */
-export function reached({ delivered, finished }: Turn<unknown>): number {
+export function reached({ delivered, finished }: ActivePeriod<unknown>): number {
   return Math.max(delivered, finished);
 }
 
 /** Returns the range of `records`. @throws LogError if this turn has not reached them yet */
-export function spanOf(records: Processed, turn: Turn<unknown>): Span {
+export function spanOf(records: Processed, turn: ActivePeriod<unknown>): Span {
   const span = offsetsOf(records);
   if (span.next > reached(turn)) throw replaced();
   return span;
@@ -76,7 +76,7 @@ function offsetsOf(records: Processed): Span {
 }
 
 /** Refuses to commit past an append that was given up, because its results may be missing. */
-export function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: number): void {
+export function checkNoneIsMissing({ givenUp = Infinity }: ActivePeriod<unknown>, next: number): void {
   if (next > givenUp) throw undecided(givenUp);
 }
 
@@ -84,7 +84,7 @@ export function checkNoneIsMissing({ givenUp = Infinity }: Turn<unknown>, next: 
  * Checks that an append does not overlap an earlier one. The leader recognizes a repeated append by
  * its position alone, so two appends with different positions must never cover the same records.
  */
-export function checkAppendable(turn: Turn<unknown>, { first, next }: Span): void {
+export function checkAppendable(turn: ActivePeriod<unknown>, { first, next }: Span): void {
   if (first < turn.began) throw replaced();
   if (first < turn.appended) throw committedTwice(first);
   if (next !== (turn.givenUp ?? next)) throw undecided(turn.givenUp ?? next);

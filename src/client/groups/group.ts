@@ -1,7 +1,7 @@
 import { reasonOf } from "../../common/error-reasons.ts";
 import { copyError, LogError } from "../../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
-import { errorAbout, nameInCommand, namingLog } from "../../common/log-hints.ts";
+import { errorAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { Scope, within } from "../../common/scope.ts";
@@ -13,7 +13,7 @@ import {
   type CallOptions,
   type ClientContext,
   openScope,
-  sawEnd,
+  recordLogEnd,
 } from "../connection/calls.ts";
 import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "../producer/conditions.ts";
 import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "../producer/delays.ts";
@@ -30,10 +30,10 @@ import {
   replaced,
   type Span,
   spanOf,
-  type Turn,
+  type ActivePeriod,
 } from "./group-turn.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
-import type { Mistakes, Names } from "../mistakes.ts";
+import type { UsageWarnings, Names } from "../mistakes.ts";
 import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
 import { TailIterator } from "../reading/tail.ts";
 import {
@@ -48,7 +48,7 @@ import {
   type ReadOptions,
   startOffset,
 } from "../reading/read-options.ts";
-import { gaveUp, isFinal, Retries } from "../connection/retries.ts";
+import { abandonedCallError, isFinal, Retries } from "../connection/retries.ts";
 
 export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   /**
@@ -175,7 +175,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * The current turn. It outlives a leader, because the next leader fences this member if another
    * member was active meanwhile.
    */
-  #turn: Turn<V> | undefined;
+  #turn: ActivePeriod<V> | undefined;
   #generation = 0;
   #committed: number | undefined;
   #skipped = 0;
@@ -271,7 +271,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * Returns the turn to continue, if any. If an earlier loop ended in the middle of a record, for
    * example with an exception, the turn is rewound to deliver that record again.
    */
-  async #unfinishedTurn(signal: AbortSignal): Promise<Turn<V> | undefined> {
+  async #unfinishedTurn(signal: AbortSignal): Promise<ActivePeriod<V> | undefined> {
     // Wait for pending appends, whose records must not be delivered again in another array.
     if (this.#turn !== undefined)
       await within(
@@ -413,7 +413,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   /** Waits until this member is active. */
-  async #nextTurn(signal: AbortSignal): Promise<Turn<V>> {
+  async #nextTurn(signal: AbortSignal): Promise<ActivePeriod<V>> {
     for (;;) {
       await this.#member.active(signal);
       if (this.#turn !== undefined) return this.#turn;
@@ -427,7 +427,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   /** @param before the turn that the new one continues */
-  #beginTurn(generation: number, offset: number, before?: Turn<V>): void {
+  #beginTurn(generation: number, offset: number, before?: ActivePeriod<V>): void {
     this.#endTurn();
     const { codec, key, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
     const tail = new TailIterator<V>(this.#source, {
@@ -523,7 +523,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
   /** Repeats the append until it is answered. The leader recognizes a duplicate by its position. */
   async #append(
-    turn: Turn<V>,
+    turn: ActivePeriod<V>,
     span: Span,
     given: Results,
     { isRelative, runAtMs }: { readonly runAtMs: number | undefined; readonly isRelative: boolean },
@@ -546,7 +546,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
           const ack = await stream.append(results, next, signal);
           appended(turn, next);
           this.#committed = Math.max(next, this.#committed ?? 0);
-          sawEnd(this.#context, ack.offset + results.recordCount);
+          recordLogEnd(this.#context, ack.offset + results.recordCount);
           return ack;
         } catch (thrown) {
           maybeWritten ||= LogError.from(thrown).outcome === "unknown";
@@ -572,7 +572,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const retries = new Retries(this.#context, "leader");
     for (;;) {
       const stream = await this.#member.active(signal).catch((thrown: unknown) => {
-        throw gaveUp(LogError.from(thrown), this.#member.lastFailure ?? retries.last);
+        throw abandonedCallError(LogError.from(thrown), this.#member.lastFailure ?? retries.last);
       });
       signal.throwIfAborted();
       try {
@@ -589,7 +589,7 @@ function encodeResults<W>(
   inputs: readonly AppendInput<W>[],
   codec: Codec<W>,
   records: Processed,
-  mistakes: Mistakes | undefined,
+  mistakes: UsageWarnings | undefined,
   runAtMs: number | undefined,
 ): Uint8Array | undefined {
   if (Array.isArray(inputs) && inputs.length === 0) return undefined;
@@ -614,7 +614,7 @@ function undecodable(
   { offset }: LogRecord,
   error: LogError,
 ): LogError {
-  const seek = namingLog(
+  const seek = withLogFlag(
     `\`balsa group seek ${nameInCommand(group)} --to ${offset + 1}\``,
     binding.name,
   );

@@ -2,7 +2,7 @@ import { copyError, type LogError } from "../../common/errors.ts";
 import type { AppendRequest } from "../../wire/messages/log-messages.ts";
 import { hasOtherKeys } from "../../wire/records/key-condition.ts";
 import { invalid, kindOf } from "./append-arguments.ts";
-import type { Mistakes, Names } from "../mistakes.ts";
+import type { UsageWarnings, Names } from "../mistakes.ts";
 import type { AppendInput } from "../record.ts";
 
 /** What must be true of the log for an append to be written. */
@@ -50,7 +50,7 @@ export function conditionIn(
   call: string,
   options: ConditionOptions,
   inputs: readonly unknown[],
-  mistakes: Mistakes | undefined,
+  mistakes: UsageWarnings | undefined,
 ): AppendExpectation | undefined {
   const condition = givenCondition(call, options, inputs[0], mistakes);
   if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[]))
@@ -66,7 +66,7 @@ function givenCondition(
   call: string,
   options: ConditionOptions,
   first: unknown,
-  mistakes: Mistakes | undefined,
+  mistakes: UsageWarnings | undefined,
 ): AppendExpectation | undefined {
   const { expect, ifOffset } = options;
   if ((expect === undefined || expect === null) && !("ifOffset" in options)) return undefined;

@@ -1,4 +1,4 @@
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import { copyError, type ErrorCode, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { type Cancel, MAX_EXTENSION_MS } from "../../common/ports.ts";
@@ -21,7 +21,7 @@ import {
   checkCallOptions,
   type ClientContext,
   openScope,
-  sawEnd,
+  recordLogEnd,
   timeLimitOf,
 } from "../connection/calls.ts";
 import {
@@ -35,7 +35,7 @@ import { refuseOtherLog } from "../log-option.ts";
 import type { Names } from "../mistakes.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "../record.ts";
-import { gaveUp } from "../connection/retries.ts";
+import { abandonedCallError } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 
 export interface AppendOptions extends CallOptions, ConditionOptions, DelayOptions {
@@ -316,7 +316,7 @@ export class LogProducer<V> implements Producer<V> {
   #written(append: PendingAppend, first: AppendAck): void {
     const { isBatch, recordCount, sequence, span } = append;
     if (sequence !== undefined) this.#sequencesUsed(sequence + recordCount);
-    sawEnd(this.#context, first.offset + recordCount);
+    recordLogEnd(this.#context, first.offset + recordCount);
     span?.end();
     append.resolve(isBatch ? acksFrom(first, recordCount) : first);
   }
@@ -330,7 +330,7 @@ export class LogProducer<V> implements Producer<V> {
       const next = await within(scope.signal, this.#session.begin());
       return next === 0 ? undefined : next - 1;
     } catch (thrown) {
-      throw gaveUp(LogError.from(thrown), this.#session.lastFailure);
+      throw abandonedCallError(LogError.from(thrown), this.#session.lastFailure);
     }
   }
 
@@ -479,7 +479,7 @@ export class LogProducer<V> implements Producer<V> {
     if (why.code === "TIMEOUT")
       this.#backlog.timedOut(this.#buffer.bytes, append.sinceMs, bySignal);
     if (!sent && why.code === "TIMEOUT" && last !== undefined)
-      return this.#buffer.giveUp(append, gaveUp(why, last));
+      return this.#buffer.giveUp(append, abandonedCallError(why, last));
     const hint = sent
       ? "it may still be written: read from the last acknowledged offset on to find out"
       : "it was never sent";
@@ -521,7 +521,7 @@ class FailedSequences {
     if (this.#head > 0) this.#sequences = this.#sequences.slice(this.#head);
     this.#head = 0;
     const all = this.#sequences;
-    const at = countHolding(all.length, (i) => (all[i] as number) < sequence);
+    const at = partitionPoint(all.length, (i) => (all[i] as number) < sequence);
     if (all[at] !== sequence) all.splice(at, 0, sequence);
     if (all.length > MAX_SEQUENCES) all.pop();
   }

@@ -34,7 +34,7 @@ import {
   openScope,
   unlessAlreadyApplied,
 } from "../connection/calls.ts";
-import { type Names, refuseMistakes, type Signatures } from "../mistakes.ts";
+import { type Names, rejectUnknownOptions, type Signatures } from "../mistakes.ts";
 import { checkRange } from "./queue-options.ts";
 import {
   type AskNames,
@@ -234,7 +234,7 @@ async function describe(
   const { filter, from, maxJobs } = options;
   checkRange("from", from, 0, Number.MAX_SAFE_INTEGER);
   checkRange("maxJobs", maxJobs, 1, MAX_OPEN_JOBS);
-  refuseMistakes("describeQueue()", { filter }, { filter: { oneOf: FILTERS } });
+  rejectUnknownOptions("describeQueue()", { filter }, { filter: { oneOf: FILTERS } });
   const request = { queue: checkedName(name), jobsFrom: from, maxJobs, jobsFilter: filter };
   const answer = await ask(request, options);
   const [found] = answer.queues;
@@ -387,14 +387,14 @@ async function confirmedQueues(
  * Protobuf would silently alter an invalid number, and an invalid rate would remove the rate limit.
  */
 function settingsOf(changes: QueueChanges): Settings {
-  refuseMistakes("changeQueue()", changes, CHANGES);
+  rejectUnknownOptions("changeQueue()", changes, CHANGES);
   const { rate, window } = changes;
   if (rate === undefined && window === undefined)
     throw invalid("changeQueue() has nothing to change", "give window, rate or both");
   checkRange("window", window, 1, MAX_QUEUE_WINDOW);
   if (rate === undefined) return { window };
   if (rate === null) return { window, rate: { jobs: 0, perMs: 0 } };
-  refuseMistakes("changeQueue()", rate, RATE, "rate.");
+  rejectUnknownOptions("changeQueue()", rate, RATE, "rate.");
   const { jobs, perMs } = rate;
   if (jobs === undefined || perMs === undefined)
     throw invalid(

@@ -9,7 +9,7 @@ import {
 } from "../../common/limits.ts";
 import { invalid, kindOf } from "../producer/append-arguments.ts";
 import type { JobFailure } from "./job.ts";
-import { type AnyNames, type Names, refuseMistakes } from "../mistakes.ts";
+import { type AnyNames, type Names, rejectUnknownOptions } from "../mistakes.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";
 import type { Codec } from "../record.ts";
 
@@ -103,7 +103,7 @@ export function checkQueueArguments<V>(name: unknown, options: QueueOptions<V>):
       'write log.queue("billing", { source, order, codec })',
     );
   refuseMisplaced("queue()", options, WORK_OPTIONS, "queue.work(handler, options)");
-  refuseMistakes("queue()", options, QUEUE_OPTIONS);
+  rejectUnknownOptions("queue()", options, QUEUE_OPTIONS);
   const { codec, from, source, window } = options;
   checkType("source", source, "string", "give the name of a log");
   checkRange("window", window, 1, MAX_QUEUE_WINDOW);
@@ -123,7 +123,7 @@ export function checkWorkArguments(handler: unknown, options: WorkOptions): void
       "write queue.work(async (job) => { … }, { concurrency: 16 })",
     );
   refuseMisplaced("work()", options, QUEUE_OPTIONS, "log.queue(name, options)");
-  refuseMistakes("work()", options, WORK_OPTIONS);
+  rejectUnknownOptions("work()", options, WORK_OPTIONS);
   checkRange("concurrency", options.concurrency, 1, MAX_OPEN_JOBS);
   checkRange("maxAttempts", options.maxAttempts, 1, MAX_JOB_ATTEMPTS);
   checkRange("retryDelayMs", options.retryDelayMs, 0, MAX_RETRY_DELAY_MS);

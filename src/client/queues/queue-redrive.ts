@@ -22,7 +22,7 @@ import {
   type ClientContext,
   openScope,
 } from "../connection/calls.ts";
-import { type Names, refuseMistakes } from "../mistakes.ts";
+import { type Names, rejectUnknownOptions } from "../mistakes.ts";
 import { LogProducer } from "../producer/producer.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "../reading/read-options.ts";
 import { type AppendInput, type LogRecord, readHeaders } from "../record.ts";
@@ -55,7 +55,7 @@ export interface RedriveResult {
 }
 
 /** A log of dead letters. The letters from offset `first` up to `end` are still to be sent. */
-interface LetterLog {
+interface DeadLetterLog {
   readonly context: ClientContext;
   readonly first: number;
   readonly end: number;
@@ -84,7 +84,7 @@ const LETTERS_AT_ONCE = 1000;
  * would really be appended again.
  */
 export function checkRedriveOptions(options: RedriveOptions): void {
-  refuseMistakes("redriveQueue()", options, REDRIVE_OPTIONS);
+  rejectUnknownOptions("redriveQueue()", options, REDRIVE_OPTIONS);
   const { dryRun = false, from } = options;
   if (typeof dryRun !== "boolean")
     throw invalid(`dryRun is ${kindOf(dryRun)}`, "give true or false");
@@ -133,7 +133,7 @@ export class Redrive {
    * Finds the queue's dead-letter logs, and the range to send from each. The ranges are fixed
    * before the first append, so that a job which fails again is not sent twice in one call.
    */
-  async #findLogs(names: NamesResponse): Promise<readonly LetterLog[]> {
+  async #findLogs(names: NamesResponse): Promise<readonly DeadLetterLog[]> {
     const { forLog } = this.#context;
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
     const { logs } = await callCluster(
@@ -143,7 +143,7 @@ export class Redrive {
       request,
       this.#call,
     );
-    const found: LetterLog[] = [];
+    const found: DeadLetterLog[] = [];
     for (const { id, name } of logs.filter((log) => this.#logIds.includes(log.id))) {
       const context = forLog(name, idIfNamed(id));
       const producerName = `redrive-${hashOf([id, this.#name])}`;
@@ -156,7 +156,7 @@ export class Redrive {
     return found;
   }
 
-  async #skipOld(log: LetterLog): Promise<number> {
+  async #skipOld(log: DeadLetterLog): Promise<number> {
     const { next = 0, usedTimestamp = 0 } = log.earlier ?? {};
     const reusesOffset = ({ offset, timestamp }: LogRecord): boolean =>
       offset < next && timestamp > usedTimestamp;
@@ -169,7 +169,7 @@ export class Redrive {
     return count;
   }
 
-  async #sendNew(log: LetterLog, askNames: AskNames): Promise<number> {
+  async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
     const options = { name: log.producerName };
     await using producer = new LogProducer<Uint8Array>(
       this.#source,
@@ -219,7 +219,7 @@ export class Redrive {
   }
 
   /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
-  async *#letters({ context }: LetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
+  async *#letters({ context }: DeadLetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
     const { signal } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
@@ -246,7 +246,7 @@ export class Redrive {
     return true;
   }
 
-  #rewoundError({ context, producerName }: LetterLog, usedTimestamp: number): LogError {
+  #rewoundError({ context, producerName }: DeadLetterLog, usedTimestamp: number): LogError {
     const message =
       `the log ${context.binding.name} has lost dead letters that were sent back, ` +
       "so new letters have their offsets";

@@ -15,7 +15,7 @@ import type { ClientContext } from "../connection/calls.ts";
 import { HeldJob } from "./job.ts";
 import type { JobRunner } from "./job-runner.ts";
 import { Outage } from "./outage.ts";
-import { gaveUp, Retries, SETTLED_MS } from "../connection/retries.ts";
+import { abandonedCallError, Retries, SETTLED_MS } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 import { WorkStream } from "./work-stream.ts";
 
@@ -160,7 +160,7 @@ export class Worker<V> {
     this.#lastWait.signal.addEventListener("abort", () => {
       const message = `the last outcomes were not confirmed in ${policy.maxElapsedMs} ms`;
       const hint = "these jobs may run again; `balsa check` says what is wrong with the cluster";
-      this.#life.end(gaveUp(new LogError("TIMEOUT", message, { hint }), this.#lastFailure));
+      this.#life.end(abandonedCallError(new LogError("TIMEOUT", message, { hint }), this.#lastFailure));
     });
   }
 

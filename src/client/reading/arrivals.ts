@@ -21,7 +21,7 @@ type Open = (fromOffset: number) => AsyncGenerator<TailResponse, void, void>;
  * thrown after its messages. A caller that leaves the loop must itself cancel a pending read.
  * @param maxBytes the limit for reading ahead
  */
-export async function* arrivals(
+export async function* messageBatches(
   open: Open,
   fromOffset: number,
   maxBytes: number,

@@ -10,13 +10,13 @@ import type {
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
-import { arrivals } from "./arrivals.ts";
+import { messageBatches } from "./arrivals.ts";
 import {
   callCluster,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
-  sawEnd,
+  recordLogEnd,
 } from "../connection/calls.ts";
 import {
   type BatchesOptions,
@@ -400,7 +400,7 @@ export class TailIterator<V> implements Tail<V> {
     using stream = new Scope().follow(signal);
     const open = (offset: number) => this.#messages(address, offset, stream.signal);
     const { background } = this.#context;
-    const source = joinsMessages ? arrivals(open, from, maxBytes, background) : open(from);
+    const source = joinsMessages ? messageBatches(open, from, maxBytes, background) : open(from);
     try {
       for await (const arrived of source) {
         attempt.slot[Symbol.dispose]();
@@ -550,7 +550,7 @@ export class TailIterator<V> implements Tail<V> {
 
   #heard(highWatermark: number): void {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
-    sawEnd(this.#context, highWatermark);
+    recordLogEnd(this.#context, highWatermark);
   }
 }
 

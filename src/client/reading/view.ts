@@ -9,7 +9,7 @@ import {
   callCluster,
   type CallOptions,
   type ClientContext,
-  sawEnd,
+  recordLogEnd,
 } from "../connection/calls.ts";
 import { CONDITION_OPTIONS, type ConditionOptions } from "../producer/conditions.ts";
 import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
@@ -221,7 +221,7 @@ export class KeyValueView<V> implements View<V> {
     const context = this.#context;
     const ends = await callCluster(context, "read", "Offsets", request, options);
     const { highWatermark, logStartOffset } = ends;
-    sawEnd(context, highWatermark);
+    recordLogEnd(context, highWatermark);
     const before = this.#position;
     this.#position = highWatermark;
     using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
@@ -300,7 +300,7 @@ export class KeyValueView<V> implements View<V> {
     const answer = await (consistency === "local"
       ? callCluster(this.#context, "read", "Get", request, limits)
       : this.#linearizable.get(request, limits));
-    sawEnd(this.#context, answer.highWatermark);
+    recordLogEnd(this.#context, answer.highWatermark);
     return answer;
   }
 

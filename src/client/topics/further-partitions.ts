@@ -9,7 +9,7 @@ import {
   type ClientContext,
   openScope,
 } from "../connection/calls.ts";
-import type { Mistakes } from "../mistakes.ts";
+import type { UsageWarnings } from "../mistakes.ts";
 
 /** The result of a call on a topic. The top-level fields are the result for partition 0. */
 export type OfTopic<Result> = Result & {
@@ -27,7 +27,7 @@ export function warnOfFurtherPartitions(
 }
 
 export function reportPartitions(
-  mistakes: Mistakes,
+  mistakes: UsageWarnings,
   topic: string,
   partitions: number,
   use: PartitionUse,

@@ -9,10 +9,10 @@ export interface DiskRecording {
    * The guarantee that the recorded log has violated, such as durability. The last step shows the
    * violation. Undefined if there was none.
    */
-  readonly broken?: BrokenPromise | undefined;
+  readonly broken?: DiskViolation | undefined;
 }
 
-export interface BrokenPromise {
+export interface DiskViolation {
   /** Describes the guarantee that the log has violated, and how. It may have several lines. */
   readonly sentence: string;
   /** The step that is to blame, such as a write that was never synced. It counts from 0. */

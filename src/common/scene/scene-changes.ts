@@ -27,12 +27,12 @@ export class NodePictures {
     this.#emit = emit;
   }
 
-  of(node: string): Partial<NodePicture> {
+  pictureOf(node: string): Partial<NodePicture> {
     return this.#pictures.get(node) ?? {};
   }
 
   change(node: string, timeMs: number, now: PictureChanges): void {
-    const before = this.of(node);
+    const before = this.pictureOf(node);
     const changed = Object.entries(now).filter(([key, value]) =>
       differ(before[key as keyof NodePicture], value),
     );

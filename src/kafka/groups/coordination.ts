@@ -9,7 +9,7 @@ import type {
 import type { ServiceContext } from "../../service/context.ts";
 import { KafkaError } from "../errors.ts";
 import { Coordinator } from "./coordinator.ts";
-import type { Answer, GroupEvent, GroupRequest, GroupView, Ticket, Verdict } from "./events.ts";
+import type { Answer, GroupEvent, GroupRequest, GroupView, RequestId, Verdict } from "./events.ts";
 import { decodeRoster, encodeRoster } from "./roster.ts";
 
 /** How often expired positions are deleted. */
@@ -74,7 +74,7 @@ export class RunningCoordinator implements KafkaMemberships {
   readonly positions: KafkaGroupsApi;
   readonly #ports: Ports;
   readonly #core: Coordinator;
-  readonly #waiting = new Map<Ticket, (answer: Answer | undefined) => void>();
+  readonly #waiting = new Map<RequestId, (answer: Answer | undefined) => void>();
   readonly #sinceMs: number;
   #tickets = 0;
   #hasEnded = false;
@@ -178,7 +178,7 @@ export class RunningCoordinator implements KafkaMemberships {
     this.#waiting.clear();
   }
 
-  #send(request: GroupRequest, answered: (answer: Answer | undefined) => void): Ticket {
+  #send(request: GroupRequest, answered: (answer: Answer | undefined) => void): RequestId {
     const ticket = ++this.#tickets;
     this.#waiting.set(ticket, answered);
     this.#step({ ...request, ticket });

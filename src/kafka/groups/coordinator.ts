@@ -1,9 +1,9 @@
 import type {
   Answer,
-  Claim,
+  MemberIdentity,
   GroupEvent,
   GroupView,
-  Profile,
+  MemberMetadata,
   StoredGroup,
   Verdict,
 } from "./events.ts";
@@ -99,7 +99,7 @@ export class Coordinator {
   }
 
   /** Whether the caller was a member under an earlier coordinator, and is unknown to this one. */
-  #isForgotten({ group, memberId }: Pick<Claim, "group" | "memberId">): boolean {
+  #isForgotten({ group, memberId }: Pick<MemberIdentity, "group" | "memberId">): boolean {
     if (memberId === "" || memberId.startsWith(`${this.#name}-`)) return false;
     return this.#groups.get(group)?.members.has(memberId) !== true;
   }
@@ -173,7 +173,7 @@ export class Coordinator {
     return undefined;
   }
 
-  #refusalOfJoin(group: Group, memberId: string, profile: Profile): Verdict | undefined {
+  #refusalOfJoin(group: Group, memberId: string, profile: MemberMetadata): Verdict | undefined {
     if (profile.sessionMs < MIN_KAFKA_SESSION_MS || profile.sessionMs > MAX_KAFKA_SESSION_MS)
       return "INVALID_SESSION_TIMEOUT";
     const known = group.members.get(memberId);
@@ -211,7 +211,7 @@ export class Coordinator {
 }
 
 /** Checks the claim of a request that the group does not serve in the phase `refusedIn`. */
-function hear(nowMs: number, group: Group, claim: Claim, refusedIn: Group["phase"]): Verdict {
+function hear(nowMs: number, group: Group, claim: MemberIdentity, refusedIn: Group["phase"]): Verdict {
   const verdict = group.hear(nowMs, claim);
   return verdict === "NONE" && group.phase === refusedIn ? "REBALANCE_IN_PROGRESS" : verdict;
 }

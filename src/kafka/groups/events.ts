@@ -2,7 +2,7 @@
 import type { LogId } from "../../common/log-id.ts";
 
 /** Identifies a request, so that its answer can come in a later step. */
-export type Ticket = number;
+export type RequestId = number;
 
 /** A way to assign topics that a member supports. Only the members interpret the metadata. */
 export interface Protocol {
@@ -11,7 +11,7 @@ export interface Protocol {
 }
 
 /** What a member says about itself when it joins. */
-export interface Profile {
+export interface MemberMetadata {
   /** The `group.instance.id` of a static member, which stays in the group when it restarts. */
   readonly instanceId: string | null;
   readonly clientId: string;
@@ -30,7 +30,7 @@ export interface Profile {
 }
 
 /** The membership that a request claims. The member id is empty if the caller has none. */
-export interface Claim {
+export interface MemberIdentity {
   readonly group: string;
   readonly memberId: string;
   readonly instanceId?: string | null;
@@ -44,23 +44,23 @@ export interface Assignment {
 
 /** A request of a client. Each gets exactly one answer, unless it is abandoned. */
 export type GroupRequest =
-  | ({ readonly type: "join"; readonly profile: Profile } & Pick<Claim, "group" | "memberId">)
+  | ({ readonly type: "join"; readonly profile: MemberMetadata } & Pick<MemberIdentity, "group" | "memberId">)
   /** Asks for the member's assignment. The group's leader brings those of all members. */
   | ({
       readonly type: "sync";
       readonly assignments: readonly Assignment[];
       /** The id of each existing log, by the log's name. */
       readonly logs?: ReadonlyMap<string, LogId>;
-    } & Claim)
-  | ({ readonly type: "heartbeat" } & Claim)
+    } & MemberIdentity)
+  | ({ readonly type: "heartbeat" } & MemberIdentity)
   /** Asks whether the caller may commit positions. */
-  | ({ readonly type: "commit" } & Claim)
-  | ({ readonly type: "leave" } & Omit<Claim, "generation">);
+  | ({ readonly type: "commit" } & MemberIdentity)
+  | ({ readonly type: "leave" } & Omit<MemberIdentity, "generation">);
 
 export type GroupEvent =
-  | (GroupRequest & { readonly ticket: Ticket })
+  | (GroupRequest & { readonly ticket: RequestId })
   /** The connection of a waiting request has ended. */
-  | { readonly type: "abandoned"; readonly group: string; readonly ticket: Ticket }
+  | { readonly type: "abandoned"; readonly group: string; readonly ticket: RequestId }
   /** The answer to a join or sync is not sent yet, because the group must be stored first. */
   | { readonly type: "answerDelayed"; readonly group: string; readonly id: string }
   /** The delayed answer to the member with this id is sent. */
@@ -98,7 +98,7 @@ export interface Joined {
 }
 
 export interface Answer {
-  readonly ticket: Ticket;
+  readonly ticket: RequestId;
   readonly verdict: Verdict;
   /** Set for a successful `join`. */
   readonly joined?: Joined;
@@ -130,6 +130,6 @@ export interface MemberView {
   readonly id: string;
   /** True if the member is joining for the first time, and has not yet been told its member id. */
   readonly isNew: boolean;
-  readonly profile: Profile;
+  readonly profile: MemberMetadata;
   readonly assignment: Uint8Array;
 }

@@ -1,27 +1,27 @@
 import type {
   Answer,
   Assignment,
-  Claim,
+  MemberIdentity,
   GroupView,
   Joined,
   MemberView,
   Phase,
-  Profile,
+  MemberMetadata,
   StoredGroup,
-  Ticket,
+  RequestId,
   Verdict,
 } from "./events.ts";
 
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 interface Member extends MemberView {
-  profile: Profile;
+  profile: MemberMetadata;
   assignment: Uint8Array;
   /** The size of the profile. */
   bytes: number;
   heardMs: number;
   /** The request that waits: a join while the group prepares a rebalance, and otherwise a sync. */
-  waiting: Ticket | undefined;
+  waiting: RequestId | undefined;
   /** Whether the group waits for the member's join or sync. */
   isAwaited: boolean;
   /** The number of answers that are decided, but are sent only when the group has been stored. */
@@ -85,13 +85,13 @@ export class Group implements GroupView {
   }
 
   /** Returns whether a member with this profile has a protocol in common with all the others. */
-  accepts(memberId: string, profile: Profile): boolean {
+  accepts(memberId: string, profile: MemberMetadata): boolean {
     const others = [...this.members.values()].filter(({ id }) => id !== memberId);
     const isSameType = others.every((one) => one.profile.protocolType === profile.protocolType);
     return isSameType && commonProtocol(profile, others) !== undefined;
   }
 
-  join(nowMs: number, ticket: Ticket, id: string, profile: Profile): void {
+  join(nowMs: number, ticket: RequestId, id: string, profile: MemberMetadata): void {
     const member = this.members.get(id) ?? newMember(id, profile, nowMs);
     member.profile = profile;
     member.bytes = bytesOf(profile);
@@ -104,7 +104,7 @@ export class Group implements GroupView {
    * Replaces a static member by its restarted instance, and fences the old instance. The group
    * rebalances only if it is not stable, or the old assignments may no longer be valid.
    */
-  replace(nowMs: number, ticket: Ticket, formerId: string, id: string, profile: Profile): void {
+  replace(nowMs: number, ticket: RequestId, formerId: string, id: string, profile: MemberMetadata): void {
     const former = this.members.get(formerId) as Member;
     this.#release(nowMs, former, { verdict: "FENCED_INSTANCE_ID" });
     const member = { ...former, id, profile, bytes: bytesOf(profile), delayedAnswers: 0 };
@@ -126,14 +126,14 @@ export class Group implements GroupView {
    * Checks that the caller is a member of the group. A caller with a `group.instance.id` is fenced
    * if a newer process has joined with the same instance id.
    */
-  identify({ instanceId, memberId }: Pick<Claim, "instanceId" | "memberId">): Verdict {
+  identify({ instanceId, memberId }: Pick<MemberIdentity, "instanceId" | "memberId">): Verdict {
     const member = instanceId ? staticMember(this, instanceId) : this.members.get(memberId);
     if (member === undefined) return "UNKNOWN_MEMBER_ID";
     return member.id === memberId ? "NONE" : "FENCED_INSTANCE_ID";
   }
 
   /** Checks the member id and generation of a request. A valid request counts as a heartbeat. */
-  hear(nowMs: number, claim: Claim): Verdict {
+  hear(nowMs: number, claim: MemberIdentity): Verdict {
     const verdict = this.identify(claim);
     if (verdict !== "NONE") return verdict;
     if (claim.generation !== this.generation) return "ILLEGAL_GENERATION";
@@ -152,7 +152,7 @@ export class Group implements GroupView {
    * The group's leader may assign such a topic, and the topic's log id is needed to notice a later
    * deletion of the topic.
    */
-  learnLogs(logs: Profile["topics"]): void {
+  learnLogs(logs: MemberMetadata["topics"]): void {
     for (const member of this.members.values()) {
       const topics = new Map(member.profile.topics);
       for (const [name, log] of topics) topics.set(name, log ?? logs.get(name));
@@ -161,7 +161,7 @@ export class Group implements GroupView {
   }
 
   /** Handles the sync of a member of the current generation, after the round of joins. */
-  sync(nowMs: number, ticket: Ticket, id: string, assignments: readonly Assignment[]): void {
+  sync(nowMs: number, ticket: RequestId, id: string, assignments: readonly Assignment[]): void {
     this.#wait(nowMs, this.members.get(id) as Member, ticket);
     if (this.isAssigner(id)) {
       for (const { assignment, memberId } of assignments) {
@@ -195,7 +195,7 @@ export class Group implements GroupView {
     this.members.clear();
   }
 
-  abandon(nowMs: number, ticket: Ticket): void {
+  abandon(nowMs: number, ticket: RequestId): void {
     const member = [...this.members.values()].find(({ waiting }) => waiting === ticket);
     if (member === undefined) return;
     member.waiting = undefined;
@@ -278,7 +278,7 @@ export class Group implements GroupView {
     }
   }
 
-  #wait(nowMs: number, member: Member, ticket: Ticket): void {
+  #wait(nowMs: number, member: Member, ticket: RequestId): void {
     // A client that gave up waiting repeats its request on another connection.
     this.#release(nowMs, member, { verdict: "REBALANCE_IN_PROGRESS" });
     member.waiting = ticket;
@@ -294,7 +294,7 @@ export class Group implements GroupView {
   }
 }
 
-function newMember(id: string, profile: Profile, heardMs: number): Member {
+function newMember(id: string, profile: MemberMetadata, heardMs: number): Member {
   const state = { waiting: undefined, isAwaited: true, isNew: true };
   const times = { heardMs, delayedAnswers: 0, answeredMs: -Infinity };
   return { id, profile, assignment: NO_BYTES, bytes: bytesOf(profile), ...times, ...state };
@@ -308,7 +308,7 @@ export function staticMember(
   return [...(group?.members.values() ?? [])].find((one) => one.profile.instanceId === instanceId);
 }
 
-function hasSameSubscription(one: Profile, other: Profile): boolean {
+function hasSameSubscription(one: MemberMetadata, other: MemberMetadata): boolean {
   return (
     one.protocolType === other.protocolType &&
     one.partitions === other.partitions &&
@@ -318,7 +318,7 @@ function hasSameSubscription(one: Profile, other: Profile): boolean {
 }
 
 /** Returns the first protocol of `profile` that all `members` support. */
-function commonProtocol(profile: Profile, members: readonly Member[]): string | undefined {
+function commonProtocol(profile: MemberMetadata, members: readonly Member[]): string | undefined {
   const isCommon = (name: string) =>
     members.every((member) => member.profile.protocols.some((own) => own.name === name));
   return profile.protocols.find(({ name }) => isCommon(name))?.name;
@@ -335,7 +335,7 @@ export function bytesOf({
   protocols,
   protocolType,
   topics,
-}: Profile): number {
+}: MemberMetadata): number {
   const texts = [clientId, protocolType, ...protocols.map(({ name }) => name), ...topics.keys()];
   const ofTexts = texts.reduce((sum, text) => sum + text.length + 24, instanceId?.length ?? 0);
   return protocols.reduce((sum, { metadata }) => sum + metadata.length, ofTexts);

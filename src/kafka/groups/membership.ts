@@ -23,7 +23,7 @@ import {
 import { DURING_ELECTION } from "../refusals.ts";
 import { knowsLeader, closeIfCutOff } from "../topic-lookup.ts";
 import type { RunningCoordinator } from "./coordination.ts";
-import type { Claim, MemberView, Profile } from "./events.ts";
+import type { MemberIdentity, MemberView, MemberMetadata } from "./events.ts";
 import { NO_BYTES, staticMember } from "./group.ts";
 import {
   checkedMember,
@@ -114,7 +114,7 @@ function profileOf(
   known: MemberView | undefined,
   topics: Topics,
   { clientId, session }: KafkaCall,
-): Profile {
+): MemberMetadata {
   const { protocols, protocolType, rebalanceMs, sessionMs } = request;
   // A member may keep its position in a deleted log, so that log is not forgotten.
   const logOf = (name: string) => topics.get(name) ?? known?.profile.topics.get(name);
@@ -202,7 +202,7 @@ export const leaveGroup: Handler<typeof LEAVE_GROUP> = async (context, request, 
 
 async function asMember<Response>(
   context: KafkaContext,
-  request: Claim,
+  request: MemberIdentity,
   call: KafkaCall,
   answer: (coordinator: RunningCoordinator, topics: Topics) => Response | Promise<Response>,
 ): Promise<Response | Outcome> {

@@ -1,5 +1,5 @@
 import { powerLosses } from "../../sim/disk/crash-outcomes.ts";
-import type { CrashPolicy, Fate } from "../../sim/disk/fate.ts";
+import type { CrashPolicy, WriteOutcome } from "../../sim/disk/fate.ts";
 import type { OperationRecord } from "../../sim/disk/operations.ts";
 import { isFile, type SimDirectory } from "../../sim/disk/sim-directory.ts";
 import { type PendingFileChange, pendingChangesOf } from "../../sim/disk/sim-disk.ts";
@@ -63,7 +63,7 @@ export function damageOf(directory: SimDirectory, outcome: Outcome): DiskDamage[
   return [...names, ...changes].sort((a, b) => a.operation.number - b.operation.number);
 }
 
-function fateText(change: PendingFileChange, fate: Fate): string | undefined {
+function fateText(change: PendingFileChange, fate: WriteOutcome): string | undefined {
   const { label, position = 0, length = 0 } = change;
   if (fate === "kept") return undefined;
   if (fate === "lost") return `${label} is lost`;

@@ -1,4 +1,4 @@
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import type { EventRecord, SceneRecord } from "../../common/scene/scene.ts";
 import { NodePictures } from "../../common/scene/scene-changes.ts";
 import type { TraceFacts } from "../../common/trace.ts";
@@ -140,13 +140,13 @@ export class Recorder {
     this.#cut = cut.join();
     this.#records.push({ kind: "links", timeMs: this.#time.nowMs, cut });
     if (cut.length === 0) this.tell(undefined, "All links work again");
-    else this.fault(undefined, `A partition separates ${listed(side)} from ${listed(rest)}`);
+    else this.fault(undefined, `A partition separates ${joinNames(side)} from ${joinNames(rest)}`);
   }
 
   changed(node: string, before: NodeState, now: NodeState): void {
     const { role, term, log, commitIndex, snapshotIndex } = now;
     this.#printed = [];
-    if (this.#pictures.of(node).process === "up") this.#tellChanges(node, before, now);
+    if (this.#pictures.pictureOf(node).process === "up") this.#tellChanges(node, before, now);
     const firstIndex = snapshotIndex + 1;
     this.#pictures.change(node, this.#time.nowMs, {
       process: "up",
@@ -248,7 +248,7 @@ function diskText(disk: string): string {
   if (saved === null) return "nothing saved";
   const { term, vote, log, snapshot } = saved;
   const count = Array.isArray(log) ? log.length : 0;
-  return `${listed([
+  return `${joinNames([
     `term ${term}`,
     vote ? `a vote for ${vote}` : "no vote",
     ...(snapshot ? [`a snapshot up to entry ${snapshot.lastIncludedIndex}`] : []),

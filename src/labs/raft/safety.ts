@@ -1,4 +1,4 @@
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import {
   entryAt,
@@ -108,7 +108,7 @@ export class Safety {
     this.voted(node, term, node);
     const voters = this.#nodes.filter((voter) => this.#votes.get(`${voter} ${term}`) === node);
     if (voters.length < majorityOf(this.#nodes)) {
-      const message = `${wins}, but only ${listed(voters)} voted for it in that term.`;
+      const message = `${wins}, but only ${joinNames(voters)} voted for it in that term.`;
       throw new Violation("Majority Vote", message, node);
     }
     for (const [index, { entry, inTerm, node: first }] of this.#committed) {
@@ -174,7 +174,7 @@ export class Safety {
     });
     if (this.#nodes.length - lacking.length >= majorityOf(this.#nodes)) return;
     const which = `entry ${index} (${entryText(entry)})`;
-    const message = `${node} ${does} ${which}, which is missing on ${listed(lacking)}.`;
+    const message = `${node} ${does} ${which}, which is missing on ${joinNames(lacking)}.`;
     throw new Violation("Durability", message, node, index);
   }
 }

@@ -1,4 +1,4 @@
-import { hostOf, isEverywhere, isLoopback, portOf, withPort } from "../../common/address.ts";
+import { hostOf, isWildcardAddress, isLoopback, portOf, withPort } from "../../common/address.ts";
 import { brokerCollision } from "../../common/broker-id.ts";
 import {
   COMPACTION_STRATEGIES,
@@ -337,7 +337,7 @@ function addressesOf(settings: Settings) {
 function kafkaAddressesOf(settings: Settings, client: string): KafkaAddresses | undefined {
   const listen = settings["listen.kafka"];
   if (listen === undefined) return undefined;
-  const derived = isEverywhere(listen) ? withPort(client, portOf(listen)) : listen;
+  const derived = isWildcardAddress(listen) ? withPort(client, portOf(listen)) : listen;
   return { listen, advertise: settings["advertise.kafka"] ?? derived };
 }
 
@@ -475,7 +475,7 @@ export function listenAddresses(config: NodeConfig): readonly (readonly [string,
 /** Whether one process cannot listen on both addresses. */
 function overlap(one: string, other: string): boolean {
   if (portOf(one) === 0 || portOf(one) !== portOf(other)) return false;
-  return one === other || isEverywhere(one) || isEverywhere(other);
+  return one === other || isWildcardAddress(one) || isWildcardAddress(other);
 }
 
 /**
@@ -495,8 +495,8 @@ function kafkaProblem(
     if (isReachable(given)) return undefined;
     return [key, `clients cannot find this node at ${given}: name its host, and a fixed port`];
   }
-  if (kafka === undefined || !isEverywhere(kafka.listen)) return undefined;
-  if (!isEverywhere(kafka.advertise) && !isLoopback(kafka.advertise)) return undefined;
+  if (kafka === undefined || !isWildcardAddress(kafka.listen)) return undefined;
+  if (!isWildcardAddress(kafka.advertise) && !isLoopback(kafka.advertise)) return undefined;
   return [
     "listen.kafka",
     `${hostOf(kafka.listen)} does not say where clients find this node; ` +

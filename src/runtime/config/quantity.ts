@@ -1,4 +1,4 @@
-import { isEverywhere, portOf } from "../../common/address.ts";
+import { isWildcardAddress, portOf } from "../../common/address.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
 
 const DURATION_UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -172,7 +172,7 @@ export function parseAddress(text: string): string {
  * Returns whether others can connect to the address, which needs a specific host and a fixed port.
  */
 export function isReachable(address: string): boolean {
-  return portOf(address) !== 0 && !isEverywhere(address);
+  return portOf(address) !== 0 && !isWildcardAddress(address);
 }
 
 /** Reads `n1=127.0.0.1:7201,n2=127.0.0.1:7202`. @throws InvalidValue */

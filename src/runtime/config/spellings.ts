@@ -1,7 +1,7 @@
 import { CONFIG_KEYS } from "./keys.ts";
 
 /** The meaning of a key that a user wrote in the configuration. */
-export type Meaning =
+export type ResolvedKey =
   /** The name stands for Balsa's setting `key`. */
   | { readonly type: "setting"; readonly key: string }
   /** The name is a setting of another log system and has no effect in Balsa. */
@@ -56,18 +56,18 @@ const FOREIGN: Readonly<Record<string, string>> = {
   "broker.id": '"node.id", a name such as n1',
 };
 
-const MEANINGS: ReadonlyMap<string, Meaning> = new Map<string, Meaning>([
+const MEANINGS: ReadonlyMap<string, ResolvedKey> = new Map<string, ResolvedKey>([
   ...CONFIG_KEYS.map(({ key }) => [wordsOf(key), { type: "setting", key }] as const),
   ...Object.entries(SYNONYMS).map(([name, key]) => [name, { type: "setting", key }] as const),
   ...Object.entries(NO_EFFECT).map(([name, why]) => [name, noEffect(why)] as const),
   ...Object.entries(FOREIGN).map(([name, key]) => [name, foreign(key)] as const),
 ]);
 
-function noEffect(reason: string): Meaning {
+function noEffect(reason: string): ResolvedKey {
   return { type: "noEffect", reason };
 }
 
-function foreign(key: string): Meaning {
+function foreign(key: string): ResolvedKey {
   return { type: "foreign", advice: `Balsa's key is ${key}` };
 }
 
@@ -83,7 +83,7 @@ function wordsOf(name: string): string {
 }
 
 /** Looks up a full key. Dots, dashes, underscores and capitals are equivalent as separators. */
-export function meaningOf(name: string): Meaning | undefined {
+export function meaningOf(name: string): ResolvedKey | undefined {
   return MEANINGS.get(wordsOf(name));
 }
 

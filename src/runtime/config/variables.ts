@@ -1,6 +1,6 @@
 import { CONFIG_KEYS, environmentName } from "./keys.ts";
 import { editDistance, nearest } from "../../common/nearest.ts";
-import { adviceFor, type Meaning, meaningOf } from "./spellings.ts";
+import { adviceFor, type ResolvedKey, meaningOf } from "./spellings.ts";
 
 const PREFIX = "BALSA_";
 
@@ -27,7 +27,7 @@ const KEY_BY_FLAG = new Map(CONFIG_KEYS.map(({ key, flag }) => [environmentName(
 export interface Variable {
   readonly name: string;
   readonly value: string;
-  readonly meaning: Meaning | UnknownVariable;
+  readonly meaning: ResolvedKey | UnknownVariable;
 }
 
 interface UnknownVariable {

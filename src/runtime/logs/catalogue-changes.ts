@@ -28,7 +28,7 @@ import { configuredSettings, requireFeature, requireFeaturesOf } from "../replic
 import type { Replica } from "../replica/replica.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { logAsLastWord } from "../../common/log-hints.ts";
-import { leaderInTurn } from "./log-founding.ts";
+import { roundRobinLeader } from "./log-founding.ts";
 import { askForTopic } from "./wanted-topics.ts";
 
 /** A call of `create` that waits for earlier changes to the cluster's list of logs. */
@@ -206,7 +206,7 @@ export class CatalogueChanges implements CatalogueApi {
     const voters = members.votersWithDisks();
     const logs = added.map(({ name, settings, token }, at) => {
       const id = newLogId(catalogue.created + at + 1, this.#defaultLog.context.random, token);
-      const preferred = leaderInTurn(catalogue.created + at, voters);
+      const preferred = roundRobinLeader(catalogue.created + at, voters);
       // Each entry's checksum includes that of the entry before it. `firstChain` is the starting
       // value. It differs for every log, so that one log's entries fail the check in any other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);

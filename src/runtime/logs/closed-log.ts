@@ -171,7 +171,7 @@ export class ClosedLog implements LogApi {
       `stop ${nodeId} and put the file back from a backup (never a hard-state), or see whether ` +
       "a rescue keeps the log (docs/guide/troubleshooting.md#a-log-is-closed); " +
       `or delete ${whole} and all its records: \`balsa log delete ${logAsLastWord(topic)}\``;
-    if (!maySpareVote(this.#defaultLog)) return withoutOthers;
+    if (!canBecomeNonVoter(this.#defaultLog)) return withoutOthers;
     if (this.#leader === undefined)
       return `start the other nodes, and ask again; if they cannot lead this log, ${withoutOthers}`;
     return (
@@ -187,7 +187,7 @@ export class ClosedLog implements LogApi {
  * the other voters form a majority without it, because such a majority can later make it a voter
  * again.
  */
-export function maySpareVote({ context, nodeId, validation }: LocalLog): boolean {
+export function canBecomeNonVoter({ context, nodeId, validation }: LocalLog): boolean {
   const { voters } = context.members;
   return voters.length > 2 || !voters.includes(nodeId) || !validation.marks.ownDiskIsVoter;
 }

@@ -1,11 +1,11 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { LogDescriptor } from "../../statemachine/catalogue.ts";
 import { settingsFields } from "../../statemachine/settings.ts";
-import type { LogFounding } from "../../storage/named-directories.ts";
-import { voterInTurn } from "./preferred-leaders.ts";
+import type { InitialIdentity } from "../../storage/named-directories.ts";
+import { roundRobinVoter } from "./preferred-leaders.ts";
 
 /** Returns the founding data that is stored in the identity file of the log's directory. */
-export function foundingOf(log: LogDescriptor, clusterId: string): LogFounding {
+export function initialIdentityOf(log: LogDescriptor, clusterId: string): InitialIdentity {
   const { id, name, preferred, settings, voters, clusterVersion, firstChain } = log;
   return {
     log: { id, name, preferred, settings: settingsFields(settings) },
@@ -14,8 +14,8 @@ export function foundingOf(log: LogDescriptor, clusterId: string): LogFounding {
 }
 
 /** Returns the preferred leader of a new log. The voters take this role in turn. */
-export function leaderInTurn(turn: number, voters: LogDescriptor["voters"]): readonly NodeId[] {
-  return voterInTurn(
+export function roundRobinLeader(turn: number, voters: LogDescriptor["voters"]): readonly NodeId[] {
+  return roundRobinVoter(
     turn,
     voters.map(({ nodeId }) => nodeId),
   );

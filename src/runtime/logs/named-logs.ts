@@ -19,15 +19,15 @@ import {
 import { settingsOf } from "../../statemachine/settings.ts";
 import { CorruptionError, corruptionIn } from "../../storage/disk/corruption.ts";
 import { IoError } from "../../storage/disk/file-system.ts";
-import type { LogFounding, NamedDirectories } from "../../storage/named-directories.ts";
+import type { InitialIdentity, NamedDirectories } from "../../storage/named-directories.ts";
 import type { LogChannel } from "../../transport/peer-transport.ts";
 import { LocalLog, type LogHost } from "../local-log.ts";
 import { asFatal } from "../log-context.ts";
 import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { Tracer } from "../tracer.ts";
-import { ClosedLog, maySpareVote } from "./closed-log.ts";
-import { foundingOf } from "./log-founding.ts";
+import { ClosedLog, canBecomeNonVoter } from "./closed-log.ts";
+import { initialIdentityOf } from "./log-founding.ts";
 
 /**
  * The number of logs that are opened at a time. Opening them together saves writes and messages,
@@ -320,7 +320,7 @@ export class NamedLogs {
    * corrupt. The default log's leader needs to read all logs for an upgrade or a change of members.
    */
   #avoidLeadingDefaultLog(): void {
-    if (!maySpareVote(this.#defaultLog)) return;
+    if (!canBecomeNonVoter(this.#defaultLog)) return;
     for (const id of this.#closed.keys()) this.#defaultLog.replica().fitness.needsSource(id);
   }
 
@@ -457,13 +457,13 @@ export class NamedLogs {
       if (!context.stopped.aborted) validation.handshakes.start();
   }
 
-  #foundingOf(log: LogDescriptor): LogFounding {
+  #foundingOf(log: LogDescriptor): InitialIdentity {
     const { clusterId } = this.#defaultLog.validation.ours();
     assert(clusterId !== undefined, "logs are created in a cluster");
-    return foundingOf(log, clusterId);
+    return initialIdentityOf(log, clusterId);
   }
 
-  async #openLog(id: LogId, founding?: LogFounding): Promise<void> {
+  async #openLog(id: LogId, founding?: InitialIdentity): Promise<void> {
     try {
       await this.#openAndStart(id, founding);
     } catch (thrown) {
@@ -473,7 +473,7 @@ export class NamedLogs {
     }
   }
 
-  async #openAndStart(id: LogId, founding?: LogFounding): Promise<void> {
+  async #openAndStart(id: LogId, founding?: InitialIdentity): Promise<void> {
     const { transport } = this.#host.ports;
     const directory = await this.#directories.open(id, founding);
     if (this.#stopped) return directory.close();

@@ -8,14 +8,14 @@ import type { LogDescriptor } from "../../statemachine/catalogue.ts";
 /**
  * Returns the voter whose turn it is, in the order of names. A single voter needs no preference.
  */
-export function voterInTurn(turn: number, voters: readonly NodeId[]): readonly NodeId[] {
+export function roundRobinVoter(turn: number, voters: readonly NodeId[]): readonly NodeId[] {
   const names = voters.toSorted();
   return names.length === 1 ? [] : names.filter((_, at) => at === turn % names.length);
 }
 
 /**
  * Encodes an operator's choice of leaders as a named log stores it. A single name is stored twice,
- * so that it is not mistaken for a result of `voterInTurn`. A separate field would not work: older
+ * so that it is not mistaken for a result of `roundRobinVoter`. A separate field would not work: older
  * releases would drop it, but they pass this list on.
  */
 export function chosenLeaders(nodeIds: readonly NodeId[]): readonly NodeId[] {
@@ -35,11 +35,11 @@ export function nextPreferred(
 ): readonly NodeId[] {
   const { preferred = [] } = present;
   const turn = sequenceOf(log.id) - 1;
-  const isInTurn = preferred.join() === voterInTurn(turn, present.voters).join();
+  const isInTurn = preferred.join() === roundRobinVoter(turn, present.voters).join();
   if (preferred.length === 0 && !isInTurn) return [];
   // The log's initial preference is not an operator's choice either. It can differ from the turn,
   // because a restore counts turns differently and an earlier release never updated it.
   const isChosen = !isInTurn && preferred.join() !== log.preferred.join();
   const staying = isChosen ? preferred.filter((nodeId) => membersOf(next).has(nodeId)) : [];
-  return staying.length > 0 ? chosenLeaders(staying) : voterInTurn(turn, next.voters);
+  return staying.length > 0 ? chosenLeaders(staying) : roundRobinVoter(turn, next.voters);
 }

@@ -1,6 +1,6 @@
 import type { Clock } from "../../common/ports.ts";
 import {
-  altered,
+  withOverrides,
   byteLengthOf,
   type File,
   type FileSystem,
@@ -68,7 +68,7 @@ export function measuredFileSystem(
     truncate: (length) => file.truncate(length),
     close: () => file.close(),
   });
-  return altered(beneath, {
+  return withOverrides(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
       if (mode === "read") return file;

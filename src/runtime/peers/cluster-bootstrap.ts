@@ -20,7 +20,7 @@ const JOIN_EVERY_MS = 500;
 type BootstrapContext = LogContext & Pick<NodePorts, "transport">;
 
 /** The result of contacting an address: the reply of the node there, or an error. */
-export type Contact =
+export type ContactResult =
   | { readonly address: string; readonly reply: Handshake }
   | { readonly address: string; readonly error: string };
 
@@ -113,7 +113,7 @@ export class ClusterBootstrap {
     return (await Promise.all(asked)).filter((reply) => reply !== undefined);
   }
 
-  #contact(addresses: readonly string[]): Promise<readonly Contact[]> {
+  #contact(addresses: readonly string[]): Promise<readonly ContactResult[]> {
     const { transport, nodeId } = this.#context;
     const ours = this.#validation.handshake(nodeId);
     const asked = addresses.map((address) =>
@@ -191,7 +191,7 @@ function confirm(
  */
 export function joinCluster(
   { nodeId, peerAddress = "HOST:PORT" }: Pick<NodeOptions, "nodeId" | "peerAddress">,
-  contacts: readonly Contact[],
+  contacts: readonly ContactResult[],
 ): ClusterIdentity | string {
   const replies = contacts.flatMap((contact) => ("reply" in contact ? contact.reply : []));
   const joined = replies.find(({ formed, standing }) => formed && standing === "member");
@@ -200,7 +200,7 @@ export function joinCluster(
   if (member === undefined) {
     const tried = contacts.map((contact) =>
       "error" in contact
-        ? `${contact.address}: ${inPlainWords(contact.error.replace(`${contact.address}: `, ""))}`
+        ? `${contact.address}: ${connectErrorText(contact.error.replace(`${contact.address}: `, ""))}`
         : `${contact.address} knows none yet`,
     );
     return `waiting for a cluster to join: ${tried.join("; ")}`;
@@ -224,7 +224,7 @@ export function joinCluster(
  * Shortens a connection error of grpc-js. The result contains no timestamps, because a reason is
  * reported only if it stays the same.
  */
-function inPlainWords(error: string): string {
+function connectErrorText(error: string): string {
   if (isFailure(error, "refused")) return REFUSED;
   if (isFailure(error, "unknownHost")) return "no such host";
   if (isFailure(error, "otherProtocol"))

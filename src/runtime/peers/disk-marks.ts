@@ -112,7 +112,7 @@ export class DiskMarks {
   }
 
   /** Returns the mark that this node keeps of the peer's disk. */
-  of(peer: NodeId): DiskMark | undefined {
+  markOf(peer: NodeId): DiskMark | undefined {
     return this.#disks.current.marks.get(peer);
   }
 
@@ -206,7 +206,7 @@ export class DiskMarks {
     // An older release has no boot id and does not compare disks.
     if (peer.bootId === undefined) return this.#comparedWith.has(nodeId);
     // A running process can get a new disk id, of which the mark under its name says nothing.
-    const isMarked = this.of(nodeId)?.diskId === peer.diskId;
+    const isMarked = this.markOf(nodeId)?.diskId === peer.diskId;
     return isMarked && this.#compared.get(nodeId) === peer.bootId && this.#comparedWith.has(nodeId);
   }
 

@@ -9,7 +9,7 @@ import type {
 } from "../../transport/peer-transport.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 import type { PeriodicChecks } from "../periodic-checks.ts";
-import type { ProcessorWatch } from "../processor-watch.ts";
+import type { EventLoopMonitor } from "../processor-watch.ts";
 import type { Tracer } from "../tracer.ts";
 
 /** A link counts as fast if a probe with this many bytes is answered within `FAST_MS`. */
@@ -49,11 +49,11 @@ const PING: LinkProbe = { survey: false, paddingBytes: 0 };
 const SURVEY: LinkProbe = { survey: true, paddingBytes: 0 };
 const PADDED: LinkProbe = { survey: false, paddingBytes: PADDING_BYTES };
 
-/** The part of the default log's context that {@link LinkWatch} uses. */
+/** The part of the default log's context that {@link SlowLinkDetector} uses. */
 interface Context {
   readonly nodeId: NodeId;
   readonly clock: Clock;
-  readonly budgets: { readonly checks: PeriodicChecks; readonly processor: ProcessorWatch };
+  readonly budgets: { readonly checks: PeriodicChecks; readonly processor: EventLoopMonitor };
   readonly members: ClusterMembers;
   readonly transport: LogTransport;
   readonly tracer: Tracer;
@@ -68,7 +68,7 @@ interface Context {
  * load would saturate any leader's link. All logs share one instance, which sends nothing until a
  * log waits too long for its followers.
  */
-export class LinkWatch {
+export class SlowLinkDetector {
   readonly #context: Context;
   readonly #handshake: (peer: NodeId) => Handshake;
   readonly #pause = new DoublingDelay(PAUSE_MS_MIN, PAUSE_MS_MAX);

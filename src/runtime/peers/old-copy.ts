@@ -7,7 +7,7 @@ import type { LocalLog } from "../local-log.ts";
  * the members that were added later. Such a node asks none of those members for a disk mark, so the
  * evidence must come from a caller. See docs/internals/repair.md, "An old copy that leads".
  */
-export class OldCopyWatch {
+export class OldCopyDetector {
   readonly #log: LocalLog;
   readonly #authenticates: boolean;
   readonly #proven: (evidence: string) => Promise<void>;

@@ -25,7 +25,7 @@ export class PeerDelays {
   }
 
   isLate(peer: NodeId): boolean {
-    return runsLate(this.lostShare(peer) ?? 0);
+    return isEventLoopBusy(this.lostShare(peer) ?? 0);
   }
 
   /**
@@ -46,6 +46,6 @@ export class PeerDelays {
 }
 
 /** Whether a node whose event loop is delayed for this share of time should postpone work. */
-export function runsLate(lostShare: number): boolean {
+export function isEventLoopBusy(lostShare: number): boolean {
   return lostShare >= LATE_SHARE;
 }

@@ -4,11 +4,11 @@ import type { CatalogueIds } from "../../common/log-id.ts";
 import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
-import type { Handshake, PeerIdentity, Standing } from "../../transport/peer-transport.ts";
+import type { Handshake, PeerIdentity, MembershipStatus } from "../../transport/peer-transport.ts";
 import type { LogContext } from "../context.ts";
 import { DiskMarks, type MarkEvents } from "./disk-marks.ts";
 import { Handshakes } from "./handshakes.ts";
-import { LinkWatch } from "./link-watch.ts";
+import { SlowLinkDetector } from "./link-watch.ts";
 import { versionRefusal } from "./peer-versions.ts";
 
 const BOOT_ID_BYTES = 8;
@@ -39,7 +39,7 @@ export interface ValidationEvents extends MarkEvents {
  */
 export class PeerValidation {
   readonly handshakes: Handshakes;
-  readonly link: LinkWatch;
+  readonly link: SlowLinkDetector;
   readonly marks: DiskMarks;
   readonly #context: LogContext;
   readonly #identity: LogDirectory["identity"];
@@ -77,7 +77,7 @@ export class PeerValidation {
       handshakeNeeded: (peer) => this.handshakes.needed(peer),
     });
     this.handshakes = new Handshakes(context, this, this.marks);
-    this.link = context.defaultLog?.link ?? new LinkWatch(context, (peer) => this.handshake(peer));
+    this.link = context.defaultLog?.link ?? new SlowLinkDetector(context, (peer) => this.handshake(peer));
     context.members.onChange(() => this.#reviewPeers());
   }
 
@@ -109,7 +109,7 @@ export class PeerValidation {
       firstChain: cluster?.firstChain,
       clusterVersion: this.clusterVersion,
       term: this.#hardState.current.currentTerm,
-      mark: this.marks.of(peer),
+      mark: this.marks.markOf(peer),
       compared: this.marks.hasComparedWith(peer),
       members: members.toIntroduce(),
       committedConfiguration: this.#events.committedConfiguration(),
@@ -120,7 +120,7 @@ export class PeerValidation {
   }
 
   /** Returns the standing of a process in the cluster, according to the local log. */
-  standing({ bootId, nodeId }: PeerIdentity): Standing {
+  standing({ bootId, nodeId }: PeerIdentity): MembershipStatus {
     if (!this.#context.members.isMember(nodeId)) return "stranger";
     return this.#answers.get(nodeId)?.identity.bootId === bootId ? "member" : "unreached";
   }
@@ -221,7 +221,7 @@ export class PeerValidation {
     return this.#answers.get(nodeId)?.identity.bootId === bootId;
   }
 
-  #noteReach(peer: NodeId, standing: Standing | undefined): void {
+  #noteReach(peer: NodeId, standing: MembershipStatus | undefined): void {
     const nowMs = this.#context.clock.nowMs();
     if (standing !== "unreached") return void this.#unreachedSinceMs.delete(peer);
     const sinceMs = this.#unreachedSinceMs.get(peer) ?? nowMs;

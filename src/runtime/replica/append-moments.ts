@@ -1,6 +1,6 @@
 import type { LogIndex } from "../../common/brand.ts";
 import type { FrameBlock } from "../../common/frame.ts";
-import type { MomentFacts, Reach } from "../../common/moments.ts";
+import type { MomentFacts, FailpointHook } from "../../common/moments.ts";
 
 interface Batch {
   readonly facts: MomentFacts["append.stamped"];
@@ -15,11 +15,11 @@ interface Batch {
  * appended, synced and committed on this node. A production node has no such object.
  */
 export class AppendMoments {
-  readonly #reach: Reach;
+  readonly #reach: FailpointHook;
   #unsynced: Batch[] = [];
   #uncommitted: Batch[] = [];
 
-  constructor(reach: Reach) {
+  constructor(reach: FailpointHook) {
     this.#reach = reach;
   }
 

@@ -9,7 +9,7 @@ import { backlogOf, liveCount, type ReadRange } from "../../wire/answers/group-p
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 import type { CursorsApi } from "./cursors/cursors-api.ts";
-import { PositionRoom } from "./cursors/kafka-room.ts";
+import { PositionQuota } from "./cursors/kafka-room.ts";
 import type { KeyIndexStatistics } from "./key-index/key-index.ts";
 import type { LogStatus } from "./replica-api.ts";
 
@@ -141,7 +141,7 @@ export function groupStatistics(
     return rows.filter((row) => row !== undefined);
   };
   return {
-    kafkaUseRatio: new PositionRoom(state, state.cursors).useRatio || undefined,
+    kafkaUseRatio: new PositionQuota(state, state.cursors).useRatio || undefined,
     groups: () =>
       each(({ encrypted, id, name, next, source }, topic) => {
         const range = source === undefined ? state : sources.rangeOf(source);

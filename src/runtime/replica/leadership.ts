@@ -1,6 +1,6 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { hasCause, type RaftStatus, type RejectReason, type Role } from "../../raft/index.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 import type { StartingLogs } from "../starting-logs.ts";
@@ -114,7 +114,7 @@ export class Leadership {
     const others = peers.filter(({ diskLow }) => diskLow);
     const full = [...(isOwn ? [nodeId] : []), ...others.map(({ peer }) => peer)].sort();
     const why = isOwn ? `${nodeId} leads this log` : "the other nodes that answer are no majority";
-    const message = `too little disk space is left on ${listed(full)}, and ${why}`;
+    const message = `too little disk space is left on ${joinNames(full)}, and ${why}`;
     const handsOver = isOwn && fitter !== undefined && 2 * full.length < voters.length;
     const hint = handsOver
       ? `try again: ${nodeId} is handing the leadership to a node that has room`

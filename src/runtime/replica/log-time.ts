@@ -1,6 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
@@ -167,7 +167,7 @@ export class LogTime {
     if (!isNear(rightMs, this.#ownMs())) wrong.push(nodeId);
     if (wrong.length === 0) return undefined;
     const right = agreed === undefined ? nodeId : "the majority";
-    return `the time at ${listed(wrong)} differs by more than a minute from that at ${right}`;
+    return `the time at ${joinNames(wrong)} differs by more than a minute from that at ${right}`;
   }
 
   /** Starts a time period and returns its first timestamp, the majority's time. */

@@ -1,4 +1,4 @@
-import { CLOSINGS } from "../../statemachine/queue-controls.ts";
+import { CLOSE_REASONS } from "../../statemachine/queue-controls.ts";
 import { type Queue, trimmedCount } from "../../statemachine/queues.ts";
 import type { ReadRange } from "../../wire/answers/group-position.ts";
 import { queueLagOf, queueStopOf } from "../../wire/answers/queue-info.ts";
@@ -84,7 +84,7 @@ export function addQueueGauges(
   counted(
     "queue_closed_jobs_total",
     "Jobs that a queue has closed since it was created, by the way in which they were closed.",
-    ofEachBy("how", CLOSINGS, ({ queue }, closing) => queue.totals[closing]),
+    ofEachBy("how", CLOSE_REASONS, ({ queue }, closing) => queue.totals[closing]),
   );
   counted(
     "queue_failed_attempts_total",

@@ -10,11 +10,11 @@ import type { AppendSpan } from "../../wire/tracing.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 import type { AppendMoments } from "./append-moments.ts";
-import type { Expectation, Settle } from "./appends/append-api.ts";
+import type { Expectation, AppendCallback } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
 import type { Rest } from "./rest.ts";
-import type { Unrepaired } from "./repair/unrepaired.ts";
+import type { UnrepairedCorruption } from "./repair/unrepaired.ts";
 
 /**
  * The objects that all parts of a replica share: the node's context, the consensus core, the log,
@@ -33,7 +33,7 @@ export interface ReplicaContext extends LogContext {
   readonly remote: RemoteLog;
   readonly state: LogState;
   readonly replay: Replay;
-  readonly unrepaired: Unrepaired;
+  readonly unrepaired: UnrepairedCorruption;
   /** Undefined unless a test has given the node a hook for failpoints. */
   readonly appendMoments?: AppendMoments | undefined;
 }
@@ -76,7 +76,7 @@ export interface EventPayload {
 /** An entry that is being proposed. The Raft core reads only the fields of `Proposal`. */
 export interface ProposedEntry extends Proposal, StampInput {
   /** Called once with the outcome. Undefined for entries that nobody waits for. */
-  readonly settle: Settle | undefined;
+  readonly settle: AppendCallback | undefined;
   readonly expect?: Expectation | undefined;
   readonly span?: AppendSpan | undefined;
   readonly onStamp?: ((timestamp: number) => void) | undefined;

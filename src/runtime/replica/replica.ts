@@ -58,7 +58,7 @@ import { Settings } from "./settings.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
-import { Unrepaired } from "./repair/unrepaired.ts";
+import { UnrepairedCorruption } from "./repair/unrepaired.ts";
 
 /**
  * One replicated log on this node: the consensus core, the log, and everything that connects them
@@ -235,7 +235,7 @@ export class Replica implements ReplicaApi {
       state,
       replay: { isOver: false },
       appendMoments: events.appendMoments,
-      unrepaired: new Unrepaired({
+      unrepaired: new UnrepairedCorruption({
         ...node,
         core: raft,
         marks: validation.marks,

@@ -5,7 +5,7 @@ import { areSameSettings, type LogSettings, settingsProblem } from "../../statem
 import type { ProposalQueue } from "./appends/proposals.ts";
 import { settingsRefusal } from "./embedded-state.ts";
 import { requireFeaturesOf } from "./features.ts";
-import type { Neighbour } from "./holds/consumers.ts";
+import type { SiblingLog } from "./holds/consumers.ts";
 import { remoteStorageProblem } from "./maintenance/remote-tier.ts";
 import type { SettingsApi } from "./replica-api.ts";
 import type { ReplicaContext } from "./replica-context.ts";
@@ -101,7 +101,7 @@ export class Settings implements SettingsApi {
    * Returns partition 0 of this log's topic. Undefined if this log is partition 0 itself, or if
    * this node is not running partition 0.
    */
-  #partitionZero(): Neighbour | undefined {
+  #partitionZero(): SiblingLog | undefined {
     const { logRef, neighbour } = this.#context;
     const { partition, topic } = partitionOf(logRef.name);
     if (partition === 0) return undefined;

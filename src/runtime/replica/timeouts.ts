@@ -34,7 +34,7 @@ export function immediateTimeouts({ core }: TimeoutsContext): Timeouts {
  * elections at once, the elections would delay each other, time out and restart forever. So the
  * logs take turns.
  */
-export class TimeoutsInTurns implements Timeouts {
+export class StaggeredTimeouts implements Timeouts {
   readonly #context: TimeoutsContext;
   readonly #isReady: () => boolean;
   readonly #gate: CampaignGate;

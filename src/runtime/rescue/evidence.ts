@@ -4,10 +4,10 @@ import type { Membership } from "../../common/membership.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import { chainOf, type LogPlace } from "./opened-log.ts";
-import { ranked, type Trial } from "./survivors.ts";
+import { ranked, type TrialStart } from "./survivors.ts";
 
 /** Adds a note to each copy that the others show to be on a former disk, or to be an old copy. */
-export function compareDisks(trials: readonly Trial[]): readonly Trial[] {
+export function compareDisks(trials: readonly TrialStart[]): readonly TrialStart[] {
   const [best] = ranked(trials);
   if (best === undefined) return trials;
   return trials.map((trial) => {
@@ -23,7 +23,7 @@ export function compareDisks(trials: readonly Trial[]): readonly Trial[] {
 
 /** Whether the copy is on the disk that the log at `place`, with these members, names for it. */
 export function isMembersDisk(
-  { disk, survivor }: Trial,
+  { disk, survivor }: TrialStart,
   { nodes = [] }: Membership,
   place: LogPlace,
 ): boolean {
@@ -34,7 +34,7 @@ export function isMembersDisk(
 }
 
 /** Makes the comparison with the others' marks that the node would make at its start. */
-function whyOldCopy({ disk, disks, survivor }: Trial, all: readonly Trial[]): string | undefined {
+function whyOldCopy({ disk, disks, survivor }: TrialStart, all: readonly TrialStart[]): string | undefined {
   for (const witness of all) {
     const { nodeId, path } = witness.survivor;
     const mark = witness.disks?.marks.get(survivor.nodeId);
@@ -47,7 +47,7 @@ function whyOldCopy({ disk, disks, survivor }: Trial, all: readonly Trial[]): st
 }
 
 /** Whether the copy has an entry that `best` would have too if both had the same history. */
-export async function hasOtherHistory({ history }: Trial, best: WriteAheadLog): Promise<boolean> {
+export async function hasOtherHistory({ history }: TrialStart, best: WriteAheadLog): Promise<boolean> {
   if (history === undefined) return false;
   const { committed, last } = history;
   const terms = best.terms();

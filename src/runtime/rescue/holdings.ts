@@ -6,14 +6,14 @@ import { join, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import { missingCheckpoint } from "../replica/repair/file-repair.ts";
 import type { OpenedLog } from "./opened-log.ts";
 import type { RepairedLog } from "./renew-log.ts";
-import type { Trial } from "./survivors.ts";
+import type { TrialStart } from "./survivors.ts";
 
 interface OffsetRange {
   readonly baseOffset: Offset;
   readonly nextOffset: Offset;
 }
 
-export interface Holdings {
+export interface RescuedRecords {
   /** The records before this offset are trimmed. */
   readonly firstOffset: Offset;
   /** The records that are not known to be trimmed, but that the log cannot find any more. */
@@ -26,10 +26,10 @@ export interface Holdings {
   readonly lacksCheckpoint: boolean;
 }
 
-export async function holdingsOf(
+export async function rescuedRecordsOf(
   { data, log, place, ports }: OpenedLog,
   { cut, result, state }: RepairedLog,
-): Promise<Holdings> {
+): Promise<RescuedRecords> {
   const { logStartOffset: firstOffset, remote } = state;
   const directory = join(place.path, SNAPSHOT_DIRECTORY);
   const { corruption, manifest } = await findCompactedLog(
@@ -67,7 +67,7 @@ export function rangeText({ baseOffset, nextOffset }: OffsetRange): string {
 }
 
 /** Describes what a cut removes apart from records, and where its records may still be. */
-export function cutWarnings({ cut }: RepairedLog, trials: readonly Trial[]): readonly string[] {
+export function cutWarnings({ cut }: RepairedLog, trials: readonly TrialStart[]): readonly string[] {
   if (cut === undefined) return [];
   const warnings: string[] = [];
   if (cut.unknown > 0)

@@ -6,10 +6,10 @@ import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
 import type { Voter } from "../../storage/types.ts";
 import { finishCut } from "./cut.ts";
 import { hasOtherHistory, isMembersDisk } from "./evidence.ts";
-import { cutWarnings, type Holdings, holdingsOf, rangeText } from "./holdings.ts";
+import { cutWarnings, type RescuedRecords, rescuedRecordsOf, rangeText } from "./holdings.ts";
 import {
   type LogPlace,
-  makeWhole,
+  flushJournalEntries,
   type OpenedLog,
   openLog,
   openOnOverlay,
@@ -22,10 +22,10 @@ import {
   requireCompactedLog,
   type RescuedLog,
 } from "./renew-log.ts";
-import { ranked, type Survivor, type Trial, type UsableSurvivor, whyBetter } from "./survivors.ts";
+import { ranked, type Survivor, type TrialStart, type UsableSurvivor, rankingReason } from "./survivors.ts";
 
 /** The choice of the copy from which a log continues. */
-export interface LogChoice extends Holdings {
+export interface LogChoice extends RescuedRecords {
   /** All copies of the log, including the best one. */
   readonly survivors: readonly Survivor[];
   readonly best: UsableSurvivor;
@@ -71,7 +71,7 @@ export class LogRescue {
    * then to the first one. Writes nothing.
    * @returns undefined if no copy can be used
    */
-  static async plan(ports: RescuePorts, trials: readonly Trial[]): Promise<LogRescue | undefined> {
+  static async plan(ports: RescuePorts, trials: readonly TrialStart[]): Promise<LogRescue | undefined> {
     const [first, ...rest] = ranked(trials);
     if (first === undefined) return undefined;
     const { place, survivor: best } = first;
@@ -81,14 +81,14 @@ export class LogRescue {
       // Require intact compacted files only for the default log. A node cannot run without that
       // log, but it can run without any of the others.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
-      const forks: Trial[] = [];
+      const forks: TrialStart[] = [];
       for (const one of trials)
         if (one.history?.hasConflict === true || (await hasOtherHistory(one, opened.log)))
           forks.push(one);
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
-      const why = whyBetter(best, rest[0]?.survivor);
-      const holdings = await holdingsOf(opened, repaired);
+      const why = rankingReason(best, rest[0]?.survivor);
+      const holdings = await rescuedRecordsOf(opened, repaired);
       // A repair may have uncovered a newer configuration.
       const newest = repaired.cut ? undefined : repaired.state.configuration?.membership;
       const majority =
@@ -117,7 +117,7 @@ export class LogRescue {
    * other copies, it first takes its entries from the journal, which the next start deletes.
    */
   async move(from: string, rename: () => Promise<string>): Promise<void> {
-    for (const place of this.#others) if (place.path === from) await makeWhole(this.#ports, place);
+    for (const place of this.#others) if (place.path === from) await flushJournalEntries(this.#ports, place);
     const to = await rename();
     this.#others = this.#others.map((one) => (one.path === from ? { ...one, path: to } : one));
   }
@@ -159,7 +159,7 @@ export class LogRescue {
 }
 
 function majorityAmong(
-  trials: readonly Trial[],
+  trials: readonly TrialStart[],
   members: Membership,
   best: LogPlace,
 ): readonly NodeId[] | undefined {

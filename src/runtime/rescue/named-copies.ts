@@ -17,11 +17,11 @@ import { compareDisks } from "./evidence.ts";
 import { newCluster } from "./identities.ts";
 import { LogRescue } from "./log-rescue.ts";
 import type { RescuePorts } from "./opened-log.ts";
-import { type Trial, tryStart } from "./survivors.ts";
+import { type TrialStart, tryStart } from "./survivors.ts";
 import { safeState } from "./topic-settings.ts";
 
 /** The copies of each named log that any of the data directories contains or lists. */
-export type NamedCopies = ReadonlyMap<LogId, readonly Trial[]>;
+export type NamedCopies = ReadonlyMap<LogId, readonly TrialStart[]>;
 
 export interface KeptLog extends NamedLog {
   /** The log's name before the rescue, if it is renamed because a newer log has the same name. */
@@ -61,9 +61,9 @@ export interface NamedPlan {
  */
 export async function findNamedCopies(
   ports: RescuePorts,
-  directories: readonly Trial[],
+  directories: readonly TrialStart[],
 ): Promise<NamedCopies> {
-  const copies = new Map<LogId, readonly Trial[]>();
+  const copies = new Map<LogId, readonly TrialStart[]>();
   for (const directory of directories) {
     const { all, list } = await storedLogs(ports.fileSystem, directory.place.path);
     const { displaced = [] } = (list && winnerOf(list)?.value) ?? {};
@@ -81,9 +81,9 @@ export async function findNamedCopies(
 
 async function tryCopy(
   ports: RescuePorts,
-  ofRoot: Trial,
+  ofRoot: TrialStart,
   { identity, path, state }: StoredLog,
-): Promise<Trial | undefined> {
+): Promise<TrialStart | undefined> {
   const { place: root } = ofRoot;
   const { cluster, log } = identity ?? {};
   const segments = () => ports.fileSystem.list(join(path, LOG_DIRECTORY));
@@ -132,7 +132,7 @@ export async function planNamedLogs(
     }
     // Copies without entries are ignored. Among equal copies, the one in the chosen data directory
     // is preferred, because it does not have to be copied.
-    const isOwn = ({ place }: Trial) => Number(place.path === namedLogPath(main.place.path, id));
+    const isOwn = ({ place }: TrialStart) => Number(place.path === namedLogPath(main.place.path, id));
     const begun = trials.filter(({ survivor }) => survivor.log?.last.index !== 0);
     const rescue = await LogRescue.plan(
       ports,
@@ -144,7 +144,7 @@ export async function planNamedLogs(
   return { kept, lost, deleted };
 }
 
-function whyLost(trials: readonly Trial[]): string {
+function whyLost(trials: readonly TrialStart[]): string {
   const notes = trials.map(({ survivor }) => `${survivor.path}: ${survivor.note}`);
   return notes.length === 0 ? "no directory has it" : `no copy can be used (${notes.join("; ")})`;
 }

@@ -10,7 +10,7 @@ import { DEFAULT_SPACE_MARKS, DirectorySpace } from "../../storage/disk/reserve.
 import { type LogDirectory, openLogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import type { LogListener } from "../../storage/types.ts";
-import { applyRest, originOf, restoreState } from "../replica/checkpoints/checkpoints.ts";
+import { applyRemaining, originOf, restoreState } from "../replica/checkpoints/checkpoints.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { SalvagedJournal } from "./salvaged-journal.ts";
 
@@ -50,7 +50,7 @@ export async function openLog(ports: RescuePorts, place: LogPlace): Promise<Open
 }
 
 /** Moves the entries that only the journal has into the directory of a named log. */
-export async function makeWhole(ports: RescuePorts, place: LogPlace): Promise<void> {
+export async function flushJournalEntries(ports: RescuePorts, place: LogPlace): Promise<void> {
   await (await openLog(ports, place)).data.close();
 }
 
@@ -90,7 +90,7 @@ class LogFailure implements LogListener {
 export async function stateAtEnd({ data, log }: Pick<OpenedLog, "data" | "log">) {
   const origin = originOf(data.identity.current);
   const { committed, state } = await restoreState(log, data.checkpoints, origin);
-  await applyRest(log, state);
+  await applyRemaining(log, state);
   return { state, committed: committed?.index ?? 0 };
 }
 

@@ -21,7 +21,7 @@ import type { Voter } from "../../storage/types.ts";
 import { CUT_FILE } from "./cut.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { LogRescue } from "./log-rescue.ts";
-import { type LogPlace, makeWhole, type RescuePorts } from "./opened-log.ts";
+import { type LogPlace, flushJournalEntries, type RescuePorts } from "./opened-log.ts";
 
 const RECORD_FILES = [
   ...pairOf(HARD_STATE_FILE),
@@ -52,7 +52,7 @@ export async function placeCopy(
   await copyFiles(fileSystem, from, path, (name) => RECORD_FILES.includes(name));
   await copy(LOG_DIRECTORY, (name) => parseSegmentFileName(name) !== undefined);
   await copy(SNAPSHOT_DIRECTORY, isSnapshotFile);
-  await makeWhole(ports, place);
+  await flushJournalEntries(ports, place);
   await writeRecord(fileSystem, path, IDENTITY_FORMAT, place.identity);
   return place;
 }

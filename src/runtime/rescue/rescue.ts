@@ -11,13 +11,13 @@ import {
   type LogDescriptor,
 } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
-import { altered, type DirectoryLock, type FileSystem } from "../../storage/disk/file-system.ts";
+import { withOverrides, type DirectoryLock, type FileSystem } from "../../storage/disk/file-system.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { readRecordPair, winnerOf, writeRecord } from "../../storage/disk/paired-record.ts";
 import type { Voter } from "../../storage/types.ts";
-import { foundingOf } from "../logs/log-founding.ts";
+import { initialIdentityOf } from "../logs/log-founding.ts";
 import { type NewLog, readerControls, stoppedGroupWarnings } from "../offline-entries.ts";
 import { queueWarnings } from "../offline-queues.ts";
 import { compareDisks } from "./evidence.ts";
@@ -38,9 +38,9 @@ import {
 import type { RescuePorts } from "./opened-log.ts";
 import { placeCopy, placeEmptyLog } from "./place-copy.ts";
 import { SalvagedJournal } from "./salvaged-journal.ts";
-import { type Survivor, type Trial, tryStart } from "./survivors.ts";
+import { type Survivor, type TrialStart, tryStart } from "./survivors.ts";
 import { retentionWarnings, settingsControls, settingsWarnings } from "./topic-settings.ts";
-import { wholeTopics } from "./whole-topics.ts";
+import { completeTopics } from "./whole-topics.ts";
 
 /** The plan for a named log that the new cluster keeps. */
 export type NamedLogPlan = LogChoice & Pick<KeptLog, "formerName" | "id" | "isAdopted" | "name">;
@@ -101,7 +101,7 @@ export class Rescue {
   readonly survivors: readonly Survivor[];
   readonly #ports: RescuePorts;
   readonly #locks: readonly DirectoryLock[];
-  readonly #trials: readonly Trial[];
+  readonly #trials: readonly TrialStart[];
   readonly #copies: NamedCopies;
   #decided: Promise<Decided> | undefined;
 
@@ -109,7 +109,7 @@ export class Rescue {
     ports: RescuePorts,
     clusterId: string,
     locks: readonly DirectoryLock[],
-    trials: readonly Trial[],
+    trials: readonly TrialStart[],
     copies: NamedCopies,
   ) {
     this.#ports = { ...ports, fileSystem: unlocked(ports.fileSystem) };
@@ -132,7 +132,7 @@ export class Rescue {
       const identities = new Map<string, JoinedIdentity>();
       for (const path of paths) identities.set(path, await identityIn(ports.fileSystem, path));
       const clusterId = clusterOfAll(identities);
-      const trials: Trial[] = [];
+      const trials: TrialStart[] = [];
       for (const [path, identity] of identities) {
         const journal = new SalvagedJournal(ports.fileSystem, path);
         trials.push(await tryStart(ports, { path, identity, journal }));
@@ -216,7 +216,7 @@ export class Rescue {
         throw new FatalError("corruption", message);
       }
       const { deleted, kept, lost } = await planNamedLogs(this.#ports, main, this.#copies);
-      return { main, deleted, ...wholeTopics([...kept, ...lost], main.state.catalogue.created) };
+      return { main, deleted, ...completeTopics([...kept, ...lost], main.state.catalogue.created) };
     })();
     return this.#decided;
   }
@@ -241,13 +241,13 @@ export class Rescue {
         ...readerControls(rescue.state, newLogsOf(decided)),
       ]);
       const descriptor = descriptorOf(log, node);
-      const identity = { ...node, ...foundingOf(descriptor, clusterId) };
+      const identity = { ...node, ...initialIdentityOf(descriptor, clusterId) };
       await writeRecord(fileSystem, place.path, IDENTITY_FORMAT, identity);
       descriptors.push(descriptor);
     }
     for (const log of emptied) {
       const descriptor = emptiedDescriptor(log, kept, node, main.state.catalogue);
-      const identity = { ...node, ...foundingOf(descriptor, clusterId) };
+      const identity = { ...node, ...initialIdentityOf(descriptor, clusterId) };
       const path = namedLogPath(main.place.path, log.id);
       await placeEmptyLog(this.#ports, path, identity, descriptor.clusterVersion);
       descriptors.push(descriptor);
@@ -339,5 +339,5 @@ function goneOnWithout({ nodeId }: Survivor, best: Survivor, clusterId: string):
 
 /** Returns a file system whose `lock` does nothing, for directories that are already locked. */
 function unlocked(fileSystem: FileSystem): FileSystem {
-  return altered(fileSystem, { lock: () => Promise.resolve({ release: async () => undefined }) });
+  return withOverrides(fileSystem, { lock: () => Promise.resolve({ release: async () => undefined }) });
 }

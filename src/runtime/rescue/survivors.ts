@@ -54,7 +54,7 @@ export interface Survivor {
 export type UsableSurvivor = Survivor & { readonly log: SurvivingLog };
 
 /** The result of a trial start: the survivor, and the information needed to open its log again. */
-export interface Trial {
+export interface TrialStart {
   readonly survivor: Survivor;
   readonly place: LogPlace;
   /** The identity of the data directory, or undefined if its default log cannot be used. */
@@ -84,7 +84,7 @@ interface History {
  * Opens a log as a starting node would, but without changing the disk. For a named log, `root` is
  * the trial of its data directory.
  */
-export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial): Promise<Trial> {
+export async function tryStart(ports: RescuePorts, place: LogPlace, root?: TrialStart): Promise<TrialStart> {
   const { path, identity } = place;
   const { nodeId, retired } = identity;
   let opened: OpenedLog | undefined;
@@ -114,7 +114,7 @@ export async function tryStart(ports: RescuePorts, place: LogPlace, root?: Trial
   }
 }
 
-function noteOn(disk: Trial["disk"]): string | undefined {
+function noteOn(disk: TrialStart["disk"]): string | undefined {
   if (disk === undefined) return "its default log cannot be used";
   return disk.retired && factOf(disk.retired);
 }
@@ -181,7 +181,7 @@ function countCorrupt({ corrupt, corruptFiles, lacksCheckpoint }: SurvivingLog):
 }
 
 /** Returns the usable copies, the best one first. */
-export function ranked(trials: readonly Trial[]): (Trial & { survivor: UsableSurvivor })[] {
+export function ranked(trials: readonly TrialStart[]): (TrialStart & { survivor: UsableSurvivor })[] {
   return trials
     .flatMap(({ survivor, ...rest }) => (isUsable(survivor) ? [{ ...rest, survivor }] : []))
     .sort((one, other) => compare(other.survivor.log, one.survivor.log));
@@ -191,7 +191,7 @@ function isUsable(survivor: Survivor): survivor is UsableSurvivor {
   return survivor.log !== undefined;
 }
 
-export function whyBetter({ log }: UsableSurvivor, next: UsableSurvivor | undefined): string {
+export function rankingReason({ log }: UsableSurvivor, next: UsableSurvivor | undefined): string {
   if (next === undefined) return "the only usable one";
   const [ours, theirs] = [log.last, next.log.last];
   if (ours.term !== theirs.term)

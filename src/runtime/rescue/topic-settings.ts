@@ -1,6 +1,6 @@
 // The copies of a topic's partitions may be from different times, and nothing shows whose settings
 // are the newest. An outdated limit would spread from partition 0, and delete rescued records.
-import { namingLog } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
 import type { Control } from "../../statemachine/control.ts";
 import {
@@ -35,7 +35,7 @@ export function safeState(
   const all = states.flatMap(({ settings }) => settings ?? []);
   return {
     clusterVersion: Math.max(...states.map(({ clusterVersion }) => clusterVersion)),
-    settings: all.length === 0 ? undefined : all.reduce(keepingBoth),
+    settings: all.length === 0 ? undefined : all.reduce(widestRetention),
   };
 }
 
@@ -51,7 +51,7 @@ export function settingsWarnings(kept: readonly Partition[]): readonly string[] 
 export function differentSettingsWarning(topic: string): string {
   return (
     `the partitions of ${topic} differ in their settings, so the topic keeps every record that ` +
-    namingLog("one of them would keep; check them with `balsa config get`", topic)
+    withLogFlag("one of them would keep; check them with `balsa config get`", topic)
   );
 }
 
@@ -79,7 +79,7 @@ function candidates(logName: string, kept: readonly Partition[]): readonly Parti
 }
 
 /** Returns `own`, changed so that it deletes no record that `other` keeps. */
-export function keepingBoth(own: LogSettings, other: LogSettings): LogSettings {
+export function widestRetention(own: LogSettings, other: LogSettings): LogSettings {
   const compacting = deletes(own) && deletes(other) ? "compact,delete" : "compact";
   return {
     ...own,

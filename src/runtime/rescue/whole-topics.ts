@@ -13,7 +13,7 @@ import type { EmptiedLog, KeptLog, LeftOutLog, NamedPlan } from "./named-copies.
  * @param created the highest log number that the rescued default log has given out. Each log id
  * begins with such a number.
  */
-export function wholeTopics(
+export function completeTopics(
   found: readonly (KeptLog | LeftOutLog)[],
   created: number,
 ): Omit<NamedPlan, "deleted"> {

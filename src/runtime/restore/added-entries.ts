@@ -10,7 +10,7 @@ import { isGroup } from "../../statemachine/cursors.ts";
 import { deletes, type LogSettings } from "../../statemachine/settings.ts";
 import type { StampInput, Voter } from "../../storage/types.ts";
 import { ageText } from "../config/quantity.ts";
-import { leaderInTurn } from "../logs/log-founding.ts";
+import { roundRobinLeader } from "../logs/log-founding.ts";
 import {
   controlEntry,
   membersEntry,
@@ -50,7 +50,7 @@ export function descriptorsOf(
     const followsTopic = contents.end.index === 0 && logsOfTopic(named, name).length > 1;
     const log = followsTopic ? { ...founded, settings, clusterVersion } : founded;
     const first = keepAll && contents.end.index === 0 ? unlimited(log.settings) : log.settings;
-    return { ...log, settings: first, voters, preferred: leaderInTurn(at, voters) };
+    return { ...log, settings: first, voters, preferred: roundRobinLeader(at, voters) };
   });
 }
 

@@ -141,7 +141,7 @@ async function closestCopy(
       ...(beginsAtPoint ? undatedTexts(part) : []),
       ended && `any records from offset ${contents.end.offset} on: ${ended.why}`,
       isQuiet && groupsOf(part).length > 0 ? EARLIER_GROUPS : undefined,
-      isQuiet && hasQueues(part) ? EARLIER_JOBS : undefined,
+      isQuiet && hasQueues(part) ? STALE_JOBS_WARNING : undefined,
       isQuiet ? `${OTHER_CHANGES} between the backup ${copy.backup.id} and that point` : undefined,
     ].filter((text) => text !== undefined);
     const cause = fault ?? (isLater ? corruption?.message : ended?.corruption);
@@ -185,7 +185,7 @@ function gapOf({ contents, state }: RestoredPart): string | undefined {
 
 function isCompactedLater(part: RestoredPart): boolean {
   const { start } = part.contents;
-  return firstOffsetOf(part) < start.offset && start.index > part.state.snapshot.index;
+  return firstOffsetOf(part) < start.offset && start.index > part.state.snapshotMark.index;
 }
 
 /** Returns whether an older copy has records that `part` lacks. */
@@ -320,7 +320,7 @@ const LATER_GROUPS = `${GROUPS}: LATER ones are restored, so groups skip records
 const EARLIER_GROUPS = `${GROUPS}: earlier ones are restored, so groups may read records again`;
 const JOBS = "the open jobs of its queues at that time";
 const LATER_JOBS = `${JOBS}: LATER ones are restored, so jobs that were closed since do not run`;
-const EARLIER_JOBS = `${JOBS}: earlier ones are restored, so jobs may run again`;
+const STALE_JOBS_WARNING = `${JOBS}: earlier ones are restored, so jobs may run again`;
 const OTHER_CHANGES = "any trims, changes of settings, and new groups or queues";
 
 const REMOVED = "retention, compaction or a trim removed";

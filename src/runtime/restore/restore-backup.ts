@@ -9,7 +9,7 @@ import { namedLogPath } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { writeRecord } from "../../storage/disk/paired-record.ts";
 import type { ClusterIdentity, Voter } from "../../storage/types.ts";
-import { foundingOf } from "../logs/log-founding.ts";
+import { initialIdentityOf } from "../logs/log-founding.ts";
 import { controlEntry } from "../offline-entries.ts";
 import {
   addedEntries,
@@ -119,7 +119,7 @@ async function writeNode(
   for (const [at, descriptor] of descriptors.entries()) {
     const log = named[at] as PlannedLog;
     const directory = namedLogPath(path, log.id);
-    const founding = foundingOf(descriptor, cluster.clusterId);
+    const founding = initialIdentityOf(descriptor, cluster.clusterId);
     await restoreLog(options, log.contents, {
       path: directory,
       cluster: founding.cluster,

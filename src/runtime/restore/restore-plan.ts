@@ -19,7 +19,7 @@ import {
   NO_CONTENTS,
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
-import { keepingBoth } from "../rescue/topic-settings.ts";
+import { widestRetention } from "../rescue/topic-settings.ts";
 import { type BestCopy, findBestCopy } from "./best-copy.ts";
 import { omittedLogs } from "./omitted-logs.ts";
 import { readCopy } from "./read-copy.ts";
@@ -271,7 +271,7 @@ class Planner {
     if (found.every(({ id, isYounger }) => isYounger && !this.#current.has(id))) return [];
     const all = this.#mayBeNewest(found, chosen).map((log) => log.settings);
     const settings = all.reduce((own, other) =>
-      areSameSettings(own, other) ? own : keepingBoth(own, other),
+      areSameSettings(own, other) ? own : widestRetention(own, other),
     );
     const hasMergedSettings = all.some((one) => !areSameSettings(one, settings));
     const shared = { settings, hasMergedSettings };

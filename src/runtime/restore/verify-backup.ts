@@ -7,7 +7,7 @@ import {
   missingTexts,
 } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
-import { type Beginning, heldFrom, uncovered } from "../../storage/backup/coverage.ts";
+import { type CopyStart, heldFrom, uncovered } from "../../storage/backup/coverage.ts";
 import { type BackupPlace, readManifest } from "../../storage/backup/restore-log.ts";
 import { omittedLogs } from "./omitted-logs.ts";
 import { type Copy, readCopy } from "./read-copy.ts";
@@ -66,7 +66,7 @@ export async function whyIncomplete(
 async function derivedLogStart(
   place: BackupPlace,
   log: BackupLog,
-  beginning: Beginning,
+  beginning: CopyStart,
 ): Promise<number> {
   const first = heldFrom(beginning);
   // Only a trim moves the start of the compacted files.

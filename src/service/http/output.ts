@@ -126,7 +126,7 @@ function writeHead(response: ServerResponse, type: string): void {
  * Aborts a response so that the reader sees an error. It sends an invalid chunk, because Node's
  * `fetch` would take a closed connection for the normal end of the response.
  */
-export function breakOff({ chunkedEncoding, socket }: ServerResponse): void {
+export function abortResponse({ chunkedEncoding, socket }: ServerResponse): void {
   if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
   socket?.destroySoon();
 }

@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
-import { foreignSite, hostOf } from "../../common/address.ts";
+import { crossSiteRefusal, hostOf } from "../../common/address.ts";
 import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
-import { errorAbout, namingLog } from "../../common/log-hints.ts";
+import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
 import {
   checkLogName,
   DEFAULT_LOG,
@@ -32,7 +32,7 @@ import {
   meetsConditions,
   type RequestKind,
 } from "./headers.ts";
-import { breakOff, HEARTBEAT_MS, postponeEvents, SAFE_HEADERS } from "./output.ts";
+import { abortResponse, HEARTBEAT_MS, postponeEvents, SAFE_HEADERS } from "./output.ts";
 import { appendQueryOf, queryOf } from "./query.ts";
 import { serveRead } from "./read.ts";
 import { Relay, RELAYED } from "./relay.ts";
@@ -211,14 +211,14 @@ export class HttpRecords {
       throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
     }
     if (id !== DEFAULT_LOG.id) response.setHeader(LOG_ID_KEY, id);
-    return logs.of(id);
+    return logs.contextOf(id);
   }
 
   /** @throws LogError if the request may not be served */
   #admit({ log, request, response }: Exchange, connection: Connection): HttpCall {
     const { headers, method } = request;
     const { access, keep, maxRequests, scheme } = this.#options;
-    const foreign = foreignSite(headers, scheme, (name) => this.#isOwnName(name));
+    const foreign = crossSiteRefusal(headers, scheme, (name) => this.#isOwnName(name));
     if (foreign !== undefined)
       throw new LogError("PERMISSION_DENIED", foreign.message, {
         hint: "records are not for pages of other sites; ask the node by its address",
@@ -338,7 +338,7 @@ export class HttpRecords {
   async #refuse(exchange: Exchange, error: LogError): Promise<void> {
     const { log, request, response, upload } = exchange;
     // The client receives the records before the corrupt one, and the cause on its next request.
-    if (response.headersSent && error.code === "CORRUPT") return breakOff(response);
+    if (response.headersSent && error.code === "CORRUPT") return abortResponse(response);
     // If the response has begun, destroying it shows the client that it is incomplete.
     if (response.headersSent || response.destroyed) return void response.destroy();
     const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
@@ -347,7 +347,7 @@ export class HttpRecords {
     const message = withoutHint(shown);
     const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
     const facts = { outcome, actualOffset: error.actualOffset, ...written };
-    const answer = { code, message, hint: hint && namingLog(hint, named), ...facts };
+    const answer = { code, message, hint: hint && withLogFlag(hint, named), ...facts };
     if (upload !== undefined && !upload.mayRepeat(outcome)) {
       const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";
       const done = `${upload.written.records} records are appended; ${next}`;

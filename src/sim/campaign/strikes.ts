@@ -9,11 +9,11 @@ export const PAST_COLUMNS: readonly PastColumn[] = ["none", ...PAST_KINDS];
  * How often each kind of fault really struck, in clusters with each kind of past. A cluster with
  * several kinds of past counts for each of them.
  */
-export type Strikes = Readonly<Record<string, Row>>;
+export type FaultCounts = Readonly<Record<string, Row>>;
 type Row = Readonly<Record<PastColumn, number>>;
 
 /** Returns a row for every kind of the run's mix, so that one which never strikes is seen. */
-export function strikesOf({ options, past, strikes }: RunResult): Strikes {
+export function faultCountsOf({ options, past, strikes }: RunResult): FaultCounts {
   const columns: readonly PastColumn[] = past.length > 0 ? past : ["none"];
   return Object.fromEntries(
     parseMix(options.faults).kinds.map(({ name }) => [
@@ -23,7 +23,7 @@ export function strikesOf({ options, past, strikes }: RunResult): Strikes {
   );
 }
 
-export function addStrikes(one: Strikes, other: Strikes): Strikes {
+export function addFaultCounts(one: FaultCounts, other: FaultCounts): FaultCounts {
   const sum = { ...one };
   for (const [name, row] of Object.entries(other))
     sum[name] = rowOf((column) => (one[name]?.[column] ?? 0) + row[column]);
@@ -31,7 +31,7 @@ export function addStrikes(one: Strikes, other: Strikes): Strikes {
 }
 
 /** Returns the cells of a table, with the heading in the first row. */
-export function strikeTable(strikes: Strikes): readonly (readonly string[])[] {
+export function faultCountTable(strikes: FaultCounts): readonly (readonly string[])[] {
   const rows = Object.entries(strikes)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, row]) => [name, ...PAST_COLUMNS.map((column) => String(row[column]))]);

@@ -3,7 +3,7 @@ import { outcomeOf } from "../checkers/index.ts";
 import { replayLine } from "../options.ts";
 import { RARE_STATE_NAMES, type RareState } from "../rare-states/list.ts";
 import type { RunResult } from "../run.ts";
-import { addStrikes, type Strikes, strikesOf } from "./strikes.ts";
+import { addFaultCounts, type FaultCounts, faultCountsOf } from "./strikes.ts";
 
 /** A run that violated a check, and the command that repeats it. */
 export interface Failure extends CheckLabel {
@@ -38,7 +38,7 @@ export interface Summary {
   readonly reads: number;
   readonly rareStates: Readonly<Record<string, number>>;
   readonly faults: Readonly<Record<string, number>>;
-  readonly strikes: Strikes;
+  readonly strikes: FaultCounts;
   readonly failures: readonly Failure[];
   readonly halts: readonly DocumentedHalt[];
   readonly unchecked: readonly Unchecked[];
@@ -76,7 +76,7 @@ export function summaryOf(result: RunResult): Summary {
     reads: record.reads.filter(({ answer }) => answer !== undefined).length,
     rareStates,
     faults,
-    strikes: strikesOf(result),
+    strikes: faultCountsOf(result),
     failures:
       first === undefined
         ? []
@@ -104,7 +104,7 @@ export function addUp(one: Summary, other: Summary): Summary {
     reads: one.reads + other.reads,
     rareStates: addCounts(one.rareStates, other.rareStates),
     faults: addCounts(one.faults, other.faults),
-    strikes: addStrikes(one.strikes, other.strikes),
+    strikes: addFaultCounts(one.strikes, other.strikes),
     failures: bySeed([...one.failures, ...other.failures]),
     halts: bySeed([...one.halts, ...other.halts]),
     unchecked: bySeed([...one.unchecked, ...other.unchecked]),

@@ -1,8 +1,8 @@
 import type { TraceEventName } from "../../common/trace.ts";
-import type { Excuse } from "../observations/fault-kinds.ts";
+import type { Exemption } from "../observations/fault-kinds.ts";
 import type { Bounded, LogSize, RunRecord, TrimSeen } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
-import { isExcused } from "./excuses.ts";
+import { isExempt } from "./excuses.ts";
 import { leaderships } from "./leaders.ts";
 
 export const bounds = defineCheck({
@@ -70,10 +70,10 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
     const { kind, reason, index } = facts;
     // The check `members` decides whether the node was really removed.
     if (kind === "removed") continue;
-    const excuses: readonly Excuse[] =
+    const excuses: readonly Exemption[] =
       event === "node.halted" ? excusesForHalt(kind, reason) : ["corruption"];
     const excused =
-      faults === undefined || excuses.some((excuse) => isExcused(faults, excuse, node, time));
+      faults === undefined || excuses.some((excuse) => isExempt(faults, excuse, node, time));
     if (kind !== "invariant" && excused) continue;
     const corrupt = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
     const what =
@@ -85,8 +85,8 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
 }
 
 /** Returns the excuses that each explain a halt. */
-function excusesForHalt(kind: unknown, reason: unknown): readonly Excuse[] {
-  const excuses: Excuse[] = ["any halt"];
+function excusesForHalt(kind: unknown, reason: unknown): readonly Exemption[] {
+  const excuses: Exemption[] = ["any halt"];
   if (kind === "io") excuses.push("I/O halt");
   if (String(reason).includes("ENOSPC")) excuses.push("ENOSPC halt");
   return excuses;

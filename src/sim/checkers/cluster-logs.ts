@@ -1,4 +1,4 @@
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { LogTerms } from "../../raft/index.ts";
@@ -15,7 +15,7 @@ export function factOf({ facts }: TraceEvent, name: string): number | undefined 
 export class ClusterLogs {
   readonly #logs = new Map<NodeId, NodeLog>();
 
-  of(node: NodeId): NodeLog {
+  forNode(node: NodeId): NodeLog {
     const known = this.#logs.get(node);
     if (known !== undefined) return known;
     const log = new NodeLog();
@@ -30,15 +30,15 @@ export class ClusterLogs {
       const last = factOf(event, "last");
       const ofTerm = factOf(event, "ofTerm");
       if (first !== undefined && last !== undefined && ofTerm !== undefined)
-        this.of(event.node).append(first, last, ofTerm);
+        this.forNode(event.node).append(first, last, ofTerm);
     } else if (event.event === "log.truncated") {
       const from = factOf(event, "from");
-      if (from !== undefined) this.of(event.node).cut(from);
+      if (from !== undefined) this.forNode(event.node).cut(from);
     } else if (event.event === "snapshot.installed") {
-      if (event.facts["keepSuffix"] !== true) this.of(event.node).opened(behind(event));
+      if (event.facts["keepSuffix"] !== true) this.forNode(event.node).opened(behind(event));
     } else if (event.event === "log.opened") {
       const { terms } = event.facts;
-      if (typeof terms === "string") this.of(event.node).opened(parseTermRuns(terms));
+      if (typeof terms === "string") this.forNode(event.node).opened(parseTermRuns(terms));
     }
   }
 }
@@ -136,7 +136,7 @@ export class NodeLog {
    * Returns the position of the last run that begins at or before `index`, or -1 if there is none.
    */
   #runAt(index: number): number {
-    return countHolding(this.#runs.length, (at) => (this.#runs[at]?.first ?? 0) <= index) - 1;
+    return partitionPoint(this.#runs.length, (at) => (this.#runs[at]?.first ?? 0) <= index) - 1;
   }
 }
 

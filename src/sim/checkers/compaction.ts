@@ -1,4 +1,4 @@
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import type { ReadLog, ReadOperation, RunRecord } from "../observations/history.ts";
 import { TOMBSTONES_STAY_MS } from "../options.ts";
 import { defineCheck, type Findings, type ViolationFacts } from "./check.ts";
@@ -193,7 +193,7 @@ function newestOf(log: ReadLog, keyed: KeyedRecords): Newest[1] {
 }
 
 function firstFrom(records: readonly KeyedRecord[], from: number): number {
-  return countHolding(records.length, (at) => (records[at]?.offset ?? 0) < from);
+  return partitionPoint(records.length, (at) => (records[at]?.offset ?? 0) < from);
 }
 
 /** A record that is known to have been in the log. */

@@ -58,8 +58,8 @@ function checkVoter(
   const nodes = [nodeId, leader.nodeId];
   if (voter.acknowledges)
     found.add(`${nodeId} acknowledges appends beside its leader ${leader.nodeId}`, { nodes });
-  const ofLeader = logs.of(leader.nodeId);
-  const terms = [logs.of(nodeId).termAt(index), ofLeader.termAt(index)];
+  const ofLeader = logs.forNode(leader.nodeId);
+  const terms = [logs.forNode(nodeId).termAt(index), ofLeader.termAt(index)];
   const differs = !terms.includes(undefined) && terms[0] !== terms[1];
   if ((differs || index > ofLeader.lastIndex) && !voter.reportsProblem && !leader.reportsProblem)
     found.add(

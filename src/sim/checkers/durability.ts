@@ -3,7 +3,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { ClusterLogs, factOf, type NodeLog, withoutLogTrace } from "./cluster-logs.ts";
-import { isExcused } from "./excuses.ts";
+import { isExempt } from "./excuses.ts";
 import { isMajority, MemberLogs, type SeenMembers } from "./members.ts";
 
 /** Finds every acknowledgement that came too early, even if no power loss followed. */
@@ -38,15 +38,15 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
     logs.follow(event);
     members.follow(event);
     const { node } = event;
-    if (event.event === "members.changed") disks.changed(members.of(node), event.time);
+    if (event.event === "members.changed") disks.changed(members.forNode(node), event.time);
     if (!synced.has(node)) synced.set(node, new SyncedEntries());
     if (event.event === "peer.forgot") forgetful.add(inItsTerm(event, event.facts["peer"]));
     if (SYNCING.has(event.event) && !disks.isWiped(node, event.time))
-      followSyncs(event, synced.get(node), logs.of(node), faults, found);
+      followSyncs(event, synced.get(node), logs.forNode(node), faults, found);
     if (event.event !== "append.acknowledged") continue;
     const index = factOf(event, "upTo");
     if (index === undefined) continue;
-    const term = factOf(event, "ofTerm") ?? logs.of(node).termAt(index);
+    const term = factOf(event, "ofTerm") ?? logs.forNode(node).termAt(index);
     if (term === undefined) continue;
     const counts = (peer: NodeId) => forgetful.size === 0 || !forgetful.has(inItsTerm(event, peer));
     const holds = (peer: NodeId) => counts(peer) && synced.get(peer)?.has(index, term) === true;
@@ -80,7 +80,7 @@ function followSyncs(
   const term = log.termAt(before) ?? termUpTo;
   if (log.lastIndex >= before && term >= termUpTo) return;
   if ((log.termAt(log.lastIndex) ?? 0) > lastTerm) return;
-  if (typeof event.facts["terms"] !== "string" || isExcused(faults, "lost entries", node, time))
+  if (typeof event.facts["terms"] !== "string" || isExempt(faults, "lost entries", node, time))
     return;
   const what =
     log.lastIndex < before
@@ -122,7 +122,7 @@ function checkForgotten({ trace, faults = [] }: RunRecord, found: Findings): voi
         : `${peer} lacks what it acknowledged, up to entry ${matchIndex}`;
     const hasLostLog = ({ atMs, wipedLog }: Fault) => atMs <= time && wipedLog?.nodeId === peer;
     if (event === "disk.forgot" && faults.some(hasLostLog)) continue;
-    if (!isExcused(faults, "lost entries", peer, time))
+    if (!isExempt(faults, "lost entries", peer, time))
       found.add(message, { timeMs: time, nodes: [peer] });
   }
 }

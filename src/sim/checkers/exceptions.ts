@@ -1,5 +1,5 @@
 import { defineCheck } from "./check.ts";
-import { isExcused } from "./excuses.ts";
+import { isExempt } from "./excuses.ts";
 
 export const exceptions = defineCheck({
   name: "exceptions",
@@ -12,7 +12,7 @@ export const exceptions = defineCheck({
       const exception = facts["stack"] ?? facts["error"];
       // An injected read error in a compacted file makes the node report a `FatalError` as
       // unexpected. That is correct behaviour.
-      if (facts["error"] === "FatalError" && isExcused(faults, "failed read", node, time)) continue;
+      if (facts["error"] === "FatalError" && isExempt(faults, "failed read", node, time)) continue;
       found.add(`${node} met an unexpected ${exception}`, { timeMs: time, nodes: [node] });
     }
   },

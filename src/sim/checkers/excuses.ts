@@ -1,24 +1,24 @@
 import { unreachable } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
-import { type Excuse, EXCUSES } from "../observations/fault-kinds.ts";
+import { type Exemption, EXEMPTIONS } from "../observations/fault-kinds.ts";
 import type { Fault } from "../observations/history.ts";
 
 /** Whether a fault that has begun by `timeMs` explains this behaviour of the node. */
-export function isExcused(
+export function isExempt(
   faults: readonly Fault[],
-  excuse: Excuse,
+  excuse: Exemption,
   node: NodeId,
   timeMs: number,
 ): boolean {
   return faults.some((fault) => {
-    const ofKind: readonly Excuse[] = EXCUSES[fault.kind];
+    const ofKind: readonly Exemption[] = EXEMPTIONS[fault.kind];
     const isInTime = fault.atMs <= timeMs && timeMs <= (fault.excusesUntilMs ?? Infinity);
     return isInTime && ofKind.includes(excuse) && nodesOf(fault, excuse).includes(node);
   });
 }
 
 /** Returns the nodes that get the excuse. A fault may stop other nodes too, to reach its aim. */
-function nodesOf(fault: Fault, excuse: Excuse): readonly NodeId[] {
+function nodesOf(fault: Fault, excuse: Exemption): readonly NodeId[] {
   const { mayHalt = [], stopped = [], target, wentBack = [], wiped = [] } = fault;
   switch (excuse) {
     case "ENOSPC halt":

@@ -49,7 +49,7 @@ export const leaderAppendOnly = defineCheck({
       const { node, term, time } = event;
       const led = leading.get(node);
       const first = factOf(event, "first");
-      const { lastIndex } = logs.of(node);
+      const { lastIndex } = logs.forNode(node);
       const overwrites =
         event.event === "entry.appended" && first !== undefined && first <= lastIndex;
       if (event.event === "leader.repairing") repairing.add(node);
@@ -134,7 +134,7 @@ function historyOf({ trace }: RunRecord): {
     logs.follow(event);
     const { node, term, time } = event;
     if (event.event === "election.won")
-      elected.push({ node, term, timeMs: time, log: logs.of(node).copy() });
+      elected.push({ node, term, timeMs: time, log: logs.forNode(node).copy() });
     if (event.event !== "entry.committed") continue;
     const [index, ofTerm] = [factOf(event, "index"), factOf(event, "ofTerm")];
     if (index === undefined || ofTerm === undefined) continue;
@@ -176,7 +176,7 @@ function checkLogs({ trace }: RunRecord, begins: Map<number, Beginning>, found: 
     logs.follow(event);
     if (event.event !== "entry.appended" && event.event !== "log.opened") continue;
     const { node } = event;
-    const log = logs.of(node);
+    const log = logs.forNode(node);
     for (const { term, first } of log.runs(factOf(event, "first") ?? 1, log.lastIndex)) {
       const preceding = first === 1 ? 0 : log.termAt(first - 1);
       if (preceding === term || preceding === undefined) continue;
@@ -254,7 +254,7 @@ function checkApplied({ trace }: RunRecord, found: Findings): void {
     if (event.event !== "entry.committed" && event.event !== "entry.applied") continue;
     const [index, ofTerm] = [factOf(event, "index"), factOf(event, "ofTerm")];
     if (index !== undefined && ofTerm !== undefined)
-      agree(agreed, event, { index, ofTerm, log: logs.of(event.node) }, found);
+      agree(agreed, event, { index, ofTerm, log: logs.forNode(event.node) }, found);
   }
 }
 

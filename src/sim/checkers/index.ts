@@ -25,7 +25,7 @@ import { newestOfKey, realTime } from "./real-time.ts";
 import { members } from "./members.ts";
 import { catalogue, logMembers, ownLog, titleOf } from "./named-logs.ts";
 import { conditions, names } from "./cursors.ts";
-import { delivery, finishedWork, imports, rightCluster, surprises } from "./programs.ts";
+import { delivery, finishedWork, imports, rightCluster, unexpectedErrors } from "./programs.ts";
 import { attempts, keyOrder, noLostJob, oneResult } from "./queues.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
 import { liveness, promptness, refusals, stability } from "./stability.ts";
@@ -140,7 +140,7 @@ export const ALL_CHECKS: readonly Check[] = [
   imports,
   finishedWork,
   rightCluster,
-  surprises,
+  unexpectedErrors,
   ownLog,
   catalogue,
   logMembers,

@@ -3,7 +3,7 @@
 import { QUEUE_ID_BASE } from "../../common/frame.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type {
-  Closing,
+  CloseReason,
   Deal,
   Holder,
   QueueSettings,
@@ -12,7 +12,7 @@ import type {
 import type { CommittedEntry, QueuesRecord, SeenRecord } from "../observations/queues-record.ts";
 
 /** A period in which one worker held a job. */
-export interface Turn {
+export interface JobLease {
   readonly attempt: number;
   readonly holder: Holder;
   /** True if the worker had to append the dead letter, and not to run the job. */
@@ -26,7 +26,7 @@ export interface Turn {
 export interface JobRelease extends Release {
   readonly entry: CommittedEntry;
   /** The turn that the entry ended, if a worker held the job. */
-  readonly turn: Turn | undefined;
+  readonly turn: JobLease | undefined;
   /**
    * True if the queue parked the job (set it aside for an operator) as soon as it read the job's
    * record, because the record asks for an invalid start time.
@@ -36,9 +36,9 @@ export interface JobRelease extends Release {
 
 export interface JobHistory {
   readonly offset: number;
-  readonly turns: Turn[];
+  readonly turns: JobLease[];
   readonly releases: JobRelease[];
-  closed?: { readonly how: Closing; readonly entry: CommittedEntry };
+  closed?: { readonly how: CloseReason; readonly entry: CommittedEntry };
 }
 
 export interface QueueHistory {
@@ -118,7 +118,7 @@ function replayDeal(queue: QueueHistory, deal: Deal, entry: CommittedEntry): voi
     misfits.push(`entry ${entry.index} ${verb} job ${offset}, which is not open`);
     return [];
   };
-  for (const [how, offsets] of Object.entries(deal.close) as [Closing, readonly number[]][])
+  for (const [how, offsets] of Object.entries(deal.close) as [CloseReason, readonly number[]][])
     for (const job of offsets.flatMap((offset) => openJob(offset, "closes")))
       close(job, how, entry);
   for (const release of deal.release)
@@ -160,13 +160,13 @@ function give(queue: QueueHistory, job: JobHistory, holder: Holder, given: Commi
   job.turns.push({ attempt, holder, buries, given });
 }
 
-function close(job: JobHistory, how: Closing, entry: CommittedEntry): void {
+function close(job: JobHistory, how: CloseReason, entry: CommittedEntry): void {
   endTurn(job, entry);
   job.closed = { how, entry };
 }
 
 /** Ends the turn of the worker that holds the job, and returns it. */
-function endTurn({ turns }: JobHistory, entry: CommittedEntry): Turn | undefined {
+function endTurn({ turns }: JobHistory, entry: CommittedEntry): JobLease | undefined {
   const turn = turns.at(-1);
   if (turn === undefined || turn.ended !== undefined) return undefined;
   turn.ended = entry;

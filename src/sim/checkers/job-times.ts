@@ -1,6 +1,6 @@
 import type { CommittedEntry } from "../observations/queues-record.ts";
 import type { JobHistory } from "./job-histories.ts";
-import { defineQueueCheck, type Judged, runOf } from "./queues.ts";
+import { defineQueueCheck, type CheckedQueue, runOf } from "./queues.ts";
 
 /** The tolerance for comparing times, because timestamps are rounded to milliseconds. */
 const ROUNDING_MS = 2;
@@ -27,7 +27,7 @@ export const jobTimes = defineQueueCheck(
   },
 );
 
-function checkRunAt(judged: Judged, { offset, releases, turns }: JobHistory): void {
+function checkRunAt(judged: CheckedQueue, { offset, releases, turns }: JobHistory): void {
   const { add, queue } = judged;
   const { committedMs = 0, runAt = 0 } = queue.source[offset] ?? {};
   const [[release], [turn]] = [releases, turns];
@@ -42,7 +42,7 @@ function checkRunAt(judged: Judged, { offset, releases, turns }: JobHistory): vo
     add(`entry ${index} deals job ${offset} ${runAt - timestamp} ms before its time`, offset);
 }
 
-function checkDelays(judged: Judged, { offset, releases, turns }: JobHistory): void {
+function checkDelays(judged: CheckedQueue, { offset, releases, turns }: JobHistory): void {
   const { add } = judged;
   let faults = 0;
   for (const { crashes, delayMs, error, failures, turn } of releases) {
@@ -60,7 +60,7 @@ function checkDelays(judged: Judged, { offset, releases, turns }: JobHistory): v
   }
 }
 
-function checkPace(judged: Judged): void {
+function checkPace(judged: CheckedQueue): void {
   const { add, queue } = judged;
   const turns = [...queue.jobs.values()].flatMap((job) => job.turns);
   const starts = turns.filter(({ buries }) => !buries).map(({ given }) => given);
@@ -84,7 +84,7 @@ function checkPace(judged: Judged): void {
  * value counts.
  */
 function isSooner(
-  judged: Judged,
+  judged: CheckedQueue,
   first: CommittedEntry,
   last: CommittedEntry,
   ms: number,
@@ -102,6 +102,6 @@ function isSooner(
  * Whether a clock jumped in this period. After a jump back, a job that started on time may seem to
  * have started early.
  */
-function hasJumped({ record }: Judged, fromMs: number, untilMs: number): boolean {
+function hasJumped({ record }: CheckedQueue, fromMs: number, untilMs: number): boolean {
   return record.jumpsMs.some((jumpMs) => jumpMs >= fromMs && jumpMs <= untilMs);
 }

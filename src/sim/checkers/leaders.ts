@@ -3,7 +3,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
-import { isExcused } from "./excuses.ts";
+import { isExempt } from "./excuses.ts";
 
 export const oneLeader = defineCheck({
   name: "one-leader",
@@ -70,7 +70,7 @@ function checkProgress(
     const incarnation = factOf(traced, "incarnation") ?? before?.incarnation;
     const earlier = before?.incarnation;
     // A node that lost its hard state begins again as a non-voter.
-    const corrupt = isExcused(faults, "lost hard state", node, time);
+    const corrupt = isExempt(faults, "lost hard state", node, time);
     if (earlier !== undefined && incarnation !== undefined && incarnation <= earlier && !corrupt)
       reportFall("incarnation", earlier, incarnation);
     processes.set(node, { incarnation, term, committed: 0, applied: 0 });

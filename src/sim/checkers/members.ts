@@ -3,7 +3,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
-import { isExcused } from "./excuses.ts";
+import { isExempt } from "./excuses.ts";
 import { LEADERSHIP_ENDS } from "./leaders.ts";
 
 /** The members that one entry of the log names, as a node traced them. */
@@ -38,7 +38,7 @@ export class MemberLogs {
     this.#logs.set(node, [...before, seen]);
   }
 
-  of(node: NodeId): SeenMembers {
+  forNode(node: NodeId): SeenMembers {
     return this.#log(node).at(-1) ?? this.#founding;
   }
 
@@ -85,9 +85,9 @@ export function memberChanges({ nodes, trace }: RunRecord): readonly MembersSinc
   const changes: MembersSince[] = [];
   for (const event of trace) {
     if (event.event !== "members.changed" && event.event !== "log.opened") continue;
-    const before = logs.of(event.node);
+    const before = logs.forNode(event.node);
     logs.follow(event);
-    const after = logs.of(event.node);
+    const after = logs.forNode(event.node);
     if (after !== before) changes.push({ ...after, node: event.node, fromMs: event.time });
   }
   return changes;
@@ -118,7 +118,7 @@ export const members = defineCheck({
       const { node, time, facts } = event;
       if (event.event === "election.won") {
         leading.add(node);
-        checkWinner(logs.of(node), committed.get(node) ?? 0, event, found);
+        checkWinner(logs.forNode(node), committed.get(node) ?? 0, event, found);
       } else if (LEADERSHIP_ENDS.has(event.event)) leading.delete(node);
       if (event.event === "node.started") committed.delete(node);
       if (
@@ -132,12 +132,12 @@ export const members = defineCheck({
         });
       if (event.event === "entry.committed") {
         committed.set(node, factOf(event, "index") ?? 0);
-        removals.committed(logs.of(node), event);
+        removals.committed(logs.forNode(node), event);
       }
-      const before = logs.of(node);
+      const before = logs.forNode(node);
       logs.follow(event);
       if (event.event !== "members.changed") continue;
-      const after = logs.of(node);
+      const after = logs.forNode(node);
       removals.named(after);
       if (!leading.has(node)) continue;
       if (after.index <= before.index) continue;
@@ -206,7 +206,7 @@ class Removals {
   mayEnd(node: NodeId, atMs: number): boolean {
     const { index = 0, timeMs = 0 } = this.#present.get(node) ?? {};
     const since = this.#faults.filter((fault) => fault.atMs >= timeMs);
-    const knownIndex = isExcused(since, "lost entries", node, atMs) ? 0 : index;
+    const knownIndex = isExempt(since, "lost entries", node, atMs) ? 0 : index;
     return (this.#absentAt.get(node) ?? 0) > knownIndex;
   }
 }

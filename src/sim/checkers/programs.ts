@@ -166,7 +166,7 @@ export const rightCluster = defineCheck({
   },
 });
 
-export const surprises = defineCheck({
+export const unexpectedErrors = defineCheck({
   name: "errors",
   id: "K34 errors",
   sentence:

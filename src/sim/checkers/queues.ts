@@ -1,5 +1,5 @@
 import { isDefaultLog } from "../../common/log-id.ts";
-import type { Closing } from "../../statemachine/queue-controls.ts";
+import type { CloseReason } from "../../statemachine/queue-controls.ts";
 import type {
   CommittedEntry,
   JobRun,
@@ -15,11 +15,11 @@ import {
   type JobRelease,
   type QueueHistory,
   queueHistories,
-  type Turn,
+  type JobLease,
 } from "./job-histories.ts";
 
 /** One queue, with everything that a check needs to judge it. */
-export interface Judged {
+export interface CheckedQueue {
   readonly queue: QueueHistory;
   readonly record: QueuesRecord;
   readonly maxAttempts: number;
@@ -31,7 +31,7 @@ export interface Judged {
 
 export function defineQueueCheck(
   label: Pick<Check, "id" | "name" | "sentence">,
-  checkQueue: (judged: Judged) => void,
+  checkQueue: (judged: CheckedQueue) => void,
 ): Check {
   return defineCheck({
     ...label,
@@ -52,16 +52,16 @@ export function defineQueueCheck(
 }
 
 export function runOf(
-  { runs }: Judged,
+  { runs }: CheckedQueue,
   offset: number,
-  turn: Turn | undefined,
+  turn: JobLease | undefined,
 ): JobRun | undefined {
   if (turn === undefined || turn.buries) return undefined;
   return runs.find((run) => run.offset === offset && run.attempt === turn.attempt);
 }
 
 /** Returns the operator's requests of one kind that were made until `untilMs`. */
-function ordersOf({ queue, record }: Judged, kind: QueueOrder["kind"], untilMs: number) {
+function ordersOf({ queue, record }: CheckedQueue, kind: QueueOrder["kind"], untilMs: number) {
   return record.orders.filter(
     (order) => order.kind === kind && order.logId === queue.logId && order.invokedMs <= untilMs,
   );
@@ -136,8 +136,8 @@ export const attempts = defineQueueCheck(
   },
 );
 
-function checkRuns({ add, queue, runs }: Judged): void {
-  const seen = new Set<Turn>();
+function checkRuns({ add, queue, runs }: CheckedQueue): void {
+  const seen = new Set<JobLease>();
   for (const { attempt, beganMs, name, offset, workerId } of runs) {
     const what = `worker ${workerId} ran attempt ${attempt} of job ${offset} at ${beganMs} ms`;
     const turn = queue.jobs.get(offset)?.turns.find((one) => one.attempt === attempt);
@@ -163,7 +163,7 @@ interface Tries {
 }
 
 /** Checks that a job is declared dead when it has used up its attempts, and only then. */
-function checkReleases(judged: Judged, { offset, releases }: JobHistory): void {
+function checkReleases(judged: CheckedQueue, { offset, releases }: JobHistory): void {
   let tries: Tries = { turns: 0, failed: 0, counted: 0 };
   let wasDead = false;
   for (const release of releases) {
@@ -185,7 +185,7 @@ function checkReleases(judged: Judged, { offset, releases }: JobHistory): void {
 }
 
 function mistakeIn(
-  judged: Judged,
+  judged: CheckedQueue,
   release: JobRelease,
   { counted, failed, turns }: Tries,
   wasDead: boolean,
@@ -206,13 +206,13 @@ function mistakeIn(
   return `job ${offset} gets another attempt after ${failures} failures`;
 }
 
-function isOverdue({ record }: Judged, { entry, turn }: JobRelease): boolean {
+function isOverdue({ record }: CheckedQueue, { entry, turn }: JobRelease): boolean {
   return turn !== undefined && entry.timeMs - turn.given.timeMs >= record.jobTimeoutMs;
 }
 
 /** Returns true if the worker ran no other job when the entry took this one from it. */
-function ranAlone(judged: Judged, turn: Turn | undefined, { index }: CommittedEntry): boolean {
-  const isBeside = (other: Turn, offset: number): boolean => {
+function ranAlone(judged: CheckedQueue, turn: JobLease | undefined, { index }: CommittedEntry): boolean {
+  const isBeside = (other: JobLease, offset: number): boolean => {
     if (other === turn || other.holder.id !== turn?.holder.id) return false;
     if (other.given.index >= index || (other.ended?.index ?? index) < index) return false;
     const run = runOf(judged, offset, other);
@@ -226,7 +226,7 @@ function isMeant({ offsets }: QueueOrder, offset: number): boolean {
   return offsets?.includes(offset) ?? true;
 }
 
-function checkCalm({ add, record: { calm }, runs }: Judged): void {
+function checkCalm({ add, record: { calm }, runs }: CheckedQueue): void {
   const done = new Set<number>();
   for (const { beganMs, offset } of runs) {
     if (calm === undefined || beganMs < calm.fromMs) continue;
@@ -267,11 +267,11 @@ export const noLostJob = defineQueueCheck(
 /** The cause that a way of closing a job needs. */
 interface Cause {
   /** Returns true if the cause existed at the time when the job was closed. */
-  readonly is: (judged: Judged, job: JobHistory, closedMs: number) => boolean;
+  readonly is: (judged: CheckedQueue, job: JobHistory, closedMs: number) => boolean;
   readonly lacking: string;
 }
 
-const CAUSES: Readonly<Record<Closing, Cause>> = {
+const CAUSES: Readonly<Record<CloseReason, Cause>> = {
   finished: {
     lacking: "finished, and its last attempt has not returned",
     is(judged, { closed, offset, turns }, closedMs) {

@@ -3,7 +3,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault, Recovery, Refusal, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
-import { isExcused } from "./excuses.ts";
+import { isExempt } from "./excuses.ts";
 import { leaderships } from "./leaders.ts";
 import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 
@@ -83,7 +83,7 @@ function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boole
   const recent = faults.filter(
     ({ untilMs = Infinity }) => untilMs <= atMs && atMs - untilMs < AFTER_DELAY.forMs,
   );
-  return isExcused(recent, "late step-down", node, atMs);
+  return isExempt(recent, "late step-down", node, atMs);
 }
 
 /** Checks the number of elections, including elections without a winner (thesis 9.6). */
@@ -173,7 +173,7 @@ function heardSince(
   atMs: number,
 ): number {
   let sinceMs = atMs;
-  const { electorates } = voters.of(leader, atMs);
+  const { electorates } = voters.forNode(leader, atMs);
   const nodes = electorates.flat();
   let hearing: readonly NodeId[] = nodes;
   for (const stretch of time.toReversed()) {
@@ -381,7 +381,7 @@ class VotersByTime {
     this.changedMs = this.#changes.map(({ fromMs }) => fromMs);
   }
 
-  of(node: NodeId, timeMs: number): Pick<MembersSince, "electorates"> {
+  forNode(node: NodeId, timeMs: number): Pick<MembersSince, "electorates"> {
     const last = this.#changes.findLast((one) => one.node === node && one.fromMs <= timeMs);
     return last ?? { electorates: [this.#founders] };
   }
@@ -397,7 +397,7 @@ class VotersByTime {
 
   /** Whether the leader is connected with a majority. */
   hearEachOther(leader: NodeId, stretch: Stretch): boolean {
-    const members = this.of(leader, stretch.fromMs);
+    const members = this.forNode(leader, stretch.fromMs);
     const heard = reaches(leader, members.electorates.flat(), stretch);
     return isMajority(members, (voter) => heard.includes(voter));
   }

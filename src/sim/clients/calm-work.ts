@@ -6,7 +6,7 @@ import { isDefaultLog } from "../../common/log-id.ts";
 import type { QueueInfo } from "../../wire/answers/queue-info.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { Fault } from "../observations/history.ts";
-import type { CalmWork } from "../observations/queues-record.ts";
+import type { DrainWork } from "../observations/queues-record.ts";
 import type { Appender } from "./appender.ts";
 import type { Operations } from "./operations.ts";
 import type { Run } from "./program.ts";
@@ -28,7 +28,7 @@ const CALM_WORK_MS = 20_000;
  * The work after the faults. Two workers whose handlers always succeed do all jobs, including the
  * parked and delayed ones. Meanwhile the leader of the queue's log hands over.
  */
-export class CalmWorkers {
+export class DrainWorkers {
   /** The time within which the workers must finish all jobs. */
   readonly limitMs: number;
   readonly #work: QueueWork;
@@ -46,7 +46,7 @@ export class CalmWorkers {
     this.limitMs = CALM_WORK_MS + work.source.backlogMs;
   }
 
-  get record(): CalmWork {
+  get record(): DrainWork {
     const { id: logId } = this.#home.log;
     return { logId, fromMs: this.#fromMs, sourceEnd: this.#sourceEnd, errors: this.#errors };
   }

@@ -46,7 +46,7 @@ export class GroupResults {
     this.#random = operations.simulation.fork();
   }
 
-  of(offset: number): Result {
+  resultAt(offset: number): Result {
     const known = this.#results.get(offset);
     if (known !== undefined) return known;
     const drawn = drawBatch(this.client, offset, this.#random, this.#operations.keys);
@@ -108,7 +108,7 @@ export class Processor extends Program {
     commit: Processed,
   ): Promise<void> {
     const { operations } = this;
-    const results = inputs.map(({ offset }) => this.#results.of(offset));
+    const results = inputs.map(({ offset }) => this.#results.resultAt(offset));
     try {
       const acks = await group.append(
         results.flatMap(({ drawn }) => drawn.inputs),

@@ -25,7 +25,7 @@ export const KEEPING_SETTINGS = {
 } as const;
 
 /** Creates and deletes named logs, and checks that no node reports an existing log as missing. */
-export class LogKeeper extends Program {
+export class LogAdminClient extends Program {
   readonly #calls = new SingleCalls(this.operations.simulation, DEFAULT_LOG.id);
 
   protected async main(run: Run): Promise<void> {

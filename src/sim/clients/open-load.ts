@@ -2,7 +2,7 @@ import type { Log } from "../../client/log.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
-import type { Excess, LoadCall } from "../observations/overload-record.ts";
+import type { OverloadKind, LoadCall } from "../observations/overload-record.ts";
 import { drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 import { append, type SteadyProgram, type SteadyRun } from "./steady-programs.ts";
@@ -59,7 +59,7 @@ export class OpenLoad {
   };
 
   /** Returns a program that overloads the cluster with extra calls until `signal` aborts. */
-  excess(kind: Excess, signal: AbortSignal): SteadyProgram {
+  excess(kind: OverloadKind, signal: AbortSignal): SteadyProgram {
     const { callsPerSecond, timeoutMs } = this.#plan;
     const limitsMs = kind === "burst" ? [timeoutMs] : IMPATIENT_LIMITS_MS;
     return (run) =>

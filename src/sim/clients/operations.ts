@@ -5,7 +5,7 @@ import type {
   KeyRead,
   ReadOperation,
   RunRecord,
-  TrimOrder,
+  TrimCommand,
 } from "../observations/history.ts";
 import type { ProgramsRecord } from "../observations/programs-record.ts";
 import type { ClientEvent } from "../rare-states/list.ts";
@@ -27,7 +27,7 @@ export class Operations {
   readonly reads: ReadOperation[] = [];
   readonly keyReads: KeyRead[] = [];
   /** All trims that an operator has requested, successful or not. */
-  readonly trims: TrimOrder[] = [];
+  readonly trims: TrimCommand[] = [];
   readonly programs: ProgramsRecord = { deliveries: [], imports: [], printed: [], surprises: [] };
   /** Receives every client event that the run counts. */
   report: (event: ClientEvent) => void = () => undefined;

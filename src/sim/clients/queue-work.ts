@@ -5,7 +5,7 @@ import type { Deal } from "../../statemachine/queue-controls.ts";
 import { CommittedLog } from "../observations/committed-log.ts";
 import type { AppendOperation } from "../observations/history.ts";
 import type {
-  CalmWork,
+  DrainWork,
   CommittedEntry,
   JobRun,
   QueueOrder,
@@ -103,7 +103,7 @@ export class QueueWork {
     return drawn;
   }
 
-  record(calm: CalmWork | undefined): QueuesRecord {
+  record(calm: DrainWork | undefined): QueuesRecord {
     const { maxAttempts, orders, runs } = this;
     return {
       logs: this.#logs,

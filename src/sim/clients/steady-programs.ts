@@ -121,7 +121,7 @@ export const consume: SteadyProgram = async ({ log, name, operations, signal, st
   for await (const batch of group.batches()) {
     const input = batch.findLast((record) => nameOfRead(record).includes(STEADY_WRITER));
     if (input === undefined) continue;
-    const { drawn, operation } = results.of(input.offset);
+    const { drawn, operation } = results.resultAt(input.offset);
     try {
       const [first] = await group.append(drawn.inputs, { commit: batch });
       const { offset } = first as AppendAck;

@@ -125,7 +125,7 @@ const WRONG_TIME_SHARE = 0.15;
  * Appends jobs with a start time in the future. It writes the record header with that time
  * directly, because the producer's option for it refuses a delay longer than the log's retention.
  */
-export class LaterWriter extends QueueProgram {
+export class DelayedJobWriter extends QueueProgram {
   #batches = 0;
 
   protected async main(run: Run): Promise<void> {

@@ -10,14 +10,14 @@ import { Importer, Printer } from "./commands.ts";
 import { ConditionalWriter } from "./conditional-writer.ts";
 import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME } from "./groups.ts";
 import { HistoryClient, IndexSwitch } from "./histories.ts";
-import { LogKeeper } from "./log-keeper.ts";
+import { LogAdminClient } from "./log-keeper.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
 import { QueueWork } from "./queue-work.ts";
 import { Reader } from "./reader.ts";
 import { Follower, KeyClient, SessionClient } from "./readers.ts";
 import { SingleCalls } from "./single-calls.ts";
-import { JobWorker, LaterWriter, QueueOperator } from "./workers.ts";
+import { JobWorker, DelayedJobWriter, QueueOperator } from "./workers.ts";
 import { NamedWriter, PlainWriter, QuietWriter } from "./writers.ts";
 
 /** The fraction of the clients' messages that are delayed for seconds. */
@@ -61,7 +61,7 @@ export class Workload {
     const operations = (this.operations = new Operations(simulation, log));
     const calls = (this.calls = new SingleCalls(simulation, log.id));
     this.prefix = isDefault ? "" : `${partitionOf(log.name).topic}${sequenceOf(log.id)}.`;
-    const pace = new Pace(simulation.fork(), simulation.time);
+    const pace = new ClientPacing(simulation.fork(), simulation.time);
     const clients =
       isDefault && simulation.options.fewClients !== true
         ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
@@ -121,7 +121,7 @@ export class Workload {
    * Creates the clients of a named log. It runs the same code as the default log, so a few slow
    * clients suffice.
    */
-  #createFew(pace: Pace): readonly Worker[] {
+  #createFew(pace: ClientPacing): readonly Worker[] {
     const { calls, operations } = this;
     const slow = () => 4 * pace.maxPauseMs;
     const clients = [
@@ -136,7 +136,7 @@ export class Workload {
   }
 
   /** Creates the programs that use the production client. */
-  #createPrograms(pace: Pace): readonly Worker[] {
+  #createPrograms(pace: ClientPacing): readonly Worker[] {
     const { operations } = this;
     const fast = () => pace.maxPauseMs;
     const slower = () => 2 * pace.maxPauseMs;
@@ -152,7 +152,7 @@ export class Workload {
     const hasViews = keys !== undefined && settings?.cleanupPolicy?.includes("compact") === true;
     if (hasViews) programs.push(new KeyClient("k1", operations, slower));
     if (logs === true && operations.simulation.options.partitions !== true)
-      programs.push(new LogKeeper("keeper", operations, slower));
+      programs.push(new LogAdminClient("keeper", operations, slower));
     if (conditions === true) programs.push(new ConditionalWriter("e1", operations, slower));
     if (names !== true) return programs;
     const results = new GroupResults(GROUP_NAME, operations);
@@ -169,7 +169,7 @@ export class Workload {
   #createQueuePrograms(): readonly Worker[] {
     const { operations, queue } = this;
     if (queue === undefined) return [];
-    const writers = operations === queue.source ? [new LaterWriter("l1", operations, queue)] : [];
+    const writers = operations === queue.source ? [new DelayedJobWriter("l1", operations, queue)] : [];
     if (!queue.watch(operations)) return writers;
     const workers = [1, 2].map((n) => new JobWorker(`${this.prefix}j${n}`, operations, queue));
     return [
@@ -179,7 +179,7 @@ export class Workload {
     ];
   }
 
-  #createForKeyIndex(pace: Pace): readonly Worker[] {
+  #createForKeyIndex(pace: ClientPacing): readonly Worker[] {
     const { operations } = this;
     const { keyIndex } = operations.simulation.options;
     if (keyIndex === undefined) return [];
@@ -194,7 +194,7 @@ export class Workload {
   }
 
   /** Creates the clients that make single calls to any node. */
-  #createCareless(pace: Pace): readonly Worker[] {
+  #createCareless(pace: ClientPacing): readonly Worker[] {
     const { calls, operations } = this;
     const session = new Session();
     const slow = () => 4 * pace.maxPauseMs;
@@ -247,7 +247,7 @@ const PHASE_MS_MIN = 500;
 const PHASE_MS_MAX = 4000;
 
 /** The speed at which the clients of one simulation work. It changes every few seconds. */
-export class Pace {
+export class ClientPacing {
   readonly #random: Random;
   readonly #clock: { readonly nowMs: number };
   #endsMs = 0;

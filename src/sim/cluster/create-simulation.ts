@@ -8,7 +8,7 @@ import {
   drawRemoteStorage,
   drawSimulationOptions,
   journalBytes,
-  type Planted,
+  type OptionOverrides,
   type RunOptions,
 } from "../options.ts";
 import { optionsForPast } from "../past/plan.ts";
@@ -56,7 +56,7 @@ const ONE_SEGMENT_SHARE = 2 / 3;
  * Creates the cluster of a run, with the features of its fault mix and the sizes drawn from its
  * seed. No node is started yet.
  */
-export function createSimulation(run: RunOptions, planted: Planted = {}): Simulation {
+export function createSimulation(run: RunOptions, planted: OptionOverrides = {}): Simulation {
   const { seed, nodes, faults } = run;
   const { kinds, features = [], drawn: some = [], partitionsShare = 0, isLight } = parseMix(faults);
   const chosen = [...features, ...drawFeatures(seededRandom(seed ^ 0x0fea_7e5), some)];

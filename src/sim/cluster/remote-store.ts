@@ -52,7 +52,7 @@ export class SimRemoteStore {
   }
 
   /** Returns the store for the node `nodeId`. Calls of a process that has ended never settle. */
-  of(nodeId: string, process: Process = { alive: true }): RemoteStore {
+  forNode(nodeId: string, process: Process = { alive: true }): RemoteStore {
     const call = async <T>(label: string, run: () => T, fault = this.#draw()): Promise<T> => {
       const answered = this.#call(process, label, run, fault);
       await answered.catch(() => undefined);

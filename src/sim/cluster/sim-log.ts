@@ -102,7 +102,7 @@ export class SimLog implements LogRef {
   noteIfDeleted(host: SimHost, timeMs: number): void {
     if (this.on(host) !== undefined) return;
     try {
-      host.node?.of(this.id);
+      host.node?.logById(this.id);
     } catch (thrown) {
       if (LogError.from(thrown).code === "LOG_NOT_FOUND") this.deletedMs ??= timeMs;
     }

@@ -15,8 +15,8 @@ import type { ClientProcess } from "../calls/client-process.ts";
 import type { Listener } from "../calls/connection.ts";
 import { SimCallNetwork } from "../calls/network.ts";
 import { type BoundarySide, type CrashPolicy, SimDisk } from "../disk/index.ts";
-import { PauseWatch } from "../observations/pause-watch.ts";
-import { Witnesses } from "../observations/witnesses.ts";
+import { PauseObserver } from "../observations/pause-watch.ts";
+import { DiskMarkModel } from "../observations/witnesses.ts";
 import { SimulatedEncryption } from "./encryption.ts";
 import { type SimHost, SimProcess } from "./host.ts";
 import { SimNetwork } from "../network/network.ts";
@@ -37,7 +37,7 @@ export interface Watcher extends LogWatcher {
   logCreated?(log: SimLog): void;
   started?(host: SimHost): void;
   /** Called just before a process ends, while the host is still unchanged. */
-  ending?(host: SimHost, how: Ending): void;
+  ending?(host: SimHost, how: StopCause): void;
   /** Called when a process is about to end just before or after the disk operation `label`. */
   crashing?(host: SimHost, side: BoundarySide, label: string): void;
   /** Called when an injected fault has done what its kind is named for. */
@@ -50,7 +50,7 @@ export interface Watcher extends LogWatcher {
   beforePastStep?(): void;
 }
 
-export type Ending = "kill" | "power loss" | "halt";
+export type StopCause = "kill" | "power loss" | "halt";
 
 /** Something that the simulation did to one host, or to all. */
 interface Intervention {
@@ -75,8 +75,8 @@ export class Simulation {
   readonly calls: SimCallNetwork;
   /** The running programs that faults may hit. */
   readonly programs = new Set<ClientProcess>();
-  readonly pauses = new PauseWatch();
-  readonly witnesses: Witnesses;
+  readonly pauses = new PauseObserver();
+  readonly witnesses: DiskMarkModel;
   readonly misdirected: MisdirectedCall[] = [];
   /** Undefined if old segments stay on the nodes. */
   readonly remoteStore: SimRemoteStore | undefined;
@@ -116,7 +116,7 @@ export class Simulation {
       options.encryption === true ? new SimulatedEncryption(options.past) : undefined;
     this.random = seededRandom(seed);
     this.network = new SimNetwork(this.time, this.fork());
-    this.witnesses = new Witnesses(this);
+    this.witnesses = new DiskMarkModel(this);
     const delays = seededRandom(seed ^ 0x0ca1_15);
     this.calls = new SimCallNetwork(this.time, delays, (address) => this.listenerAt(address));
     if (options.remoteStorage === true)
@@ -281,7 +281,7 @@ export class Simulation {
   /** Returns true if the link between two nodes is cut in at least one direction. */
   isCut(one: NodeId, other: NodeId): boolean {
     const { links } = this.network;
-    return one !== other && links.of(one, other).cuts + links.of(other, one).cuts > 0;
+    return one !== other && links.between(one, other).cuts + links.between(other, one).cuts > 0;
   }
 
   /** Ends the process because of a fatal error. */
@@ -436,7 +436,7 @@ export class Simulation {
     };
   }
 
-  #end(host: SimHost, how: Ending): void {
+  #end(host: SimHost, how: StopCause): void {
     for (const watcher of this.watchers) watcher.ending?.(host, how);
     if (how !== "halt") this.record(how, host);
     const { process } = host;
@@ -478,7 +478,7 @@ export class Simulation {
       // The wrapper is used only with compression, because it reads each file's header, which takes
       // time and random draws.
       fileSystem: this.options.compression === true ? inflatingFileSystem(mount) : mount,
-      remoteStore: this.remoteStore?.of(nodeId, process),
+      remoteStore: this.remoteStore?.forNode(nodeId, process),
       transport: new SimTransport(this.network, nodeId, process, clock),
       encryption: this.encryption?.cipherOf(nodeId, this.time.nowMs),
       trace: (event) => {

@@ -1,5 +1,5 @@
 import type { FileSystem } from "../../storage/disk/file-system.ts";
-import { ALL_KEPT, ALL_LOST, type CrashPolicy, FILLINGS, SECTOR_BYTES, type Torn } from "./fate.ts";
+import { ALL_KEPT, ALL_LOST, type CrashPolicy, SECTOR_FILLS, SECTOR_BYTES, type Torn } from "./fate.ts";
 import type { BoundarySide, OperationRecord } from "./operations.ts";
 import { type PendingFileChange, SimDisk } from "./sim-disk.ts";
 
@@ -113,7 +113,7 @@ function* tears(
   const others = rest === ALL_KEPT ? "the rest kept" : "other writes lost, names kept";
   for (const piece of cuts(position, length, bounds)) {
     const at = Math.max(0, piece * bounds.grainBytes - position);
-    for (const filling of FILLINGS)
+    for (const filling of SECTOR_FILLS)
       for (const side of ["before", "after"] as const) {
         const arrived = (one: number) => (side === "before" ? one < piece : one >= piece);
         const torn: Torn = { grainBytes: bounds.grainBytes, arrived, filling };

@@ -4,9 +4,9 @@ export {
   ALL_KEPT,
   ALL_LOST,
   type CrashPolicy,
-  type Fate,
-  type Filling,
-  randomFates,
+  type WriteOutcome,
+  type SectorFill,
+  randomOutcomes,
   SECTOR_BYTES,
   type Torn,
 } from "./fate.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
-import { ALL_LOST, type CrashPolicy, randomFates } from "./fate.ts";
+import { ALL_LOST, type CrashPolicy, randomOutcomes } from "./fate.ts";
 import {
   type BoundarySide,
   type Fault,
@@ -52,7 +52,7 @@ export class SimDisk {
       operations: this.#operations,
       locks: this.#locks,
       freeBytes: () => this.freeBytes,
-      failedSync: () => (this.#timing ? randomFates(this.#timing.random) : ALL_LOST),
+      failedSync: () => (this.#timing ? randomOutcomes(this.#timing.random) : ALL_LOST),
     });
   }
 

@@ -1,4 +1,4 @@
-import { assert, broken } from "../../common/assert.ts";
+import { assert, failInvariant } from "../../common/assert.ts";
 import { concatenate } from "../../common/concatenate.ts";
 import { FatalError } from "../../common/errors.ts";
 import {
@@ -254,7 +254,7 @@ class SimFile implements File {
       fail: half,
       half,
       finish: () => {
-        if (!same(bytes, chunks)) broken(`bytes changed while they were written: ${this.path}`);
+        if (!same(bytes, chunks)) failInvariant(`bytes changed while they were written: ${this.path}`);
       },
     });
   }
@@ -277,7 +277,7 @@ class SimFile implements File {
       if (change.kind === "truncate") continue;
       const { position: from, bytes } = change;
       if (from < position || from + bytes.length > end)
-        broken(`writeAndSync on ${this.path}, where ${change.operation.label} is not synced`);
+        failInvariant(`writeAndSync on ${this.path}, where ${change.operation.label} is not synced`);
     }
   }
 
@@ -328,9 +328,9 @@ class SimFile implements File {
     this.#check(kind);
     if (this.#owner.alive && !this.#disk.operations.frozen) {
       const { busyWith } = this.#inode;
-      if (!this.#writable) broken(`${kind} on ${this.path}, which was opened to read`);
+      if (!this.#writable) failInvariant(`${kind} on ${this.path}, which was opened to read`);
       if (busyWith !== undefined)
-        broken(`${kind} on ${this.path} while its ${busyWith} is under way`);
+        failInvariant(`${kind} on ${this.path} while its ${busyWith} is under way`);
       this.#inode.busyWith = kind;
     }
     try {
@@ -341,7 +341,7 @@ class SimFile implements File {
   }
 
   #check(what: string): void {
-    if (!this.#open && this.#owner.alive) broken(`${what} on ${this.path}, which was closed`);
+    if (!this.#open && this.#owner.alive) failInvariant(`${what} on ${this.path}, which was closed`);
   }
 }
 

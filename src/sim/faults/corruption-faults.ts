@@ -6,7 +6,7 @@ import {
   hasLostDisk,
   isRepairable,
   mayCorrupt,
-  mayEndForGood,
+  mayHaltPermanently,
 } from "./corruption-rules.ts";
 import { JOURNAL_CORRUPTION } from "./journal-faults.ts";
 import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
@@ -80,7 +80,7 @@ function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundF
 function findFileToLose(injection: FaultInjection): FoundFile | undefined {
   const found = findFile(injection, /\.(log|index)$/);
   if (found === undefined || !canBeDown(injection, found.host)) return undefined;
-  return mayEndForGood(injection.simulation, found.host) ? bringDown(injection, found) : undefined;
+  return mayHaltPermanently(injection.simulation, found.host) ? bringDown(injection, found) : undefined;
 }
 
 /**
@@ -215,7 +215,7 @@ function findSnapshotFile(injection: FaultInjection, which: RegExp): FoundFile |
   const { simulation, random } = injection;
   // Without any checkpoint a node halts for good, so only the files of one node are corrupted, and
   // the others must be able to go on without it.
-  const mayLose = (host: SimHost) => !hasLostDisk(simulation) && mayEndForGood(simulation, host);
+  const mayLose = (host: SimHost) => !hasLostDisk(simulation) && mayHaltPermanently(simulation, host);
   const host = pick(random, simulation.hosts.filter(mayLose));
   if (host === undefined) return undefined;
   const files = host.disk.files().filter((file) => which.test(file));

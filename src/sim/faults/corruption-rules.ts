@@ -82,7 +82,7 @@ export function mayCorrupt({ options, seed }: Simulation): boolean {
 }
 
 /** Returns true if the node may halt and stay down. Only one node of a simulation may. */
-export function mayEndForGood(simulation: Simulation, host: SimHost): boolean {
+export function mayHaltPermanently(simulation: Simulation, host: SimHost): boolean {
   return isVictim(simulation, host) && mayCorrupt(simulation) && canSpare(simulation, host);
 }
 

@@ -10,7 +10,7 @@ import type { SimHost } from "../cluster/host.ts";
 import { JOURNAL_PATH, newestSlot, newestSlotIn } from "../cluster/journal-file.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import { extentOf } from "../disk/extents.ts";
-import { draw, hasLostDisk, mayEndForGood } from "./corruption-rules.ts";
+import { draw, hasLostDisk, mayHaltPermanently } from "./corruption-rules.ts";
 import { bothWays, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
 
@@ -44,7 +44,7 @@ function corruptOneCopy(injection: FaultInjection): void {
 /** Cuts the power of a node, if there is one that the cluster does not need for its majority. */
 function crashExpendableHost(injection: FaultInjection): SimHost | undefined {
   const { simulation } = injection;
-  const host = simulation.running.find((one) => mayEndForGood(simulation, one));
+  const host = simulation.running.find((one) => mayHaltPermanently(simulation, one));
   if (host === undefined || hasLostDisk(simulation)) return undefined;
   // The caller is about to corrupt synced data in the journal file. A kill would leave unsynced
   // writes in that file, and one of them may be the only evidence that the data was synced. If a

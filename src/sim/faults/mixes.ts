@@ -22,7 +22,7 @@ import { NETWORK_FAULTS } from "./network-faults.ts";
 import { OVERLOAD_TRIGGERS, THROTTLE } from "./overload-faults.ts";
 import { PERMANENT_FAULTS } from "./permanent-faults.ts";
 import { CLOCK_FAULTS, CRASH_POINT_FAULTS, PROCESS_FAULTS, TRANSFERS } from "./process-faults.ts";
-import { OLD_DENIAL } from "./stale-answer.ts";
+import { STALE_REPAIR_ANSWER } from "./stale-answer.ts";
 
 const PROCESSES = [...PROCESS_FAULTS, ...CRASH_POINT_FAULTS];
 const DISKS = [...DISK_FAULTS, ...FULL_DISK_FAULTS, ...STUCK_DISK_FAULTS];
@@ -185,7 +185,7 @@ export const FAULT_MIXES = {
    */
   overload: { kinds: OVERLOAD_TRIGGERS, features: ["logs"] },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
-  aimed: { kinds: [LATE_SYNC, OLD_DENIAL, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
+  aimed: { kinds: [LATE_SYNC, STALE_REPAIR_ANSWER, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
 } as const satisfies Readonly<Record<string, Mix>>;
 
 type FaultMix = keyof typeof FAULT_MIXES;

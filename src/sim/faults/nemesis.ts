@@ -5,7 +5,7 @@ import {
   type BoundarySide,
   type Fault as DiskFault,
   type OperationRecord,
-  randomFates,
+  randomOutcomes,
 } from "../disk/index.ts";
 import type { FaultName } from "../observations/fault-kinds.ts";
 import type { Fault, Link } from "../observations/history.ts";
@@ -385,7 +385,7 @@ export class FaultInjection {
   endProcess(host: SimHost, how: "power loss" | "kill"): void {
     this.noteDown(host);
     if (how === "kill") this.simulation.kill(host);
-    else this.simulation.crash(host, randomFates(this.random));
+    else this.simulation.crash(host, randomOutcomes(this.random));
   }
 
   /** Begins a fault that lasts until the host's process runs again. */

@@ -169,7 +169,7 @@ export function narrowLinksTo(
   const { simulation, random } = injection;
   const links = simulation.hosts
     .filter((host) => host !== reader)
-    .map((host) => simulation.network.links.of(host.nodeId, reader.nodeId));
+    .map((host) => simulation.network.links.between(host.nodeId, reader.nodeId));
   const bytesPerMs = pick(random, [0.5, 2, 10]) ?? 2;
   for (const link of links) link.bytesPerMs = bytesPerMs;
   injection.struck();

@@ -1,6 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
 import type { SimHost } from "../cluster/host.ts";
-import type { Excess } from "../observations/overload-record.ts";
+import type { OverloadKind } from "../observations/overload-record.ts";
 import { durationMs, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 
 /**
@@ -107,7 +107,7 @@ function slowDown(injection: FaultInjection): void {
  * Returns a fault that does nothing to the nodes. While it lasts, the load generator `OpenLoad`
  * makes extra calls of the kind `excess`.
  */
-function excessCalls(excess: Excess): FaultKind {
+function excessCalls(excess: OverloadKind): FaultKind {
   const inject = (injection: FaultInjection): void => {
     injection.after(randomInteger(injection.random, 3000, 8000), injection.begin({ excess }));
     injection.struck();

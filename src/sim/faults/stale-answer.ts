@@ -41,7 +41,7 @@ const busy = new WeakSet<Simulation>();
  * it has received it since. This takes five nodes, because with three the voter and the answering
  * node would be the same.
  */
-export const OLD_DENIAL: FaultKind = { name: "old-denial", weight: 1, inject: handOver };
+export const STALE_REPAIR_ANSWER: FaultKind = { name: "old-denial", weight: 1, inject: handOver };
 
 function handOver(injection: FaultInjection): void {
   const { simulation } = injection;
@@ -125,7 +125,7 @@ function onceSynced(
 
 /** Delays the answers of `from`, but not the questions to it. */
 function slowAnswers(injection: FaultInjection, from: SimHost, to: SimHost): () => void {
-  const link = injection.simulation.network.links.of(from.nodeId, to.nodeId);
+  const link = injection.simulation.network.links.between(from.nodeId, to.nodeId);
   const delayMs = randomInteger(injection.random, ANSWER_MS_MIN, ANSWER_MS_MAX);
   link.bytesPerMs = ANSWER_BYTES / delayMs;
   return injection.begin({ hinders: true }, () => {

@@ -50,7 +50,7 @@ export class BrokerConnection {
       received: (bytes: Uint8Array) => this.#received(bytes),
       closed: () => this.#closed(),
     };
-    const port = topic.ports.of(broker);
+    const port = topic.ports.forHost(broker);
     this.#socket = port && new SimKafkaSocket(time, route, random, owner, port);
     if (port === undefined) process.scheduler.after(route.delayMs(), () => this.#closed());
   }

@@ -1,6 +1,6 @@
 import { isDefaultLog } from "../../common/log-id.ts";
 import type { KafkaCode } from "../../kafka/errors.ts";
-import type { Claim } from "../../kafka/groups/events.ts";
+import type { MemberIdentity } from "../../kafka/groups/events.ts";
 import { type Api, framed, SIZE_BYTES } from "../../kafka/protocol/api.ts";
 import {
   bytes,
@@ -65,7 +65,7 @@ export class GroupClient {
   isJoined = false;
   readonly #client: KafkaClient;
   #coordinator: SimHost | undefined;
-  #claim: Required<Claim>;
+  #claim: Required<MemberIdentity>;
   /**
    * The latest time at which the member's session was certainly alive, with no rebalance under way.
    */

@@ -5,8 +5,8 @@ import { KafkaMember } from "./member.ts";
 import { KafkaPorts } from "./ports.ts";
 import type { KafkaProgram } from "./program.ts";
 import { KafkaTopic } from "./topic.ts";
-import { TopicKeeper } from "./topic-keeper.ts";
-import { KafkaWitness } from "./witness.ts";
+import { TopicAdminClient } from "./topic-keeper.ts";
+import { ElectionProbe } from "./witness.ts";
 import { IdempotentWriter, SingleAttemptWriter } from "./writers.ts";
 
 /** The longest pause of the clients that work after the faults. */
@@ -40,7 +40,7 @@ export class KafkaWork {
       new IdempotentWriter(`${prefix}p1`, topic, thinkMs),
       new KafkaConsumer(`${prefix}c1`, topic, thinkMs),
       new KafkaMember(`${prefix}m1`, topic, thinkMs),
-      new KafkaWitness(`${prefix}w`, topic),
+      new ElectionProbe(`${prefix}w`, topic),
     ];
     const { partitions = false } = topic.operations.simulation.options;
     if (!isDefault && !partitions) return programs;
@@ -49,7 +49,7 @@ export class KafkaWork {
       ...programs,
       new SingleAttemptWriter(`${prefix}p2`, topic, () => 2 * pauseMs()),
       new KafkaMember(`${prefix}m2`, topic, thinkMs),
-      ...(partitions ? [new TopicKeeper(`${prefix}keeper`, topic, thinkMs)] : []),
+      ...(partitions ? [new TopicAdminClient(`${prefix}keeper`, topic, thinkMs)] : []),
     ];
   }
 

@@ -32,7 +32,7 @@ export class KafkaPorts {
   }
 
   /** Returns the port of the host's process, or undefined while that is down or starting. */
-  of({ process, service }: SimHost): SimKafkaPort | undefined {
+  forHost({ process, service }: SimHost): SimKafkaPort | undefined {
     if (service === undefined) return undefined;
     const port = this.#ports.get(service) ?? {
       process,

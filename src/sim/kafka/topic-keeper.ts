@@ -29,7 +29,7 @@ const PAUSE_MS_MAX = 6000;
  * `retention.keep.unprocessed`, a {@link StoppedGroup} commits an offset before the partition is
  * added.
  */
-export class TopicKeeper extends KafkaProgram {
+export class TopicAdminClient extends KafkaProgram {
   /** The number of partitions that the topic certainly has. */
   #known = 0;
   readonly #stoppedGroup: StoppedGroup | undefined;

@@ -1,4 +1,4 @@
-import type { Claim } from "../../kafka/groups/events.ts";
+import type { MemberIdentity } from "../../kafka/groups/events.ts";
 import { partitionOf as splitLogName } from "../../common/partition-name.ts";
 import type { Operations } from "../clients/operations.ts";
 import type { SimHost } from "../cluster/host.ts";
@@ -15,7 +15,7 @@ export class KafkaTopic {
   readonly ports: KafkaPorts;
   readonly record: KafkaRecord = emptyKafkaRecord();
   /** The member id and generation of the member that most recently got an assignment. */
-  lastClaim: Required<Claim> | undefined;
+  lastClaim: Required<MemberIdentity> | undefined;
 
   constructor(operations: Operations, ports: KafkaPorts) {
     const { partition, topic } = splitLogName(operations.log.name);

@@ -18,7 +18,7 @@ const CHECK_MS = 500;
  * is committed. If another node still believes that it leads, the client reads from that one
  * too, and writes to both.
  */
-export class KafkaWitness extends KafkaWriter {
+export class ElectionProbe extends KafkaWriter {
   #client: KafkaClient | undefined;
   #nextLeader = deferred<SimHost>();
 

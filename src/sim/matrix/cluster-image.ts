@@ -13,7 +13,7 @@ import { JOURNAL_PATH } from "../cluster/journal-file.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { SimulationOptions } from "../options.ts";
 import { Simulation } from "../cluster/simulation.ts";
-import { createLogs, giveOrder, type ImageKind, RECIPES } from "./image-recipes.ts";
+import { createLogs, runAdminCommand, type ImageKind, RECIPES } from "./image-recipes.ts";
 
 /** An entry with its location, which is the same file and position on every node. */
 export interface PlacedEntry {
@@ -78,7 +78,7 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
   };
   await append(appendsBefore);
   if (order !== undefined) {
-    await giveOrder(simulation, order);
+    await runAdminCommand(simulation, order);
     await append(appendsAfter);
   }
   const namedValues = new Map<LogId, readonly string[]>();
@@ -242,7 +242,7 @@ async function entriesOf(simulation: Simulation): Promise<readonly PlacedEntry[]
     const { file, position, length, header, fault } = frame;
     if (fault !== undefined || header === undefined || length === undefined) continue;
     if (file === JOURNAL_PATH) continue;
-    const bytes = (await contents.of(file)).slice(position, position + length);
+    const bytes = (await contents.read(file)).slice(position, position + length);
     entries.push({ index: header.index, type: header.type, file, position, length, bytes });
   }
   return entries;
@@ -258,7 +258,7 @@ export class PlainContents {
     this.fileSystem = inflatingFileSystem(disk.fork().mount());
   }
 
-  of(path: string): Promise<Uint8Array> {
+  read(path: string): Promise<Uint8Array> {
     const known = this.#known.get(path) ?? this.#read(path);
     this.#known.set(path, known);
     return known;

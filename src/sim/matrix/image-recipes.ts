@@ -98,7 +98,7 @@ export async function createLogs(simulation: Simulation, names: readonly string[
 }
 
 /** Sends the operator's command, and waits until all nodes have deleted their oldest segments. */
-export async function giveOrder(
+export async function runAdminCommand(
   simulation: Simulation,
   order: NonNullable<ImageRecipe["order"]>,
 ): Promise<void> {

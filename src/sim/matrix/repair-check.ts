@@ -141,7 +141,7 @@ async function whyNotEqual({ simulation, image }: RestartedCluster): Promise<str
   for (const { nodeId, disk, contents } of hosts)
     for (const { index, file, position, length, bytes } of image.entries) {
       if (!disk.files().includes(file)) return `${nodeId} has lost ${file}`;
-      const now = (await contents.of(file)).subarray(position, position + length);
+      const now = (await contents.read(file)).subarray(position, position + length);
       if (Buffer.compare(now, bytes) !== 0) return `${nodeId} holds another entry ${index}`;
     }
   const [first, ...others] = hosts;
@@ -151,7 +151,7 @@ async function whyNotEqual({ simulation, image }: RestartedCluster): Promise<str
   for (const other of others) {
     if (logs(first).join() !== logs(other).join()) return `${other.nodeId} has other segments`;
     for (const path of logs(first))
-      if (Buffer.compare(await first.contents.of(path), await other.contents.of(path)) !== 0)
+      if (Buffer.compare(await first.contents.read(path), await other.contents.read(path)) !== 0)
         return `${path} is not the same on ${first.nodeId} and ${other.nodeId}`;
   }
   return undefined;

@@ -167,16 +167,16 @@ export class SimNetwork {
 
   /** Stops messages from `from` to `to`; streams between the two break a little later. */
   cut(from: NodeId, to: NodeId): void {
-    this.links.of(from, to).cuts++;
+    this.links.between(from, to).cuts++;
     const breakAfterMs = randomInteger(this.#random, 1, 2000);
     this.time.plan(breakAfterMs, () => {
-      if (this.links.of(from, to).cuts > 0) this.closeBetween(from, to);
+      if (this.links.between(from, to).cuts > 0) this.closeBetween(from, to);
     });
   }
 
   /** Ends one cut of the link. */
   restore(from: NodeId, to: NodeId): void {
-    const link = this.links.of(from, to);
+    const link = this.links.between(from, to);
     link.cuts = Math.max(link.isHeldCut === true ? 1 : 0, link.cuts - 1);
   }
 
@@ -384,7 +384,7 @@ export class SimNetwork {
     if (from.process.isFrozen) return from.process.whenThawed(() => this.#ship(from, to, shipment));
     const { bytes, inOrder, arrived, troubled, gone } = shipment;
     const { nowMs } = this.time;
-    const link = this.links.of(from.nodeId, to);
+    const link = this.links.between(from.nodeId, to);
     from.process.spend("send");
     let atMs = nowMs + (shipment.delayMs ?? this.#delayMs()) + (link.extraMs ?? 0);
     if (inOrder) {
@@ -434,7 +434,7 @@ interface Link {
 class Links {
   readonly #links = new Map<NodeId, Map<NodeId, Link>>();
 
-  of(from: NodeId, to: NodeId): Link {
+  between(from: NodeId, to: NodeId): Link {
     let outgoing = this.#links.get(from);
     if (outgoing === undefined) this.#links.set(from, (outgoing = new Map()));
     let link = outgoing.get(to);
@@ -450,7 +450,7 @@ class Links {
    * sent with the longer delay.
    */
   delay(from: NodeId, to: NodeId, ms: number): void {
-    const link = this.of(from, to);
+    const link = this.between(from, to);
     link.lastArrivalMs -= Math.max(0, (link.extraMs ?? 0) - ms);
     link.extraMs = ms;
   }

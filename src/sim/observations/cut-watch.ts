@@ -3,14 +3,14 @@ import { indexEntriesIn } from "../cluster/index-file.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
-import type { Cut } from "./disks-record.ts";
+import type { Truncation } from "./disks-record.ts";
 
 /**
  * Records each cut of a log, with the last entry that the node knew to be committed. A process
  * knows what it has committed itself, and what its index files record when it starts.
  */
-export class CutWatch {
-  readonly cuts: Cut[] = [];
+export class TruncationObserver {
+  readonly cuts: Truncation[] = [];
   readonly #known = new Map<SimLog, Map<SimHost, number>>();
 
   constructor({ defaultLog, watchers }: Simulation) {

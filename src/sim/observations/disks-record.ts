@@ -13,7 +13,7 @@ export interface UnnoticedCopy extends DiskEvent {
 }
 
 /** A node has deleted the entries of its log from index `from` on. */
-export interface Cut extends DiskEvent {
+export interface Truncation extends DiskEvent {
   readonly from: number;
   readonly knownCommit: number;
 }
@@ -31,7 +31,7 @@ export interface ForkedNode {
 /** What the simulator has seen of the disks, in all logs. */
 export interface DisksRecord {
   readonly unnoticed: readonly UnnoticedCopy[];
-  readonly cuts: readonly Cut[];
+  readonly cuts: readonly Truncation[];
   /** Undefined unless a disk was set back in a way that the nodes need not notice in time. */
   readonly fork?: readonly ForkedNode[] | undefined;
 }

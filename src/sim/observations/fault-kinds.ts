@@ -1,5 +1,5 @@
 /** Behaviour of a node that is a violation, unless a fault of that node explains it. */
-export type Excuse =
+export type Exemption =
   /** The node halts because its disk has no space. */
   | "ENOSPC halt"
   /** The node halts because a call to its disk has failed. */
@@ -17,14 +17,14 @@ export type Excuse =
   /** Shortly after the fault, the node takes longer to step down as leader. */
   | "late step-down";
 
-const LOST_DISK: readonly Excuse[] = ["lost entries", "lost hard state"];
-const CORRUPT_FILE: readonly Excuse[] = ["any halt", "corruption", "lost entries"];
+const LOST_DISK: readonly Exemption[] = ["lost entries", "lost hard state"];
+const CORRUPT_FILE: readonly Exemption[] = ["any halt", "corruption", "lost entries"];
 
 /**
  * Every kind of fault, simulated or real, and what it excuses. The record of each single `Fault`
  * says when it happened, and which nodes and links it hit.
  */
-export const EXCUSES = {
+export const EXEMPTIONS = {
   // Processes and clocks.
   "power-loss": [],
   "power-loss-of-all": [],
@@ -171,6 +171,6 @@ export const EXCUSES = {
   "program-crash": [],
   "program-cut": [],
   "program-pause": [],
-} satisfies Record<string, readonly Excuse[]>;
+} satisfies Record<string, readonly Exemption[]>;
 
-export type FaultName = keyof typeof EXCUSES;
+export type FaultName = keyof typeof EXEMPTIONS;

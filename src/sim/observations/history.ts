@@ -4,7 +4,7 @@ import type { LogId, NamedLog } from "../../common/log-id.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
 import type { DisksRecord } from "./disks-record.ts";
-import type { Excess, OverloadRecord } from "./overload-record.ts";
+import type { OverloadKind, OverloadRecord } from "./overload-record.ts";
 import type { ProgressRecord, QueueTrouble, StreamPause } from "./progress-record.ts";
 import type { QueuesRecord } from "./queues-record.ts";
 import type { CursorKind } from "../../statemachine/cursors.ts";
@@ -82,7 +82,7 @@ export interface KeyRead extends TimedOperation {
 }
 
 /** An operator's request to trim the log to `beforeOffset`. */
-export interface TrimOrder {
+export interface TrimCommand {
   readonly invokedMs: number;
   readonly beforeOffset: number;
 }
@@ -222,7 +222,7 @@ export interface Fault {
   /** The log to which producers append as fast as they can. */
   readonly flooded?: LogId | undefined;
   /** The kind of extra calls that clients add to the steady load during this fault. */
-  readonly excess?: Excess | undefined;
+  readonly excess?: OverloadKind | undefined;
   /** The problem that the workers of `TroubledQueue` face during this fault. */
   readonly trouble?: QueueTrouble | undefined;
   /**
@@ -390,7 +390,7 @@ export interface RunRecord {
   /** The trims and log sizes, if the run recorded them. */
   readonly retention?:
     | {
-        readonly orders: readonly TrimOrder[];
+        readonly orders: readonly TrimCommand[];
         readonly trims: readonly TrimSeen[];
         readonly sizes: readonly LogSize[];
         /** Objects of the remote store that were deleted while the log still named them. */

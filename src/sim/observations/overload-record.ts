@@ -1,5 +1,5 @@
 /** A kind of overload: a burst of calls, or callers that retry after short timeouts. */
-export type Excess = "burst" | "retries";
+export type OverloadKind = "burst" | "retries";
 
 /** What happened to a steady load before and after one brief disturbance, the *trigger*. */
 export interface OverloadRecord {

@@ -3,7 +3,7 @@ import type { SimProcess } from "../cluster/host.ts";
 import type { StreamPause } from "./progress-record.ts";
 
 /** Records the periods in which nodes do not read from the streams of their clients. */
-export class PauseWatch {
+export class PauseObserver {
   readonly #pauses: StreamPause[] = [];
   readonly #unfinished = new Set<() => void>();
 

@@ -8,7 +8,7 @@ export interface ProgramsRecord {
    * The offsets of the records that the members of the printing group have written to their output.
    */
   readonly printed: number[];
-  readonly surprises: Surprise[];
+  readonly surprises: UnexpectedError[];
   /** Undefined if no program has read the history of a key. */
   histories?: HistoryRead[];
   /** Undefined if the log had no Kafka clients. */
@@ -49,7 +49,7 @@ export interface ImportInput {
 }
 
 /** An error that a correct program must not get. */
-export interface Surprise {
+export interface UnexpectedError {
   readonly client: string;
   readonly timeMs: number;
   readonly error: string;

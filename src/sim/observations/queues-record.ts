@@ -14,7 +14,7 @@ export interface QueuesRecord {
    */
   readonly jumpsMs: readonly number[];
   /** The work after the faults. Undefined if the cluster did not have to recover. */
-  readonly calm: CalmWork | undefined;
+  readonly calm: DrainWork | undefined;
   /** The options that all workers have. */
   readonly maxAttempts: number;
   readonly jobTimeoutMs: number;
@@ -82,7 +82,7 @@ export interface QueueOrder {
 }
 
 /** The period after the faults in which workers finish all jobs of one queue. */
-export interface CalmWork {
+export interface DrainWork {
   readonly logId: LogId;
   readonly fromMs: number;
   /** All records of the source below this offset were committed in time to be done. */

@@ -7,7 +7,7 @@ import type { SimLog } from "../cluster/sim-log.ts";
 import { CommittedLog } from "./committed-log.ts";
 import { LogModel } from "./log-model.ts";
 import type { CommittedEntry } from "./queues-record.ts";
-import type { EarlyDeletion, LogSize, RunRecord, TrimOrder, TrimSeen } from "./history.ts";
+import type { EarlyDeletion, LogSize, RunRecord, TrimCommand, TrimSeen } from "./history.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { TOMBSTONES_STAY_MS } from "../options.ts";
 import type { Watcher, Simulation } from "../cluster/simulation.ts";
@@ -34,7 +34,7 @@ interface TrimCause extends Pick<TrimSeen, "retentionBytes" | "retentionMs" | "u
  * Records trims and log sizes for the retention check. Nodes only say which segments they have.
  * What they should have follows from the committed entries, which this must see from the first on.
  */
-export class RetentionWatch implements Watcher {
+export class RetentionObserver implements Watcher {
   readonly #trims: TrimSeen[] = [];
   readonly #early: EarlyDeletion[] = [];
   readonly #simulation: Simulation;
@@ -95,7 +95,7 @@ export class RetentionWatch implements Watcher {
    * Returns the input of the retention check.
    * @param orders The trims that an operator requested.
    */
-  record(orders: readonly TrimOrder[], sizes: readonly LogSize[]): RunRecord["retention"] {
+  record(orders: readonly TrimCommand[], sizes: readonly LogSize[]): RunRecord["retention"] {
     const { deleteRetentionMs } = this.#simulation.options.settings ?? {};
     return {
       orders,

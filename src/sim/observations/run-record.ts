@@ -88,9 +88,9 @@ export async function readLogs(
   // A node that has not heard of its removal may have an old log, which by itself proves no loss.
   const isOfMember = (read: ReadLog) =>
     simulation.members.some((one) => one.nodeId === read.nodeId);
-  const isExcused =
+  const isExempt =
     simulation.remoteStore === undefined && simulation.hosts.some(({ disk }) => disk.corrupt);
-  return { logs: logs.some(isOfMember) ? logs : [], unread: isExcused ? undefined : unread };
+  return { logs: logs.some(isOfMember) ? logs : [], unread: isExempt ? undefined : unread };
 }
 
 /** Returns the named producers and groups that each member knows. */

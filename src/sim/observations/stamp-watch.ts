@@ -19,7 +19,7 @@ interface SeenClock {
 }
 
 /** Records the timestamps of leaders and the times that the clocks of a majority have shown. */
-export class StampWatch implements Watcher {
+export class TimestampObserver implements Watcher {
   readonly stamps: StampSeen[] = [];
   readonly #simulation: Simulation;
   #clocks: SeenClock[] = [];

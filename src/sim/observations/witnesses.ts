@@ -38,7 +38,7 @@ interface Meeting {
  * (docs/internals/repair.md). It never reads the nodes' marks, because a node that loses a mark
  * would then be spared the fault that shows it.
  */
-export class Witnesses {
+export class DiskMarkModel {
   readonly unnoticed: UnnoticedCopy[] = [];
   /** When a configuration last took effect in any log of any node. */
   changedMs = 0;

@@ -1,5 +1,5 @@
 import { seededRandom } from "../../common/ports.ts";
-import type { Planted, RunOptions, SimulationOptions } from "../options.ts";
+import type { OptionOverrides, RunOptions, SimulationOptions } from "../options.ts";
 import { PAST_KINDS, type PastKind } from "./kinds.ts";
 
 const CHOICES = ["none", "drawn", "always"] as const;
@@ -58,7 +58,7 @@ function parseKind(name: string, nodes: number): PastKind {
 }
 
 /** Returns the options that a cluster needs for its past, in place of the drawn ones. */
-export function optionsForPast(run: RunOptions, { maintenance }: SimulationOptions): Planted {
+export function optionsForPast(run: RunOptions, { maintenance }: SimulationOptions): OptionOverrides {
   const past = planPast(run);
   // Retention and compaction need small segments to have anything to do.
   const hasLongSegments = past.includes("long-replay") && maintenance !== true;

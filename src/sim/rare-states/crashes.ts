@@ -1,8 +1,8 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
-import type { BoundarySide, CrashPolicy, Fate } from "../disk/index.ts";
+import type { BoundarySide, CrashPolicy, WriteOutcome } from "../disk/index.ts";
 import type { SimHost } from "../cluster/host.ts";
-import type { Ending, Watcher, Simulation } from "../cluster/simulation.ts";
+import type { StopCause, Watcher, Simulation } from "../cluster/simulation.ts";
 import type { CountRareState, RareState } from "./list.ts";
 
 /** Maps the disk operation at which a process ends to a rare state. */
@@ -67,7 +67,7 @@ export function countingPolicy(policy: CrashPolicy, count: CountRareState): Cras
   };
 }
 
-function nameOf(fate: Fate): RareState {
+function nameOf(fate: WriteOutcome): RareState {
   if (fate === "lost") return "disk.lostWrite";
   if (fate === "kept") return "disk.keptWrite";
   if (fate.filling === "zeros") return "disk.tornWithZeros";
@@ -140,7 +140,7 @@ export class BootStates implements Watcher {
     if (!this.#formed.has(from)) this.#count("meeting.interrupted");
   }
 
-  ending({ nodeId, process }: SimHost, how: Ending): void {
+  ending({ nodeId, process }: SimHost, how: StopCause): void {
     const { hosts, running } = this.#simulation;
     const used = hosts.filter(({ retired }) => !retired);
     const down = used.length - running.length + 1;

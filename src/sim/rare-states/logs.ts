@@ -122,15 +122,15 @@ export class MemberStates implements Watcher {
   }
 
   #steppedDown(node: NodeId): void {
-    const { electorates, index } = this.#logs.of(node);
+    const { electorates, index } = this.#logs.forNode(node);
     if (index > 0 && !electorates.flat().includes(node)) this.#count("members.leaderRemoved");
   }
 
   #changed(event: TraceEvent, leads: boolean): void {
     const { node } = event;
-    const before = this.#logs.of(node);
+    const before = this.#logs.forNode(node);
     this.#logs.follow(event);
-    const { disks, electorates, index } = this.#logs.of(node);
+    const { disks, electorates, index } = this.#logs.forNode(node);
     if (index < before.index) this.#count("members.truncated");
     if (!leads) return;
     if (electorates.length > 1) {

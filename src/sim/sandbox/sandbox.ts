@@ -259,8 +259,8 @@ export class Sandbox {
   #reconnect(host: SimHost): void {
     const { hosts, network } = this.simulation;
     for (const { nodeId: other } of hosts) {
-      network.links.of(host.nodeId, other).cuts = 0;
-      network.links.of(other, host.nodeId).cuts = 0;
+      network.links.between(host.nodeId, other).cuts = 0;
+      network.links.between(other, host.nodeId).cuts = 0;
     }
     this.simulation.record("reconnected", host);
   }

@@ -88,7 +88,7 @@ export class SceneObserver {
     const { hosts, network } = this.#simulation;
     const cut = hosts.flatMap(({ nodeId: from }) =>
       hosts.flatMap(({ nodeId: to }) =>
-        from !== to && network.links.of(from, to).cuts > 0 ? [`${from}>${to}`] : [],
+        from !== to && network.links.between(from, to).cuts > 0 ? [`${from}>${to}`] : [],
       ),
     );
     this.#lookAtMs = this.#nowMs + LOOK_EVERY_MS;
@@ -130,7 +130,7 @@ export class SceneObserver {
   #stepped({ nodeId }: SimHost, after: RaftStatus): void {
     this.#tellEvents();
     const dueMs = after.electionDeadlineMs && after.electionDeadlineMs - this.#aheadMs(nodeId);
-    const before = this.#pictures.of(nodeId);
+    const before = this.#pictures.pictureOf(nodeId);
     const [, dueBeforeMs] = before.electionDeadline ?? [];
     this.#change(nodeId, {
       ...raftPictureOf(after),
@@ -157,7 +157,7 @@ export class SceneObserver {
 
   #tellStreams(node: NodeId, before: Partial<NodePicture>): void {
     this.#change(node, { maxInflightMessages: this.#simulation.options.maxInflightMessages });
-    for (const event of streamEvents(before, this.#pictures.of(node)))
+    for (const event of streamEvents(before, this.#pictures.pictureOf(node)))
       this.#emit({ kind: "event", timeMs: this.#nowMs, node, ...event });
   }
 
@@ -206,7 +206,7 @@ export class SceneObserver {
       return;
     }
     const { event, term, node: nodeId } = happened;
-    const terms = termsAfter(event, facts, this.#pictures.of(nodeId).terms ?? []);
+    const terms = termsAfter(event, facts, this.#pictures.pictureOf(nodeId).terms ?? []);
     if (terms !== undefined) this.#change(nodeId, { terms }, timeMs);
     // The next step shows the new segments.
     if (event.startsWith("segment.")) this.#lookAtMs = 0;

@@ -12,7 +12,7 @@ import {
   type NamedLog,
 } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
-import { gatherBy, versionForLogs } from "../../common/topics.ts";
+import { groupByKey, versionForLogs } from "../../common/topics.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { readWhole, removeIfPresent, replaceFile } from "../disk/files.ts";
@@ -277,7 +277,7 @@ function oldestFirst(backups: readonly Backup[]): readonly Backup[] {
   const left = backups.toSorted((a, b) => a.end.index - b.end.index || (a.id < b.id ? -1 : 1));
   const copies = left.flatMap(({ logs = [] }) => logs).sort((a, b) => a.end.index - b.end.index);
   const copiesLeft = new Map(
-    gatherBy(copies, ({ id }) => id).map((all) => [all[0].id, new Set(all)]),
+    groupByKey(copies, ({ id }) => id).map((all) => [all[0].id, new Set(all)]),
   );
   const isShortest = ({ end, id }: BackupLog & NamedLog): boolean => {
     const [shortest] = copiesLeft.get(id) ?? [];

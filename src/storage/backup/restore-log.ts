@@ -25,7 +25,7 @@ import {
   storedPath,
 } from "./backup-folder.ts";
 import { faultInFile, readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
-import type { Beginning } from "./coverage.ts";
+import type { CopyStart } from "./coverage.ts";
 
 /** Where a restored log ends: before this offset, or after the last entry of this time. */
 export type RestorePoint = { readonly offset: Offset } | { readonly timestamp: number };
@@ -42,7 +42,7 @@ export interface BackupPlace {
 }
 
 /** The part of one log that is restored. */
-export interface LogContents extends Beginning, Pick<Cut, "activeBytes" | "segments"> {
+export interface LogContents extends CopyStart, Pick<Cut, "activeBytes" | "segments"> {
   /** The files of the snapshot that replaces the entries before the segments. */
   readonly snapshot: readonly BackupFile[];
   readonly checkpoint: Checkpoint | undefined;

@@ -35,7 +35,7 @@ import {
   type CompactedExport,
   type CompactedRun,
   type CompactionCounters,
-  type CompactionOrder,
+  type CompactionRequest,
   type CompactionOutcome,
   corruptionError,
   FileCorruption,
@@ -238,7 +238,7 @@ export class CompactedLog {
    * @throws LogError CORRUPT (with the place) | ABORTED | STORAGE_FULL; FatalError("io")
    */
   compact(
-    order: CompactionOrder,
+    order: CompactionRequest,
     segments: readonly SegmentStatus[],
     { signal, maxBytes }: { readonly signal?: AbortSignal; readonly maxBytes?: number } = {},
   ): Promise<CompactionOutcome> {
@@ -505,7 +505,7 @@ export class CompactedLog {
     return index > upTo.index || (index === upTo.index && same);
   }
 
-  #taskOf(order: CompactionOrder, segments: readonly SegmentStatus[]): CompactionTask {
+  #taskOf(order: CompactionRequest, segments: readonly SegmentStatus[]): CompactionTask {
     const { directory, logDirectory } = this.#options;
     const { offsetMapBytes = DEFAULT_OFFSET_MAP_BYTES, bytesPerSecond = 0 } = this.#options;
     const { files, index, cleanTo, covers } = this.#manifest;

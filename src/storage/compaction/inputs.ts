@@ -10,21 +10,21 @@ import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
 import { FAULT_WORDS } from "../disk/corruption.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { readFooter } from "../log/sealed-segment.ts";
-import type { CompactedFile, Cover } from "./manifest.ts";
-import { type CompactionOrder, FileCorruption } from "./types.ts";
+import type { CompactedFile, CompactionPoint } from "./manifest.ts";
+import { type CompactionRequest, FileCorruption } from "./types.ts";
 
 /** Describes a compaction. The task is plain data, so it can be sent to a worker thread. */
 export interface CompactionTask {
   /** The directory of the compacted files and manifests. */
   readonly directory: string;
-  readonly order: CompactionOrder;
+  readonly order: CompactionRequest;
   /** The compacted files followed by the sealed segments, in the order of their offsets. */
   readonly inputs: readonly MergeInput[];
   /** The offset after the records of entry `order.index`. */
   readonly nextOffset: Offset;
   /** No record below this offset is superseded by another one below it. */
   readonly cleanTo: Offset;
-  readonly covers: readonly Cover[];
+  readonly covers: readonly CompactionPoint[];
   readonly deletionsDroppedTo: Offset;
   /**
    * The most memory that the offset map may use. If the keys need more, there are more passes.
@@ -68,7 +68,7 @@ export function compactedInput(path: string, file: CompactedFile): CompactedInpu
 /**
  * Returns whether the run would change the encryption key of `input`, or add or remove encryption.
  */
-export function hasOldKey(input: MergeInput, { keyId }: CompactionOrder): boolean {
+export function hasOldKey(input: MergeInput, { keyId }: CompactionRequest): boolean {
   return input.kind === "compacted" && input.file.keyId !== keyId;
 }
 

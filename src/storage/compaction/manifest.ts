@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import { isKeyId, viewOf } from "../../common/frame.ts";
@@ -42,7 +42,7 @@ export interface CompactedFile extends Omit<CompactedFooter, "sha256"> {
 }
 
 /** A snapshot up to which the log was compacted. It "covers" the records below `nextOffset`. */
-export interface Cover {
+export interface CompactionPoint {
   readonly nextOffset: Offset;
   /** The timestamp of the `control: snapshot` entry. */
   readonly timestamp: number;
@@ -63,7 +63,7 @@ export interface Manifest {
    */
   readonly logStartOffset: Offset;
   /** The covers in ascending order. A tombstone's age counts from the first cover above it. */
-  readonly covers: readonly Cover[];
+  readonly covers: readonly CompactionPoint[];
   /** Manifests of older versions lack this field, so read it with {@link deletionsDroppedTo}. */
   readonly deletionsDroppedTo?: Offset;
   /** The files in ascending order. Their offset ranges do not overlap. */
@@ -154,7 +154,7 @@ export function deletionsDroppedTo(manifest: Manifest): Offset {
  * Returns the position of the first file that ends after `from`, or `files.length` if none does.
  */
 export function firstEndingAfter(files: readonly CompactedFile[], from: Offset): number {
-  return countHolding(files.length, (at) => (files[at] as CompactedFile).nextOffset <= from);
+  return partitionPoint(files.length, (at) => (files[at] as CompactedFile).nextOffset <= from);
 }
 
 /** Counts the records, and the frame bytes not yet compared with all older records. */

@@ -19,7 +19,7 @@ import {
 } from "./compacted-file.ts";
 import { type CompactedInput, compactedInput } from "./inputs.ts";
 import { type CompactedFile, unfinishedName } from "./manifest.ts";
-import { type CompactionOrder, noRoomToCompact } from "./types.ts";
+import { type CompactionRequest, noRoomToCompact } from "./types.ts";
 
 /** Frames are written once this many bytes of them wait in memory. */
 const FLUSH_BYTES = 1 << 20;
@@ -98,7 +98,7 @@ export class UnfinishedFiles {
 export class OutputFiles {
   readonly #files: UnfinishedFiles;
   readonly #limiter: RateLimiter;
-  readonly #order: CompactionOrder;
+  readonly #order: CompactionRequest;
   readonly #made: CompactedInput[] = [];
   #current: CompactedWriter | undefined;
   /** The first offset that the next file covers. */
@@ -106,7 +106,7 @@ export class OutputFiles {
   #lastIndex: LogIndex = 0 as LogIndex;
   #lastTimestamp = 0;
 
-  constructor(files: UnfinishedFiles, limiter: RateLimiter, order: CompactionOrder, base: Offset) {
+  constructor(files: UnfinishedFiles, limiter: RateLimiter, order: CompactionRequest, base: Offset) {
     this.#files = files;
     this.#limiter = limiter;
     this.#order = order;

@@ -2,12 +2,12 @@ import { crc32 } from "node:zlib";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { FrameHeader } from "../../common/frame.ts";
 import { writtenMs } from "../../common/time-period.ts";
-import type { Cover } from "./manifest.ts";
-import type { CompactionOrder, KeyedRecord } from "./types.ts";
+import type { CompactionPoint } from "./manifest.ts";
+import type { CompactionRequest, KeyedRecord } from "./types.ts";
 
 /** Decides which records compaction keeps. The caller must pass the records in offset order. */
 export class RetentionFilter {
-  readonly #order: CompactionOrder;
+  readonly #order: CompactionRequest;
   readonly #table: OffsetMap;
   readonly #knownTo: Offset;
   readonly #youngFrom: number;
@@ -22,8 +22,8 @@ export class RetentionFilter {
    * @param oldest True if no file is older than the merge's inputs, so tombstones may be dropped.
    */
   constructor(
-    order: CompactionOrder,
-    covers: readonly Cover[],
+    order: CompactionRequest,
+    covers: readonly CompactionPoint[],
     table: OffsetMap,
     knownTo: Offset,
     oldest: boolean,
@@ -73,7 +73,7 @@ export class RetentionFilter {
 }
 
 /** Returns the offset below which tombstones are old enough to be dropped. */
-function expiredBelow(order: CompactionOrder, covers: readonly Cover[], oldest: boolean): number {
+function expiredBelow(order: CompactionRequest, covers: readonly CompactionPoint[], oldest: boolean): number {
   if (!oldest) return 0;
   const own = covers.findLast((cover) => isExpired(cover, order))?.nextOffset ?? 0;
   const { cover } = order;
@@ -81,7 +81,7 @@ function expiredBelow(order: CompactionOrder, covers: readonly Cover[], oldest: 
 }
 
 /** Returns whether the tombstones that were first compacted at `cover` may be dropped. */
-export function isExpired({ timestamp, period }: Cover, order: CompactionOrder): boolean {
+export function isExpired({ timestamp, period }: CompactionPoint, order: CompactionRequest): boolean {
   const coveredMs = writtenMs(order.period, period ?? (0 as LogIndex), timestamp);
   return coveredMs + order.rules.deleteRetentionMs <= order.snapshotTimestamp;
 }

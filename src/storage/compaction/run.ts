@@ -10,7 +10,7 @@ import { type CompactedInput, type CompactionTask, hasOldKey, type MergeInput } 
 import {
   type CompactedFile,
   compactedName,
-  type Cover,
+  type CompactionPoint,
   type Manifest,
   writeManifest,
 } from "./manifest.ts";
@@ -19,7 +19,7 @@ import { UnfinishedFiles } from "./output-files.ts";
 import { isExpired } from "./retention-filter.ts";
 import {
   type CompactionCounters,
-  type CompactionOrder,
+  type CompactionRequest,
   type CompactionRules,
   FileCorruption,
   missingKey,
@@ -144,7 +144,7 @@ async function runSteps(merger: Merger, task: CompactionTask): Promise<Merged> {
 async function nameFiles(
   files: UnfinishedFiles,
   outputs: readonly CompactedInput[],
-  { index }: CompactionOrder,
+  { index }: CompactionRequest,
 ): Promise<readonly CompactedFile[]> {
   const named: CompactedFile[] = [];
   for (const { path, file } of outputs) {
@@ -161,13 +161,13 @@ async function nameFiles(
   return named;
 }
 
-function coverOf({ order, nextOffset }: CompactionTask): Cover {
+function coverOf({ order, nextOffset }: CompactionTask): CompactionPoint {
   const { snapshotTimestamp: timestamp, period } = order;
   return { nextOffset, timestamp, ...(period === undefined ? {} : { period: period.index }) };
 }
 
 /** Drops unneeded covers. Among the expired covers, only the newest is needed. */
-function pruned(covers: readonly Cover[], order: CompactionOrder): readonly Cover[] {
+function pruned(covers: readonly CompactionPoint[], order: CompactionRequest): readonly CompactionPoint[] {
   const expired = covers.findLastIndex((cover) => isExpired(cover, order));
   return covers.slice(Math.max(0, expired, covers.length - MAX_COVERS));
 }
@@ -229,7 +229,7 @@ function purgeOf({ inputs, order }: CompactionTask): Step {
 }
 
 /** Returns the number of the time window in which the newest entry of `input` was written. */
-function windowOf({ lastIndex, lastTimestamp }: MergeInput, order: CompactionOrder): number {
+function windowOf({ lastIndex, lastTimestamp }: MergeInput, order: CompactionRequest): number {
   return Math.floor(writtenMs(order.period, lastIndex, lastTimestamp) / order.rules.windowMs);
 }
 

@@ -9,7 +9,7 @@ import type { File, FileSystem } from "../disk/file-system.ts";
 import { nameOf } from "../disk/layout.ts";
 import type { PayloadCipher } from "../encryption/payload-cipher.ts";
 import type { FrameRun } from "../types.ts";
-import type { Cover } from "./manifest.ts";
+import type { CompactionPoint } from "./manifest.ts";
 
 /**
  * The settings that decide which records are kept. Ages are measured at an order's
@@ -33,7 +33,7 @@ export interface CompactionRules {
 }
 
 /** An order to compact the log up to one snapshot. */
-export interface CompactionOrder {
+export interface CompactionRequest {
   /** The entry up to which the log is compacted. It is the last entry of a sealed segment. */
   readonly index: LogIndex;
   /** The timestamp of the `control: snapshot` entry that ordered the compaction. */
@@ -55,7 +55,7 @@ export interface CompactionOrder {
    * `nextOffset` count as compacted by the purge's `timestamp`, so missing the purge does not make
    * this node keep them longer.
    */
-  readonly cover?: Cover | undefined;
+  readonly cover?: CompactionPoint | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */
   readonly keyId?: string | undefined;
   /** The id of the log, from which its cipher is derived. If omitted, it is the default log. */

@@ -1,4 +1,4 @@
-import { altered, type File, type FileSystem } from "../disk/file-system.ts";
+import { withOverrides, type File, type FileSystem } from "../disk/file-system.ts";
 import { copyBytes, replaceFile } from "../disk/files.ts";
 import {
   CompressedFile,
@@ -14,7 +14,7 @@ import {
 
 /** Wraps a file system so that compressed segments and compacted files read as plain files. */
 export function inflatingFileSystem(beneath: FileSystem): FileSystem {
-  return altered(beneath, {
+  return withOverrides(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
       if (mode === "create" || !mayBeCompressed(path)) return file;

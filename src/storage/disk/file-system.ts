@@ -177,7 +177,7 @@ export function byteLengthOf(chunks: readonly Uint8Array[]): number {
 }
 
 /** Returns a file system that behaves like `beneath`, except for the methods in `changes`. */
-export function altered(beneath: FileSystem, changes: Partial<FileSystem>): FileSystem {
+export function withOverrides(beneath: FileSystem, changes: Partial<FileSystem>): FileSystem {
   return {
     open: (path, mode, writes) => beneath.open(path, mode, writes),
     list: (path) => beneath.list(path),

@@ -48,7 +48,7 @@ const OURS: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a new data directory may contain this name. `node.ndjson` holds the node's messages. */
-export function isOurs(name: string): boolean {
+export function isBalsaFile(name: string): boolean {
   return OURS.has(name) || name.startsWith(CLAIM_PREFIX) || name.startsWith("node.ndjson");
 }
 

@@ -29,7 +29,7 @@ export async function readRecordPair<T>(
   listed?: readonly string[],
 ): Promise<RecordPair<T>> {
   const names = listed ?? (await fileSystem.list(directory)) ?? [];
-  const pair = await lookAtPair(fileSystem, directory, format, names);
+  const pair = await inspectPair(fileSystem, directory, format, names);
   for (const [i, file] of pair.files.entries())
     if (file.kind === "newer")
       throw new FatalError(
@@ -41,7 +41,7 @@ export async function readRecordPair<T>(
 }
 
 /** Reads both files of a record, valid or not. `names` lists the directory. */
-export async function lookAtPair<T>(
+export async function inspectPair<T>(
   fileSystem: FileSystem,
   directory: string,
   format: RecordFormat<T>,

@@ -1,7 +1,7 @@
 import { assert } from "../../common/assert.ts";
 import { NODE_LIMITS } from "../../common/node-limits.ts";
 import { Semaphore } from "../../common/semaphore.ts";
-import { altered, type File, type FileSystem } from "./file-system.ts";
+import { withOverrides, type File, type FileSystem } from "./file-system.ts";
 import { HARD_STATE_FILE, KNOWN_DISKS_FILE, nameOf, pairOf } from "./layout.ts";
 
 /** Elections wait for these files, so their syncs go first. */
@@ -33,7 +33,7 @@ export function sharedDisk(
     done++;
   };
   const disk: Disk = { beneath, maxOpenFiles, inTurn, open: new Set() };
-  const fileSystem = altered(beneath, {
+  const fileSystem = withOverrides(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
       return mode === "read" ? file : new SharedFile(disk, file, writes === "synced");

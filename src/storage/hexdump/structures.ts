@@ -9,7 +9,7 @@ import {
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { exists, readAt, readWhole } from "../disk/files.ts";
 import { directoryOf, join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
-import type { LeftGroups } from "../journal/stored-journal.ts";
+import type { UnflushedGroups } from "../journal/stored-journal.ts";
 import {
   decodeIndexHeader,
   INDEX_HEADER_BYTES,
@@ -132,7 +132,7 @@ export async function inspectEntry(
   logFile: string,
   index: number,
 ): Promise<readonly StructurePicture[]> {
-  const look = async (left?: LeftGroups): Promise<readonly StructurePicture[]> => {
+  const look = async (left?: UnflushedGroups): Promise<readonly StructurePicture[]> => {
     const found: StructurePicture[] = [];
     for await (const structure of structuresAround(fileSystem, logFile, index, left))
       if (structure.index === index) found.push(pictureOfStructure(structure));
@@ -164,7 +164,7 @@ async function* structuresAround(
   fileSystem: FileSystem,
   logFile: string,
   entry: number,
-  left?: LeftGroups,
+  left?: UnflushedGroups,
 ): AsyncIterable<Structure> {
   let last: FrameHeader | undefined;
   for (const summary of await summarizeSegments(fileSystem, logFile)) {
@@ -201,7 +201,7 @@ export async function* segmentStructuresIn(
 }
 
 function* structuresOfJournal(
-  left: LeftGroups | undefined,
+  left: UnflushedGroups | undefined,
   last: FrameHeader | undefined,
 ): Iterable<Structure> {
   // A frame may span several slots of the journal, so its bytes are not read from the file again.

@@ -18,13 +18,13 @@ import {
   type JournalFault,
   shortJournal,
 } from "./replay.ts";
-import { headerAt, type Survey, surveyJournal } from "./survey.ts";
+import { headerAt, type SlotScan, scanSlots } from "./survey.ts";
 
 /** The file is read in pieces of this many slots, so that it is never in memory as a whole. */
 const PIECE_SLOTS = 128;
 
 /** What a journal holds. */
-export interface JournalContents extends Pick<Survey, "brokenCopies" | "corruptCopies"> {
+export interface JournalContents extends Pick<SlotScan, "brokenCopies" | "corruptCopies"> {
   readonly id: number;
   /** The groups of each log that may be in no segment, newest first. */
   readonly groups: ReadonlyMap<LogId, readonly JournaledGroup[]>;
@@ -59,7 +59,7 @@ export async function readJournal(
  */
 async function contentsOf(file: File): Promise<JournalContents | JournalFault> {
   const fileBytes = await file.size();
-  const survey = await surveyJournal(file, fileBytes);
+  const survey = await scanSlots(file, fileBytes);
   if (survey === undefined) return { byte: 0, what: "it has no intact record" };
   const { newest, brokenCopies, corruptCopies, lostEnd } = survey;
   if (fileBytes < newest.slots * SLOT_BYTES) return shortJournal(fileBytes);

@@ -2,7 +2,7 @@ import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
 import { join, JOURNAL_FILE } from "../disk/layout.ts";
-import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
+import { inspectPair, winnerOf } from "../disk/paired-record.ts";
 import type { HardStateRecord } from "../types.ts";
 import { isOldJournal, lostGroup, readOldJournal } from "./old-journal.ts";
 import { type JournalContents, readJournal } from "./reader.ts";
@@ -19,7 +19,7 @@ export interface JournaledLog {
 }
 
 /** The groups of one log that its segments may lack. */
-export interface LeftGroups {
+export interface UnflushedGroups {
   readonly file: string;
   /** The groups, newest first. */
   readonly groups: readonly JournaledGroup[];
@@ -50,7 +50,7 @@ export interface LeftGroups {
 /**
  * Returns a warning if some copies of journal slots were corrupt, but recovery did not need them.
  */
-export function corruptionNotes({ file, corruptCopies = [] }: LeftGroups): readonly string[] {
+export function corruptionNotes({ file, corruptCopies = [] }: UnflushedGroups): readonly string[] {
   const [byte] = corruptCopies;
   if (byte === undefined) return [];
   return [`${file} was corrupt at byte ${byte}; its intact copies were used: check the disk`];
@@ -92,7 +92,7 @@ export class StoredJournal {
   }
 
   /** Returns undefined if the log needs no journal, or {@link isDetached}. */
-  async groupsOf(log: JournaledLog, use: JournalUse): Promise<LeftGroups | undefined> {
+  async groupsOf(log: JournaledLog, use: JournalUse): Promise<UnflushedGroups | undefined> {
     if (use.oldJournal) return this.#oldGroups(join(log.path, JOURNAL_FILE));
     const saved = await this.#savedGroups(log, use);
     if (saved !== undefined) return saved;
@@ -149,7 +149,7 @@ export class StoredJournal {
 
   async #storedRootUse(): Promise<JournalUse> {
     const names = (await this.#fileSystem.list(this.#dataDirectory)) ?? [];
-    const pair = await lookAtPair(this.#fileSystem, this.#dataDirectory, HARD_STATE_FORMAT, names);
+    const pair = await inspectPair(this.#fileSystem, this.#dataDirectory, HARD_STATE_FORMAT, names);
     return winnerOf(pair)?.value.record ?? this.#useOfFile();
   }
 
@@ -165,7 +165,7 @@ export class StoredJournal {
   async #savedGroups(
     log: JournaledLog,
     { journalId }: JournalUse,
-  ): Promise<LeftGroups | undefined> {
+  ): Promise<UnflushedGroups | undefined> {
     if (log.logId === DEFAULT_LOG.id) return undefined;
     const { corruptFile, file, saved } = (await readSavedGroups(this.#fileSystem, log.path)) ?? {};
     if (file === undefined) return undefined;
@@ -175,7 +175,7 @@ export class StoredJournal {
     return { file, groups: saved.groups, isSaved: true, corruptFile, faultAt: () => undefined };
   }
 
-  async #oldGroups(file: string): Promise<LeftGroups> {
+  async #oldGroups(file: string): Promise<UnflushedGroups> {
     const found = await readOldJournal(this.#fileSystem, file);
     if (!("groups" in found)) return { file, groups: [], faultAt: () => found };
     const { brokenCopies, groups } = found;

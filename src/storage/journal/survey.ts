@@ -26,7 +26,7 @@ type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
  * The result of checking both copies of every slot in the journal. The result says where the
  * journal ends and what is damaged, but does not include the log entries.
  */
-export interface Survey {
+export interface SlotScan {
   /** The newest slot that has an intact copy. */
   readonly newest: SlotHeader;
   /**
@@ -61,7 +61,7 @@ interface SlotState {
  * Reads both copies of every slot, and distinguishes torn writes from corruption. Returns undefined
  * if no copy is intact.
  */
-export async function surveyJournal(file: File, fileBytes: number): Promise<Survey | undefined> {
+export async function scanSlots(file: File, fileBytes: number): Promise<SlotScan | undefined> {
   const copies: Found[] = [];
   let newest: SlotHeader | undefined;
   for (let start = 0; start < fileBytes; start += PIECE_BYTES) {
@@ -131,7 +131,7 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
  * A crash may also tear an erasure, which overwrites deleted entries. An erasure does not touch the
  * slot at the journal's end, so it never explains the loss of that slot.
  */
-function judge(newest: SlotHeader, slots: readonly SlotState[]): Survey {
+function judge(newest: SlotHeader, slots: readonly SlotState[]): SlotScan {
   const recordSlots = slotsFor(newest.recordBytes);
   const end = slots.findIndex(({ isWritten }) => !isWritten);
   const nextSlots = newest.nextSlots === 0 ? maxRecordSlots(newest.slots) : newest.nextSlots;

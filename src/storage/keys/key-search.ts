@@ -1,4 +1,4 @@
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import type { Offset } from "../../common/brand.ts";
 import { NODE_LIMITS } from "../../common/node-limits.ts";
 import {
@@ -144,8 +144,8 @@ export class KeySearch {
   ): { readonly first: number; readonly number: number; readonly end: number } | typeof ON_DISK {
     const { fences, pairs } = file;
     const word = digest[0] as number;
-    const below = countHolding(fences.length, (page) => (fences[page] as number) < word);
-    const upTo = countHolding(fences.length, (page) => (fences[page] as number) <= word);
+    const below = partitionPoint(fences.length, (page) => (fences[page] as number) < word);
+    const upTo = partitionPoint(fences.length, (page) => (fences[page] as number) <= word);
     const first = Math.max(0, below - 1) * PAGE_PAIRS;
     const end = Math.min(pairs, upTo * PAGE_PAIRS);
     if (below === upTo && upTo > 0) {
@@ -154,7 +154,7 @@ export class KeySearch {
       if (!mayHold(filters, upTo - 1, digest)) return { first, number: first, end: first };
     }
     let isComplete = true;
-    const before = countHolding(end - first, (at) => {
+    const before = partitionPoint(end - first, (at) => {
       const page = isComplete ? this.#pageOf(file, first + at) : undefined;
       if (page === undefined) return (isComplete = false);
       const position = positionOf(first + at);

@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import type { Frame } from "../../common/frame.ts";
 import { deferred } from "../../common/promises.ts";
 import type { EntryId } from "../../raft/index.ts";
-import type { FaultyEntry, Possession } from "../types.ts";
+import type { FaultyEntry, EntryPresence } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
 import type { LogHalt } from "./log-halt.ts";
@@ -45,7 +45,7 @@ export class EntryRewriter {
   }
 
   /** Implements `WriteAheadLog.possession`. */
-  async possession(wanted: ChainedEntry): Promise<Possession> {
+  async possession(wanted: ChainedEntry): Promise<EntryPresence> {
     const { faults, terms } = this.#contents;
     const { index, term, chain } = wanted;
     while (await this.#has(wanted)) {

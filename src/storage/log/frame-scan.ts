@@ -235,7 +235,7 @@ function wordsOf(fault: FoundFault["fault"]): string {
   return fault === "end" ? "the file ends before it" : FAULT_WORDS[fault];
 }
 
-export type Walked = FoundFrames | FoundFaulty;
+export type WalkResult = FoundFrames | FoundFaulty;
 
 /** An entry whose frame is corrupt, but whose index entry or header still identifies it. */
 export interface FoundFaulty {
@@ -298,7 +298,7 @@ export class SegmentWalk extends FrameWalk {
    *   and its frame contradict each other.
    * @throws FatalError("config") if a frame has an unknown version.
    */
-  async next(): Promise<Walked | undefined> {
+  async next(): Promise<WalkResult | undefined> {
     const found = await this.examine();
     if (found?.kind === "lost") throw found.error;
     return found;
@@ -308,7 +308,7 @@ export class SegmentWalk extends FrameWalk {
    * Works like {@link next}, but returns a lost entry instead of throwing. The caller can then
    * continue with {@link skip}.
    */
-  async examine(): Promise<Walked | FoundLost | undefined> {
+  async examine(): Promise<WalkResult | FoundLost | undefined> {
     if (this.#torn !== undefined) return undefined;
     const found = (await this.read()) ?? this.fault("end");
     return found.kind === "frames" ? found : this.#judge(found);

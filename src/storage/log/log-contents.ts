@@ -1,5 +1,5 @@
-import { assert, broken } from "../../common/assert.ts";
-import { countHolding } from "../../common/binary-search.ts";
+import { assert, failInvariant } from "../../common/assert.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { FrameBlock } from "../../common/frame.ts";
@@ -296,7 +296,7 @@ export class SegmentList {
   holding(index: LogIndex): Segment {
     const segment = this.#last((candidate) => candidate.firstIndex <= index);
     if (segment === undefined || segment.lastIndex < index)
-      broken(`the log does not hold entry ${index}`);
+      failInvariant(`the log does not hold entry ${index}`);
     return segment;
   }
 
@@ -329,7 +329,7 @@ export class SegmentList {
    */
   #lastPosition(holds: (segment: Segment) => boolean): number {
     const segments = this.#segments;
-    return countHolding(segments.length, (at) => holds(segments[at] as Segment)) - 1;
+    return partitionPoint(segments.length, (at) => holds(segments[at] as Segment)) - 1;
   }
 }
 

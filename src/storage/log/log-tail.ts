@@ -1,4 +1,4 @@
-import { broken } from "../../common/assert.ts";
+import { failInvariant } from "../../common/assert.ts";
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import {
@@ -236,7 +236,7 @@ export function followFault(
 /** Asserts that appended frames continue the log: index, offset, chain, terms and times. */
 export function assertFollows(tail: LogEnd, frames: FrameBlock): void {
   const fault = followFault(tail, frames);
-  if (fault !== undefined) broken(fault);
+  if (fault !== undefined) failInvariant(fault);
 }
 
 /** Payload of `control: time`, the only entry that may be stamped earlier than the one before. */

@@ -1,4 +1,4 @@
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 
 /** The offsets of a segment's records: from `baseOffset` up to, but not including, `nextOffset`. */
 export interface OffsetRange {
@@ -23,7 +23,7 @@ export function lastAtMost(
   keyAt: (position: number) => number,
   target: number,
 ): number {
-  return countHolding(count, (position) => keyAt(position) <= target) - 1;
+  return partitionPoint(count, (position) => keyAt(position) <= target) - 1;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { assert } from "../../common/assert.ts";
-import { countHolding } from "../../common/binary-search.ts";
+import { partitionPoint } from "../../common/binary-search.ts";
 import type { LogIndex, Term } from "../../common/brand.ts";
 import type { EntryId, LogTerms, TermRun } from "../../raft/index.ts";
 
@@ -49,7 +49,7 @@ export class TermRuns {
   termAt(index: LogIndex): Term {
     if (index === this.#prev.index) return this.#prev.term;
     assert(index > this.#prev.index && index < this.#next, "only entries of the log have a term");
-    const begun = countHolding(this.#runs.length, (at) => (this.#runs[at]?.first ?? 0) <= index);
+    const begun = partitionPoint(this.#runs.length, (at) => (this.#runs[at]?.first ?? 0) <= index);
     const run = this.#runs[begun - 1];
     assert(run !== undefined, "every entry is in a run");
     return run.term;

@@ -13,7 +13,7 @@ import type {
   LogListener,
   LogStart,
   LogTail,
-  Possession,
+  EntryPresence,
   RecordLocation,
   SegmentStatus,
 } from "../types.ts";
@@ -376,7 +376,7 @@ export class WriteAheadLog {
   }
 
   /** Whether this log has exactly that entry, verified in memory or on disk. */
-  possession(entry: EntryId & { readonly chain: number }): Promise<Possession> {
+  possession(entry: EntryId & { readonly chain: number }): Promise<EntryPresence> {
     return this.#halt.guard(this.#repair.possession(entry));
   }
 

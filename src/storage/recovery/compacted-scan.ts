@@ -22,7 +22,7 @@ import {
   noCounts,
   otherVersion,
   stagedSnapshot,
-  strangeSnapshot,
+  unknownSnapshotFile,
   type VerifyCounts,
   type VerifyFinding,
 } from "./finding.ts";
@@ -73,7 +73,7 @@ export async function* checkCompactedLog(
   for (const name of others) {
     const file = join(directory, name);
     if (isCompactionName(name)) yield leftCompacted(file);
-    else if (!isKnown(name)) yield strangeSnapshot(file);
+    else if (!isKnown(name)) yield unknownSnapshotFile(file);
   }
   const staged = others.filter(isStaged);
   if (staged[0] !== undefined) yield stagedSnapshot(join(directory, staged[0]), staged);

@@ -15,7 +15,7 @@ import { type File, type FileSystem, ioError, withFile } from "../disk/file-syst
 import { exists, readAt } from "../disk/files.ts";
 import { directoryOf, join, LOG_DIRECTORY, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
 import { endBehind, type JournaledEntry, missingEntries } from "../journal/replay.ts";
-import type { LeftGroups } from "../journal/stored-journal.ts";
+import type { UnflushedGroups } from "../journal/stored-journal.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
@@ -123,7 +123,7 @@ export async function* dumpSegment(
 
 /** Yields the frames of the {@link journaledEntries}. */
 export function* dumpJournal(
-  left: LeftGroups | undefined,
+  left: UnflushedGroups | undefined,
   last: FrameHeader | undefined,
 ): Iterable<DumpedFrame> {
   if (left === undefined) return;
@@ -141,7 +141,7 @@ export function* dumpJournal(
  * @param last The last entry in the segments.
  */
 export function journaledEntries(
-  left: LeftGroups | undefined,
+  left: UnflushedGroups | undefined,
   last: FrameHeader | undefined,
 ): readonly JournaledEntry[] {
   return left && last ? missingEntries(endBehind(last), left.groups) : [];

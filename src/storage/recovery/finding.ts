@@ -121,7 +121,7 @@ const JOURNAL_LOST = "entries that were acknowledged may be in it only: the node
 const NOTHING_LOST = "nothing is lost: the entries themselves are in the .log file";
 
 /** The location and description of a problem. */
-export interface Seen {
+export interface FindingDetails {
   readonly file: string;
   readonly byte?: number | undefined;
   readonly index?: LogIndex | undefined;
@@ -130,7 +130,7 @@ export interface Seen {
 
 function finding(
   kind: FindingKind,
-  { file, byte, index, what }: Seen,
+  { file, byte, index, what }: FindingDetails,
   means: string,
   next: string,
 ): VerifyFinding {
@@ -171,33 +171,33 @@ function withoutEmptyDisk(next: string): string {
 }
 
 /** Reports a frame that was once durable and is corrupt. The node knows which entry it was. */
-export function corruptFrames(seen: Seen, proof: string): VerifyFinding {
+export function corruptFrames(seen: FindingDetails, proof: string): VerifyFinding {
   const means = `${proof}, so this is not a torn end: the node will not serve the entry`;
   return finding("damaged", seen, means, FROM_PEERS);
 }
 
 /** Reports a frame that was once durable and is corrupt, and whose entry cannot be identified. */
-export function lostEntry(seen: Seen, proof: string): VerifyFinding {
+export function lostEntry(seen: FindingDetails, proof: string): VerifyFinding {
   const means = `${proof}; its index entry is corrupt too: the log stops when it reads the entry`;
   return finding("damaged", seen, means, REPLACE_DISK);
 }
 
-export function corruptFooter(seen: Seen): VerifyFinding {
+export function corruptFooter(seen: FindingDetails): VerifyFinding {
   const means = "the entries before it are intact, but the file is not as it was sealed";
   return finding("damaged", seen, means, REWRITTEN);
 }
 
 /** Reports corrupt index entries that were once durable. The frames hold the same information. */
-export function corruptIndexEntries(seen: Seen): VerifyFinding {
+export function corruptIndexEntries(seen: FindingDetails): VerifyFinding {
   return finding("damaged", seen, NOTHING_LOST, REWRITTEN);
 }
 
-export function corruptIndexHeader(seen: Seen): VerifyFinding {
+export function corruptIndexHeader(seen: FindingDetails): VerifyFinding {
   const means = "no index entry in it can be trusted; the entries themselves are in the .log file";
   return finding("damaged", seen, means, REWRITTEN);
 }
 
-export function discontinuity(seen: Seen): VerifyFinding {
+export function discontinuity(seen: FindingDetails): VerifyFinding {
   return finding("damaged", seen, "the two segments are not parts of one history", REPLACE_DISK);
 }
 
@@ -211,18 +211,18 @@ export function absentIndexEntries(file: string): VerifyFinding {
   return finding("absent", { file, what }, NOTHING_LOST, REWRITTEN);
 }
 
-export function tornEnd(seen: Seen): VerifyFinding {
+export function tornEnd(seen: FindingDetails): VerifyFinding {
   const means = "a write was cut short, or is under way; nothing that was acknowledged is lost";
   return finding("torn", seen, means, AT_START);
 }
 
 /** Reports a journal that makes the start fail. `seen.what` gives the reason. */
-export function unusableJournal(seen: Seen): VerifyFinding {
+export function unusableJournal(seen: FindingDetails): VerifyFinding {
   return finding(seen.byte === undefined ? "absent" : "damaged", seen, JOURNAL_LOST, REPLACE_DISK);
 }
 
 /** Reports that the entries which were saved from the journal for a closed log are corrupt. */
-export function unusableSavedGroups(seen: Seen): VerifyFinding {
+export function unusableSavedGroups(seen: FindingDetails): VerifyFinding {
   return finding("damaged", seen, "entries that were acknowledged may be lost", REPLACE_LOG);
 }
 
@@ -264,7 +264,7 @@ export function losesEntries(found: VerifyFinding): boolean {
 }
 
 /** Reports frames whose index entries have not been written yet. */
-export function unwrittenIndexEntries(seen: Seen): VerifyFinding {
+export function unwrittenIndexEntries(seen: FindingDetails): VerifyFinding {
   const means = "the node stopped before it wrote the index entries, or is writing them";
   return finding("torn", seen, means, AT_START);
 }
@@ -294,7 +294,7 @@ export function unfinishedReset(directory: string, index: LogIndex): VerifyFindi
  */
 export function unusableRecord(
   kind: "absent" | "damaged",
-  seen: Seen,
+  seen: FindingDetails,
   lost: string | undefined,
 ): VerifyFinding {
   const next = nameOf(seen.file).startsWith(IDENTITY_FILE) ? "put a copy of it back" : NO_OLD_COPY;
@@ -320,7 +320,7 @@ const WITHOUT_CHECKPOINT = {
 } as const;
 
 export function corruptCheckpoint(
-  seen: Seen,
+  seen: FindingDetails,
   startsFrom: keyof typeof WITHOUT_CHECKPOINT,
 ): VerifyFinding {
   const means = "the node does not use it; no entry is affected";
@@ -337,7 +337,7 @@ export function unfinishedRepair(file: string): VerifyFinding {
   return finding("torn", { file, what: "an unfinished rewrite of a file" }, means, AT_START);
 }
 
-export function otherVersion(seen: Seen): VerifyFinding {
+export function otherVersion(seen: FindingDetails): VerifyFinding {
   const next = "verify with the version that wrote it";
   return finding("foreign", seen, "this program cannot read it", next);
 }
@@ -370,7 +370,7 @@ export function misplacedDirectory(file: string, what: string): VerifyFinding {
   return finding("damaged", { file, what: `it ${what}` }, "the node does not start", next);
 }
 
-export function corruptManifest(seen: Seen): VerifyFinding {
+export function corruptManifest(seen: FindingDetails): VerifyFinding {
   const means = "it is unknown which files the compacted log consists of";
   return finding("damaged", seen, means, FILE_FROM_PEERS);
 }
@@ -391,7 +391,7 @@ export function absentCompacted(file: string, manifest: string): VerifyFinding {
   );
 }
 
-export function corruptCompacted(seen: Seen): VerifyFinding {
+export function corruptCompacted(seen: FindingDetails): VerifyFinding {
   const means = "it is never served, so this node may lack the newest record of a key";
   return finding("damaged", seen, means, FILE_FROM_PEERS);
 }
@@ -411,7 +411,7 @@ export function stagedSnapshot(file: string, names: readonly string[]): VerifyFi
   return finding("torn", { file, what }, "a transfer is under way, or was interrupted", next);
 }
 
-export function strangeSnapshot(file: string): VerifyFinding {
+export function unknownSnapshotFile(file: string): VerifyFinding {
   const what = "not a checkpoint, a manifest or a compacted file";
   return finding("foreign", { file, what }, "the node ignores it", "move it away");
 }
@@ -419,7 +419,7 @@ export function strangeSnapshot(file: string): VerifyFinding {
 /** @param isHere True if the data directory also has the segment. */
 export function unusableObject(
   kind: "absent" | "damaged",
-  seen: Seen,
+  seen: FindingDetails,
   isHere: boolean,
 ): VerifyFinding {
   const means = isHere

@@ -2,7 +2,7 @@ import { MAX_JOURNALED_LOG_BYTES } from "../../common/limits.ts";
 import { corruptionAt } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
 import { type JournaledEntry, missingEntries } from "../journal/replay.ts";
-import type { LeftGroups } from "../journal/stored-journal.ts";
+import type { UnflushedGroups } from "../journal/stored-journal.ts";
 import type { LogContents } from "../log/log-contents.ts";
 
 /**
@@ -11,7 +11,7 @@ import type { LogContents } from "../log/log-contents.ts";
  * @throws FatalError("corruption") if acknowledged entries may be lost
  */
 export async function takeFromJournal(
-  left: LeftGroups,
+  left: UnflushedGroups,
   { tail, segments }: LogContents,
   notes: string[],
 ): Promise<boolean> {

@@ -2,12 +2,12 @@ import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
 import { dataDirectoryOf } from "../disk/layout.ts";
-import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
+import { inspectPair, winnerOf } from "../disk/paired-record.ts";
 import { isOldJournal, readOldJournal } from "../journal/old-journal.ts";
 import { readJournal } from "../journal/reader.ts";
 import type { JournalFault } from "../journal/replay.ts";
 import { hasSavedGroups } from "../journal/saved-groups.ts";
-import { type LeftGroups, StoredJournal } from "../journal/stored-journal.ts";
+import { type UnflushedGroups, StoredJournal } from "../journal/stored-journal.ts";
 import {
   brokenJournalCopy,
   corruptJournalCopies,
@@ -23,7 +23,7 @@ import { namesIn, storedIdentity } from "./stored-logs.ts";
 interface JournalLook {
   readonly stored: StoredJournal;
   /** Undefined if the journal is not the one that the log needs. */
-  readonly left: LeftGroups | undefined;
+  readonly left: UnflushedGroups | undefined;
   readonly findings: readonly VerifyFinding[];
 }
 
@@ -47,7 +47,7 @@ export class Journals {
    * Returns the groups that the segments may lack. Returns undefined if `path` is not the directory
    * of a log, or needs no journal.
    */
-  async leftOf(path: string): Promise<LeftGroups | undefined> {
+  async leftOf(path: string): Promise<UnflushedGroups | undefined> {
     return (await this.#look(path))?.left;
   }
 
@@ -70,7 +70,7 @@ export class Journals {
   async #look(path: string): Promise<JournalLook | undefined> {
     const fileSystem = this.#fileSystem;
     const names = (await namesIn(fileSystem, path)) ?? [];
-    const pair = await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
+    const pair = await inspectPair(fileSystem, path, HARD_STATE_FORMAT, names);
     const record = winnerOf(pair)?.value.record;
     const namesNone = record?.oldJournal === false && record.journalId === undefined;
     if (namesNone && !hasSavedGroups(names)) return undefined;
@@ -119,7 +119,7 @@ export async function checkJournalFile(
 
 function findingsOf(
   file: string,
-  { brokenCopies = [], corruptCopies = [] }: Pick<LeftGroups, "brokenCopies" | "corruptCopies">,
+  { brokenCopies = [], corruptCopies = [] }: Pick<UnflushedGroups, "brokenCopies" | "corruptCopies">,
   fault: JournalFault | undefined,
 ): readonly VerifyFinding[] {
   if (fault !== undefined) return [unusableJournal({ file, ...fault })];

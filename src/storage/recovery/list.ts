@@ -18,8 +18,8 @@ import { type FileSystem, ioError, withFile } from "../disk/file-system.ts";
 import { exists, hashOfFile, readWhole } from "../disk/files.ts";
 import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
 import { directoryOf, join, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
-import { lookAtPair, winnerOf } from "../disk/paired-record.ts";
-import type { LeftGroups } from "../journal/stored-journal.ts";
+import { inspectPair, winnerOf } from "../disk/paired-record.ts";
+import type { UnflushedGroups } from "../journal/stored-journal.ts";
 import { FrameWalk } from "../log/frame-scan.ts";
 import { SealedSegment, SegmentStatistics } from "../log/sealed-segment.ts";
 import {
@@ -69,7 +69,7 @@ async function openStatus(
   fileSystem: FileSystem,
   summary: SegmentSummary,
   isLast: boolean,
-  left: LeftGroups | undefined,
+  left: UnflushedGroups | undefined,
 ): Promise<SegmentStatus | undefined> {
   const { stem, name, logPath, logBytes } = summary;
   if (logBytes === undefined) return undefined;
@@ -120,7 +120,7 @@ export async function listCompacted(
   if (!(await holdsSnapshots(fileSystem, path))) return [];
   // The hard state is read first, because a running node stores a manifest before it names it.
   const top = (await fileSystem.list(path)) ?? [];
-  const hardState = winnerOf(await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, top));
+  const hardState = winnerOf(await inspectPair(fileSystem, path, HARD_STATE_FORMAT, top));
   const compactedTo = hardState?.value.record.compactedTo ?? LogIndex(0);
   const directory = join(path, SNAPSHOT_DIRECTORY);
   const names = (await fileSystem.list(directory)) ?? [];
@@ -172,7 +172,7 @@ export async function snapshotFiles(
 ): Promise<readonly SnapshotFile[]> {
   const one = isSnapshotName(nameOf(path));
   if (one && !(await exists(fileSystem, path))) throw ioError("read", path, "ENOENT");
-  const directory = one ? directoryOf(path) : await directoryIn(fileSystem, path);
+  const directory = one ? directoryOf(path) : await findSnapshotDirectory(fileSystem, path);
   if (directory === undefined) return [];
   const checkpoints: SnapshotFile[] = [];
   const others: SnapshotFile[] = [];
@@ -212,7 +212,7 @@ function isSnapshotName(name: string): boolean {
 }
 
 /** Returns the folder of the snapshots, or undefined if the data directory has none yet. */
-async function directoryIn(fileSystem: FileSystem, path: string): Promise<string | undefined> {
+async function findSnapshotDirectory(fileSystem: FileSystem, path: string): Promise<string | undefined> {
   const names = await fileSystem.list(path);
   if (names === undefined) throw ioError("read", path, "ENOENT");
   if (names.includes(SNAPSHOT_DIRECTORY)) return join(path, SNAPSHOT_DIRECTORY);

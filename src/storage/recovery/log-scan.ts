@@ -141,7 +141,7 @@ export interface OpenPart {
 
 export type Part = SealedPart | OpenPart;
 
-export interface LookOptions {
+export interface SegmentScanOptions {
   readonly fileSystem: FileSystem;
   readonly directory: string;
   /** The segments that must be there. */
@@ -158,7 +158,7 @@ export interface LookOptions {
  * @throws FatalError("corruption") if the segments are not one continuous log
  */
 export async function scanSegments(
-  options: LookOptions,
+  options: SegmentScanOptions,
   named: readonly FoundSegment[],
   opened: File[],
 ): Promise<readonly Part[]> {
@@ -176,7 +176,7 @@ export async function scanSegments(
 }
 
 /** Returns where the oldest segment must begin, or undefined if no checkpoint says so. */
-function originOf({ manifest, chainSeed, origin }: LookOptions): SegmentStart | undefined {
+function originOf({ manifest, chainSeed, origin }: SegmentScanOptions): SegmentStart | undefined {
   if (manifest.firstSegment?.firstIndex === 1) return startBehind(logOrigin(chainSeed));
   return origin && startBehind(origin);
 }
@@ -186,7 +186,7 @@ function originOf({ manifest, chainSeed, origin }: LookOptions): SegmentStart | 
  * look like.
  */
 async function readFooters(
-  { fileSystem, directory }: LookOptions,
+  { fileSystem, directory }: SegmentScanOptions,
   named: readonly FoundSegment[],
 ): Promise<readonly (SealedPart | undefined)[]> {
   const candidates = named.slice(0, -1);
@@ -220,7 +220,7 @@ function readSegmentEnd(
  * @throws FatalError("corruption") if it has become corrupt since the scan
  */
 export function wholeFooter(
-  { fileSystem, disk }: Pick<LookOptions, "fileSystem" | "disk">,
+  { fileSystem, disk }: Pick<SegmentScanOptions, "fileSystem" | "disk">,
   { footer, segment }: SealedPart,
 ): Promise<Footer> {
   return withFile(fileSystem, disk.logPath(segment.stem), "read", (file) =>
@@ -237,7 +237,7 @@ interface Position {
   readonly expected: SegmentStart | undefined;
 }
 
-async function lookInto(options: LookOptions, position: Position, opened: File[]): Promise<Part> {
+async function lookInto(options: SegmentScanOptions, position: Position, opened: File[]): Promise<Part> {
   const { fileSystem, disk } = options;
   const { stem } = position.found;
   const log = await fileSystem.open(disk.logPath(stem), "write", "synced");
@@ -260,7 +260,7 @@ async function lookInto(options: LookOptions, position: Position, opened: File[]
 
 /** Returns the next segment's first index, from its footer, the manifest, or its index header. */
 async function firstIndexAfter(
-  { fileSystem, manifest, disk }: LookOptions,
+  { fileSystem, manifest, disk }: SegmentScanOptions,
   { named, sealed, at }: Position,
 ): Promise<SegmentStart["firstIndex"] | undefined> {
   const next = named[at + 1];
@@ -287,7 +287,7 @@ interface Extent extends SegmentStart {
  * has the matching name. The first segment must belong to this cluster and continue the checkpoint
  * before it.
  */
-function checkContinuity(options: LookOptions, extents: readonly Extent[]): void {
+function checkContinuity(options: SegmentScanOptions, extents: readonly Extent[]): void {
   const { directory, manifest } = options;
   const start = originOf(options);
   checkNamed(directory, extents.at(0), manifest.firstSegment);

@@ -20,7 +20,7 @@ import {
   corruptCheckpoint,
   oldRecord,
   otherVersion,
-  type Seen,
+  type FindingDetails,
   tornCheckpoint,
   unusableRecord,
   type VerifyCounts,
@@ -93,7 +93,7 @@ export async function* checkCheckpoints(
   const intact: LogStart[] = [];
   // Findings are collected first, because the advice for a corrupt checkpoint depends on the
   // others.
-  const faults: (VerifyFinding | Seen)[] = [];
+  const faults: (VerifyFinding | FindingDetails)[] = [];
   for (const name of names) {
     const file = join(directory, name);
     if (isUnfinishedCheckpoint(name)) faults.push(tornCheckpoint(file));

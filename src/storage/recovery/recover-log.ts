@@ -7,7 +7,7 @@ import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { copyBytes } from "../disk/files.ts";
 import { join } from "../disk/layout.ts";
 import type { LogJournal } from "../journal/log-journal.ts";
-import type { LeftGroups } from "../journal/stored-journal.ts";
+import type { UnflushedGroups } from "../journal/stored-journal.ts";
 import { encodeIndexHeader, INDEX_HEADER_BYTES, indexEntryPosition } from "../log/index-entry.ts";
 import { LogContents, type Segment } from "../log/log-contents.ts";
 import { logOrigin } from "../log/log-tail.ts";
@@ -24,7 +24,7 @@ import { takeFromJournal } from "./journal-recovery.ts";
 import {
   type Inventory,
   scanSegments,
-  type LookOptions,
+  type SegmentScanOptions,
   type OpenPart,
   type Part,
   type SealedPart,
@@ -34,7 +34,7 @@ import {
 import { missingIndexEntries } from "./segment-rules.ts";
 import { indexBytes, type SegmentScan } from "./segment-scan.ts";
 
-interface RecoveryOptions extends LookOptions {
+interface RecoveryOptions extends SegmentScanOptions {
   /** Receives one sentence for each repair. */
   readonly notes: string[];
   readonly cacheBytes: number;
@@ -345,7 +345,7 @@ interface SegmentedLogOptions {
   /** Recovery adds one sentence here for each repair. */
   readonly notes: string[];
   /** What a process that crashed has left in the journal for this log. */
-  readonly left?: LeftGroups | undefined;
+  readonly left?: UnflushedGroups | undefined;
   /** The size of the cache of the newest frames. The default is {@link MAX_TAIL_CACHE_BYTES}. */
   readonly cacheBytes?: number | undefined;
   /** If omitted, every group goes straight into its segment. */

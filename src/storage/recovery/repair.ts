@@ -4,7 +4,7 @@ import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
 import { IDENTITY_FORMAT, initialChain } from "../disk/identity.ts";
 import { KNOWN_DISKS_FORMAT, WITHOUT_KNOWN_DISKS } from "../disk/known-disks.ts";
 import { join, LOG_DIRECTORY, nameOf, SNAPSHOT_DIRECTORY } from "../disk/layout.ts";
-import { lookAtPair, PairedRecord, type RecordPair, winnerOf } from "../disk/paired-record.ts";
+import { inspectPair, PairedRecord, type RecordPair, winnerOf } from "../disk/paired-record.ts";
 import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
 import type { LogStart } from "../types.ts";
 import { checkCompactedLog } from "./compacted-scan.ts";
@@ -73,14 +73,14 @@ async function repairAll(repair: OfflineRepair, path: string, journals: Journals
   const { fileSystem } = repair;
   const names = (await fileSystem.list(path)) ?? [];
   const noIdentity = "it is unknown which node this disk belongs to: put a copy of the file back";
-  const identities = await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names);
+  const identities = await inspectPair(fileSystem, path, IDENTITY_FORMAT, names);
   const identity = await repairRecord(repair, identities, noIdentity);
   if (identity === undefined) return;
   const effect = identity.log === undefined ? "takes part without a vote" : "closes this log";
   const unsure = `the node cannot know whether it voted, and ${effect}`;
-  const hardStates = await lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
+  const hardStates = await inspectPair(fileSystem, path, HARD_STATE_FORMAT, names);
   const stored = await repairRecord(repair, hardStates, unsure);
-  const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
+  const disks = await inspectPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent"))
     await repairRecord(repair, disks, WITHOUT_KNOWN_DISKS);
   reportJournal(repair, await journals.check(path));

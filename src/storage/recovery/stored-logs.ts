@@ -4,7 +4,7 @@ import { codeOf, type FileSystem } from "../disk/file-system.ts";
 import { IDENTITY_FORMAT, misplacedLog } from "../disk/identity.ts";
 import { join, LOGS_DIRECTORY, namedLogPath } from "../disk/layout.ts";
 import { type ListedState, LOG_LIST_FORMAT, type LogList } from "../disk/log-list.ts";
-import { lookAtPair, type RecordPair, winnerOf } from "../disk/paired-record.ts";
+import { inspectPair, type RecordPair, winnerOf } from "../disk/paired-record.ts";
 import { isUsed } from "../log-directory.ts";
 import type { DiskIdentity } from "../types.ts";
 import {
@@ -51,7 +51,7 @@ export async function storedLogs(fileSystem: FileSystem, path: string): Promise<
   const present = names.includes(LOGS_DIRECTORY)
     ? ((await fileSystem.list(join(path, LOGS_DIRECTORY))) ?? [])
     : [];
-  const list = await lookAtPair(fileSystem, path, LOG_LIST_FORMAT, names);
+  const list = await inspectPair(fileSystem, path, LOG_LIST_FORMAT, names);
   const { logs = new Map<LogId, ListedState>() } = winnerOf(list)?.value ?? {};
   const hasList = root?.hasLogs === true || winnerOf(list) !== undefined;
   const all: StoredLog[] = [];
@@ -100,7 +100,7 @@ export async function storedIdentity(
   path: string,
 ): Promise<DiskIdentity | undefined> {
   const names = (await namesIn(fileSystem, path)) ?? [];
-  return winnerOf(await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names))?.value;
+  return winnerOf(await inspectPair(fileSystem, path, IDENTITY_FORMAT, names))?.value;
 }
 
 /** Lists a directory. Returns undefined if `path` does not exist or is a file. */

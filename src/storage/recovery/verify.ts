@@ -16,7 +16,7 @@ import {
   SNAPSHOT_DIRECTORY,
 } from "../disk/layout.ts";
 import { LOG_LIST_FORMAT } from "../disk/log-list.ts";
-import { lookAtPair, readRecordFile, type RecordPair, winnerOf } from "../disk/paired-record.ts";
+import { inspectPair, readRecordFile, type RecordPair, winnerOf } from "../disk/paired-record.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
 import { logOrigin, startBehind } from "../log/log-tail.ts";
 import { parseSegmentFileName } from "../log/segment-files.ts";
@@ -167,13 +167,13 @@ async function* checkDirectory(
   journals: Journals,
 ): AsyncIterable<VerifyFinding> {
   const journal = await journals.check(path);
-  const hardStateNow = () => lookAtPair(fileSystem, path, HARD_STATE_FORMAT, names);
-  const identity = await lookAtPair(fileSystem, path, IDENTITY_FORMAT, names);
+  const hardStateNow = () => inspectPair(fileSystem, path, HARD_STATE_FORMAT, names);
+  const identity = await inspectPair(fileSystem, path, IDENTITY_FORMAT, names);
   const seen = await readConsistentListing(fileSystem, path, hardStateNow);
   const { hardState, segments, snapshots } = seen;
   yield* checkRecord(identity, "it is unknown which node this disk belongs to", counts);
   yield* checkRecord(hardState, "the node cannot know whether it voted", counts);
-  const disks = await lookAtPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
+  const disks = await inspectPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent"))
     yield* checkRecord(disks, WITHOUT_KNOWN_DISKS, counts);
   const logs = await storedLogs(fileSystem, path);

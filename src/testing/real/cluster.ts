@@ -1,11 +1,11 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { OwnCluster } from "../../chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../chaos/own-cluster.ts";
 import { invalid } from "../../client/producer/append-arguments.ts";
 import { type ClientOptions, connect, IDENTITY } from "../../client/client.ts";
 import { type Client, CLIENT_SETTINGS } from "../../client/log-client.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
-import { refuseMistakes } from "../../client/mistakes.ts";
+import { rejectUnknownOptions } from "../../client/mistakes.ts";
 import { LogError } from "../../common/errors.ts";
 import type { MomentName } from "../../common/moments.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
@@ -14,7 +14,7 @@ import {
   type FailpointOptions,
   failpointRule,
   type Failpoints,
-  needingAwait,
+  guardMissingAwait,
 } from "../failpoints.ts";
 import { failpointsOfProcesses, requireLog } from "./failpoints.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./random-faults.ts";
@@ -82,7 +82,7 @@ const SIMULATED_ONLY: Readonly<Record<string, string>> = {
 
 /** A cluster of real processes for a test. `startCluster` creates it. */
 export class RealCluster implements Cluster {
-  readonly #own: OwnCluster;
+  readonly #own: ProcessCluster;
   readonly #seed: number;
   readonly #recorder: TestRecorder;
   /** The lock on the cluster's directory. Undefined unless the test gave the option `directory`. */
@@ -110,7 +110,7 @@ export class RealCluster implements Cluster {
       });
   }
 
-  constructor(own: OwnCluster, seed: number = randomInt(2 ** 30), lock?: DirectoryLock) {
+  constructor(own: ProcessCluster, seed: number = randomInt(2 ** 30), lock?: DirectoryLock) {
     this.#lock = lock;
     this.#own = own;
     this.#seed = seed;
@@ -174,7 +174,7 @@ export class RealCluster implements Cluster {
 
   async connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<Client> {
     refuseOtherLog(settings);
-    refuseMistakes("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
+    rejectUnknownOptions("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
     const timeout = AbortSignal.timeout(DEFAULT_TIMEOUT_MS);
     for (;;) {
       this.#checkOpen();
@@ -195,7 +195,7 @@ export class RealCluster implements Cluster {
 
   leader(options: TestLogOptions = {}): Promise<string> {
     const { log, timeoutMs = DEFAULT_TIMEOUT_MS } = withLog(options);
-    refuseMistakes("cluster.leader()", options, { log: true, timeoutMs: true });
+    rejectUnknownOptions("cluster.leader()", options, { log: true, timeoutMs: true });
     checkDuration("timeoutMs", timeoutMs);
     return this.#own.waitForLeader(log, timeoutMs);
   }
@@ -209,7 +209,7 @@ export class RealCluster implements Cluster {
 
   async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
     checkCondition(condition);
-    refuseMistakes("cluster.until()", options, { timeoutMs: true });
+    rejectUnknownOptions("cluster.until()", options, { timeoutMs: true });
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     checkDuration("timeoutMs", timeoutMs);
     const startMs = performance.now();
@@ -234,7 +234,7 @@ export class RealCluster implements Cluster {
       this.#recorder.did({ verb: "failAt", ...given, node });
       return this.#failpoints.arm({ ...given, node }, timeoutMs);
     };
-    return needingAwait(arm());
+    return guardMissingAwait(arm());
   }
 
   /**

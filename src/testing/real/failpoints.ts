@@ -1,4 +1,4 @@
-import type { OwnCluster } from "../../chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../chaos/own-cluster.ts";
 import { assert } from "../../common/assert.ts";
 import { LogError } from "../../common/errors.ts";
 import { coversLog, type FailpointAction, type Moment } from "../../common/moments.ts";
@@ -14,7 +14,7 @@ const LOOKUP_MS = 5000;
  * exist.
  * @throws LogError LOG_NOT_FOUND
  */
-export async function requireLog(own: OwnCluster, log: string): Promise<void> {
+export async function requireLog(own: ProcessCluster, log: string): Promise<void> {
   if (own.seenLogs.some((name) => coversLog(log, name))) return;
   try {
     await own.waitForLeader(storedName(log), LOOKUP_MS);
@@ -29,7 +29,7 @@ export async function requireLog(own: OwnCluster, log: string): Promise<void> {
  * which the node reached the failpoint, on the clock of `performance.now()`.
  */
 export function failpointsOfProcesses(
-  own: OwnCluster,
+  own: ProcessCluster,
   fired: (moment: Moment, action: FailpointAction, atMs: number) => void,
 ): Failpoints {
   const journal = own.failpoints;

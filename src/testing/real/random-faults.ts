@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChaosCluster, Links } from "../../chaos/cluster.ts";
-import { dueToRun } from "../../chaos/late-halts.ts";
+import { nodesToRestart } from "../../chaos/late-halts.ts";
 import { Nemesis } from "../../chaos/nemesis.ts";
-import type { OwnCluster } from "../../chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../chaos/own-cluster.ts";
 import { type FaultPlan, parseScenario, type Scenario } from "../../chaos/scenario.ts";
 import type { Fault } from "../../sim/observations/history.ts";
 import { CALM_MS, ROUND_MS } from "../simulated/random-faults.ts";
@@ -64,7 +64,7 @@ export class RealFaults {
   readonly #done: Promise<void>;
 
   constructor(
-    own: OwnCluster,
+    own: ProcessCluster,
     controlled: TestControlledNodes,
     kinds: readonly RealFault[],
     seed: number,
@@ -99,7 +99,7 @@ export class RealFaults {
       await wait(CALM_MS);
       // A disk fault can halt a node even after the fault has ended, so such nodes are started
       // again.
-      for (const nodeId of dueToRun(nemesis.faults)) await cluster.start(nodeId);
+      for (const nodeId of nodesToRestart(nemesis.faults)) await cluster.start(nodeId);
     }
   }
 }
@@ -118,7 +118,7 @@ function scenarioOf(kinds: readonly RealFault[]): Scenario {
  * as killing or pausing it.
  */
 function protectingControlled(
-  own: OwnCluster,
+  own: ProcessCluster,
   { held, links, throttled }: TestControlledNodes,
 ): ChaosCluster {
   const unlessHeld =

@@ -1,8 +1,8 @@
 import { join } from "node:path";
-import { driverMs } from "../../chaos/cluster.ts";
+import { driverNowMs } from "../../chaos/cluster.ts";
 import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../chaos/moment-log.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
-import type { OwnCluster } from "../../chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../chaos/own-cluster.ts";
 import type { Client } from "../../client/log-client.ts";
 import { runEventOf } from "../../common/scene/test-recording.ts";
 import { watchRequests } from "./http-requests.ts";
@@ -25,7 +25,7 @@ export function withFailuresNoted(client: Client, recorder: TestRecorder): Clien
 
 /** @param output returns what a node has printed, also after the cluster is closed */
 export function recorderOfProcesses(
-  own: OwnCluster,
+  own: ProcessCluster,
   seed: number,
   output: (node: string) => string,
 ): TestRecorder {
@@ -46,7 +46,7 @@ export function recorderOfProcesses(
     nodes: own.nodeIds,
     originMs: performance.timeOrigin + own.createdMs,
     keptDirectory: own.keepsDirectory ? own.directory : undefined,
-    nowMs: driverMs,
+    nowMs: driverNowMs,
     events,
     output,
     closed: () => {

@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { MessageChannel } from "node:worker_threads";
 import type { LogSettings } from "../../client/admin/settings.ts";
 import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
-import { type Names, refuseMistakes } from "../../client/mistakes.ts";
+import { type Names, rejectUnknownOptions } from "../../client/mistakes.ts";
 import type { RealCluster } from "./cluster.ts";
 import { checkSize } from "../arguments.ts";
 
@@ -57,12 +57,12 @@ export async function startCluster(
   await checkTimers();
   const { certificates, config, directory, seed, settings } = options;
   // These imports are dynamic, so that tests of the simulated cluster do not load gRPC.
-  const { OwnCluster } = await import("../../chaos/own-cluster.ts");
+  const { ProcessCluster } = await import("../../chaos/own-cluster.ts");
   const { RealCluster } = await import("./cluster.ts");
   const { claimDirectory } = await import("./directory.ts");
   const lock =
     directory === undefined ? undefined : await claimDirectory(resolve(directory), nodes);
-  const own = await OwnCluster.start({
+  const own = await ProcessCluster.start({
     size: nodes,
     directory: directory && resolve(directory),
     certificates: certificates && resolve(certificates),
@@ -123,7 +123,7 @@ async function checkTimers(): Promise<void> {
 }
 
 function checkOptions(options: RealClusterOptions): void {
-  refuseMistakes("startCluster()", options, OPTIONS);
+  rejectUnknownOptions("startCluster()", options, OPTIONS);
   const { certificates, config = {}, directory, seed } = options;
   if (seed !== undefined && !Number.isSafeInteger(seed))
     throw invalid(`the seed is ${shownOption(seed)}`, "give an integer, or leave it out");

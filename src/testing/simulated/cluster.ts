@@ -1,4 +1,4 @@
-import { processMistakes } from "../../client/client-warnings.ts";
+import { usageWarnings } from "../../client/client-warnings.ts";
 import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
 import type { Names } from "../../client/mistakes.ts";
@@ -18,7 +18,7 @@ import {
   type Failpoint,
   type FailpointOptions,
   failpointRule,
-  needingAwait,
+  guardMissingAwait,
 } from "../failpoints.ts";
 import {
   STATE_CALL_OPTIONS,
@@ -209,7 +209,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   async connect(settings?: ClientSettings): Promise<Client> {
     this.#limitTime();
     refuseOtherLog(settings);
-    processMistakes.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
+    usageWarnings.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
     const { clusterId, retry } = settings ?? {};
     const connecting = connectWhenUp(this.#caller, { clusterId, retry });
     return withTime(this.#time, "client", await this.#time.wait("cluster.connect()", connecting));
@@ -275,7 +275,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   /** Returns the committed records, with their values as text. */
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
-    processMistakes.checkOptions("cluster.read()", options, READ_OPTIONS);
+    usageWarnings.checkOptions("cluster.read()", options, READ_OPTIONS);
     const hosts =
       node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
     return this.#time.wait(
@@ -288,7 +288,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
 
   leader(options?: TestLogOptions): Promise<string> {
     const { log, timeoutMs } = withLog(options);
-    processMistakes.checkOptions("cluster.leader()", options, LOG_OPTIONS);
+    usageWarnings.checkOptions("cluster.leader()", options, LOG_OPTIONS);
     const { hosts } = this.#simulation;
     const leads = (host: SimHost): boolean => {
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
@@ -326,7 +326,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   }
 
   async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
-    processMistakes.checkOptions("cluster.until()", options, STATE_CALL_OPTIONS);
+    usageWarnings.checkOptions("cluster.until()", options, STATE_CALL_OPTIONS);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     checkDuration("timeoutMs", timeoutMs);
     checkCondition(condition);
@@ -355,7 +355,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
       if (this.#time.hasEnded) await this.sleep(0);
       return this.#nodes.failAt(rule, timeoutMs);
     };
-    return needingAwait(arm());
+    return guardMissingAwait(arm());
   }
 
   /**

@@ -1,4 +1,4 @@
-import { processMistakes } from "../../client/client-warnings.ts";
+import { usageWarnings } from "../../client/client-warnings.ts";
 import type { Names } from "../../client/mistakes.ts";
 import { LogError } from "../../common/errors.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
@@ -29,7 +29,7 @@ export async function createTestCluster<Machine extends StateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
-  processMistakes.checkOptions("createTestCluster()", options, CLUSTER_OPTIONS);
+  usageWarnings.checkOptions("createTestCluster()", options, CLUSTER_OPTIONS);
   return startTestCluster(nodes, options);
 }
 

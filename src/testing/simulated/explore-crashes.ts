@@ -1,8 +1,8 @@
 // `exploreCrashes` runs a test once to learn where a crash is possible, and then once for each of
 // those places. That works because a simulated run repeats itself exactly up to the crash.
 import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
-import { processMistakes } from "../../client/client-warnings.ts";
-import { type AnyNames, refuseMistakes } from "../../client/mistakes.ts";
+import { usageWarnings } from "../../client/client-warnings.ts";
+import { type AnyNames, rejectUnknownOptions } from "../../client/mistakes.ts";
 
 export interface CrashOptions {
   /** The number of nodes. Default 3. */
@@ -103,7 +103,7 @@ export async function explore<Cluster extends ExploredCluster>(
       `${Math.min(tried.length, passed.size)} of ${passed.size} kinds; maxCrashes is the limit`;
   // The default `maxCrashes` has left some crashes untried. The user is warned, because they did
   // not set that limit and may believe that all crashes were tried.
-  if (!isAll && maxCrashes === undefined) processMistakes.notify(`exploreCrashes() ${summary}.`);
+  if (!isAll && maxCrashes === undefined) usageWarnings.notify(`exploreCrashes() ${summary}.`);
   return { found, tried, summary };
 }
 
@@ -117,7 +117,7 @@ function checkArguments<Cluster extends ExploredCluster>({
       "exploreCrashes needs options and a function",
       "write await exploreCrashes({ seed: 1 }, async (cluster) => { … })",
     );
-  refuseMistakes("exploreCrashes()", options, { ...clusterOptions, ...OPTIONS });
+  rejectUnknownOptions("exploreCrashes()", options, { ...clusterOptions, ...OPTIONS });
   const { maxCrashes = MAX_CRASHES, only = "" } = options;
   if (!(Number.isInteger(maxCrashes) || maxCrashes === Infinity) || maxCrashes < 1)
     throw invalid(`maxCrashes is ${shownOption(maxCrashes)}`, "give 1 or more, or Infinity");

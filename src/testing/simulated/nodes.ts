@@ -8,7 +8,7 @@ import { leaveFree } from "../../sim/faults/disk-faults.ts";
 import { SimFailpoints } from "../../sim/faults/failpoints.ts";
 import { lowBytes } from "../../sim/options.ts";
 import { checkLogExists, type Failpoint, Failpoints } from "../failpoints.ts";
-import { isSnapshotPiece } from "../../embedding/state-snapshots.ts";
+import { isStateSnapshotPiece } from "../../embedding/state-snapshots.ts";
 import { checkDown, checkNode, checkShare, checkUp, groupNumbers } from "../arguments.ts";
 import type { CrashesAt } from "./explore-crashes.ts";
 import type { TestRecorder } from "../recorder.ts";
@@ -103,7 +103,7 @@ export class TestNodes implements NamedNodes {
       created: (frames) => {
         for (const [at, { header }] of frames.frames().entries()) {
           const mayBePiece = header.recordCount === 1 && header.producer === undefined;
-          if (mayBePiece && isSnapshotPiece(frames.payload(at)))
+          if (mayBePiece && isStateSnapshotPiece(frames.payload(at)))
             this.#ownEntries.add(`${header.term} ${header.index}`);
         }
       },
@@ -291,7 +291,7 @@ export class TestNodes implements NamedNodes {
 
   #cut(from: string, to: string): void {
     const { network } = this.#simulation;
-    network.links.of(from, to).isHeldCut = true;
+    network.links.between(from, to).isHeldCut = true;
     network.cut(from, to);
   }
 

@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
-import { processMistakes } from "../../client/client-warnings.ts";
+import { usageWarnings } from "../../client/client-warnings.ts";
 import type { Client } from "../../client/log-client.ts";
 import { ClientProcess, type SimClientOptions } from "../../sim/calls/client-process.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
@@ -32,7 +32,7 @@ export async function connectWhenUp(
 ): Promise<Client> {
   for (;;) {
     try {
-      return await process.connect({ ...options, mistakes: processMistakes });
+      return await process.connect({ ...options, mistakes: usageWarnings });
     } catch (thrown) {
       if (!(thrown instanceof LogError) || thrown.code !== "UNAVAILABLE") throw thrown;
     }

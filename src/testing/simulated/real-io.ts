@@ -1,7 +1,7 @@
 // This file warns the author of a test that mixes real I/O with simulated time. There are two
 // problems: simulated time does not wait for a simulated program's real I/O, and it stands still
 // while the test itself waits for real I/O. These are only warnings, because some such tests pass.
-import { processMistakes } from "../../client/client-warnings.ts";
+import { usageWarnings } from "../../client/client-warnings.ts";
 
 const ADVICE = "test such code on real nodes, with startCluster of balsa/testing";
 
@@ -35,7 +35,7 @@ let activeBefore: readonly string[] | undefined;
  * such as sockets, that appear while the simulation runs. Only the user's code can have created
  * them, because simulated nodes do no real I/O and the event loop does not run between steps.
  */
-export class RealIoWatch {
+export class RealIoDetector {
   /** The first kind of real I/O that was seen. */
   #used: string | undefined;
   #standstill: NodeJS.Timeout | undefined;
@@ -99,5 +99,5 @@ function count(resources: readonly string[], pattern: RegExp): number {
 }
 
 function warn(text: string): void {
-  processMistakes.report("createTestCluster():", text, () => text);
+  usageWarnings.report("createTestCluster():", text, () => text);
 }

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { ClientProcess } from "../../sim/calls/client-process.ts";
-import { letMachineTurn, stepByStep, type VirtualTime } from "../../sim/virtual-time.ts";
-import { RealIoWatch } from "./real-io.ts";
+import { yieldToEventLoop, stepByStep, type VirtualTime } from "../../sim/virtual-time.ts";
+import { RealIoDetector } from "./real-io.ts";
 
 /** Tracks across every `await` which program is running. It is empty while the test's code runs. */
 const running = new AsyncLocalStorage<{
@@ -35,7 +35,7 @@ interface TestTimeOptions {
  * does not affect the run, and nothing runs after the test has ended.
  */
 export class TestTime {
-  readonly realIo = new RealIoWatch();
+  readonly realIo = new RealIoDetector();
   /**
    * A hook with which `exploreCrashes` crashes one of the test's programs. It is called when the
    * program begins a client call, and again before it gets the result. Undefined in other tests.
@@ -169,7 +169,7 @@ export class TestTime {
         if (this.#waits.size === 0) break;
         if (this.#steps < STEPS_PER_TURN) continue;
         this.#steps = 0;
-        await letMachineTurn();
+        await yieldToEventLoop();
       }
     } catch (thrown) {
       this.fail(thrown);

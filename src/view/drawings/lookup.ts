@@ -7,15 +7,15 @@ import type { LookupRecord, LookupStep } from "../../common/scene/scene.ts";
  * The state of one segment or entry in a binary search: still a candidate (`open`), being compared,
  * ruled out, or found.
  */
-export type Standing = "open" | "compared" | "out" | "found";
+export type SearchState = "open" | "compared" | "out" | "found";
 
 export interface LookupDrawing {
   /** The search state of each segment file. */
-  readonly segments: readonly Standing[];
+  readonly segments: readonly SearchState[];
   /** The segment that the search has chosen. */
   readonly file: FileLayout | undefined;
   /** The search state of each entry in `file`. */
-  readonly entries: readonly Standing[];
+  readonly entries: readonly SearchState[];
   /** The stored entry that holds the record, once the search of the index file has found it. */
   readonly frame: FrameLayout | undefined;
   readonly isIndexRead: boolean;
@@ -92,7 +92,7 @@ function search(
   steps: readonly LookupStep[],
   now: LookupStep | undefined,
   itemOf: (step: LookupStep) => number,
-): { standings: readonly Standing[]; conclusion: string | undefined } {
+): { standings: readonly SearchState[]; conclusion: string | undefined } {
   let [low, high, current] = [0, count - 1, -1];
   let conclusion: string | undefined;
   for (const step of steps) {
@@ -105,7 +105,7 @@ function search(
     else [low, high] = isTooLate ? [low, item - 1] : [item, high];
     if (step === now) [current, conclusion] = [item, text];
   }
-  const standings = Array.from({ length: count }, (_, item): Standing => {
+  const standings = Array.from({ length: count }, (_, item): SearchState => {
     if (isOver) return item === wanted ? "found" : "out";
     if (item === current) return "compared";
     return item < low || item > high ? "out" : "open";

@@ -8,7 +8,7 @@ const READING_NODE = "n3";
 
 /** Records that are committed, and that the reader has not seen yet. */
 function unreadRecords(moment: Moment): number {
-  const readers = moment.of(READING_NODE).readers ?? [];
+  const readers = moment.viewOf(READING_NODE).readers ?? [];
   const read = Math.max(0, ...readers.map(({ nextOffset }) => nextOffset));
   return moment.records - read;
 }

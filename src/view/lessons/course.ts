@@ -54,7 +54,7 @@ export const COURSE: readonly Lesson[] = [
 const JUDGED_EVERY_MS = 5;
 
 /** A run that ends where a step begins. */
-export interface WayBack {
+export interface RewindRun {
   /** The index of that step. */
   readonly step: number;
   readonly atMs: number;
@@ -130,7 +130,7 @@ export class LessonRun {
    * Returns the way back from a wrong turn in `scenario`. It leads to the latest step in which the
    * learner did something else than it asked for, because the cause may lie before the current one.
    */
-  wayBack(scenario: Scenario): WayBack {
+  wayBack(scenario: Scenario): RewindRun {
     const { steps, scenario: prepared } = this.lesson;
     const isPrepared = ({ atMs, verb }: SandboxAction): boolean =>
       prepared.actions.some((action) => action.atMs === atMs && action.verb === verb);

@@ -1,9 +1,9 @@
 // This file says which faults the learner has left in the cluster.
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import type { Moment } from "../moment.ts";
 
 export function pausedOf(now: Moment): readonly string[] {
-  return now.nodes.filter((node) => now.of(node).process === "paused");
+  return now.nodes.filter((node) => now.viewOf(node).process === "paused");
 }
 
 /** Whether messages pass between two nodes in both directions. */
@@ -22,7 +22,7 @@ export function faultsOf(now: Moment): string | undefined {
   for (const [state, nodes] of Object.entries(states)) {
     const named = rest.filter((node) => nodes.includes(node));
     if (named.length > 0)
-      clauses.push(`${listed(named)} ${named.length > 1 ? "are" : "is"} ${state}`);
+      clauses.push(`${joinNames(named)} ${named.length > 1 ? "are" : "is"} ${state}`);
     rest = rest.filter((node) => !named.includes(node));
   }
   for (const [at, one] of rest.entries())

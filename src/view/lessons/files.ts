@@ -20,8 +20,8 @@ function isOfNewest({ node, timeMs, found }: LookupRecord, { history }: Moment):
 
 /** Asks the first running node that has the offset of the lesson. */
 function find(now: Moment, targetOf: (view: NodeView) => string): readonly LessonAction[] {
-  const node = now.running.find((one) => (now.of(one).highWatermark ?? 0) > Number(OFFSET));
-  return node === undefined ? [] : [{ verb: "find", node, value: targetOf(now.of(node)) }];
+  const node = now.running.find((one) => (now.viewOf(one).highWatermark ?? 0) > Number(OFFSET));
+  return node === undefined ? [] : [{ verb: "find", node, value: targetOf(now.viewOf(node)) }];
 }
 
 export const LOOKUP: Lesson = {
@@ -62,7 +62,7 @@ export const LOOKUP: Lesson = {
       hint: `Open Find, above the nodes. Type ${OFFSET} as the offset, and click Find offset.`,
       solution: (now) => find(now, () => OFFSET),
       wrongTurn: (now) =>
-        now.nodes.some((node) => (now.of(node).logStartOffset ?? 0) <= Number(OFFSET))
+        now.nodes.some((node) => (now.viewOf(node).logStartOffset ?? 0) <= Number(OFFSET))
           ? undefined
           : `A smaller retention has deleted offset ${OFFSET}.`,
       watch: (begin) => (now) => hasFound(begin, now, ({ target }) => target === OFFSET),

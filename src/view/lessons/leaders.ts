@@ -347,7 +347,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
       watch: () => (now) =>
         hasSuccessor(
           now,
-          now.nodes.filter((node) => now.of(node).process === "paused" && now.ledBefore(node)),
+          now.nodes.filter((node) => now.viewOf(node).process === "paused" && now.ledBefore(node)),
         ),
     },
     {
@@ -364,7 +364,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
       watch: (begin) => (now) =>
         now.happened("world.resumed", begin) &&
         now.isLevel &&
-        now.nodes.filter((node) => now.of(node).role === "leader").length === 1,
+        now.nodes.filter((node) => now.viewOf(node).role === "leader").length === 1,
     },
   ],
   scenario: { seed: 5, nodes: 3, actions: [] },
@@ -377,7 +377,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
 /** Returns a term in which several nodes are candidates, or undefined if there is none. */
 function splitTermOf(now: Moment): number | undefined {
   const terms = now.running
-    .filter((node) => now.of(node).role === "candidate")
+    .filter((node) => now.viewOf(node).role === "candidate")
     .map((node) => now.termOf(node));
   return terms.find((term, at) => terms.indexOf(term) !== at);
 }

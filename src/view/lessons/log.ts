@@ -52,7 +52,7 @@ export const WAY_OF_AN_ENTRY: Lesson = {
       text: "Wait until the entries are full on all three nodes.",
       hint: "Followers learn of a commit with the next message. All three must run.",
       needsAllNodes: true,
-      watch: () => (now) => now.nodes.every((node) => now.of(node).commitIndex === now.commitIndex),
+      watch: () => (now) => now.nodes.every((node) => now.viewOf(node).commitIndex === now.commitIndex),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "quiet" },
@@ -126,7 +126,7 @@ export const POWER_CUT: Lesson = {
 const SMALL_SEGMENT_BYTES = 600;
 
 function segmentBytesOf(moment: Moment): number {
-  return moment.of(moment.leader ?? "").segmentBytes ?? Infinity;
+  return moment.viewOf(moment.leader ?? "").segmentBytes ?? Infinity;
 }
 
 export const SEGMENTS: Lesson = {
@@ -191,7 +191,7 @@ export const SEGMENTS: Lesson = {
           : undefined,
       needsAllNodes: true,
       watch: (begin) => {
-        const sizeOf = (moment: Moment, node: string) => moment.of(node).segmentBytes ?? 0;
+        const sizeOf = (moment: Moment, node: string) => moment.viewOf(node).segmentBytes ?? 0;
         return (now) =>
           begin.nodes.every(
             (node) =>
@@ -200,7 +200,7 @@ export const SEGMENTS: Lesson = {
                 .sealedOf(node)
                 .some(
                   ({ firstIndex, bytes }) =>
-                    firstIndex > (begin.of(node).lastIndex ?? 0) && bytes < sizeOf(begin, node),
+                    firstIndex > (begin.viewOf(node).lastIndex ?? 0) && bytes < sizeOf(begin, node),
                 ),
           );
       },
@@ -218,7 +218,7 @@ function lastSealedOf(moment: Moment, node: string): number {
 }
 
 function firstIndexOf(moment: Moment, node: string): number {
-  return moment.of(node).firstIndex ?? 1;
+  return moment.viewOf(node).firstIndex ?? 1;
 }
 
 /** These commands make segments fill and disappear within a minute, and undo that. */
@@ -344,7 +344,7 @@ export const SNAPSHOT: Lesson = {
         const { readyLeader: leader } = now;
         if (leader === undefined) return false;
         return now.stopped.some(
-          (node) => firstIndexOf(now, leader) > (now.of(node).lastIndex ?? 0) + 1,
+          (node) => firstIndexOf(now, leader) > (now.viewOf(node).lastIndex ?? 0) + 1,
         );
       },
     },
@@ -503,7 +503,7 @@ export const ONE_BIT: Lesson = {
       hint: "The node must reach another one. Press Play if time stands still.",
       watch: (begin) => (now) =>
         now.happened("segment.rebuilt", begin.earlier(REPAIRED_WITHIN_MS)) &&
-        now.nodes.every((node) => now.of(node).firstFaulty === undefined),
+        now.nodes.every((node) => now.viewOf(node).firstFaulty === undefined),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "scrubbed" },

@@ -118,10 +118,10 @@ export const LOG_MATCHING: Lesson = {
 function oldEntryOnMajority(now: Moment): { index: number; term: number } | undefined {
   const { leader } = now;
   if (leader === undefined) return undefined;
-  for (const [index, rivalTerm] of now.nodes.flatMap((node) => now.of(node).terms ?? [])) {
+  for (const [index, rivalTerm] of now.nodes.flatMap((node) => now.viewOf(node).terms ?? [])) {
     const term = now.termAt(leader, index) ?? Infinity;
     const having = now.nodes.filter(
-      (node) => now.termAt(node, index) === term && (now.of(node).durableIndex ?? 0) >= index,
+      (node) => now.termAt(node, index) === term && (now.viewOf(node).durableIndex ?? 0) >= index,
     );
     if (term < rivalTerm && now.isMajority(having)) return { index, term };
   }
@@ -132,7 +132,7 @@ function oldEntryOnMajority(now: Moment): { index: number; term: number } | unde
 function hasDeadRival(now: Moment): boolean {
   return now.stopped.some(
     (node) =>
-      now.ledBefore(node) && now.termAt(node, now.of(node).durableIndex ?? 0) === now.termOf(node),
+      now.ledBefore(node) && now.termAt(node, now.viewOf(node).durableIndex ?? 0) === now.termOf(node),
   );
 }
 
@@ -188,7 +188,7 @@ export const FIGURE_8: Lesson = {
       watch: () => (now) => {
         const { strandedLeader: old, leader } = now;
         if (old === undefined || leader === undefined || leader === old) return false;
-        return now.of(leader).durableIndex === now.of(leader).lastIndex;
+        return now.viewOf(leader).durableIndex === now.viewOf(leader).lastIndex;
       },
     },
     {

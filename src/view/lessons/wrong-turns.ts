@@ -70,6 +70,6 @@ export function hasDetour(
 function isLike(done: LessonAction, asked: LessonAction | undefined, then: Moment): boolean {
   if (done.verb !== asked?.verb || done.value !== asked.value) return false;
   if (done.node === undefined || asked.node === undefined) return true;
-  const [one, other] = [then.of(done.node), then.of(asked.node)];
+  const [one, other] = [then.viewOf(done.node), then.viewOf(asked.node)];
   return one.process === other.process && one.role === other.role;
 }

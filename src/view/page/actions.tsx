@@ -94,7 +94,7 @@ interface Props {
 
 /** Returns the actions that are possible on a node, the most useful first. */
 function actionsFor(moment: Moment, node: string): readonly Action[] {
-  const view = moment.of(node);
+  const view = moment.viewOf(node);
   const link = moment.isCutOff(node) ? RECONNECT : ISOLATE;
   if (view.isElsewhere) return [];
   if (isDown(view)) return link === RECONNECT ? [START, RECONNECT] : [START];
@@ -143,7 +143,7 @@ export function DiskActions({ viewer, node }: Props) {
 /** The buttons for the rarer actions on a node, its disk and its links. */
 export function MoreActions({ viewer, node }: Props) {
   const moment = new Moment(viewer.history, viewer.nowMs);
-  const view = moment.of(node);
+  const view = moment.viewOf(node);
   const cut = viewer.history.cutLinksAt(viewer.nowMs);
   const actions = [
     ...(isDown(view) ? [] : [DROP, SLOW_DISK, FAST_DISK]),

@@ -1,4 +1,4 @@
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { indexRangeText, indexText, offsetText } from "../numbers.ts";
 import { replacedIndexOf, snapshotText } from "../snapshots.ts";
 import type { Lane, Layout } from "./layout.ts";
@@ -155,7 +155,7 @@ function followersOf({ view: { peers = [] } }: Lane): readonly Cursor[] {
   const positions = new Set(peers.map(({ matchIndex }) => matchIndex).sort((a, b) => a - b));
   return [...positions].map((index) => {
     const there = peers.filter((peer) => peer.matchIndex === index).map((peer) => peer.node);
-    const [names, has] = [listed(there), there.length === 1 ? "has" : "have"];
+    const [names, has] = [joinNames(there), there.length === 1 ? "has" : "have"];
     if (index === 0) {
       const text = `The leader does not know yet which entries ${names} ${has}.`;
       return { indexes: [index], label: `${names}: not known yet`, text };

@@ -1,5 +1,5 @@
 import { controlText } from "../../common/entry-text.ts";
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { ENCRYPTED_FLAG } from "../../common/frame.ts";
 import type {
   FieldPicture,
@@ -85,9 +85,9 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
       "campaigns in",
       leftMs > 0 ? `${Math.round(leftMs)} ms, unless it hears from a leader` : undefined,
     ],
-    ["voters", members && listed(members.voters)],
-    ["voters before the change", members?.outgoing && listed(members.outgoing)],
-    ["learners", members?.learners?.length ? listed(members.learners) : undefined],
+    ["voters", members && joinNames(members.voters)],
+    ["voters before the change", members?.outgoing && joinNames(members.outgoing)],
+    ["learners", members?.learners?.length ? joinNames(members.learners) : undefined],
     ["named by", members && members.index > 0 ? `entry ${members.index}` : undefined],
     ["last entry", shownIndex(lastIndex)],
     ["synced up to", shownIndex(view.durableIndex)],

@@ -82,7 +82,7 @@ export function laneOf(
   const top = at * laneHeight;
   return {
     node,
-    view: moment.of(node),
+    view: moment.viewOf(node),
     membership: moment.membershipOf(node),
     isCutOff: others.length > 0 && others.every(isCut),
     top,

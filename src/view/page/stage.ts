@@ -131,7 +131,7 @@ export class Stage {
     // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
     // remote segments that are drawn on top of it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));
-    const before = now.earlier(lingerOf(scene)).of(lane.node);
+    const before = now.earlier(lingerOf(scene)).viewOf(lane.node);
     this.spots.push(...drawDeleted(pen, layout, axis, lane, before));
     if (showsStreams(view))
       this.spots.push(

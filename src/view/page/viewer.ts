@@ -8,7 +8,7 @@ import type {
 } from "../../common/scene/scene.ts";
 import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
-import type { LessonRun, WayBack } from "../lessons/course.ts";
+import type { LessonRun, RewindRun } from "../lessons/course.ts";
 import type { Control, Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
 import type { BrokenRule, Request } from "../sandbox/messages.ts";
@@ -264,7 +264,7 @@ export class Viewer {
   }
 
   /** Continues the run from the beginning of a step. The browser's Back button returns. */
-  goBack({ scenario, atMs }: WayBack): void {
+  goBack({ scenario, atMs }: RewindRun): void {
     this.go(addressOf({ ...this.shown, source: "sandbox", scenario }, atMs));
     this.play(!prefersStill());
   }

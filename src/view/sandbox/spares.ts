@@ -20,14 +20,14 @@ interface Spare {
  * Simulations of the same scenario that wait at earlier moments. When the user acts in the past,
  * the run continues from the nearest one instead of from the beginning.
  */
-export class Spares {
+export class SpareSimulations {
   readonly #scenario: Scenario;
   #spares: Spare[] = [];
   /** The spare simulation that has not reached its moment yet. */
   #next: Spare | undefined;
   #gapMs = FIRST_GAP_MS;
 
-  constructor(scenario: Scenario, earlier?: Spares) {
+  constructor(scenario: Scenario, earlier?: SpareSimulations) {
     this.#scenario = scenario;
     if (earlier === undefined) return;
     // Spares that wait before the first difference of the two scenarios are valid for both.

@@ -6,7 +6,7 @@ import { SceneObserver } from "../../sim/sandbox/scene-observer.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
 import type { BrokenRule, FromWorker, ToWorker } from "./messages.ts";
 import { Probe } from "./probe.ts";
-import { Spares } from "./spares.ts";
+import { SpareSimulations } from "./spares.ts";
 
 // This worker runs the simulated nodes beside the page, so that the page stays responsive.
 
@@ -20,7 +20,7 @@ const SLICE_MS = 200;
 
 let run = 0;
 let sandbox: Sandbox | undefined;
-let spares: Spares | undefined;
+let spares: SpareSimulations | undefined;
 let probe: Probe | undefined;
 let untilMs = 0;
 let isWorking = false;
@@ -61,7 +61,7 @@ function open(message: ToWorker & { readonly type: "open" }): void {
   untilMs = message.untilMs;
   records = [];
   probe = new Probe(scenario);
-  spares = new Spares(scenario, spares);
+  spares = new SpareSimulations(scenario, spares);
   const spare = afterMs < 0 ? undefined : spares.take(afterMs);
   const emit = (record: SceneRecord): void => {
     if (run === message.run && record.timeMs > afterMs) records.push(record);

@@ -26,7 +26,7 @@ const GETS_AT_ONCE = 8;
 const consistency = "CONSISTENCY_LOCAL";
 
 /** The node that is asked, and how long the caller waits for it. */
-export interface Asked {
+export interface QueryTarget {
   readonly channel: Channel;
   readonly signal: AbortSignal;
   /** Returns a signal that aborts when a step of a search, or optional work, should end. */
@@ -53,7 +53,7 @@ interface Filter {
 type Read = (from: number, end: number) => Promise<Found>;
 
 /** Returns one page of records, or the result of one step of a search. @throws LogError */
-export async function askRecords(asked: Asked, query: Query): Promise<RecordsPicture> {
+export async function askRecords(asked: QueryTarget, query: Query): Promise<RecordsPicture> {
   const part = await partOfLog(asked, query);
   const finder = query.text === undefined ? undefined : new TextFinder(query.text);
   if (query.key !== undefined)
@@ -73,7 +73,7 @@ export async function askRecords(asked: Asked, query: Query): Promise<RecordsPic
  * for.
  */
 async function partOfLog(
-  { channel, signal }: Asked,
+  { channel, signal }: QueryTarget,
   query: Query,
 ): Promise<Pick<RecordsPicture, "logStartOffset" | "highWatermark" | "wanted">> {
   const endsAt = (atTimestamp: number | undefined) =>
@@ -93,7 +93,7 @@ function clamp(offset: number, lowest: number, highest: number): number {
  * Reads one page of records: the first ones in the range, or, if the query has `before`, the last
  * ones below that offset.
  */
-function step(asked: Asked, read: Read, { from, to }: OffsetRange, query: Query): Promise<Found> {
+function step(asked: QueryTarget, read: Read, { from, to }: OffsetRange, query: Query): Promise<Found> {
   if (query.before === undefined) return read(from, to);
   const isSearch = query.key !== undefined || query.text !== undefined;
   return pageBefore(
@@ -105,7 +105,7 @@ function step(asked: Asked, read: Read, { from, to }: OffsetRange, query: Query)
 }
 
 /** Returns one record with all its bytes. @throws LogError */
-export async function askRecord({ channel, signal }: Asked, offset: number): Promise<WholeRecord> {
+export async function askRecord({ channel, signal }: QueryTarget, offset: number): Promise<WholeRecord> {
   for (;;) {
     const request = { fromOffset: offset, maxBytes: 1, rawFrames: false, consistency } as const;
     const { records, nextOffset, highWatermark } = await channel.unary("Read", request, signal);
@@ -137,7 +137,7 @@ function isFull(records: readonly LogRecord[]): boolean {
 /**
  * Reads the log sequentially from `from` towards `end`, and keeps the records that pass `filter`.
  */
-async function scan(asked: Asked, from: number, end: number, filter?: Filter): Promise<Found> {
+async function scan(asked: QueryTarget, from: number, end: number, filter?: Filter): Promise<Found> {
   const { channel, signal } = asked;
   const patience = filter && asked.patience();
   const maxBytes = filter === undefined ? PAGE_READ_BYTES : SEARCH_READ_BYTES;
@@ -203,7 +203,7 @@ async function pageBefore(
 
 /** Takes one step in the search for the records of a key. */
 async function findKey(
-  asked: Asked,
+  asked: QueryTarget,
   key: Buffer,
   finder: TextFinder | undefined,
   wanted: OffsetRange,
@@ -233,7 +233,7 @@ async function findKey(
 
 /** Reads a key's records through `key.index`. Returns undefined if the log lacks that index. */
 async function readHistory(
-  { channel, signal, patience }: Asked,
+  { channel, signal, patience }: QueryTarget,
   key: Buffer,
   filter: Filter,
   from: number,
@@ -277,7 +277,7 @@ function newestOf(
  * known, because among rows with marks a row without one looks current.
  */
 async function newestOffsets(
-  { channel, patience }: Asked,
+  { channel, patience }: QueryTarget,
   records: readonly LogRecord[],
 ): Promise<readonly (number | undefined)[] | undefined> {
   const names = records.map(({ key }) => key && Buffer.from(key).toString("latin1"));

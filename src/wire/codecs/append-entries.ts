@@ -4,7 +4,7 @@
  */
 import { ProtoReader, varintSize, writeVarint } from "./protobuf.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../messages/raft-messages.ts";
-import { attempt, counted, isPlain, NO_BYTES, uint32 } from "./fields.ts";
+import { attempt, readCounter, isPlain, NO_BYTES, uint32 } from "./fields.ts";
 
 /** Tags of `AppendEntriesRequest`: field number << 3 | wire type. */
 const ENTRIES_TAGS = {
@@ -90,15 +90,15 @@ export function decodePlainEntries(bytes: Buffer): AppendEntriesRequest | undefi
     };
     while (reader.at < reader.end) {
       const tag = reader.tag();
-      if (tag === ENTRIES_TAGS.term) message.term = counted(reader);
+      if (tag === ENTRIES_TAGS.term) message.term = readCounter(reader);
       else if (tag === ENTRIES_TAGS.leaderId) message.leaderId = reader.view().toString();
-      else if (tag === ENTRIES_TAGS.prevLogIndex) message.prevLogIndex = counted(reader);
-      else if (tag === ENTRIES_TAGS.prevLogTerm) message.prevLogTerm = counted(reader);
+      else if (tag === ENTRIES_TAGS.prevLogIndex) message.prevLogIndex = readCounter(reader);
+      else if (tag === ENTRIES_TAGS.prevLogTerm) message.prevLogTerm = readCounter(reader);
       else if (tag === ENTRIES_TAGS.prevChain) message.prevChain = uint32(reader);
-      else if (tag === ENTRIES_TAGS.leaderCommit) message.leaderCommit = counted(reader);
-      else if (tag === ENTRIES_TAGS.readRound) message.readRound = counted(reader);
+      else if (tag === ENTRIES_TAGS.leaderCommit) message.leaderCommit = readCounter(reader);
+      else if (tag === ENTRIES_TAGS.readRound) message.readRound = readCounter(reader);
       else if (tag === ENTRIES_TAGS.frames) message.frames = reader.view();
-      else if (tag === ENTRIES_TAGS.logTimeMs) message.logTimeMs = counted(reader);
+      else if (tag === ENTRIES_TAGS.logTimeMs) message.logTimeMs = readCounter(reader);
       else return undefined;
     }
     return message;
@@ -156,11 +156,11 @@ export function decodePlainResult(bytes: Uint8Array): AppendEntriesResponse | un
     };
     while (reader.at < reader.end) {
       const tag = reader.tag();
-      if (tag === RESULT_TERM) message.term = counted(reader);
-      else if (tag === MATCH_INDEX) message.matchIndex = counted(reader);
-      else if (tag === READ_ROUND) message.readRound = counted(reader);
+      if (tag === RESULT_TERM) message.term = readCounter(reader);
+      else if (tag === MATCH_INDEX) message.matchIndex = readCounter(reader);
+      else if (tag === READ_ROUND) message.readRound = readCounter(reader);
       else if (tag === DISK_LOW) message.diskLow = uint32(reader) !== 0;
-      else if (tag === WALL_MS) message.wallMs = counted(reader);
+      else if (tag === WALL_MS) message.wallMs = readCounter(reader);
       else if (tag === READERS_WAIT) message.readersWait = uint32(reader) !== 0;
       else return undefined;
     }

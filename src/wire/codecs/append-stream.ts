@@ -11,7 +11,7 @@ import type {
   StreamedAppend,
 } from "../messages/log-messages.ts";
 import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
-import { attempt, counted, isPlain, MAX_UINT32, NO_BYTES, uint32 } from "./fields.ts";
+import { attempt, readCounter, isPlain, MAX_UINT32, NO_BYTES, uint32 } from "./fields.ts";
 
 const APPENDS = 0x12;
 const BATCH = 0x0a;
@@ -105,9 +105,9 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
     const tag = reader.tag();
     if (tag === BATCH) batch = reader.view();
     else if (tag === RECORD_COUNT) recordCount = uint32(reader);
-    else if (tag === SEQUENCE) sequence = counted(reader);
-    else if (tag === NEXT_OFFSET) expectNextOffset = counted(reader);
-    else if (tag === LAST_KEY_OFFSET) expectLastKeyOffset = counted(reader);
+    else if (tag === SEQUENCE) sequence = readCounter(reader);
+    else if (tag === NEXT_OFFSET) expectNextOffset = readCounter(reader);
+    else if (tag === LAST_KEY_OFFSET) expectLastKeyOffset = readCounter(reader);
     else if (tag === NO_KEY) expectNoKey = uint32(reader) !== 0;
     else return undefined;
   }
@@ -158,7 +158,7 @@ function readAcks(reader: ProtoReader): AppendAcks | undefined {
   const [sequences, offsets, indexes]: [number[], number[], number[]] = [[], [], []];
   while (reader.at < reader.end) {
     const tag = reader.tag();
-    if (tag === TERM) term = counted(reader);
+    if (tag === TERM) term = readCounter(reader);
     else if (tag === SEQUENCES) readColumn(reader, sequences);
     else if (tag === OFFSETS) readColumn(reader, offsets);
     else if (tag === INDEXES) readColumn(reader, indexes);
@@ -169,6 +169,6 @@ function readAcks(reader: ProtoReader): AppendAcks | undefined {
 
 function readColumn(reader: ProtoReader, into: number[]): void {
   const end = reader.length() + reader.at;
-  while (reader.at < end) into.push(counted(reader));
+  while (reader.at < end) into.push(readCounter(reader));
   if (reader.at !== end) reader.fail("a number runs over its column's end");
 }

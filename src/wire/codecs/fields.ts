@@ -22,7 +22,7 @@ export function uint32(reader: ProtoReader): number {
 /**
  * Reads a number that the node may increase, and so must be well below the largest safe integer.
  */
-export function counted(reader: ProtoReader): number {
+export function readCounter(reader: ProtoReader): number {
   const value = reader.varint();
   if (value > MAX_RECEIVED_NUMBER) reader.fail(`a number is beyond ${MAX_RECEIVED_NUMBER}`);
   return value;

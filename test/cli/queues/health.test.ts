@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { parseMetrics } from "../../../src/cli/health/metrics-page.ts";
 import { inEveryLog } from "../../../src/cli/health/named-logs.ts";
-import type { Observed } from "../../../src/cli/health/observed.ts";
+import type { ClusterObservation } from "../../../src/cli/health/observed.ts";
 import { checkQueues } from "../../../src/cli/health/queues.ts";
 import { windowContentsText } from "../../../src/cli/queues/queue-text.ts";
 import type { OpenJob } from "../../../src/client/index.ts";
@@ -22,7 +22,7 @@ function check(differences: object, { queueFacts = {}, name = 'queue="send"', mo
   const metrics = new Map([["n1", parseMetrics(lines.join("") + more)]]);
   const nodes = [{ nodeId: "n1", role: "leader" }];
   const facts = { details: new Map(), ...queueFacts };
-  return inEveryLog(checkQueues)({ nodes, metrics, queueFacts: facts } as unknown as Observed);
+  return inEveryLog(checkQueues)({ nodes, metrics, queueFacts: facts } as unknown as ClusterObservation);
 }
 
 const withDetails = (queue: object) => ({ queueFacts: { details: new Map([[1, queue]]) } });

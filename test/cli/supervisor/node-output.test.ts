@@ -11,14 +11,14 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { WriteWatch } from "../../../src/cli/supervisor/messages.ts";
+import { WriteErrorReporter } from "../../../src/cli/supervisor/messages.ts";
 import {
   endOfNodeLog,
   NodeLog,
   nodeLogPath,
   readNodeLog,
 } from "../../../src/cli/supervisor/node-output.ts";
-import { isOurs } from "../../../src/storage/disk/layout.ts";
+import { isBalsaFile } from "../../../src/storage/disk/layout.ts";
 
 let directory: string;
 let told: string[];
@@ -38,7 +38,7 @@ function lines(from: number, to: number): readonly string[] {
 }
 
 function openLog(path: string, maxBytes = 100): NodeLog {
-  return new NodeLog(path, new WriteWatch("its log", (text) => told.push(text)), maxBytes);
+  return new NodeLog(path, new WriteErrorReporter("its log", (text) => told.push(text)), maxBytes);
 }
 
 async function write(all: readonly string[], maxBytes = 100): Promise<void> {
@@ -71,7 +71,7 @@ describe("a node's log file", () => {
     expect(readdirSync(directory).sort()).toEqual(names);
     for (const name of names) {
       expect(statSync(join(directory, name)).size).toBeLessThanOrEqual(100);
-      expect(isOurs(name)).toBe(true);
+      expect(isBalsaFile(name)).toBe(true);
     }
     const [oldest = ""] = readNodeLog(directory);
     const first = Number(JSON.parse(oldest).line);

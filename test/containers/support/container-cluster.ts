@@ -9,7 +9,7 @@ import {
 import {
   type ChaosCluster,
   type ChaosNode,
-  driverMs,
+  driverNowMs,
   type UnexpectedExit,
 } from "../../../src/chaos/cluster.ts";
 import { NodeTrace } from "../../../src/chaos/node-trace.ts";
@@ -101,7 +101,7 @@ export class ContainerCluster implements ChaosCluster, AsyncDisposable {
   async start(nodeId: NodeId): Promise<void> {
     if (await this.isRunning(nodeId)) return;
     if (!this.#down.delete(nodeId))
-      this.#unasked.push({ nodeId, atMs: driverMs(), how: await this.#lastWords(nodeId) });
+      this.#unasked.push({ nodeId, atMs: driverNowMs(), how: await this.#lastWords(nodeId) });
     await this.#of(nodeId).start();
   }
 

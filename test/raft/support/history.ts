@@ -1,4 +1,4 @@
-import { broken } from "../../../src/common/assert.ts";
+import { failInvariant } from "../../../src/common/assert.ts";
 import type { NodeId } from "../../../src/common/brand.ts";
 import type { Configuration, Membership } from "../../../src/raft/index.ts";
 import { configurationsIn, type Entry, namedDisk } from "./test-disk.ts";
@@ -92,14 +92,14 @@ export class History {
       const { leads, log, nodeId, term } = view;
       if (leads && leaders[term] === undefined) leaders = { ...leaders, [term]: nodeId };
       if (leads && leaders[term] !== nodeId)
-        broken(`Election Safety: ${leaders[term]} and ${nodeId} lead term ${term}`);
+        failInvariant(`Election Safety: ${leaders[term]} and ${nodeId} lead term ${term}`);
       const index = Math.max(view.commitIndex, leads ? this.#storedInTerm(view, views) : 0);
       const known = Math.min(index, commits.length);
       if (index > log.length || (known > 0 && log[known - 1] !== commits[known - 1]?.prefix))
-        broken(`State Machine Safety: ${nodeId} commits other entries up to ${index}`);
+        failInvariant(`State Machine Safety: ${nodeId} commits other entries up to ${index}`);
       if (index === known) continue;
       if (!this.#isOnMajority(view, index, this.#membersAt(view, index), views))
-        broken(`Durability: ${nodeId} commits entry ${index}, which no majority has`);
+        failInvariant(`Durability: ${nodeId} commits entry ${index}, which no majority has`);
       commits = [
         ...commits,
         ...log.slice(known, index).map((prefix) => ({ prefix, inTerm: term })),
@@ -152,7 +152,7 @@ function checkKept(commits: readonly Commit[], before: View | undefined, view: V
   commits.forEach(({ inTerm, prefix }, at) => {
     if (term < inTerm || log[at] === prefix) return;
     if (before?.diskId === diskId && before.synced[at] === prefix && before.log[at] === prefix)
-      broken(`Durability: ${nodeId} deletes entry ${at + 1}, which is committed`);
-    if (leads) broken(`Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`);
+      failInvariant(`Durability: ${nodeId} deletes entry ${at + 1}, which is committed`);
+    if (leads) failInvariant(`Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`);
   });
 }

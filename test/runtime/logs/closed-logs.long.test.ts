@@ -4,7 +4,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { leaderIn } from "../../../src/runtime/node-api.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
-import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
+import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/fate.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { LOG_LIST_FORMAT } from "../../../src/storage/disk/log-list.ts";
 import { decodeRecord } from "../../../src/storage/disk/paired-record.ts";
@@ -122,7 +122,7 @@ describe("the saved entries of a closed log", () => {
   }
 
   it("survive a power loss at each step of saving them", async () => {
-    const policies = [ALL_LOST, ALL_KEPT, randomFates(seededRandom(1))];
+    const policies = [ALL_LOST, ALL_KEPT, randomOutcomes(seededRandom(1))];
     let step = 1;
     for (; ; step++) {
       const { cluster, host, id, values } = await withOrders(1);

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { MAX_LOGS } from "../../../src/common/limits.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/fate.ts";
+import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/fate.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { lowBytes } from "../../../src/sim/options.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
@@ -59,7 +59,7 @@ describe("a named log", () => {
     expect(await cluster.valuesOn(away.nodeId, second, 1)).toEqual(["new"]);
     for (const host of cluster.simulation.hosts) {
       expect(filesOf(host, first)).toEqual([]);
-      expect(() => host.node?.of(first)).toThrow(
+      expect(() => host.node?.logById(first)).toThrow(
         expect.objectContaining({ code: "LOG_NOT_FOUND" }),
       );
     }
@@ -89,7 +89,7 @@ describe("a named log", () => {
 });
 
 describe("a power loss at each step on disk", () => {
-  const policies = [ALL_LOST, ALL_KEPT, randomFates(seededRandom(1))];
+  const policies = [ALL_LOST, ALL_KEPT, randomOutcomes(seededRandom(1))];
 
   /** Crashes the only node at the `step`th operation of `begin`. @returns false after the last */
   async function crashAt(cluster: LogsCluster, step: number, begin: () => Promise<unknown>) {

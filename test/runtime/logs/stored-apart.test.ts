@@ -47,7 +47,7 @@ describe("the remote objects of a named log", () => {
       nodes: 1,
       ports: (nodeId, ports) => ({
         ...ports,
-        remoteStore: store.of(nodeId),
+        remoteStore: store.forNode(nodeId),
         clock: { wallMs: () => ports.clock.wallMs(), nowMs: () => ports.clock.nowMs() + skippedMs },
       }),
     });

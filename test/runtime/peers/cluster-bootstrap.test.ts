@@ -2,12 +2,12 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
 import {
   ClusterBootstrap,
-  type Contact,
+  type ContactResult,
   decide,
   joinCluster,
 } from "../../../src/runtime/peers/cluster-bootstrap.ts";
 import type { ClusterIdentity, DiskIdentity } from "../../../src/storage/types.ts";
-import type { Handshake, Standing } from "../../../src/transport/peer-transport.ts";
+import type { Handshake, MembershipStatus } from "../../../src/transport/peer-transport.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
 const CLUSTER: ClusterIdentity = {
@@ -83,7 +83,7 @@ describe("the cluster bootstrap of empty nodes", () => {
 
 describe("a node that joins", () => {
   const n4 = { nodeId: "n4", peerAddress: "10.0.0.4:7201" };
-  const contact = (standing: Standing, formed = true): Contact => ({
+  const contact = (standing: MembershipStatus, formed = true): ContactResult => ({
     address: "10.0.0.1:7201",
     reply: {
       ...reply(node("n1", { ...CLUSTER, formed })),
@@ -98,7 +98,7 @@ describe("a node that joins", () => {
     expect(joinCluster(n4, [silent, contact("member")])).toEqual({ ...CLUSTER, formed: true });
   });
 
-  it.each<[string, Contact, string]>([
+  it.each<[string, ContactResult, string]>([
     [
       "it was not added",
       contact("stranger"),

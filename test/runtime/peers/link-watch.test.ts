@@ -14,7 +14,7 @@ async function work(cluster: SmallCluster, durationMs: number, isNarrow: IsNarro
   while (time.nowMs < untilMs) {
     for (const { nodeId: from } of hosts)
       for (const { nodeId: to } of hosts)
-        network.links.of(from, to).bytesPerMs = isNarrow(from, to)
+        network.links.between(from, to).bytesPerMs = isNarrow(from, to)
           ? NARROW_BYTES_PER_MS
           : undefined;
     await cluster.append("k", "v");

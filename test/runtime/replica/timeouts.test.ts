@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { RaftEvent } from "../../../src/raft/index.ts";
-import { type TimeoutsContext, TimeoutsInTurns } from "../../../src/runtime/replica/timeouts.ts";
+import { type TimeoutsContext, StaggeredTimeouts } from "../../../src/runtime/replica/timeouts.ts";
 
 /** Returns the events that a leader's core gets at a timeout, while no sync waits for its turn. */
 function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] {
@@ -12,7 +12,7 @@ function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] 
     validation: { marks: { onSettled: () => undefined } },
     leader: { role: "leader", onChange: () => undefined },
   };
-  new TimeoutsInTurns(context as unknown as TimeoutsContext, () => true).reached(false);
+  new StaggeredTimeouts(context as unknown as TimeoutsContext, () => true).reached(false);
   return events;
 }
 
@@ -38,7 +38,7 @@ function eventsAfterWait(isResting: boolean): readonly string[] {
     scheduler: { after: (_: number, run: () => void) => (timers.push(run), () => undefined) },
     validation: { marks: { isSettled: () => false, onSettled: () => undefined } },
   };
-  new TimeoutsInTurns(context as unknown as TimeoutsContext, () => false).reached(false);
+  new StaggeredTimeouts(context as unknown as TimeoutsContext, () => false).reached(false);
   events.length = 0;
   expect(timers).toHaveLength(1);
   timers[0]?.();

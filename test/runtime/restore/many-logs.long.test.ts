@@ -368,7 +368,7 @@ describe("a restore of a queue", () => {
     const { cluster, notes } = await restored(disk, backup);
     expect(notes).toEqual([expect.stringContaining("does not have its source")]);
     const node = await cluster.leader();
-    expect(() => node.of(late.id)).toThrow(expect.objectContaining({ code: "LOG_NOT_FOUND" }));
+    expect(() => node.logById(late.id)).toThrow(expect.objectContaining({ code: "LOG_NOT_FOUND" }));
   });
 
   it("reports dead letters that are not restored, unless their log was deleted", async () => {

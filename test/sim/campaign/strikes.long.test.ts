@@ -5,7 +5,7 @@ import type { Simulation } from "../../../src/sim/cluster/simulation.ts";
 import { FAULT_KINDS, parseMix } from "../../../src/sim/faults/mixes.ts";
 import { comesLast, type FaultKind } from "../../../src/sim/faults/nemesis.ts";
 import type { FaultName } from "../../../src/sim/observations/fault-kinds.ts";
-import { DEFAULT_RUN, type Planted } from "../../../src/sim/options.ts";
+import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
 import { PAST_KINDS } from "../../../src/sim/past/kinds.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 
@@ -29,7 +29,7 @@ interface Setting {
   /** Takes the place of `after` in runs with a past. */
   readonly withPast?: readonly FaultName[];
   readonly nodes?: number;
-  readonly planted?: Planted;
+  readonly planted?: OptionOverrides;
 }
 
 const SNAPSHOTS: Setting = {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { Pace } from "../../../src/sim/clients/workload.ts";
+import { ClientPacing } from "../../../src/sim/clients/workload.ts";
 
 /** Samples the longest pause every tenth of a second, for one minute. */
 function pauses(seed: number): readonly number[] {
   const clock = { nowMs: 0 };
-  const pace = new Pace(seededRandom(seed), clock);
+  const pace = new ClientPacing(seededRandom(seed), clock);
   return Array.from({ length: 600 }, (_, tenth) => {
     clock.nowMs = tenth * 100;
     return pace.maxPauseMs;
@@ -28,7 +28,7 @@ describe("the pace of a simulation's clients", () => {
   });
 
   it("depends on the seed and the time, not on how often it is read", () => {
-    const late = new Pace(seededRandom(3), { nowMs: 59_900 });
+    const late = new ClientPacing(seededRandom(3), { nowMs: 59_900 });
     expect(late.maxPauseMs).toBe(pauses(3).at(-1));
     expect(late.maxPauseMs).toBe(pauses(3).at(-1));
   });

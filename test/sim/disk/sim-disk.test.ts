@@ -4,8 +4,8 @@ import {
   ALL_KEPT,
   ALL_LOST,
   type CrashPolicy,
-  type Filling,
-  randomFates,
+  type SectorFill,
+  randomOutcomes,
   SimDisk,
 } from "../../../src/sim/disk/index.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
@@ -102,7 +102,7 @@ describe("a file on the simulated disk", () => {
     expect(text(kept.readFile("d/f"))).toBe("ab");
   });
 
-  it.each<[Filling, RegExp, number]>([
+  it.each<[SectorFill, RegExp, number]>([
     ["old", /^x{512}$/, 1200],
     ["zeros", /^\0{512}$/, 2048],
     ["garbage", /^(?!.*(n{8}|x{8}|\0{8}))/s, 2048],
@@ -348,7 +348,7 @@ describe("a disk with timing", () => {
         await writeTo(fileSystem, "second".repeat(400), 100, false);
       })(),
     );
-    disk.crash(randomFates(seededRandom(seed)));
+    disk.crash(randomOutcomes(seededRandom(seed)));
     return { took, content: text(disk.readFile("d/f")) };
   }
 

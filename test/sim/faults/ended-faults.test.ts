@@ -43,7 +43,7 @@ describe("a fault that is still pending when all faults end", () => {
     store.faultRate = 1;
     let waiting = 50;
     const settled = () => waiting--;
-    for (let call = 0; call < 50; call++) store.of("n1").list("none").then(settled, settled);
+    for (let call = 0; call < 50; call++) store.forNode("n1").list("none").then(settled, settled);
     await simulation.runFor(200);
     expect(waiting).toBeGreaterThan(0);
     nemesis.stop();

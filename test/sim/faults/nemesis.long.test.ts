@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { FAULT_MIXES } from "../../../src/sim/faults/mixes.ts";
-import { DEFAULT_RUN, type Planted } from "../../../src/sim/options.ts";
+import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 
 /** Segments are deleted early, so that a node that was away needs a snapshot. */
-const TRIMMED: Planted = {
+const TRIMMED: OptionOverrides = {
   maintenance: true,
   segmentBytes: 1024,
   settings: { cleanupPolicy: "delete", retentionBytes: 1024 },

@@ -115,7 +115,7 @@ describe("corruption in the log of a leader", () => {
       const leader = simulation.running.find(isLeader);
       if (leader === undefined) throw new Error("somebody leads");
       for (const other of simulation.hosts)
-        if (other !== leader) simulation.network.links.of(leader.nodeId, other.nodeId).cuts++;
+        if (other !== leader) simulation.network.links.between(leader.nodeId, other.nodeId).cuts++;
       await simulation.runFor(200);
       const { lastIndex = 0, commitIndex = 0 } = leader.node?.defaultLog.status().raft ?? {};
       expect(lastIndex).toBeGreaterThan(commitIndex);

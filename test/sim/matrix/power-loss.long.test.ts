@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { ALL_KEPT, ALL_LOST, randomFates } from "../../../src/sim/disk/index.ts";
+import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/index.ts";
 import { type ClusterImage, prepareImage } from "../../../src/sim/matrix/cluster-image.ts";
 import { entriesOf } from "../../../src/sim/matrix/entry-cell.ts";
 import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
@@ -30,7 +30,7 @@ describe("power loss during a repair", () => {
     const operations = await operationsOfRepair(image);
     expect(operations).toBeGreaterThan(10);
     const failures: string[] = [];
-    const fates = [() => ALL_LOST, () => ALL_KEPT, (at: number) => randomFates(seededRandom(at))];
+    const fates = [() => ALL_LOST, () => ALL_KEPT, (at: number) => randomOutcomes(seededRandom(at))];
     // Before an operation, the disk is as after the previous one.
     for (let at = 1; at <= operations; at++) {
       const fate = fates[at % fates.length] ?? (() => ALL_LOST);

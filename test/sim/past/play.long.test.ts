@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { isExcused } from "../../../src/sim/checkers/excuses.ts";
-import { DEFAULT_RUN, type Planted } from "../../../src/sim/options.ts";
+import { isExempt } from "../../../src/sim/checkers/excuses.ts";
+import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 
 const CALM = { ...DEFAULT_RUN, seed: 1, faults: "none", faultsMs: 0 };
 
-async function play(past: string, planted?: Planted) {
+async function play(past: string, planted?: OptionOverrides) {
   const result = await runSimulation({ ...CALM, past }, planted);
   expect(result.violations).toEqual([]);
   expect(result.past.join()).toBe(past);
@@ -29,8 +29,8 @@ describe("the past of a simulated cluster", () => {
   it("excuses a new disk only until it votes", async () => {
     const { faults = [] } = await play("disk-replaced");
     const { atMs = 0, wiped: [node = ""] = [] } = faults.find(({ wiped }) => wiped) ?? {};
-    expect(isExcused(faults, "lost entries", node, atMs)).toBe(true);
-    expect(isExcused(faults, "lost entries", node, Infinity)).toBe(false);
+    expect(isExempt(faults, "lost entries", node, atMs)).toBe(true);
+    expect(isExempt(faults, "lost entries", node, Infinity)).toBe(false);
   });
 
   it("starts each node with the old key, with both keys, and with the new key", async () => {

@@ -54,7 +54,7 @@ async function askAny<Request, Response>(
   api: Api<Request, Response>,
   request: NoInfer<Request>,
 ): Promise<Response | undefined> {
-  const port = site.cluster.kafka.of(site.oneOf(site.simulation.hosts));
+  const port = site.cluster.kafka.forHost(site.oneOf(site.simulation.hosts));
   if (port === undefined) return undefined;
   const input = new MessageSplitter();
   return new Promise((resolve) => {

@@ -1,6 +1,6 @@
 // `npm run tool -- year --seeds N --first-seed K` plays many years, and counts what has happened.
 import { parseArgs } from "node:util";
-import { letMachineTurn } from "../../../src/sim/virtual-time.ts";
+import { yieldToEventLoop } from "../../../src/sim/virtual-time.ts";
 import { HAPPENINGS } from "./happenings.ts";
 import { playYear } from "./play.ts";
 
@@ -25,7 +25,7 @@ for (let seed = first; seed < first + seeds; seed++) {
     failed++;
     console.log(failure);
   }
-  await letMachineTurn();
+  await yieldToEventLoop();
 }
 for (const [what, count] of counts) console.log(`${String(count).padStart(7)}  ${what}`);
 console.log(`${failed} of ${seeds} seeds failed`);

@@ -101,7 +101,7 @@ export class Site {
       ports: (nodeId, ports) => ({
         ...ports,
         traceDetails: false,
-        remoteStore: this.store.of(
+        remoteStore: this.store.forNode(
           nodeId,
           this.simulation.hosts.find((host) => host.nodeId === nodeId)?.process,
         ),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { letMachineTurn } from "../../../src/sim/virtual-time.ts";
+import { yieldToEventLoop } from "../../../src/sim/virtual-time.ts";
 import { HAPPENINGS } from "./happenings.ts";
 import { playYear } from "./play.ts";
 
@@ -14,7 +14,7 @@ describe("an operator's year", () => {
       const { failure, happened } = await playYear(seed);
       if (failure !== undefined) expect.fail(failure);
       for (const what of happened) missed.delete(what);
-      await letMachineTurn();
+      await yieldToEventLoop();
     }
     expect([...missed]).toEqual([]);
   });

@@ -20,7 +20,7 @@ import { sampledOutcomes } from "../../support/sample.ts";
 
 const LIMITS = { grainBytes: 512, maxTears: 3, maxSubsetOf: 3 };
 
-interface Beginning {
+interface CopyStart {
   readonly disk: SimDisk;
   readonly source: SourceLog;
   /** What the compacted log holds at each index that it may be compacted to. */
@@ -29,7 +29,7 @@ interface Beginning {
 }
 
 /** A compacted log of several files, and two later segments that supersede some records. */
-async function beginning(rules: OrderChanges): Promise<Beginning> {
+async function beginning(rules: OrderChanges): Promise<CopyStart> {
   const disk = new SimDisk();
   await newDirectory(disk);
   const hardState = new FakeHardState();
@@ -53,13 +53,13 @@ async function beginning(rules: OrderChanges): Promise<Beginning> {
   return { disk, source, states, compactedTo: hardState.current };
 }
 
-function hardStateOf({ compactedTo }: Pick<Beginning, "compactedTo">): FakeHardState {
+function hardStateOf({ compactedTo }: Pick<CopyStart, "compactedTo">): FakeHardState {
   return Object.assign(new FakeHardState(), { current: compactedTo });
 }
 
 /** Stops a compaction at every boundary; any crash leaves the old or the new compacted log. */
 async function survivesEveryCrash(
-  from: Beginning,
+  from: CopyStart,
   rules: OrderChanges,
   wrap = (fileSystem: FileSystem): FileSystem => fileSystem,
 ): Promise<number> {
@@ -83,7 +83,7 @@ async function survivesEveryCrash(
 }
 
 async function judge(
-  from: Beginning,
+  from: CopyStart,
   disk: SimDisk,
   crashed: FakeHardState,
   rules: OrderChanges,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Random, randomInteger, seededRandom } from "../../../src/common/ports.ts";
-import { randomFates, SimDisk } from "../../../src/sim/disk/index.ts";
+import { randomOutcomes, SimDisk } from "../../../src/sim/disk/index.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 import {
   DEFAULT,
@@ -84,7 +84,7 @@ class Life {
 
 function end(disk: SimDisk, random: Random): void {
   if (random.next() < 0.3) disk.kill();
-  else disk.crash(randomFates(random));
+  else disk.crash(randomOutcomes(random));
 }
 
 /** Starts the node, and stops it at some disk operation of that start. */

@@ -18,7 +18,7 @@ import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-bench.ts";
 import { sampledOutcomes } from "../../support/sample.ts";
 
-interface Beginning {
+interface CopyStart {
   readonly disk: SimDisk;
   readonly frames: readonly Frame[];
 }
@@ -26,7 +26,7 @@ interface Beginning {
 type Act = (tracked: TrackedLog) => Promise<void> | void;
 
 /** A disk on which `act` was carried out and the node stopped cleanly. */
-async function after(act: Act, from?: Beginning): Promise<Beginning> {
+async function after(act: Act, from?: CopyStart): Promise<CopyStart> {
   const disk = from?.disk.fork() ?? (await newDisk());
   const tracked = new TrackedLog(from?.frames);
   await tracked.open(disk.mount());
@@ -38,7 +38,7 @@ async function after(act: Act, from?: Beginning): Promise<Beginning> {
 
 /** Stops `act` at every disk operation, and recovers each state that a crash there may leave. */
 async function survivesEveryCrash(
-  beginning: Beginning,
+  beginning: CopyStart,
   act: Act,
   limits?: OutcomeLimits,
   wrap?: (fileSystem: FileSystem) => FileSystem,
@@ -54,7 +54,7 @@ async function survivesEveryCrash(
 
 /** Does the same, then also stops each recovery at every disk operation and recovers again. */
 async function survivesCrashesOfRecovery(
-  beginning: Beginning,
+  beginning: CopyStart,
   act: Act,
   limits: OutcomeLimits,
 ): Promise<number> {
@@ -75,7 +75,7 @@ async function survivesCrashesOfRecovery(
 }
 
 function crashesDuring(
-  beginning: Beginning,
+  beginning: CopyStart,
   act: Act,
   wrap = (fileSystem: FileSystem): FileSystem => fileSystem,
 ): AsyncIterable<StoppedRun<TrackedLog>> {

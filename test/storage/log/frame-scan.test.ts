@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { broken } from "../../../src/common/assert.ts";
+import { failInvariant } from "../../../src/common/assert.ts";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { encodeFrame, type Frame, FRAME_HEADER_BYTES } from "../../../src/common/frame.ts";
 import { MAX_BATCH_BYTES, MAX_PAYLOAD_BYTES } from "../../../src/common/limits.ts";
@@ -226,7 +226,7 @@ describe("a walk through a segment", () => {
     ];
     for (const at of [1, 3])
       for (const change of wrong) {
-        const { header, bytes } = FRAMES[at - 1] ?? broken("there are five entries");
+        const { header, bytes } = FRAMES[at - 1] ?? failInvariant("there are five entries");
         const chain = FRAMES[at - 2]?.header.chain ?? SEED;
         const payload = bytes.subarray(FRAME_HEADER_BYTES);
         const frame = encodeFrame({ ...header, ...change }, payload, chain);

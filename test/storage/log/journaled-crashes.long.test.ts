@@ -3,7 +3,7 @@ import type { LogIndex } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
 import { MAX_JOURNALED_GROUP_BYTES } from "../../../src/common/limits.ts";
 import { type Random, randomInteger, seededRandom } from "../../../src/common/ports.ts";
-import { ALL_LOST, randomFates, type SimDisk } from "../../../src/sim/disk/index.ts";
+import { ALL_LOST, randomOutcomes, type SimDisk } from "../../../src/sim/disk/index.ts";
 import {
   append,
   bytesOf,
@@ -72,12 +72,12 @@ async function lives(seed: number): Promise<void> {
     for (let acts = randomInteger(random, 3, 40); acts > 0; acts--)
       await act(tracked, timers, random);
     expect(tracked.failures).toEqual([]);
-    disk.crash(random.next() < 0.3 ? ALL_LOST : randomFates(random));
+    disk.crash(random.next() < 0.3 ? ALL_LOST : randomOutcomes(random));
     for (let crashes = randomInteger(random, 0, 3); crashes > 0; crashes--) {
       const side = random.next() < 0.5 ? "before" : "after";
       const stopped = disk.stopAtBoundary(disk.operationCount + randomInteger(random, 1, 40), side);
       await Promise.race([stopped, openLog(disk.mount(), undefined, PATIENT)]);
-      disk.crash(randomFates(random));
+      disk.crash(randomOutcomes(random));
     }
     await expectRecovery(disk.fork(), tracked);
     frames = await framesOn(disk.fork(), tracked);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { altered } from "../../../src/storage/disk/file-system.ts";
+import { withOverrides } from "../../../src/storage/disk/file-system.ts";
 import { INDEX_ENTRY_BYTES } from "../../../src/storage/log/index-entry.ts";
 import { summarizeSegments } from "../../../src/storage/recovery/dump.ts";
 import { indexBytes, WINDOW_SLOTS } from "../../../src/storage/recovery/segment-scan.ts";
@@ -22,7 +22,7 @@ describe("the recovery of a segment with many entries", () => {
 
     const buffers = new Set<ArrayBufferLike>();
     const beneath = disk.mount();
-    const watched = altered(beneath, {
+    const watched = withOverrides(beneath, {
       async open(path, mode) {
         const file = await beneath.open(path, mode);
         const read = file.read.bind(file);

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
-import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { newestInLog } from "../../../src/storage/recovery/recover-log.ts";
 import { append, data, LOG, newDisk, type OpenLog, openLog, other } from "./support/log-bench.ts";
 import { diskAfter, FAR_AHEAD, startAfterSegment } from "./support/tracked-prefix.ts";
@@ -202,7 +202,7 @@ function gated(fileSystem: FileSystem, path: RegExp) {
     reading.push(name);
     await gate;
   };
-  const wrapped = altered(fileSystem, {
+  const wrapped = withOverrides(fileSystem, {
     open: async (name, mode) => {
       if (mode === "read") await wait(name);
       return fileSystem.open(name, mode);

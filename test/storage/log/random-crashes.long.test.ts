@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
 import { type Random, randomInteger, seededRandom } from "../../../src/common/ports.ts";
-import { randomFates, type SimDisk } from "../../../src/sim/disk/index.ts";
+import { randomOutcomes, type SimDisk } from "../../../src/sim/disk/index.ts";
 import { initialChain } from "../../../src/storage/disk/identity.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { CLUSTER, data, newDisk, openLog, other, readAll } from "./support/log-bench.ts";
@@ -53,7 +53,7 @@ async function lives(seed: number): Promise<void> {
     }
     expect(tracked.failures).toEqual([]);
     if (random.next() < 0.3) disk.kill();
-    else disk.crash(randomFates(random));
+    else disk.crash(randomOutcomes(random));
     await expectRecovery(disk.fork(), tracked);
     frames = await recovered(disk);
     committed = tracked.committed;

@@ -3,7 +3,7 @@ import { assert } from "../../../src/common/assert.ts";
 import type { LogIndex, Offset } from "../../../src/common/brand.ts";
 import type { Frame } from "../../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../../src/common/ports.ts";
-import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import {
   append,
   bytesOf,
@@ -18,7 +18,7 @@ import {
 
 /** Counts reads of segment files. */
 function counting(fileSystem: FileSystem, count: { reads: number }): FileSystem {
-  return altered(fileSystem, {
+  return withOverrides(fileSystem, {
     open: async (path, mode) => {
       const file = await fileSystem.open(path, mode);
       const read = file.read.bind(file);

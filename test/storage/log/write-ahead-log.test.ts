@@ -7,7 +7,7 @@ import { type LogIndex, type Offset, Term } from "../../../src/common/brand.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
-import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
 import { nodeFileSystem } from "../../../src/storage/node-file-system.ts";
 import {
@@ -28,7 +28,7 @@ import { lines, verify } from "../support/written-disk.ts";
 
 /** `beneath`, where index entries are written only after `released`. */
 function withSlowIndex(beneath: FileSystem, released: Promise<void>): FileSystem {
-  return altered(beneath, {
+  return withOverrides(beneath, {
     open: async (name, mode) => {
       const file = await beneath.open(name, mode);
       const writeAndSync = file.writeAndSync.bind(file);

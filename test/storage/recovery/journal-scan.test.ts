@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from "vitest";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
-import { altered, type FileSystem } from "../../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { dataDirectoryOf } from "../../../src/storage/disk/layout.ts";
 import { inspectEntry } from "../../../src/storage/hexdump/structures.ts";
 import { dumpFrames } from "../../../src/storage/recovery/dump.ts";
@@ -42,7 +42,7 @@ async function filesOfRecords(fileSystem: FileSystem, path: string): Promise<rea
 async function journalReadsOfVerify(disk: SimDisk): Promise<number> {
   const beneath = disk.mount();
   let reads = 0;
-  const fileSystem = altered(beneath, {
+  const fileSystem = withOverrides(beneath, {
     open(path, mode) {
       if (path === JOURNAL) reads++;
       return beneath.open(path, mode);
@@ -76,7 +76,7 @@ describe("the offline tools, on named logs with entries in the shared journal", 
       let left = opens;
       const open: FileSystem["open"] = (path, mode) =>
         (left-- > 0 ? before : after).open(path, mode);
-      expect(await filesOfRecords(altered(before, { open }), orders)).toHaveLength(2);
+      expect(await filesOfRecords(withOverrides(before, { open }), orders)).toHaveLength(2);
     }
   });
 

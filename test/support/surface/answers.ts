@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { OwnCluster } from "../../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../../src/chaos/own-cluster.ts";
 import { balsaAt } from "../../../scripts/support/cluster-commands.ts";
 import { untilSettled } from "../cluster-state.ts";
 import { BALSA } from "../../cli/run-balsa.ts";
@@ -196,7 +196,7 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   // An election would add series and keys that the next run does not have.
   const settings = { "raft.election-timeout": "3s-6s" };
   const hasQueues = existsSync(join(root, "src/cli/commands/queue.ts"));
-  await using cluster = await OwnCluster.create({
+  await using cluster = await ProcessCluster.create({
     directory,
     settings,
     http: true,

@@ -13,7 +13,7 @@ interface Proof {
   run(cluster: Cluster, client: Client): Promise<void>;
 }
 
-const PATIENT = { timeoutMs: 60_000 } as const;
+const LONG_TIMEOUT = { timeoutMs: 60_000 } as const;
 
 export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
   "append.stamped": {
@@ -45,7 +45,7 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
       const leader = await cluster.leader();
       const follower = othersOf(cluster, leader)[0] as string;
       const crash = await cluster.failAt("append.followerSynced", { node: follower });
-      await client.producer().append({ value: "x" }, PATIENT);
+      await client.producer().append({ value: "x" }, LONG_TIMEOUT);
       const { index } = await crash.reached;
       const { peers } = await statusOf(client, leader);
       // The list is empty if a starved leader has lost its role.
@@ -88,8 +88,8 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
       const { nextOffset } = await settle(cluster, client, "rolled");
       const [node] = othersOf(cluster, await cluster.leader()) as [string];
       const crash = await cluster.failAt("segment.rolled", { node });
-      await client.admin.roll(PATIENT);
-      await client.producer().append({ value: "next" }, PATIENT);
+      await client.admin.roll(LONG_TIMEOUT);
+      await client.producer().append({ value: "next" }, LONG_TIMEOUT);
       const { file, offset } = await crash.reached;
       expect(file).toBe(`${String(offset).padStart(20, "0")}.log`);
       expect(offset).toBe(nextOffset);
@@ -101,7 +101,7 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
     async run(cluster, client) {
       const { node, lastIndex } = await trimUntil("snapshot.saved", cluster, client);
       const { segments } = await restartAlone(cluster, client, node, async () => {
-        const { checkpoints } = await client.admin.snapshots({ member: node, ...PATIENT });
+        const { checkpoints } = await client.admin.snapshots({ member: node, ...LONG_TIMEOUT });
         expect(checkpoints.map(({ index }) => index)).toContain(lastIndex);
       });
       expect(segments.map((segment) => segment.lastIndex)).toContain(lastIndex);
@@ -126,8 +126,8 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
         await cluster.until(async () => {
           const [first] = (await statusOf(client, other)).segments;
           return (first?.firstIndex ?? 0) > lastIndex;
-        }, PATIENT);
-      const crash = await cluster.failAt("snapshot.halfway", PATIENT);
+        }, LONG_TIMEOUT);
+      const crash = await cluster.failAt("snapshot.halfway", LONG_TIMEOUT);
       await cluster.restart(node);
       const reached = await crash.reached;
       expect(reached.node).toBe(node);
@@ -156,19 +156,19 @@ function othersOf(cluster: Cluster, node: string): readonly string[] {
 }
 
 async function statusOf(client: Client, node: string): Promise<MemberStatus> {
-  const { members } = await client.admin.status(PATIENT);
+  const { members } = await client.admin.status(LONG_TIMEOUT);
   return members.find(({ id }) => id === node) as MemberStatus;
 }
 
 /** Appends a record, waits until all nodes have synced and applied it, and returns one's status. */
 async function settle(cluster: Cluster, client: Client, value = "settled"): Promise<MemberStatus> {
-  await client.producer().append({ value }, PATIENT);
+  await client.producer().append({ value }, LONG_TIMEOUT);
   let members: readonly MemberStatus[] = [];
   await cluster.until(async () => {
-    ({ members } = await client.admin.status(PATIENT));
+    ({ members } = await client.admin.status(LONG_TIMEOUT));
     const last = Math.max(...members.map(({ lastIndex }) => lastIndex));
     return members.every((one) => one.durableIndex === last && one.appliedIndex === last);
-  }, PATIENT);
+  }, LONG_TIMEOUT);
   return members[0] as MemberStatus;
 }
 
@@ -182,7 +182,7 @@ async function restartAlone(
   for (const other of othersOf(cluster, node)) cluster.delay(other, node, 600_000);
   await cluster.restart(node);
   let status: MemberStatus | undefined;
-  await cluster.until(async () => (status = await statusOf(client, node)).term > 0, PATIENT);
+  await cluster.until(async () => (status = await statusOf(client, node)).term > 0, LONG_TIMEOUT);
   await look?.();
   cluster.heal();
   return status as MemberStatus;
@@ -200,7 +200,7 @@ export async function appendOnce(cluster: Cluster): Promise<string> {
   await using client = await cluster.connect({ retry: false });
   for (;;) {
     try {
-      await client.producer().append({ value: "aimed" }, PATIENT);
+      await client.producer().append({ value: "aimed" }, LONG_TIMEOUT);
       return "acknowledged";
     } catch (thrown) {
       // A follower refuses the append, and tells the client where the leader is.
@@ -226,7 +226,7 @@ async function electUntil<Name extends "vote.saved" | "election.won">(
   cluster: Cluster,
 ) {
   const leader = await cluster.leader();
-  const crash = await cluster.failAt(moment, PATIENT);
+  const crash = await cluster.failAt(moment, LONG_TIMEOUT);
   cluster.pause(leader);
   const reached = await crash.reached;
   cluster.resume(leader);
@@ -235,10 +235,10 @@ async function electUntil<Name extends "vote.saved" | "election.won">(
 
 /** Trims all records, and returns the index of an entry that is deleted with them. */
 async function trimAll(client: Client): Promise<number> {
-  const { offset } = await client.producer().append({ value: "trimmed" }, PATIENT);
-  const { firstIndex } = await client.admin.roll(PATIENT);
-  await client.producer().append({ value: "kept" }, PATIENT);
-  await client.admin.trim(offset + 1, PATIENT);
+  const { offset } = await client.producer().append({ value: "trimmed" }, LONG_TIMEOUT);
+  const { firstIndex } = await client.admin.roll(LONG_TIMEOUT);
+  await client.producer().append({ value: "kept" }, LONG_TIMEOUT);
+  await client.admin.trim(offset + 1, LONG_TIMEOUT);
   return firstIndex - 1;
 }
 
@@ -249,7 +249,7 @@ async function trimUntil(
 ) {
   await settle(cluster, client);
   const [node] = othersOf(cluster, await cluster.leader());
-  const crash = await cluster.failAt(moment, { node, ...PATIENT });
+  const crash = await cluster.failAt(moment, { node, ...LONG_TIMEOUT });
   await trimAll(client);
   return crash.reached;
 }
@@ -257,12 +257,12 @@ async function trimUntil(
 /** Runs two jobs, with a failpoint at the first. */
 async function workUntil(moment: "job.dealt" | "job.finished", cluster: Cluster, client: Client) {
   const name = moment.replace(".", "-");
-  const log = await client.logs.create(name, {}, PATIENT);
+  const log = await client.logs.create(name, {}, LONG_TIMEOUT);
   // While the leader is paused, only what it has sent before the moment can reach the worker.
-  const pause = await cluster.failAt(moment, { log: name, action: "pause", ...PATIENT });
+  const pause = await cluster.failAt(moment, { log: name, action: "pause", ...LONG_TIMEOUT });
   const runs: unknown[] = [];
   const stop = new AbortController();
-  await log.producer().append({ value: "first" }, PATIENT);
+  await log.producer().append({ value: "first" }, LONG_TIMEOUT);
   const queue = log.queue("work", { codec: codecs.text });
   const working = queue.work(({ value }) => runs.push(value), { signal: stop.signal });
   const reached = await pause.reached;
@@ -270,9 +270,9 @@ async function workUntil(moment: "job.dealt" | "job.finished", cluster: Cluster,
   const runsAtMoment = runs.length;
   expect(reached).toMatchObject({ log: name, queue: "work", offset: 0, attempt: 1 });
   await cluster.kill(reached.node);
-  await cluster.until(() => runs.length > 0, PATIENT);
-  await log.producer().append({ value: "last" }, PATIENT);
-  await cluster.until(() => runs.includes("last"), PATIENT);
+  await cluster.until(() => runs.length > 0, LONG_TIMEOUT);
+  await log.producer().append({ value: "last" }, LONG_TIMEOUT);
+  await cluster.until(() => runs.includes("last"), LONG_TIMEOUT);
   stop.abort();
   await working;
   await cluster.restart(reached.node);

@@ -39,7 +39,7 @@ describe("a failpoint", () => {
     expect(story.filter((line) => line.startsWith(text))).toEqual([
       `${text} at append.committed: it has committed offset 0, but not told the client`,
     ]);
-    expect(now.of("n2").process).toBe(process);
+    expect(now.viewOf("n2").process).toBe(process);
     expect(history.appends.filter(({ outcome }) => outcome === "acknowledged")).toEqual([]);
   });
 });
@@ -99,7 +99,7 @@ describe("the sandbox", () => {
     );
     expect(story).toContain("would not vote for n3: the leader still seems to be alive");
     expect(now.readyLeader).toBe("n2");
-    expect(now.of("n3").electionDeadline?.[1]).toBeLessThanOrEqual(4000);
+    expect(now.viewOf("n3").electionDeadline?.[1]).toBeLessThanOrEqual(4000);
   });
 
   it("tells why a setting or a change of the members is refused", async () => {
@@ -132,7 +132,7 @@ describe("the tables", () => {
     const all = (await askNode(before.sandbox.simulation, query)) as RecordsPicture;
     expect(all.records.filter(({ supersededBy }) => supersededBy === undefined)).toHaveLength(4);
     const { sandbox, now } = await play("compact", APPENDS, 6000);
-    const { file = "", nextOffset = 0, state } = now.of("n1").segments?.[0] ?? {};
+    const { file = "", nextOffset = 0, state } = now.viewOf("n1").segments?.[0] ?? {};
     expect(state).toBe("compacted");
     const { simulation } = sandbox;
     expect(await inspectDisk(simulation, { node: "n1", file })).toMatchObject([{ kind: "footer" }]);

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { SceneRecord } from "../../../src/common/scene/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { SandboxAction, Scenario } from "../../../src/sim/sandbox/scenario.ts";
-import { Spares } from "../../../src/view/sandbox/spares.ts";
+import { SpareSimulations } from "../../../src/view/sandbox/spares.ts";
 
 const CALM: Scenario = { seed: 1, nodes: 3, actions: [] };
 
@@ -10,8 +10,8 @@ function withActions(...actions: readonly SandboxAction[]): Scenario {
   return { ...CALM, actions };
 }
 
-async function prepared(scenario: Scenario, untilMs: number): Promise<Spares> {
-  const spares = new Spares(scenario);
+async function prepared(scenario: Scenario, untilMs: number): Promise<SpareSimulations> {
+  const spares = new SpareSimulations(scenario);
   while (await spares.prepare(untilMs));
   return spares;
 }
@@ -27,7 +27,7 @@ async function sceneOf(sandbox: Sandbox, fromMs: number, untilMs: number): Promi
 describe("a spare simulation", () => {
   it("continues as a run from the beginning does, also when the user acts then", async () => {
     const scenario = withActions({ atMs: 7100, verb: "kill", node: "leader" });
-    const spares = new Spares(scenario, await prepared(CALM, 12_000));
+    const spares = new SpareSimulations(scenario, await prepared(CALM, 12_000));
     const spare = spares.take(7100);
     expect(spare?.nowMs).toBeGreaterThanOrEqual(5000);
     expect(spare?.nowMs).toBeLessThan(7100);
@@ -41,8 +41,8 @@ describe("a spare simulation", () => {
   it("is not used when the actions before its moment differ", async () => {
     const spares = await prepared(CALM, 11_000);
     const other = withActions({ atMs: 6000, verb: "isolate", node: "n1" });
-    expect(new Spares(other, spares).take(11_000)?.nowMs).toBeLessThan(6000);
-    expect(new Spares({ ...CALM, seed: 2 }, spares).take(11_000)).toBeUndefined();
+    expect(new SpareSimulations(other, spares).take(11_000)?.nowMs).toBeLessThan(6000);
+    expect(new SpareSimulations({ ...CALM, seed: 2 }, spares).take(11_000)).toBeUndefined();
   });
 
   it("has the actions from before its moment, and schedules the later ones", async () => {

@@ -29,7 +29,7 @@ const stock = stockService(LOG_PROTO, "balsa.log.v1.Log")["AppendStream"] as Cal
 const stockEntries = stockService(RAFT_PROTO, "balsa.raft.v1.Raft")["AppendEntries"] as Call;
 
 /** As large as numbers are taken that somebody counts on from. */
-const counted = fc.integer({ min: 0, max: MAX_RECEIVED_NUMBER });
+const readCounter = fc.integer({ min: 0, max: MAX_RECEIVED_NUMBER });
 
 const request: fc.Arbitrary<AppendStreamRequest> = fc.record({
   open: fc.constant(null),
@@ -37,19 +37,19 @@ const request: fc.Arbitrary<AppendStreamRequest> = fc.record({
     fc.record({
       batch: fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes)),
       recordCount: fc.nat(0xffff_ffff),
-      sequence: counted,
-      expectNextOffset: fc.option(counted, { nil: undefined, freq: 2 }),
-      expectLastKeyOffset: fc.option(counted, { nil: undefined, freq: 2 }),
+      sequence: readCounter,
+      expectNextOffset: fc.option(readCounter, { nil: undefined, freq: 2 }),
+      expectLastKeyOffset: fc.option(readCounter, { nil: undefined, freq: 2 }),
       expectNoKey: fc.option(fc.boolean(), { nil: undefined, freq: 2 }),
     }),
   ),
 });
 
-const column = fc.array(counted, { maxLength: 40 });
+const column = fc.array(readCounter, { maxLength: 40 });
 const response: fc.Arbitrary<AppendStreamResponse> = fc.record({
   opened: fc.constant(null),
   acks: fc.record({
-    term: counted,
+    term: readCounter,
     sequences: column,
     offsets: column,
     indexes: column,
@@ -163,15 +163,15 @@ describe("a plain AppendStream response", () => {
 
 describe("a plain AppendEntries request", () => {
   const message = fc.record({
-    term: counted,
+    term: readCounter,
     leaderId: fc.string({ unit: "grapheme" }),
-    prevLogIndex: counted,
-    prevLogTerm: counted,
+    prevLogIndex: readCounter,
+    prevLogTerm: readCounter,
     prevChain: fc.nat(0xffff_ffff),
-    leaderCommit: counted,
-    readRound: counted,
+    leaderCommit: readCounter,
+    readRound: readCounter,
     frames: fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes)),
-    logTimeMs: counted,
+    logTimeMs: readCounter,
   });
 
   it("is decoded as protobufjs does", () => {
@@ -203,12 +203,12 @@ describe("a plain AppendEntries request", () => {
 
 describe("a plain AppendEntries response", () => {
   const result: fc.Arbitrary<AppendEntriesResponse> = fc.record({
-    term: counted,
-    matchIndex: counted,
-    readRound: counted,
+    term: readCounter,
+    matchIndex: readCounter,
+    readRound: readCounter,
     conflict: fc.constant(null),
     diskLow: fc.boolean(),
-    wallMs: counted,
+    wallMs: readCounter,
     readersWait: fc.option(fc.boolean(), { nil: undefined }),
   });
 

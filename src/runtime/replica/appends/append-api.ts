@@ -11,7 +11,7 @@ export interface AppendApi {
    * Appends a batch, and calls `settle` exactly once: with the acknowledgement, or with an error
    * whose outcome is `failed` or `unknown`.
    */
-  append(batch: AppendBatch, settle: Settle): void;
+  append(batch: AppendBatch, settle: AppendCallback): void;
   /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
   /**
@@ -55,7 +55,7 @@ export interface Expectation {
 }
 
 /** Receives the outcome of an append. */
-export type Settle = (result: AppendAck | LogError) => void;
+export type AppendCallback = (result: AppendAck | LogError) => void;
 
 /** The acknowledgement of an append: a majority has synced it to disk. */
 export interface AppendAck {

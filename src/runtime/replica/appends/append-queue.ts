@@ -1,13 +1,13 @@
-import { countHolding } from "../../../common/binary-search.ts";
+import { partitionPoint } from "../../../common/binary-search.ts";
 import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import type { ProposedEntry } from "../replica-context.ts";
-import type { Settle } from "./append-api.ts";
+import type { AppendCallback } from "./append-api.ts";
 
 interface StampedAppend {
   readonly index: LogIndex;
   readonly offset: Offset;
-  readonly settle: Settle;
+  readonly settle: AppendCallback;
 }
 
 /**
@@ -73,14 +73,14 @@ export class AppendQueue {
     for (const { bytes } of appends) this.#gatheredBytes += bytes;
   }
 
-  stamped(settle: Settle | undefined, index: LogIndex, offset: Offset): void {
+  stamped(settle: AppendCallback | undefined, index: LogIndex, offset: Offset): void {
     if (settle !== undefined) this.#stamped.push({ index, offset, settle });
   }
 
   /** Acknowledges all stamped appends up to the entry `upTo`, which was committed in `term`. */
   acknowledge(upTo: LogIndex, term: Term): void {
     const isCommitted = (at: number) => (this.#stamped[at]?.index ?? 0) <= upTo;
-    const committed = this.#stamped.splice(0, countHolding(this.#stamped.length, isCommitted));
+    const committed = this.#stamped.splice(0, partitionPoint(this.#stamped.length, isCommitted));
     for (const { index, offset, settle } of committed) settle({ offset, term, index });
   }
 

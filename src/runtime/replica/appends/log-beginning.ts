@@ -5,7 +5,7 @@ import { nextKey } from "../encryption.ts";
 import { configuredSettings } from "../features.ts";
 import { originOf } from "../checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import type { Settle } from "./append-api.ts";
+import type { AppendCallback } from "./append-api.ts";
 
 /** How soon the first settings are proposed again, if they were refused or had to wait. */
 const SETTINGS_RETRY_MS = 200;
@@ -13,10 +13,10 @@ const SETTINGS_RETRY_MS = 200;
 /** The entry that names the next key, or "awaited" while a member lacks that key. */
 export type NextKey = Extract<Control, { control: "key" }> | "awaited";
 
-/** What the proposal queue does for {@link LogBeginning}. */
+/** What the proposal queue does for {@link LogInitializer}. */
 interface Queue {
   /** Proposes these entries as one group. `settle` receives the outcome of the last one. */
-  propose(entries: readonly Control[], settle: Settle): void;
+  propose(entries: readonly Control[], settle: AppendCallback): void;
   /** Checks again whether the leader can accept appends, or still has to begin the log. */
   retry(): void;
 }
@@ -25,7 +25,7 @@ interface Queue {
  * Begins a new log on its leader: it proposes the first key and the first settings. It also chooses
  * the later keys of the log.
  */
-export class LogBeginning {
+export class LogInitializer {
   readonly #context: ReplicaContext;
   readonly #queue: Queue;
   #settingsProposed = false;

@@ -26,10 +26,10 @@ import { withLongerSegments } from "../checkpoints/large-state.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";
-import type { AppendAck, AppendBatch, ProducerOpened, Settle } from "./append-api.ts";
+import type { AppendAck, AppendBatch, ProducerOpened, AppendCallback } from "./append-api.ts";
 import { AppendQueue } from "./append-queue.ts";
 import type { KeyIndexes } from "./committed-keys.ts";
-import { LogBeginning, type NextKey } from "./log-beginning.ts";
+import { LogInitializer, type NextKey } from "./log-beginning.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { TracedEntries } from "./traced-entries.ts";
 
@@ -68,7 +68,7 @@ export class ProposalQueue {
   readonly #queue = new AppendQueue(MAX_UNCOMMITTED_BYTES);
   readonly #fences = new ProducerFences();
   readonly #admission: Admission;
-  readonly #beginning: LogBeginning;
+  readonly #beginning: LogInitializer;
   readonly #gate: ReadGate;
   /**
    * For each group of appends that the Raft core has refused in part, the position of the first
@@ -91,7 +91,7 @@ export class ProposalQueue {
   constructor(context: ReplicaContext, gate: ReadGate, indexes: KeyIndexes) {
     this.#context = context;
     this.#admission = new Admission(context, indexes, this.#fences);
-    this.#beginning = new LogBeginning(context, {
+    this.#beginning = new LogInitializer(context, {
       propose: (entries, settle) => this.#proposeOwn(entries, settle),
       retry: () => this.#tryOpen(),
     });
@@ -124,7 +124,7 @@ export class ProposalQueue {
   /**
    * Appends a batch, and calls `settle` exactly once: with the acknowledgement or with an error.
    */
-  append(batch: AppendBatch, settle: Settle): void {
+  append(batch: AppendBatch, settle: AppendCallback): void {
     const { leader } = this.#context;
     if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
     const fenced = this.#fences.check(batch.producer);
@@ -151,7 +151,7 @@ export class ProposalQueue {
     const problem = settingsProblem(settings, this.#context.state.clusterVersion);
     if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
     const changed = deferred<LogSettings>();
-    const settle: Settle = (result) => {
+    const settle: AppendCallback = (result) => {
       if (this.#changing === settings) this.#changing = undefined;
       if (result instanceof LogError) changed.reject(result);
       else changed.resolve(settings);
@@ -210,7 +210,7 @@ export class ProposalQueue {
   appendForQueue(
     results: readonly AppendBatch[],
     control: QueueControl | undefined,
-    settle: Settle,
+    settle: AppendCallback,
   ): void {
     if (!this.#open) return settle(this.#context.leader.refusal());
     if (this.#paused) return settle(this.#context.leader.refusal("transferring"));
@@ -492,7 +492,7 @@ export class ProposalQueue {
    * committed and a majority has confirmed this leader. Until then those entries may still be lost,
    * and another leader may have written more.
    */
-  #answer(answer: DeferredAnswer, settle: Settle): void {
+  #answer(answer: DeferredAnswer, settle: AppendCallback): void {
     const { leader, log, state } = this.#context;
     const lost = () => {
       const result = answer();
@@ -502,12 +502,12 @@ export class ProposalQueue {
     const confirm = () => void this.#gate.pass().then(() => settle(answer()), lost);
     const { index } = log.tail.last;
     if (state.appliedIndex >= index) return confirm();
-    const committed: Settle = (result) => (result instanceof LogError ? lost() : confirm());
+    const committed: AppendCallback = (result) => (result instanceof LogError ? lost() : confirm());
     this.#queue.stamped(committed, index, log.tail.nextOffset);
   }
 
   /** Proposes entries of the leader as one group. `settle` receives the outcome of the last one. */
-  #proposeOwn(entries: readonly (Control | "noop")[], settle: Settle): void {
+  #proposeOwn(entries: readonly (Control | "noop")[], settle: AppendCallback): void {
     const last = entries.length - 1;
     this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
   }
@@ -532,7 +532,7 @@ export class ProposalQueue {
  * Returns an entry of the leader itself. On full disks it is refused like an append, unless it may
  * help to free space.
  */
-function ownEntry(entry: Control | "noop", settle: Settle | undefined): ProposedEntry {
+function ownEntry(entry: Control | "noop", settle: AppendCallback | undefined): ProposedEntry {
   const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);
   const batch = { payload, recordCount: 0, producer: undefined };
   if (entry === "noop") return newEntry("noop", batch, settle, "all");
@@ -563,7 +563,7 @@ function spaceFor(entry: Control): Space {
   return isCursorControl(entry) || isQueueControl(entry) ? "allowance" : "all";
 }
 
-function settleOf(outcome: Deferred<AppendAck>): Settle {
+function settleOf(outcome: Deferred<AppendAck>): AppendCallback {
   return (result) => {
     if (result instanceof LogError) outcome.reject(result);
     else outcome.resolve(result);
@@ -574,7 +574,7 @@ function withUnknownOutcome(error: LogError): LogError {
   return copyError(error, { outcome: "unknown" });
 }
 
-function membersEntry(membership: Membership, settle: Settle | undefined): ProposedEntry {
+function membersEntry(membership: Membership, settle: AppendCallback | undefined): ProposedEntry {
   const payload = encodeMembers(membership);
   return newEntry("config", { payload, recordCount: 0, producer: undefined }, settle, "all");
 }
@@ -582,7 +582,7 @@ function membersEntry(membership: Membership, settle: Settle | undefined): Propo
 function newEntry(
   type: EntryType,
   { expect, payload, recordCount, producer, span, onStamp }: AppendBatch,
-  settle: Settle | undefined,
+  settle: AppendCallback | undefined,
   space: Space = "ordinary",
 ): ProposedEntry {
   const bytes = FRAME_HEADER_BYTES + payload.length;

@@ -268,7 +268,7 @@ async function survey(
 }
 
 /** Applies to `state` all intact entries that it has not applied yet, even uncommitted ones. */
-export async function applyRest(log: WriteAheadLog, state: LogState): Promise<void> {
+export async function applyRemaining(log: WriteAheadLog, state: LogState): Promise<void> {
   for await (const frame of changesBehind(log, state, [], log.tail.last.index)) state.apply(frame);
 }
 

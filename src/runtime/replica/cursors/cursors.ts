@@ -34,7 +34,7 @@ import { plainName, storedName } from "../stored-texts.ts";
 import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
-import { UnreadTimes } from "./unread-times.ts";
+import { LagTimestamps } from "./unread-times.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 
 /**
@@ -54,7 +54,7 @@ export class Cursors implements CursorsApi {
   readonly #gate: ReadGate;
   readonly #consumers: StoredConsumers;
   readonly #groups = new Map<string, GroupCoordinator>();
-  readonly #unread: UnreadTimes;
+  readonly #unread: LagTimestamps;
   /** A cache of decrypted names. Lists and metrics would otherwise decrypt thousands each time. */
   readonly #plainNames = new WeakMap<Cursor, string | undefined>();
   #ledSinceMs = 0;
@@ -72,7 +72,7 @@ export class Cursors implements CursorsApi {
     this.#proposals = proposals;
     this.#gate = gate;
     this.#consumers = consumers;
-    this.#unread = new UnreadTimes(context);
+    this.#unread = new LagTimestamps(context);
     this.kafkaGroups = new KafkaGroups(context, proposals, consumers);
   }
 

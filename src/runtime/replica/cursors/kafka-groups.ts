@@ -25,7 +25,7 @@ import type {
   KafkaPosition,
   Roster,
 } from "./kafka-groups-api.ts";
-import { PositionRoom } from "./kafka-room.ts";
+import { PositionQuota } from "./kafka-room.ts";
 import { rosterChanges, storedRosters } from "./stored-members.ts";
 
 const KIND = "kafkaGroup";
@@ -200,9 +200,9 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   #roomIn(cursors: CursorTable, group: string): (source: LogId) => boolean {
     const isNew = cursorsOf(cursors, group).length === 0;
-    let room: PositionRoom | undefined;
+    let room: PositionQuota | undefined;
     return (source) =>
-      (room ??= new PositionRoom(this.#context.state, cursors)).take(group, source, isNew);
+      (room ??= new PositionQuota(this.#context.state, cursors)).take(group, source, isNew);
   }
 
   async storeMembers(group: string): Promise<void> {

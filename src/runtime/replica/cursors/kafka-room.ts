@@ -17,7 +17,7 @@ const MAX_POSITION_NAME_BYTES = 2 << 20;
 export const NEW_GROUPS_SHARE = 7 / 8;
 
 /** Counts the committed offsets (*positions*) of Kafka groups against their limits. */
-export class PositionRoom {
+export class PositionQuota {
   readonly #logNames: ReadonlyMap<LogId, string>;
   readonly #isLarge: boolean;
   #positions = 0;

@@ -17,7 +17,7 @@ type Context = Pick<ReplicaContext, "clock" | "scheduler" | "state" | "unexpecte
  * compute the lag. The log is read only on demand, and the result is cached until the group's
  * offset changes.
  */
-export class UnreadTimes {
+export class LagTimestamps {
   readonly #context: Context;
   readonly #found = new Map<number, Found>();
   readonly #lookups: Lookups;

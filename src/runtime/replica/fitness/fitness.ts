@@ -19,7 +19,7 @@ import type { LogReader } from "../reads/log-reader.ts";
 import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
-import { hasStalled, IndexWatch, SlowDiskWatch } from "./watches.ts";
+import { hasStalled, KeyIndexMonitor, SlowDiskDetector } from "./watches.ts";
 
 /**
  * A fault makes the replica unfit to lead only after this many checks in a row have found it. The
@@ -57,8 +57,8 @@ export class Fitness implements FitnessApi {
   readonly #context: ReplicaContext;
   readonly #parts: Parts;
   readonly #tier: RemoteTier;
-  readonly #disk = new SlowDiskWatch();
-  readonly #index = new IndexWatch();
+  readonly #disk = new SlowDiskDetector();
+  readonly #index = new KeyIndexMonitor();
   /**
    * The other logs that this log needs but that this node cannot read. One example is a log from
    * which a queue reads its jobs. A log leaves this set once it is readable.
@@ -182,7 +182,7 @@ export class Fitness implements FitnessApi {
   }
 
   #lasts(cause: HandicapCause): boolean {
-    // One check is enough for a slow network link, because `LinkWatch` reports it only after it has
+    // One check is enough for a slow network link, because `SlowLinkDetector` reports it only after it has
     // lasted for a while.
     return (this.#checksByCause.get(cause) ?? 0) >= (cause === "slowLink" ? 1 : LASTING_CHECKS);
   }

@@ -14,7 +14,7 @@ const LATE_SYNCS_MIN = 10;
  * Detects that a leader's disk is slower than those of its followers. The sign is that entries are
  * committed and applied before the leader itself has them on disk (Raft thesis, 10.2.1).
  */
-export class SlowDiskWatch {
+export class SlowDiskDetector {
   #persisted = 0;
   /**
    * An entry that a majority has on disk but this node does not, and the time since which this node
@@ -68,7 +68,7 @@ export function hasStalled(before: RaftStatus | undefined, now: RaftStatus): boo
  * Transferring the leadership would not cure such a lag, because the next leader's index would lag
  * too.
  */
-export class IndexWatch {
+export class KeyIndexMonitor {
   #position = 0;
   #highWatermark: number | undefined;
   #keepsUp = true;

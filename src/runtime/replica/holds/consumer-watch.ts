@@ -29,7 +29,7 @@ const REPLAY_MS = 30_000;
  * records an index of the log that stores the consumer. The replica of that log must have applied
  * that index before it is trusted (docs/internals/log-maintenance.md#unprocessed-records).
  */
-export class ConsumerWatch {
+export class ConsumerMonitor {
   readonly #context: ReplicaContext;
   readonly #startedMs: number;
   /**

@@ -30,7 +30,7 @@ export interface Unprocessed {
  * stored in other logs. The log finds them through this view, so that retention can keep the
  * records that they have not processed.
  */
-export interface Neighbour {
+export interface SiblingLog {
   readonly state: LogState;
   /** Whether this node has applied all entries that the log had on disk when the node started. */
   readonly isReplayed: boolean;
@@ -49,10 +49,10 @@ export interface Neighbour {
 }
 
 /** Returns whether the caller may see the names of the consumers that a given log stores. */
-export type MaySee = (log: string) => boolean;
+export type VisibilityCheck = (log: string) => boolean;
 
 /** Explains why retention keeps records. It names the consumer only if the caller may see it. */
-export function unprocessedText({ by, offset }: Unprocessed, maySee: MaySee): string {
+export function unprocessedText({ by, offset }: Unprocessed, maySee: VisibilityCheck): string {
   if (by === "no consumer") return "no queue or group reads the log yet";
   if (by === "unknown") return "this node has yet to read the queues and groups of another log";
   if (by.kind === "hold") return `a queue or a group is about to read from offset ${offset}`;

@@ -14,7 +14,7 @@ import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { plainName, QueueTexts } from "../stored-texts.ts";
 import { isDeleted } from "./consumer-watch.ts";
-import type { Consumer, Neighbour } from "./consumers.ts";
+import type { Consumer, SiblingLog } from "./consumers.ts";
 
 /** A log counts as unavailable if this node cannot catch up with it within this time. */
 const CATCH_UP_MS = 1000;
@@ -36,7 +36,7 @@ interface Position {
 
 export type WantedHold = Omit<Hold, "index">;
 
-interface Listener extends Pick<Neighbour, "holdTaken"> {
+interface Listener extends Pick<SiblingLog, "holdTaken"> {
   /**
    * Reports that this node needs to read the log `id`. If the node cannot read that log, it hands
    * the leadership of this log to another node.
@@ -49,7 +49,7 @@ interface Listener extends Pick<Neighbour, "holdTaken"> {
  * unprocessed records. It also takes *holds*, which stop retention at an offset while a consumer is
  * being created or moved back (docs/internals/log-maintenance.md#unprocessed-records).
  */
-export class StoredConsumers implements Neighbour {
+export class StoredConsumers implements SiblingLog {
   readonly state: LogState;
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;

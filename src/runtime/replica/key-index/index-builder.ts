@@ -19,7 +19,7 @@ import type { KeySpan } from "../../../storage/keys/key-folder.ts";
 import { encodePairs } from "../../../storage/keys/key-merge.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
 import { bytesOfRun } from "../reads/record-source.ts";
-import { type IndexContext, needRoom } from "./index-context.ts";
+import { type IndexContext, claimSpace } from "./index-context.ts";
 import type { RemoteKeys } from "./remote-keys.ts";
 
 /** The bytes that are read at once. Indexing their keys takes a few milliseconds at most. */
@@ -112,7 +112,7 @@ export class IndexBuilder {
     const { compaction, folder, keys } = this.#context;
     const { end, hasher, table, tableFrom: from } = keys;
     if (end === from) return;
-    needRoom(this.#context, table.size);
+    claimSpace(this.#context, table.size);
     const range = { ...this.#last, from, end, hashId: hasher.id, compaction };
     keys.add(await folder.write(range, encodePairs(range, table.sorted())));
     this.#beginTable(end);
@@ -189,7 +189,7 @@ export class IndexBuilder {
       const batch = bytes.subarray(at + FRAME_HEADER_BYTES, at + frameLengthAt(view, at));
       for (const { key, tombstone } of splitBatch(batch)) {
         const isWanted = key !== undefined && offset >= from && offset < limit;
-        if (isWanted) table.add(hasher.of(key), offset, tombstone);
+        if (isWanted) table.add(hasher.digest(key), offset, tombstone);
         offset++;
       }
       const [index, term] = [headerIndexAt(view, at), headerTermAt(view, at)];

@@ -47,7 +47,7 @@ export function isFault(thrown: unknown): thrown is Error {
  * Claims disk space for an index file with this many key-offset pairs.
  * @throws LogError STORAGE_FULL if the file would take space that the log needs
  */
-export function needRoom({ replica }: IndexContext, pairs: number): void {
+export function claimSpace({ replica }: IndexContext, pairs: number): void {
   if (!replica.directory.space.takeSpare(keyFileBytes(pairs)))
     throw new LogError("STORAGE_FULL", "the disk has no room for a key file");
 }
@@ -67,7 +67,7 @@ export function writeMerged(
       signal.throwIfAborted();
       return readBlocks(file, first, count);
     });
-  needRoom(
+  claimSpace(
     context,
     files.reduce((sum, { pairs }) => sum + pairs, 0),
   );

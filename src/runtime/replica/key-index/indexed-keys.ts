@@ -118,7 +118,7 @@ export class IndexedKeys {
     let last: { readonly hashId: number; readonly digest: KeyDigest } | undefined;
     return (hashId) => {
       if (last?.hashId !== hashId)
-        last = { hashId, digest: (this.#hashers.find(hashId) as KeyHasher).of(key) };
+        last = { hashId, digest: (this.#hashers.find(hashId) as KeyHasher).digest(key) };
       return last.digest;
     };
   }

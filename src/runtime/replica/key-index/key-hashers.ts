@@ -8,7 +8,7 @@ export interface KeyHasher {
   /** Identifies the function with its seed, and so the log and the cluster. */
   readonly id: number;
   /** Returns the hash of a key. It is valid only until the next call. */
-  of(key: Uint8Array): KeyDigest;
+  digest(key: Uint8Array): KeyDigest;
 }
 
 /**
@@ -47,8 +47,8 @@ function plainHasher(log: string): KeyHasher {
   const hash = new KeyHash(seed.readInt32LE(0), seed.readInt32LE(4));
   return {
     id: seed.readUInt32LE(8),
-    of(key) {
-      hash.of(key);
+    digest(key) {
+      hash.compute(key);
       return hash.words;
     },
   };
@@ -59,7 +59,7 @@ function keyedHasher(secret: Uint8Array): KeyHasher {
   const words = new Uint32Array(3);
   return {
     id: createHash("sha256").update("id").update(secret).digest().readUInt32LE(0),
-    of(key) {
+    digest(key) {
       const digest = createHash("sha256").update(secret).update(key).digest();
       for (let word = 0; word < words.length; word++) words[word] = digest.readUInt32LE(4 * word);
       return words;

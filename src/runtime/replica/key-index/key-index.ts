@@ -5,7 +5,7 @@ import { join, KEYS_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { KeyFile } from "../../../storage/keys/key-file.ts";
 import { KeyFolder } from "../../../storage/keys/key-folder.ts";
 import { KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
-import { HighWatermarkWaiters, reachBound } from "../reads/high-watermark-waiters.ts";
+import { HighWatermarkWaiters, awaitHighWatermark } from "../reads/high-watermark-waiters.ts";
 import type { CallOptions, KeyIndexApi, KeyOffsets, NewestRecord } from "../reads/read-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { compactionId, type IndexContext, isFault } from "./index-context.ts";
@@ -93,7 +93,7 @@ export class KeyIndex implements KeyIndexApi {
     const lost = this.position < offset ? this.#index?.tasks.lost : undefined;
     if (lost !== undefined) throw lost;
     const bound = { ...options, minHighWatermark: offset };
-    await reachBound(this.#waiters, this.#context.scheduler, bound, notIndexed);
+    await awaitHighWatermark(this.#waiters, this.#context.scheduler, bound, notIndexed);
   }
 
   /** Returns an error if the index does not know all records below `offset`. */

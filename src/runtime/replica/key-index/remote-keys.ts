@@ -10,7 +10,7 @@ import { FileCorruption } from "../../../storage/compaction/types.ts";
 import { type KeyFile, verifyKeyFile } from "../../../storage/keys/key-file.ts";
 import type { KeySpan } from "../../../storage/keys/key-folder.ts";
 import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
-import { type IndexContext, needRoom, writeMerged } from "./index-context.ts";
+import { type IndexContext, claimSpace, writeMerged } from "./index-context.ts";
 
 const PIECE_BYTES = 4 << 20;
 
@@ -46,7 +46,7 @@ export class RemoteKeys {
       return undefined;
     }
     const span = { from: baseOffset, end };
-    needRoom(this.#context, end - baseOffset);
+    claimSpace(this.#context, end - baseOffset);
     try {
       const file = await folder.write(span, this.#download(remote.store, segment));
       await verifyKeyFile(file, (first, count) => folder.read(file, first, count));

@@ -2,7 +2,7 @@ import type { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { compacts, type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
-import type { CompactionOrder } from "../../../storage/compaction/index.ts";
+import type { CompactionRequest } from "../../../storage/compaction/index.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { BackgroundTask } from "../../background-task.ts";
@@ -132,7 +132,7 @@ export class Cleaner {
     const [corrupt] = compacted.corruption;
     const delay = corrupt === undefined ? this.delay : `${corrupt.file} must be repaired first`;
     if (delay !== undefined) return { reason: "delayed", explanation: delay };
-    if (this.#skipped?.upTo !== state.snapshot.index) return undefined;
+    if (this.#skipped?.upTo !== state.snapshotMark.index) return undefined;
     const { dirtyRatio, ratio } = this.#skipped;
     const percent = Math.floor(dirtyRatio * 1000) / 10;
     const explanation =
@@ -210,8 +210,8 @@ export class Cleaner {
    */
   #deletable(): readonly SegmentStatus[] {
     const { log, state } = this.#context;
-    const segments = log.segments(state.snapshot.index);
-    const covered = countCovered(segments, state.snapshot.index, state.appliedIndex);
+    const segments = log.segments(state.snapshotMark.index);
+    const covered = countCovered(segments, state.snapshotMark.index, state.appliedIndex);
     const going: SegmentStatus[] = [];
     for (const segment of segments.slice(0, covered)) {
       if (!this.#isObsolete(segment) && !this.#tier.covers(segment)) break;
@@ -295,7 +295,7 @@ export class Cleaner {
 
   async #compact(): Promise<void> {
     const { log, state, compacted, directory, tracer } = this.#context;
-    const { settings, snapshot } = state;
+    const { settings, snapshotMark: snapshot } = state;
     if (settings === undefined || !compacts(settings)) return;
     const ratio = settings.minCleanableDirtyRatio;
     const skipped = this.#skipped?.upTo === snapshot.index && this.#skipped.ratio === ratio;
@@ -360,7 +360,7 @@ export class Cleaner {
 
   /** Compresses only a few files per pass, so that deletions need not wait long. */
   async #compress(compressor: Compressor): Promise<void> {
-    const { settings, snapshot } = this.#context.state;
+    const { settings, snapshotMark: snapshot } = this.#context.state;
     if (settings === undefined || this.#stopped || this.#suspended) return;
     const { cleaning } = this.#context.budgets;
     // Another log is compacting or compressing. The next wake tries again.
@@ -390,8 +390,8 @@ export class Cleaner {
   }
 }
 
-function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex): CompactionOrder {
-  const { snapshot, logStartOffset, purge } = state;
+function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex): CompactionRequest {
+  const { snapshotMark: snapshot, logStartOffset, purge } = state;
   const { deleteRetentionMs, minCompactionLagMs, minCleanableDirtyRatio } = settings;
   const { compactionStrategy: strategy } = settings;
   const segmentBytes = segmentLimit(settings);

@@ -7,7 +7,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /** The segments that will soon be deleted or rewritten, and so are not worth compressing. */
-export interface Leaving {
+export interface ExpiringSegments {
   /** The last entry of those segments. */
   readonly upTo: LogIndex;
   /** True if the log is compacted, because compactions rewrite all segments sooner or later. */
@@ -41,7 +41,7 @@ export class Compressor {
    * @returns whether there may be more to do now.
    * @throws LogError ABORTED | CLOSED; FatalError("io")
    */
-  async run(leaving: Leaving, signal: AbortSignal): Promise<boolean> {
+  async run(leaving: ExpiringSegments, signal: AbortSignal): Promise<boolean> {
     const { cleanerThreads = 1, cleanerBytesPerSecond = 0 } = this.#context.options;
     const cold = [...this.#coldFiles(), ...this.#coldSegments(leaving)];
     const chosen = cold.filter(({ file }) => !this.#refused.has(file)).slice(0, cleanerThreads);
@@ -74,7 +74,7 @@ export class Compressor {
       }));
   }
 
-  #coldSegments({ upTo, all }: Leaving): readonly Candidate[] {
+  #coldSegments({ upTo, all }: ExpiringSegments): readonly Candidate[] {
     const { log, options } = this.#context;
     if (all) return [];
     const directory = join(options.dataDirectory, LOG_DIRECTORY);

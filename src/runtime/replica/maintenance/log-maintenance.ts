@@ -9,8 +9,8 @@ import type { RestoredState } from "../checkpoints/checkpoints.ts";
 import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
 import { snapshotRefusal, trimRefusal, withoutDeletion } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
-import { ConsumerWatch } from "../holds/consumer-watch.ts";
-import type { MaySee } from "../holds/consumers.ts";
+import { ConsumerMonitor } from "../holds/consumer-watch.ts";
+import type { VisibilityCheck } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
@@ -81,7 +81,7 @@ export class LogMaintenance implements MaintenanceApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #consumers: StoredConsumers;
-  readonly #watch: ConsumerWatch;
+  readonly #watch: ConsumerMonitor;
   readonly #cleaner: Cleaner;
   readonly #purges: Purges;
   readonly #rolls: Rolls;
@@ -117,7 +117,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.#context = context;
     this.#proposals = proposals;
     this.#consumers = consumers;
-    this.#watch = new ConsumerWatch(context);
+    this.#watch = new ConsumerMonitor(context);
     this.#cleaner = cleaner;
     this.#purges = purges;
     this.#rolls = rolls;
@@ -208,7 +208,7 @@ export class LogMaintenance implements MaintenanceApi {
   /** Reacts to newly applied entries, which may include a trim, a snapshot or a time period. */
   applied(): void {
     const { state, tracer } = this.#context;
-    const { logStartOffset, snapshot, period } = state;
+    const { logStartOffset, snapshotMark: snapshot, period } = state;
     this.#tier.wakeFence();
     if (period !== undefined && period.index !== this.#periodIndex) {
       this.#periodIndex = period.index;
@@ -228,7 +228,7 @@ export class LogMaintenance implements MaintenanceApi {
    * Notes that a snapshot has replaced the state, so that its changes are not traced one by one.
    */
   stateReplaced(): void {
-    const { logStartOffset, snapshot, period } = this.#context.state;
+    const { logStartOffset, snapshotMark: snapshot, period } = this.#context.state;
     this.#logStartOffset = logStartOffset;
     this.#snapshotIndex = snapshot.index;
     this.#periodIndex = period?.index;
@@ -291,25 +291,25 @@ export class LogMaintenance implements MaintenanceApi {
     this.#needLeader();
     if (this.#purges.isUseful) return this.#purges.order();
     const index = LogIndex((await this.roll()) - 1);
-    if (index <= Math.max(state.snapshot.index, log.start.last.index)) return state.snapshot.index;
+    if (index <= Math.max(state.snapshotMark.index, log.start.last.index)) return state.snapshotMark.index;
     await this.#rolls.sealedAt(index);
     // With remote storage, a snapshot entry would let nodes delete the segments that
     // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
     if (state.remote !== undefined && !compacts(this.#proposals.settings)) return index;
     await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
-    return state.snapshot.index;
+    return state.snapshotMark.index;
   }
 
   async snapshotAndClean(waitMs: number): Promise<SnapshotReport> {
     const { clock, compacted, embedded, log, scheduler, state } = this.#context;
     const untilMs = clock.nowMs() + waitMs;
-    const previous = state.snapshot.index;
+    const previous = state.snapshotMark.index;
     const atCall = { segments: log.segments(), compacted: compacted.segments() };
     const index = await this.triggerSnapshot();
     const sealed = log.segments();
     const next = sealed.find(({ firstIndex }) => firstIndex > index);
     const offset = next?.baseOffset ?? log.start.nextOffset;
-    const isCovered = index > 0 && index <= state.snapshot.index;
+    const isCovered = index > 0 && index <= state.snapshotMark.index;
     const snapshot = !isCovered ? "none" : index > previous ? "taken" : "unchanged";
     // `before` lists the files as they were before the cleanup. It uses the segments' current
     // sizes, because the active segment has grown since this method was called. The segments that
@@ -333,7 +333,7 @@ export class LogMaintenance implements MaintenanceApi {
     }
   }
 
-  retentionStatus(select?: SegmentSelection, maySee?: MaySee): readonly SegmentRetention[] {
+  retentionStatus(select?: SegmentSelection, maySee?: VisibilityCheck): readonly SegmentRetention[] {
     const { encryptionKeys: keys } = this.#context.state;
     const found = retentionStatusOf(this.#retentionInput(), select, maySee);
     if (keys.length === 0) return found;
@@ -362,7 +362,7 @@ export class LogMaintenance implements MaintenanceApi {
     // A snapshot that the leader sent is in the hard state before it is in the log's state.
     const recorded = directory.hardState.current.snapshot?.index ?? LogIndex(0);
     return {
-      index: recorded > state.snapshot.index ? recorded : state.snapshot.index,
+      index: recorded > state.snapshotMark.index ? recorded : state.snapshotMark.index,
       checkpoints: directory.checkpoints.list(),
       corrupt: compacted.corruption,
       transfers: this.#transferring.flatMap((one) => one.transfers()),
@@ -426,7 +426,7 @@ export class LogMaintenance implements MaintenanceApi {
       compacted: compacted.segments(),
       compactedTo: compacted.upTo.index,
       remote: remote.segments(),
-      snapshot: state.snapshot,
+      snapshot: state.snapshotMark,
       period: state.period,
       logStartOffset: state.logStartOffset,
       appliedIndex: state.appliedIndex,

@@ -2,7 +2,7 @@ import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
 import type { CompactedCorruption } from "../../../storage/compaction/types.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { WireSnapshotCleanup } from "../../../wire/messages/admin-messages.ts";
-import type { MaySee } from "../holds/consumers.ts";
+import type { VisibilityCheck } from "../holds/consumers.ts";
 
 /**
  * The maintenance commands that operators can run on a log. Only the leader changes the log, and a
@@ -35,7 +35,7 @@ export interface MaintenanceApi {
    * first.
    * @param maySee without it, no consumer is named
    */
-  retentionStatus(select?: SegmentSelection, maySee?: MaySee): readonly SegmentRetention[];
+  retentionStatus(select?: SegmentSelection, maySee?: VisibilityCheck): readonly SegmentRetention[];
   /** Returns the encryption keys that the log needs even without records. */
   stateKeys(): readonly string[];
   snapshots(): SnapshotStatus;

@@ -77,7 +77,7 @@ export class Purges {
         let index = LogIndex((await this.#rolls.roll()) - 1);
         // A node compacts only once for each snapshot. If this index is in a snapshot already,
         // start another segment, so that there is a higher index for a new snapshot.
-        if (index <= Math.max(state.snapshot.index, log.start.last.index))
+        if (index <= Math.max(state.snapshotMark.index, log.start.last.index))
           index = LogIndex((await this.#rolls.force()) - 1);
         await this.#rolls.sealedAt(index);
         const next = log.segments().find(({ firstIndex }) => firstIndex > index);
@@ -85,7 +85,7 @@ export class Purges {
         await this.#proposals.appendMaintenance([{ control: "snapshot", index, purgeTo }]);
         // The entry is ignored if an ordinary snapshot at the same index was appended before it. In
         // that case, try again.
-        if ((state.purge?.index ?? 0) >= index) return state.snapshot.index;
+        if ((state.purge?.index ?? 0) >= index) return state.snapshotMark.index;
       }
     } finally {
       this.#pending.delete(purge);

@@ -2,7 +2,7 @@ import type { LogIndex } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { eventText } from "../../../common/event-text.ts";
-import { costToHistories, namingLog } from "../../../common/log-hints.ts";
+import { keyHistoryWarning, withLogFlag } from "../../../common/log-hints.ts";
 import { randomHex } from "../../../common/ports.ts";
 import { Sequencer } from "../../../common/promises.ts";
 import {
@@ -317,7 +317,7 @@ export class RemoteTier {
     const next = segments.find(
       ({ firstIndex, lastIndex, object }) =>
         firstIndex >= first &&
-        lastIndex <= state.snapshot.index &&
+        lastIndex <= state.snapshotMark.index &&
         this.#isOurs(object) &&
         this.#verified.get(firstIndex) !== object,
     );
@@ -384,8 +384,8 @@ export class RemoteTier {
         "UNAVAILABLE",
         `entries ${last + 1} to ${next.firstIndex - 1} are neither here nor in the remote ` +
           "storage, so nothing after them is copied; next: " +
-          namingLog(`\`balsa segments trim --before-offset ${next.baseOffset}\``, logRef.name) +
-          ` deletes the records before them, too${costToHistories(state.settings)}`,
+          withLogFlag(`\`balsa segments trim --before-offset ${next.baseOffset}\``, logRef.name) +
+          ` deletes the records before them, too${keyHistoryWarning(state.settings)}`,
       );
     await this.#upload(store, next);
     return true;

@@ -2,7 +2,7 @@ import type { LogIndex } from "../../../common/brand.ts";
 import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { ageText, bytesText } from "../../config/quantity.ts";
-import { type MaySee, type Unprocessed, unprocessedText } from "../holds/consumers.ts";
+import { type VisibilityCheck, type Unprocessed, unprocessedText } from "../holds/consumers.ts";
 import type { SegmentReason, SegmentRetention, SegmentSelection } from "./maintenance-api.ts";
 import {
   bytesOf,
@@ -29,7 +29,7 @@ type Why = readonly [SegmentReason, string];
 export function retentionStatusOf(
   input: RetentionStatusInput,
   select: SegmentSelection = (all) => all,
-  maySee: MaySee = () => false,
+  maySee: VisibilityCheck = () => false,
 ): readonly SegmentRetention[] {
   const survey = surveyOf(input, maySee);
   const objects = new Map(input.remote.map(({ firstIndex, file }) => [firstIndex, file]));
@@ -71,7 +71,7 @@ interface Survey {
   readonly whyAwaited: string;
 }
 
-function surveyOf(input: RetentionStatusInput, maySee: MaySee): Survey {
+function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey {
   const unprocessed = input.unprocessed();
   const decision = decideRetention({ ...input, unprocessed: () => unprocessed });
   const newerBytes = new Map<SegmentStatus, number>();

@@ -18,7 +18,7 @@ import {
   type RaftStatus,
 } from "../../../raft/index.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
-import { runsLate } from "../../peers/peer-delays.ts";
+import { isEventLoopBusy } from "../../peers/peer-delays.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import { requireFeature } from "../features.ts";
@@ -369,7 +369,7 @@ export class MemberChanges implements MembersApi {
     const { budgets, clock, nodeId, options } = this.#context;
     // A node whose event loop is delayed postpones the handover to the preferred leader. That
     // handover costs an election and is not urgent.
-    if (runsLate(budgets.processor.lostShare)) return;
+    if (isEventLoopBusy(budgets.processor.lostShare)) return;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);
     const better = preferred.slice(0, own < 0 ? preferred.length : own);

@@ -46,7 +46,7 @@ interface RunningCommand {
 const NO_OUTCOMES: ReadonlySet<Outcome> = new Set();
 
 /** The parts of the replica that a dealer uses. */
-export interface DealerPorts {
+export interface JobDispatcherPorts {
   readonly proposals: Pick<ProposalQueue, "appendForQueue" | "lackOfSpace">;
   /** Reports that this node cannot read the log with the jobs. `retry` repeats the failed read. */
   stalled(reason: LogError, retry: () => Promise<void>): void;
@@ -58,11 +58,11 @@ export interface DealerPorts {
  * one is applied. So each decision sees all earlier ones, and workers learn only committed
  * decisions. docs/internals/queues.md defines the terms.
  */
-export class Dealer {
+export class JobDispatcher {
   readonly pool: WorkerPool;
   readonly space: SpaceWait;
   readonly #context: ReplicaContext;
-  readonly #ports: DealerPorts;
+  readonly #ports: JobDispatcherPorts;
   readonly #queue: Queue;
   readonly #name: string;
   readonly #texts: QueueTexts;
@@ -84,7 +84,7 @@ export class Dealer {
   #awaitedIndex: number | undefined;
   #cancelTimer: Cancel | undefined;
 
-  constructor(context: ReplicaContext, ports: DealerPorts, queue: Queue) {
+  constructor(context: ReplicaContext, ports: JobDispatcherPorts, queue: Queue) {
     this.#context = context;
     this.#ports = ports;
     this.#queue = queue;

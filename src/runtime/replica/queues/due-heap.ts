@@ -2,7 +2,7 @@
  * A job and the time at which it may run. This entry is stale once the job's attempt number differs
  * from `attempt`.
  */
-export interface Due {
+export interface DueJob {
   readonly dueMs: number;
   readonly offset: number;
   readonly attempt: number;
@@ -28,7 +28,7 @@ export class DueHeap {
     return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#numbers[0] as number);
   }
 
-  push(due: Due): void {
+  push(due: DueJob): void {
     if (FIELDS * this.#size === this.#numbers.length) this.#resize(2);
     let hole = this.#size++;
     while (hole > 0) {
@@ -41,7 +41,7 @@ export class DueHeap {
   }
 
   /** Removes and returns the earliest job, if it is due at `nowMs`. */
-  pop(nowMs: number): Due | undefined {
+  pop(nowMs: number): DueJob | undefined {
     if (this.dueMs > nowMs) return undefined;
     const first = this.#get(0);
     const last = this.#get(--this.#size);
@@ -57,7 +57,7 @@ export class DueHeap {
     return first;
   }
 
-  #get(at: number): Due {
+  #get(at: number): DueJob {
     return {
       dueMs: this.#numbers[FIELDS * at] as number,
       offset: this.#numbers[FIELDS * at + 1] as number,
@@ -65,7 +65,7 @@ export class DueHeap {
     };
   }
 
-  #set(at: number, { attempt, dueMs, offset }: Due): void {
+  #set(at: number, { attempt, dueMs, offset }: DueJob): void {
     this.#numbers[FIELDS * at] = dueMs;
     this.#numbers[FIELDS * at + 1] = offset;
     this.#numbers[FIELDS * at + 2] = attempt;
@@ -78,6 +78,6 @@ export class DueHeap {
   }
 }
 
-function isEarlier(one: Due, other: Due): boolean {
+function isEarlier(one: DueJob, other: DueJob): boolean {
   return one.dueMs < other.dueMs || (one.dueMs === other.dueMs && one.offset < other.offset);
 }

@@ -1,9 +1,9 @@
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
-import type { Due } from "./due-heap.ts";
+import type { DueJob } from "./due-heap.ts";
 import type { JobAssigner } from "./job-assigner.ts";
 import type { JobOpener } from "./job-opener.ts";
 import { type Lane, monotonic } from "./job-schedule.ts";
-import { Pace } from "./pace.ts";
+import { JobRateLimiter } from "./pace.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**
@@ -22,7 +22,7 @@ const LOOK_AHEAD = 16;
  * both jobs that already wait in the queue and new ones from the log.
  */
 export class JobPicker {
-  readonly pace: Pace;
+  readonly pace: JobRateLimiter;
   /**
    * The jobs that have no attempts left and must be parked (kept for an operator), because no
    * worker has a dead-letter log.
@@ -33,13 +33,13 @@ export class JobPicker {
   readonly #closed: ReadonlySet<number>;
   readonly #seen = new Set<number>();
   /** The jobs that found no worker. `pick` puts them back into the schedule when it is done. */
-  readonly #passedOver: { readonly lane: Lane; readonly due: Due }[] = [];
+  readonly #passedOver: { readonly lane: Lane; readonly due: DueJob }[] = [];
   readonly #misses = new Map<Lane, number>();
   #jobsLeftToExamine: number;
 
   /** @param closed the jobs that the log entry being built removes from the queue */
   constructor(input: RoundInput, assigner: JobAssigner, closed: ReadonlySet<number>) {
-    this.pace = new Pace(input.queue, input.logMs);
+    this.pace = new JobRateLimiter(input.queue, input.logMs);
     this.#input = input;
     this.#assigner = assigner;
     this.#closed = closed;
@@ -104,7 +104,7 @@ export class JobPicker {
    * Returns the job that an entry of the schedule refers to, unless the entry is stale or a
    * duplicate.
    */
-  #validJob(due: Due, lane: Lane): OpenJob | undefined {
+  #validJob(due: DueJob, lane: Lane): OpenJob | undefined {
     if (this.#closed.has(due.offset) || this.#seen.has(due.offset)) return undefined;
     const job = this.#input.schedule.jobOf(due, this.#closed);
     if (job === undefined || (job.step === "bury") !== (lane === "dead")) return undefined;
@@ -116,7 +116,7 @@ export class JobPicker {
    * Tries to give a job to a worker. If the job must wait, returns the {@link Lane} (the heap of
    * waiting jobs) to put it in.
    */
-  #offer(job: OpenJob, { dueMs }: Due): Lane | undefined {
+  #offer(job: OpenJob, { dueMs }: DueJob): Lane | undefined {
     const isDead = job.step === "bury";
     const { workers } = this.#input;
     if (isDead && workers.every(({ options }) => options.deadLetters === undefined)) {

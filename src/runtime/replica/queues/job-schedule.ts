@@ -1,7 +1,7 @@
 import { type JobKey, NO_KEY, type OpenJob, UNKNOWN_KEY } from "../../../statemachine/open-jobs.ts";
 import { isScheduled, type Queue, trimmedCount } from "../../../statemachine/queues.ts";
 import { isSuspect } from "./attempts.ts";
-import { type Due, DueHeap } from "./due-heap.ts";
+import { type DueJob, DueHeap } from "./due-heap.ts";
 import type { JobKeys } from "./job-keys.ts";
 import { JobsByKey } from "./jobs-by-key.ts";
 
@@ -139,7 +139,7 @@ export class JobSchedule {
    * Returns the job that a heap entry refers to, if the job can run. A job must wait for older jobs
    * with its key, except for those in `closed`, which are about to leave the queue.
    */
-  jobOf({ attempt, offset }: Due, closed: ReadonlySet<number>): OpenJob | undefined {
+  jobOf({ attempt, offset }: DueJob, closed: ReadonlySet<number>): OpenJob | undefined {
     const job = this.#queue.jobs.get(offset);
     if (job?.attempt !== attempt || !isWaiting(job)) return undefined;
     return this.#isFirst(job, closed) ? job : undefined;

@@ -2,25 +2,25 @@ import { NO_KEY } from "../../../statemachine/open-jobs.ts";
 import { isDelayed, type Queue, stateOf } from "../../../statemachine/queues.ts";
 
 /**
- * The {@link JobSurvey} of a large queue is cached, because computing it walks over all unfinished
+ * The {@link JobSummary} of a large queue is cached, because computing it walks over all unfinished
  * jobs. The cache time in ms is the number of jobs divided by this value.
  */
 const JOBS_PER_MS = 100;
 const LARGE_QUEUE_JOBS = 16_384;
 
 /** A summary of a queue's waiting jobs, for metrics. Times are in milliseconds since 1970. */
-export interface JobSurvey {
+export interface JobSummary {
   /** The number of jobs that are not due yet, or wait behind such a job with the same key. */
   readonly delayed: number;
   /** The earliest due time among the waiting jobs that are not delayed. */
   readonly oldestDueMs: number | undefined;
 }
 
-/** Computes and caches the {@link JobSurvey} of each queue of one log. */
-export class JobSurveys {
-  readonly #latest = new WeakMap<Queue, { readonly survey: JobSurvey; readonly atMs: number }>();
+/** Computes and caches the {@link JobSummary} of each queue of one log. */
+export class JobSummaries {
+  readonly #latest = new WeakMap<Queue, { readonly survey: JobSummary; readonly atMs: number }>();
 
-  of(queue: Queue, nowMs: number): JobSurvey {
+  forQueue(queue: Queue, nowMs: number): JobSummary {
     const { size } = queue.jobs;
     const latest = size > LARGE_QUEUE_JOBS ? this.#latest.get(queue) : undefined;
     if (latest !== undefined && Math.abs(nowMs - latest.atMs) < size / JOBS_PER_MS)
@@ -31,7 +31,7 @@ export class JobSurveys {
   }
 }
 
-function surveyOf({ jobs }: Queue, nowMs: number): JobSurvey {
+function surveyOf({ jobs }: Queue, nowMs: number): JobSummary {
   let delayed = 0;
   let oldestDueMs: number | undefined;
   const delayedKeys = new Set<number>();

@@ -14,7 +14,7 @@ const CATCH_UP_SHARE = 1 / 20;
  * `CATCH_UP_MS`). The interval is made a little longer, so that even such a burst stays within the
  * rate limit.
  */
-export class Pace {
+export class JobRateLimiter {
   readonly #logMs: number;
   readonly #intervalMs: number = 0;
   #nextStartMs = 0;

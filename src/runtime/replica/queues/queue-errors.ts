@@ -24,7 +24,7 @@ export function replacedQueue(name: string): LogError {
 }
 
 /** Returns an error if a worker's options differ from those of the existing queue. */
-export function otherOptions(wanted: WantedQueue, queue: Queue): LogError | undefined {
+export function optionsMismatch(wanted: WantedQueue, queue: Queue): LogError | undefined {
   const has = difference(wanted, queue);
   if (has === undefined) return undefined;
   return new LogError("INVALID_ARGUMENT", `the queue "${wanted.name}" exists, and ${has}`, {
@@ -80,7 +80,7 @@ export function trimmedQueue(name: string, count: number, logStartOffset: number
   });
 }
 
-export function cutBackQueue(name: string, next: number): LogError {
+export function truncatedQueue(name: string, next: number): LogError {
   const message =
     `the queue "${name}" is stopped: a restore or a rescue has lost the records of its source ` +
     `from offset ${next} on, which the queue had already begun`;

@@ -8,7 +8,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Job, JobId } from "../../../wire/messages/log-messages.ts";
 import type { AppendBatch } from "../appends/append-api.ts";
 import type { ReadApi } from "../reads/read-api.ts";
-import type { JobSurvey } from "./job-survey.ts";
+import type { JobSummary } from "./job-survey.ts";
 
 /** The queues of a log. Only the leader changes them. */
 export interface QueuesApi {
@@ -185,7 +185,7 @@ export interface QueueStatus {
   readonly workers: readonly WorkerStatus[];
   /** Returns how many jobs retention has deleted before they were done, which stops the queue. */
   trimmed(logStartOffset: number): number;
-  survey(): JobSurvey;
+  survey(): JobSummary;
   /** Undefined unless this node is the leader and has scanned the queue's source log. */
   readonly sourceSurvey: SourceSurvey | undefined;
   /**

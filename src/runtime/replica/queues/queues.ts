@@ -14,9 +14,9 @@ import type { LogOffsets } from "../reads/read-api.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { Dealer, type DealerPorts } from "./dealer.ts";
-import { type JobSurvey, JobSurveys } from "./job-survey.ts";
-import { deletedQueue, noRoom, otherOptions, replacedQueue } from "./queue-errors.ts";
+import { JobDispatcher, type JobDispatcherPorts } from "./dealer.ts";
+import { type JobSummary, JobSummaries } from "./job-survey.ts";
+import { deletedQueue, noRoom, optionsMismatch, replacedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../stored-texts.ts";
 import type {
   JoiningWorker,
@@ -32,7 +32,7 @@ import { SourceSurveys } from "./source-survey.ts";
 const RETRY_STALLED_MS = 1000;
 
 /**
- * Creates the queues of a log. While this node leads, it runs a {@link Dealer} for each queue,
+ * Creates the queues of a log. While this node leads, it runs a {@link JobDispatcher} for each queue,
  * which assigns the queue's jobs to workers.
  */
 export class Queues implements QueuesApi {
@@ -40,10 +40,10 @@ export class Queues implements QueuesApi {
   readonly #proposals: ProposalQueue;
   readonly #gate: ReadGate;
   readonly #consumers: StoredConsumers;
-  readonly #dealers = new Map<number, Dealer>();
+  readonly #dealers = new Map<number, JobDispatcher>();
   /** The read error of each queue whose jobs this node cannot read, by queue id. */
   readonly #stalls = new Map<number, LogError>();
-  readonly #surveys = new JobSurveys();
+  readonly #surveys = new JobSummaries();
   readonly #sources: SourceSurveys;
   readonly #stopping = new AbortController();
 
@@ -68,7 +68,7 @@ export class Queues implements QueuesApi {
     if (id !== undefined && known?.id !== id)
       throw known === undefined ? deletedQueue(name) : replacedQueue(name);
     const queue = known ?? (await this.#create(wanted, worker));
-    const mismatch = otherOptions(wanted, queue);
+    const mismatch = optionsMismatch(wanted, queue);
     if (mismatch !== undefined) throw mismatch;
     const dealer = this.#dealerOf(queue);
     dealer.readFrom(wanted.reader);
@@ -191,14 +191,14 @@ export class Queues implements QueuesApi {
   }
 
   /** @throws LogError if this node does not lead */
-  #dealerOf(queue: Queue): Dealer {
+  #dealerOf(queue: Queue): JobDispatcher {
     if (!this.#leads) throw this.#context.leader.refusal();
     for (const [id, { hasEnded }] of this.#dealers) if (hasEnded) this.#dealers.delete(id);
-    const ports: DealerPorts = {
+    const ports: JobDispatcherPorts = {
       proposals: this.#proposals,
       stalled: (error, retry) => void this.#stalled(queue, error, retry),
     };
-    const dealer = this.#dealers.get(queue.id) ?? new Dealer(this.#context, ports, queue);
+    const dealer = this.#dealers.get(queue.id) ?? new JobDispatcher(this.#context, ports, queue);
     this.#dealers.set(queue.id, dealer);
     return dealer;
   }
@@ -236,8 +236,8 @@ export class Queues implements QueuesApi {
     const texts = new QueueTexts(this.#context, queue.definition.hash);
     const dealer = this.#dealers.get(queue.id);
     const present = (dealer?.pool.connected() ?? []).filter(({ isLost }) => !isLost);
-    const sourceSurvey = this.#leads ? this.#sources.of(queue) : undefined;
-    let survey: JobSurvey | undefined;
+    const sourceSurvey = this.#leads ? this.#sources.forQueue(queue) : undefined;
+    let survey: JobSummary | undefined;
     return {
       queue,
       name: texts.open(queue.definition.name),
@@ -252,7 +252,7 @@ export class Queues implements QueuesApi {
         };
       }),
       trimmed: (logStartOffset) => trimmedCount(queue, logStartOffset),
-      survey: () => (survey ??= this.#surveys.of(queue, nowMs)),
+      survey: () => (survey ??= this.#surveys.forQueue(queue, nowMs)),
       sourceSurvey,
       oldestDueMs() {
         const dueMs = Math.min(

@@ -5,7 +5,7 @@ import { MAX_DETAILED_JOBS } from "../../../common/limits.ts";
 import type { LogId } from "../../../common/log-id.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type {
-  Closing,
+  CloseReason,
   Deal,
   NextStep,
   Opening,
@@ -63,7 +63,7 @@ class RoundPlanner {
   readonly #queue: Queue;
   readonly #results: AppendBatch[] = [];
   readonly #outcomes = new Set<Outcome>();
-  readonly #close: Partial<Record<Closing, number[]>> = {};
+  readonly #close: Partial<Record<CloseReason, number[]>> = {};
   readonly #closed = new Set<number>();
   readonly #letterEnds = new Map<LogId, number>();
   readonly #released = new Map<number, Release>();
@@ -250,7 +250,7 @@ class RoundPlanner {
     return this.#closed.has(offset) || this.#released.has(offset);
   }
 
-  #closeAs(closing: Closing, { offset }: OpenJob): void {
+  #closeAs(closing: CloseReason, { offset }: OpenJob): void {
     (this.#close[closing] ??= []).push(offset);
     this.#closed.add(offset);
   }

@@ -61,7 +61,7 @@ export class SourceSurveys {
   }
 
   /** Returns the result of the queue's latest scan by `refresh`, unless it is out of date. */
-  of(queue: Queue): SourceSurvey | undefined {
+  forQueue(queue: Queue): SourceSurvey | undefined {
     const { latest } = this.#caches.get(queue) ?? {};
     if (latest === undefined) return undefined;
     const isFresh = this.#context.clock.nowMs() - latest.atMs < FRESH_MS;

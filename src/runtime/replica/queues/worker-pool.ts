@@ -9,7 +9,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { WorkerHealth } from "./worker-health.ts";
 import type { JobRecords } from "./job-records.ts";
 import type { JobSchedule } from "./job-schedule.ts";
-import { cutBackQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
+import { truncatedQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../stored-texts.ts";
 import type { JoiningWorker, Outcome, WorkerSession } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
@@ -179,7 +179,7 @@ export class WorkerPool {
 
   /** Returns the reason why no job can be dealt until an operator acts, if there is one. */
   #obstacle(logStartOffset: number, schedule: JobSchedule): LogError | undefined {
-    if (this.#queue.stopped) return cutBackQueue(this.#name, this.#queue.next);
+    if (this.#queue.stopped) return truncatedQueue(this.#name, this.#queue.next);
     const count = schedule.trimmed(logStartOffset);
     if (count === 0 || skipsTrimmed(this.all())) return undefined;
     return trimmedQueue(this.#name, count, logStartOffset);

@@ -13,7 +13,7 @@ import type { FrameRun } from "../../../storage/types.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
+import { HighWatermarkWaiters, awaitHighWatermark } from "./high-watermark-waiters.ts";
 import type { KeyBudgets } from "./key-budgets.ts";
 import { NewestRecords } from "./newest-records.ts";
 import { OrderedKeys } from "./ordered-keys.ts";
@@ -130,7 +130,7 @@ export class CompactedKeys implements CompactedKeysApi {
     if (problem !== undefined) throw problem;
     const bound = { ...options, minHighWatermark: offset };
     if (this.#lost !== undefined && this.#position < offset) throw this.#lost;
-    await reachBound(this.#waiters, this.#context.scheduler, bound, notRead);
+    await awaitHighWatermark(this.#waiters, this.#context.scheduler, bound, notRead);
     // The index may have been released meanwhile.
     const later = this.problem(offset);
     if (later !== undefined) throw later;

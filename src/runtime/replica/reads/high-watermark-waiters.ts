@@ -85,7 +85,7 @@ const LONGEST_WAIT_MS = 1000;
  * Resolves once the high watermark has reached the value that the reader's session has seen.
  * @throws LogError the error from `late` if that takes too long, or the reason of the signal
  */
-export async function reachBound(
+export async function awaitHighWatermark(
   waiters: HighWatermarkWaiters,
   scheduler: Scheduler,
   { minHighWatermark = Offset(0), signal }: ReadOptions,

@@ -6,7 +6,7 @@ import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 import { RunDecrypter } from "../encryption.ts";
 import { MAX_SKEW_MS } from "../log-time.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { HighWatermarkWaiters, reachBound } from "./high-watermark-waiters.ts";
+import { HighWatermarkWaiters, awaitHighWatermark } from "./high-watermark-waiters.ts";
 import type {
   CallOptions,
   Consistency,
@@ -285,6 +285,6 @@ export class LogReader {
       });
     const { scheduler, state } = this.#context;
     if ((options.minHighWatermark ?? 0) > state.highWatermark) this.#reportReaders(true);
-    await reachBound(this.#waiters, scheduler, options);
+    await awaitHighWatermark(this.#waiters, scheduler, options);
   }
 }

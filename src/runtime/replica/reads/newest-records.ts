@@ -18,7 +18,7 @@ export class KeyHash {
     this.#k1 = k1;
   }
 
-  of(key: Uint8Array): void {
+  compute(key: Uint8Array): void {
     const { length } = key;
     const wordCount = (length >>> 2) + 1;
     let v0 = this.#k0;
@@ -100,7 +100,7 @@ export class NewestRecords {
    * Stores the offset for `key`. Returns "refused" if the key is new and there are too many keys.
    */
   set(key: Uint8Array, offset: number, isTombstone: boolean): "added" | "updated" | "refused" {
-    this.#hash.of(key);
+    this.#hash.compute(key);
     const { words } = this.#hash;
     const number = (words[0] as number) % TABLES;
     let table = this.#tables[number] as Uint32Array;
@@ -124,7 +124,7 @@ export class NewestRecords {
   }
 
   get(key: Uint8Array): NewestRecord | undefined {
-    this.#hash.of(key);
+    this.#hash.compute(key);
     const { words } = this.#hash;
     const table = this.#tables[(words[0] as number) % TABLES] as Uint32Array;
     const slot = slotOf(table, words);

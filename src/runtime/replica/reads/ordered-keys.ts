@@ -1,4 +1,4 @@
-import { countHolding } from "../../../common/binary-search.ts";
+import { partitionPoint } from "../../../common/binary-search.ts";
 import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../../wire/codecs/protobuf.ts";
 
 /** A page is split when its keys take more bytes than this. */
@@ -86,7 +86,7 @@ export class OrderedKeys {
   /** Returns the position of the last page that does not begin after `name`. */
   #pageAt(name: string): number {
     const pages = this.#pages;
-    return countHolding(pages.length, (at) => (pages[at] as Page).low <= name) - 1;
+    return partitionPoint(pages.length, (at) => (pages[at] as Page).low <= name) - 1;
   }
 
   #grow(page: Page, leastBytes: number): void {

@@ -105,7 +105,7 @@ export class CompactedRepair {
   #fits({ index }: Manifest): boolean {
     const { upTo } = this.#context.compacted;
     return (
-      index === upTo.index || (index > upTo.index && index <= this.#context.state.snapshot.index)
+      index === upTo.index || (index > upTo.index && index <= this.#context.state.snapshotMark.index)
     );
   }
 

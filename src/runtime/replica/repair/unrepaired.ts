@@ -1,7 +1,7 @@
 import type { LogIndex, NodeId, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import { listed } from "../../../common/event-text.ts";
-import { costToHistories, namingLog } from "../../../common/log-hints.ts";
+import { joinNames } from "../../../common/event-text.ts";
+import { keyHistoryWarning, withLogFlag } from "../../../common/log-hints.ts";
 import type { LogRef } from "../../../common/log-id.ts";
 import type { Raft } from "../../../raft/index.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
@@ -46,7 +46,7 @@ interface Parts {
  * from it (docs/internals/repair.md#when-no-node-has-the-entry). Nothing here is final, because the
  * node keeps asking.
  */
-export class Unrepaired {
+export class UnrepairedCorruption {
   readonly #parts: Parts;
   readonly #searches = new WeakMap<FaultyEntry, FailedSearch>();
   /** True if every other node has answered that it cannot supply the corrupt compacted files. */
@@ -163,8 +163,8 @@ export class Unrepaired {
     const stopsLog = !this.#isCovered(entry);
     if (unanswered.length > 0)
       return {
-        what: `${what}, and there is no answer from ${listed(unanswered)}`,
-        fix: `make ${listed(unanswered)} reachable: the entry may be intact there`,
+        what: `${what}, and there is no answer from ${joinNames(unanswered)}`,
+        fix: `make ${joinNames(unanswered)} reachable: the entry may be intact there`,
         isLost: false,
         stopsLog,
       };
@@ -220,7 +220,7 @@ export class Unrepaired {
       `read from offset ${readFrom} on; or stop a node and replace ${file} by its copy in a ` +
       `backup; or delete all older records: \`balsa segments trim --before-offset ${trimBefore}\``;
     const { logRef, state } = this.#parts;
-    return namingLog(fix, logRef.name) + costToHistories(state.settings);
+    return withLogFlag(fix, logRef.name) + keyHistoryWarning(state.settings);
   }
 
   /** Returns the path of one of this log's folders within the data directory. */

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { listed } from "../../../common/event-text.ts";
+import { joinNames } from "../../../common/event-text.ts";
 import { type Bar, scaleOf } from "../../drawings/bar.ts";
 import {
   type CompactionDrawing,
@@ -97,7 +97,7 @@ function Figure({ drawing }: { readonly drawing: CompactionDrawing }) {
           {bars(after)}
           {untouched.length > 0 && (
             <p class="quiet">
-              Compaction does not look at {shortNames(listed(untouched))} yet, so a newer record in
+              Compaction does not look at {shortNames(joinNames(untouched))} yet, so a newer record in
               there does not count.
             </p>
           )}

@@ -2,7 +2,7 @@
 // least healthy partition first. The merged row takes that first row's health, hyperlink and place
 // in the list.
 import { type GroupRow, largest, type LogRow, type Row } from "../../../common/scene/overview.ts";
-import { gatherBy, type Some, topicOf } from "../../../common/topics.ts";
+import { groupByKey, type NonEmptyArray, topicOf } from "../../../common/topics.ts";
 
 /** A row that may stand for several partitions. */
 export type Joined<R> = R & { readonly partitions?: number };
@@ -15,7 +15,7 @@ export function joinedLogs(
   logs: readonly LogRow[],
   groups: readonly GroupRow[],
 ): readonly Joined<LogRow>[] {
-  return gatherBy(logs, ({ name }) => topicOf(name)).map((rows) => {
+  return groupByKey(logs, ({ name }) => topicOf(name)).map((rows) => {
     const [{ name, what }] = rows;
     if (rows.length === 1) return rows[0];
     const readers = groups.filter(({ log }) => topicOf(log) === topicOf(name));
@@ -38,7 +38,7 @@ export function joinedLogs(
  */
 export function joinedGroups(groups: readonly GroupRow[]): readonly Joined<GroupRow>[] {
   const keyOf = (row: GroupRow) => (row.isOfKafka ? `${topicOf(row.log)} ${row.name}` : row);
-  return gatherBy(groups, keyOf).map((rows) => ({
+  return groupByKey(groups, keyOf).map((rows) => ({
     ...joined(rows),
     lag: sum(rows.map((row) => row.lag)),
     lagSeconds: largest(rows.map((row) => row.lagSeconds)),
@@ -47,7 +47,7 @@ export function joinedGroups(groups: readonly GroupRow[]): readonly Joined<Group
   }));
 }
 
-function joined<R extends Row>(rows: Some<R>): Joined<R> {
+function joined<R extends Row>(rows: NonEmptyArray<R>): Joined<R> {
   const isUnconfirmed = rows.some((row) => row.isUnconfirmed);
   return { ...rows[0], isUnconfirmed, partitions: rows.length };
 }

@@ -53,7 +53,7 @@ describe("A log whose state is larger than a message", () => {
   });
 
   it("reads a checkpoint only once for all the pieces of a backup", async () => {
-    const file = { kind: "checkpoint", index: leader.state.snapshot.index } as const;
+    const file = { kind: "checkpoint", index: leader.state.snapshotMark.index } as const;
     const pieces: Uint8Array[] = [];
     for (let at = 0, end = 1; at < end; ) {
       const piece = await cluster.result(leader.fileServer.read(file, at));

@@ -6,7 +6,7 @@ import { FIT, HANDICAPS } from "../../../../src/raft/handicap.ts";
 import type { LocalLog } from "../../../../src/runtime/local-log.ts";
 import type { LogApi } from "../../../../src/runtime/node-api.ts";
 import { EntryRepair } from "../../../../src/runtime/replica/repair/entry-repair.ts";
-import { IndexWatch } from "../../../../src/runtime/replica/fitness/watches.ts";
+import { KeyIndexMonitor } from "../../../../src/runtime/replica/fitness/watches.ts";
 import { lowBytes } from "../../../../src/sim/options.ts";
 import type { RemoteStore } from "../../../../src/storage/remote/remote-store.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
@@ -245,7 +245,7 @@ describe("The watch of a key index", () => {
    * Returns whether the index keeps up at each position, while the log grows by 100 records a step.
    */
   function verdicts(...positions: readonly number[]): readonly boolean[] {
-    const watch = new IndexWatch();
+    const watch = new KeyIndexMonitor();
     return positions.map((position, at) => watch.keepsUp(position, Offset(100 * (at + 1))));
   }
 

@@ -3,7 +3,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { randomInteger } from "../../../../src/common/ports.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
-import { randomFates } from "../../../../src/sim/disk/fate.ts";
+import { randomOutcomes } from "../../../../src/sim/disk/fate.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
 
@@ -29,7 +29,7 @@ describe("the key index on a faulty disk", () => {
           expect(round, String(place)).toBeLessThan(100);
           await cluster.fill(3);
         }
-        simulation.crash(host, randomFates(simulation.fork()));
+        simulation.crash(host, randomOutcomes(simulation.fork()));
         await cluster.restarted(host);
         await cluster.indexed();
       }
@@ -59,7 +59,7 @@ describe("the key index on a faulty disk", () => {
         const offset = Offset(below(log.status().highWatermark + 1));
         await cluster.result(log.replica().maintenance.trim(offset));
       } else if (action > 2) {
-        simulation.crash(host, randomFates(random));
+        simulation.crash(host, randomOutcomes(random));
         const path = cluster.keyFiles(host).find(() => below(3) === 0);
         const bytes = path === undefined ? 0 : host.disk.readFile(path).length;
         if (path !== undefined && bytes > 0) host.disk.flip(path, below(bytes));

@@ -33,7 +33,7 @@ export class IndexedCluster extends SmallCluster {
       {
         compression: true,
         ports: (nodeId, ports) => {
-          const store = (shared.store as SimRemoteStore).of(nodeId);
+          const store = (shared.store as SimRemoteStore).forNode(nodeId);
           const get: typeof store.get = (name, ...rest) => {
             shared.fetched.push(`${nodeId} ${name}`);
             return store.get(name, ...rest);

@@ -13,7 +13,7 @@ function hashOf(clusterId: string, key?: Uint8Array): string {
     logRef: DEFAULT_LOG,
     state: { encryptionKeys: encryption?.keyIds.map((keyId) => ({ keyId })) ?? [] },
   } as unknown as ReplicaContext);
-  return `${current?.id} ${current?.of(Buffer.from("account-7")).join(" ")}`;
+  return `${current?.id} ${current?.digest(Buffer.from("account-7")).join(" ")}`;
 }
 
 describe("the hash of a key", () => {

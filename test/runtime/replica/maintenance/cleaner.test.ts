@@ -75,7 +75,7 @@ function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {}
     encryptionKeys: [],
     settings: settingsOf({ cleanupPolicy: "compact,delete", segmentBytes: first.bytes }),
     logStartOffset: Offset(0),
-    ...{ snapshot: { index: last.lastIndex, timestamp: 1 }, periods: [] },
+    ...{ snapshotMark: { index: last.lastIndex, timestamp: 1 }, periods: [] },
     appliedIndex: last.lastIndex,
   };
   const start = { last: { index: LogIndex(0), term: 1 } };

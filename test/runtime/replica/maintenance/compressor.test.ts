@@ -3,7 +3,7 @@ import type { LogIndex } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import {
   Compressor,
-  type Leaving,
+  type ExpiringSegments,
 } from "../../../../src/runtime/replica/maintenance/compressor.ts";
 import type {
   CompressionResult,
@@ -13,7 +13,7 @@ import type { FaultyEntry, SegmentStatus } from "../../../../src/storage/types.t
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { segmentsOf } from "./segments.ts";
 
-const NOTHING_LEAVES: Leaving = { upTo: 0 as LogIndex, all: false };
+const NOTHING_LEAVES: ExpiringSegments = { upTo: 0 as LogIndex, all: false };
 
 const NOTHING_COMPACTED = {
   manifest: undefined,

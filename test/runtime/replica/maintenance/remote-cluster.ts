@@ -16,7 +16,7 @@ export class RemoteCluster extends SmallCluster {
     super(seed, settings, {
       ports: (nodeId, ports) => ({
         ...ports,
-        remoteStore: (stores.get(nodeId) ?? stores.get("all"))?.of(nodeId),
+        remoteStore: (stores.get(nodeId) ?? stores.get("all"))?.forNode(nodeId),
       }),
     });
     this.store = new SimRemoteStore(this.simulation.time, this.simulation.fork());

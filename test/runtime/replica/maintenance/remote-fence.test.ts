@@ -62,7 +62,7 @@ describe("an old copy that leads while its cluster is down", () => {
       2,
       {},
       {
-        ports: (nodeId, ports) => ({ ...ports, remoteStore: store.of(nodeId) }),
+        ports: (nodeId, ports) => ({ ...ports, remoteStore: store.forNode(nodeId) }),
       },
     );
     const { simulation } = cluster;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { randomInteger } from "../../../../src/common/ports.ts";
-import { randomFates } from "../../../../src/sim/disk/fate.ts";
+import { randomOutcomes } from "../../../../src/sim/disk/fate.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 import { rounds, SEED } from "../../../support/seed.ts";
@@ -43,7 +43,7 @@ class Storm {
       const host = simulation.hosts[randomInteger(simulation.random, 0, 2)];
       if (host?.process.alive !== true) continue;
       if (simulation.random.next() < 0.5) simulation.kill(host);
-      else simulation.crash(host, randomFates(simulation.random));
+      else simulation.crash(host, randomOutcomes(simulation.random));
       if (simulation.random.next() < 0.6)
         await this.#append(randomInteger(simulation.random, 1, 60));
       await simulation.runFor(randomInteger(simulation.random, 0, 3000));

@@ -3,7 +3,7 @@ import { LogIndex, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
-import { SlowDiskWatch } from "../../../../src/runtime/replica/fitness/watches.ts";
+import { SlowDiskDetector } from "../../../../src/runtime/replica/fitness/watches.ts";
 import { LeadershipTransfer } from "../../../../src/runtime/replica/members/transfer.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
@@ -63,7 +63,7 @@ describe("a leadership transfer", () => {
 
 describe("the monitor of a leader's disk", () => {
   /** Feeds one entry every 100 ms, which reaches this disk `lateMs` after a majority has it. */
-  function watched(watch: SlowDiskWatch, entries: number, lateMs: number, from = 0): boolean {
+  function watched(watch: SlowDiskDetector, entries: number, lateMs: number, from = 0): boolean {
     let isSlow = false;
     for (let i = from + 1; i <= from + entries; i++) {
       watch.applied(LogIndex(i), i * 100);
@@ -73,7 +73,7 @@ describe("the monitor of a leader's disk", () => {
   }
 
   it("reports a disk after ten seconds although its backlog grows", () => {
-    const watch = new SlowDiskWatch();
+    const watch = new SlowDiskDetector();
     // The disk stores only every fifth of the entries that a majority stores in the same time.
     const foundAt = Array.from({ length: 600 }, (_, at) => at + 1).find((tick) => {
       watch.applied(LogIndex(tick), tick * 100);
@@ -83,10 +83,10 @@ describe("the monitor of a leader's disk", () => {
   });
 
   it("reports a disk only if it is late every time for ten seconds", () => {
-    expect(watched(new SlowDiskWatch(), 110, 80)).toBe(true);
-    expect(watched(new SlowDiskWatch(), 90, 80)).toBe(false);
-    expect(watched(new SlowDiskWatch(), 1000, 10)).toBe(false);
-    const recovered = new SlowDiskWatch();
+    expect(watched(new SlowDiskDetector(), 110, 80)).toBe(true);
+    expect(watched(new SlowDiskDetector(), 90, 80)).toBe(false);
+    expect(watched(new SlowDiskDetector(), 1000, 10)).toBe(false);
+    const recovered = new SlowDiskDetector();
     expect(watched(recovered, 90, 80)).toBe(false);
     expect(watched(recovered, 1, 0, 90)).toBe(false);
     expect(watched(recovered, 90, 80, 91)).toBe(false);

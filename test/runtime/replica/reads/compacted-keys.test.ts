@@ -22,7 +22,7 @@ describe("the hash of keys", () => {
     const hash = new KeyHash(0x03020100, 0x07060504);
     const expected = [0x5814c896, 0xe7e864ca, 0xbc4b0e30, 0x01539939, 0x7e059ea6, 0x88e3d89b];
     const found = expected.map((_, length) => {
-      hash.of(Uint8Array.from({ length }, (_item, i) => i));
+      hash.compute(Uint8Array.from({ length }, (_item, i) => i));
       return hash.words[0];
     });
     expect(found).toEqual(expected);
@@ -30,7 +30,7 @@ describe("the hash of keys", () => {
 
   it("has three words that differ", () => {
     const hash = new KeyHash(1, 2);
-    hash.of(bytes("key"));
+    hash.compute(bytes("key"));
     expect(new Set(hash.words).size).toBe(3);
   });
 });

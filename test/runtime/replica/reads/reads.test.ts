@@ -8,7 +8,7 @@ import type { RaftEvent } from "../../../../src/raft/index.ts";
 import { LogReader } from "../../../../src/runtime/replica/reads/log-reader.ts";
 import {
   HighWatermarkWaiters,
-  reachBound,
+  awaitHighWatermark,
 } from "../../../../src/runtime/replica/reads/high-watermark-waiters.ts";
 import { ReadGate } from "../../../../src/runtime/replica/reads/read-gate.ts";
 import { RecordSource } from "../../../../src/runtime/replica/reads/record-source.ts";
@@ -238,7 +238,7 @@ describe("the minimum high watermark of a read", () => {
     const waiters = new HighWatermarkWaiters(Offset(3));
     const scheduler = new ManualScheduler();
     const bound = minHighWatermark === undefined ? undefined : Offset(minHighWatermark);
-    const done = reachBound(waiters, scheduler, { minHighWatermark: bound, signal });
+    const done = awaitHighWatermark(waiters, scheduler, { minHighWatermark: bound, signal });
     return { waiters, scheduler, done };
   };
 

@@ -47,7 +47,7 @@ function bench({ start = 0, peers = ["n2", "n3"], low = false } = {}) {
     directory,
     log: { start: someCheckpoint(start).start },
     compacted,
-    state: { snapshot: { index: LogIndex(9) } },
+    state: { snapshotMark: { index: LogIndex(9) } },
     options: { dataDirectory: "data", voters: ["n1", ...peers] },
     fileSystem: new SimDisk().mount(),
     scheduler: {

@@ -1,19 +1,19 @@
 import type { HistoryRead } from "../../../../src/sim/observations/programs-record.ts";
 import { type BreakableRun, PROGRAMS } from "./good-run.ts";
-import { broken, change, type Planted } from "./planting.ts";
+import { broken, change, type OptionOverrides } from "./planting.ts";
 
 const A = { offset: 0, value: "a" };
 const D = { offset: 3, value: "d" };
 
 /** The correct run, whose records `a` and `d` have the key `k`, with one history of that key. */
-function withHistory(read: (run: BreakableRun) => Partial<HistoryRead>): Planted["plant"] {
+function withHistory(read: (run: BreakableRun) => Partial<HistoryRead>): OptionOverrides["plant"] {
   return broken((run) => {
     const whole = { client: "h1", key: "k", invokedMs: 3000, from: 0, end: 4, records: [A, D] };
     Object.assign(run, { programs: { ...PROGRAMS, histories: [{ ...whole, ...read(run) }] } });
   });
 }
 
-export const PLANTED_HISTORIES: readonly Planted[] = [
+export const PLANTED_HISTORIES: readonly OptionOverrides[] = [
   {
     check: "history",
     title: "an index lacks a record of a key",

@@ -5,7 +5,7 @@ import type {
   StampSeen,
 } from "../../../../src/sim/observations/history.ts";
 import { type BreakableRun, goodRun } from "./good-run.ts";
-import { broken, change, END, type Planted, withTrace } from "./planting.ts";
+import { broken, change, END, type OptionOverrides, withTrace } from "./planting.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 type Trim = NonNullable<RunRecord["retention"]>["trims"][number];
@@ -66,7 +66,7 @@ function compacted(change: (run: BreakableRun) => void): () => RunRecord {
 }
 
 /** Planted violations in logs whose segments are deleted or compacted. */
-export const LIFE: readonly Planted[] = [
+export const LIFE: readonly OptionOverrides[] = [
   {
     check: "retention",
     title: "an object is deleted before its trim is committed",

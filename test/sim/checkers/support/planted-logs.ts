@@ -4,7 +4,7 @@ import type {
   RunRecord,
 } from "../../../../src/sim/observations/history.ts";
 import { goodRun, LIVE_LOG, OLD_LOG } from "./good-run.ts";
-import { END, type Planted, withTrace } from "./planting.ts";
+import { END, type OptionOverrides, withTrace } from "./planting.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 function withLogs(change: (logs: NamedLogsRecord) => Partial<NamedLogsRecord>): () => RunRecord {
@@ -51,7 +51,7 @@ function withGroupAt(next: number, snapshotEnd = 0): () => RunRecord {
 }
 
 /** Planted violations in named logs. */
-export const LOGS: readonly Planted[] = [
+export const LOGS: readonly OptionOverrides[] = [
   {
     check: "names",
     title: "a group has passed a record of its source without a result",

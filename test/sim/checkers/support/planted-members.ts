@@ -1,5 +1,5 @@
 import type { TraceFacts } from "../../../../src/common/trace.ts";
-import { END, type Planted, withTrace } from "./planting.ts";
+import { END, type OptionOverrides, withTrace } from "./planting.ts";
 
 /** The log of n2, which leads, names these members from entry `index` on. */
 function members(index: number, voters: string, others: TraceFacts = {}) {
@@ -7,7 +7,7 @@ function members(index: number, voters: string, others: TraceFacts = {}) {
 }
 
 /** Planted violations in membership changes. */
-export const MEMBERS: readonly Planted[] = [
+export const MEMBERS: readonly OptionOverrides[] = [
   {
     check: "members",
     title: "a leader begins a change before the last one is committed",

@@ -1,6 +1,6 @@
-import { broken, change, END, type Planted, withTrace } from "./planting.ts";
+import { broken, change, END, type OptionOverrides, withTrace } from "./planting.ts";
 
-export const STABILITY: readonly Planted[] = [
+export const STABILITY: readonly OptionOverrides[] = [
   {
     check: "stability",
     title: "a leader without a quorum does not step down",

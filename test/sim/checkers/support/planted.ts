@@ -8,11 +8,11 @@ import { PLANTED_DISKS } from "./planted-disks.ts";
 import { PLANTED_PROGRESS } from "./planted-progress.ts";
 import { PLANTED_QUEUES } from "./planted-queues.ts";
 import { STABILITY } from "./planted-stability.ts";
-import { broken, change, END, type Planted, withTrace } from "./planting.ts";
+import { broken, change, END, type OptionOverrides, withTrace } from "./planting.ts";
 
-export type { Planted };
+export type { OptionOverrides };
 
-const FIGURE_3: readonly Planted[] = [
+const FIGURE_3: readonly OptionOverrides[] = [
   {
     check: "election-safety",
     title: "two nodes win one term",
@@ -70,7 +70,7 @@ const FIGURE_3: readonly Planted[] = [
   },
 ];
 
-const LOG: readonly Planted[] = [
+const LOG: readonly OptionOverrides[] = [
   {
     check: "lost",
     title: "an acknowledged record is gone from every log",
@@ -198,7 +198,7 @@ function withOffsets(run: BreakableRun, offsets: readonly number[]) {
   return answer === undefined ? undefined : { ...answer, offsets, values, highWatermark: 4 };
 }
 
-const READS: readonly Planted[] = [
+const READS: readonly OptionOverrides[] = [
   {
     check: "dirty-read",
     title: "a read returns a record that is never committed",
@@ -260,7 +260,7 @@ const READS: readonly Planted[] = [
   },
 ];
 
-const CLUSTER: readonly Planted[] = [
+const CLUSTER: readonly OptionOverrides[] = [
   {
     check: "prefix",
     title: "a sealed segment differs",
@@ -375,7 +375,7 @@ const CLUSTER: readonly Planted[] = [
     message: "cannot read the log of n1: no object c1/0-a",
   },
   ...(["appendMs", "readMs", "commitMs"] as const).map(
-    (slow): Planted => ({
+    (slow): OptionOverrides => ({
       check: "promptness",
       title: `a heartbeat has to come first (${slow})`,
       plant: () => ({ ...goodRun(), delays: { ...PROMPT, [slow]: 26 } }),
@@ -450,7 +450,7 @@ const CLUSTER: readonly Planted[] = [
   },
 ];
 
-export const PLANTED: readonly Planted[] = [
+export const PLANTED: readonly OptionOverrides[] = [
   ...FIGURE_3,
   ...LOG,
   ...READS,

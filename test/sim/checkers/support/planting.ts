@@ -3,7 +3,7 @@ import { type BreakableRun, goodRun } from "./good-run.ts";
 import { TraceBuilder } from "./trace-builder.ts";
 
 /** A wrong run that exactly one check must find. */
-export interface Planted {
+export interface OptionOverrides {
   readonly check: string;
   readonly title: string;
   readonly plant: () => RunRecord;

@@ -14,7 +14,7 @@ import type { SimDisk } from "../../../../src/sim/disk/index.ts";
 import {
   CompactedLog,
   type CompactedRun,
-  type CompactionOrder,
+  type CompactionRequest,
   type CompactionRules,
   inlineWorkers,
   type CompactedLogOptions,
@@ -40,7 +40,7 @@ const CIPHER = aesCipher([testKey(1), testKey(2)]);
 export const [OLD_KEY = "", NEW_KEY = ""] = CIPHER.keyIds;
 
 /** Rules, and the id of the key that encrypts what is written. */
-export type OrderChanges = Partial<CompactionRules & Pick<CompactionOrder, "isPurge" | "keyId">>;
+export type OrderChanges = Partial<CompactionRules & Pick<CompactionRequest, "isPurge" | "keyId">>;
 
 /** The hard state as far as compaction knows it; what it says is durable at once. */
 export class FakeHardState {
@@ -92,7 +92,7 @@ export async function newDirectory(disk: SimDisk): Promise<void> {
 export function orderTo(
   source: SourceLog,
   { isPurge = false, keyId, ...rules }: OrderChanges = {},
-): CompactionOrder {
+): CompactionRequest {
   return {
     isPurge,
     keyId,

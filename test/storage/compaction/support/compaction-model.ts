@@ -1,4 +1,4 @@
-import type { CompactionOrder } from "../../../../src/storage/compaction/index.ts";
+import type { CompactionRequest } from "../../../../src/storage/compaction/index.ts";
 import type { SourceRecord } from "./source-log.ts";
 
 /** What `key` must keep, worked out record by record from the rules' own words. */
@@ -8,7 +8,7 @@ export class KeyModel {
   #taken = 0;
 
   /** Takes in what lies below the snapshot, and drops what the order says. */
-  compact(order: CompactionOrder, source: readonly SourceRecord[]): void {
+  compact(order: CompactionRequest, source: readonly SourceRecord[]): void {
     const { snapshotTimestamp, rules, logStartOffset } = order;
     const below = [...this.kept, ...source.slice(this.#taken)];
     this.#taken = source.length;

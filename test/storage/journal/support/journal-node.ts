@@ -5,7 +5,7 @@ import { seededRandom } from "../../../../src/common/ports.ts";
 import { deferred } from "../../../../src/common/promises.ts";
 import { ALL_LOST, SimDisk } from "../../../../src/sim/disk/index.ts";
 import { StorageBudgets } from "../../../../src/storage/budgets.ts";
-import { altered, type FileSystem } from "../../../../src/storage/disk/file-system.ts";
+import { withOverrides, type FileSystem } from "../../../../src/storage/disk/file-system.ts";
 import { type DataDirectory, openDataDirectory } from "../../../../src/storage/data-directory.ts";
 import type { LogStart } from "../../../../src/storage/types.ts";
 import { SLOT_BYTES } from "../../../../src/storage/journal/format.ts";
@@ -51,7 +51,7 @@ export class JournalNode {
 
   constructor(beneath: FileSystem, before: Promises = new Map()) {
     this.#before = new Map(before);
-    this.#fileSystem = altered(beneath, {
+    this.#fileSystem = withOverrides(beneath, {
       open: async (path, ...how) => {
         const file = await beneath.open(path, ...how);
         const write = file.writeAndSync.bind(file);
@@ -112,7 +112,7 @@ export class JournalNode {
     const named = new NamedDirectories(this.#fileSystem, "data", root, {
       diskForgot,
       budgets,
-      maySpareVote: () => true,
+      canBecomeNonVoter: () => true,
     });
     this.#opened = { root, named };
     await this.#recover(DEFAULT, root);

@@ -35,7 +35,7 @@ import { measureScale } from "./bench/scale/measure-scale.ts";
 import { measureEncryption, measureTls } from "./bench/security.ts";
 import { headlineTable } from "./bench/slices/headlines.ts";
 import { measureContests } from "./bench/slices/measure-contests.ts";
-import { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { withCluster } from "./support/cluster-commands.ts";
 
 function profileFlags(profile: string | undefined, name: string): readonly string[] {

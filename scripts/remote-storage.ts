@@ -20,7 +20,7 @@ import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { sizeText } from "#dist/common/event-text.js";
 import { parseDurationMs, parseSizeBytes } from "#dist/runtime/config/quantity.js";
-import { BALSA, ProcessCluster } from "#dist/chaos/own-cluster.js";
+import { BALSA, ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { appendFileTo, balsaAt } from "./support/cluster-commands.ts";
 
 /**

@@ -7,7 +7,11 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { addFaultCounts, type FaultCounts, faultCountTable } from "#dist/sim/campaign/strikes.js";
+import {
+  addFaultCounts,
+  type FaultCounts,
+  faultCountTable,
+} from "#dist/sim/campaign/fault-counts.js";
 import { FAULT_KINDS } from "#dist/sim/faults/mixes.js";
 
 const BALSA = fileURLToPath(new URL("../bin/balsa.js", import.meta.url));

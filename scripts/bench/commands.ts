@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { BALSA, ProcessCluster } from "#dist/chaos/own-cluster.js";
+import { BALSA, ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { repositoryPath } from "../support/repository-path.ts";
 import { cpuTimeOfEndedChildrenUs, cpuTimesUs } from "./cpu-time.ts";

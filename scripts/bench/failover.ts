@@ -1,5 +1,5 @@
 import { type Client, codecs, connect } from "balsa";
-import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { FailoverLoad } from "./failover-load.ts";
 import type { Figure } from "./figure.ts";
@@ -46,7 +46,11 @@ export async function measureFailover(
   return kills;
 }
 
-async function killLeader(cluster: ProcessCluster, client: Client, load: FailoverLoad): Promise<Kill> {
+async function killLeader(
+  cluster: ProcessCluster,
+  client: Client,
+  load: FailoverLoad,
+): Promise<Kill> {
   const { leader: leaderId } = await client.admin.status();
   if (leaderId === null) throw new Error("no leader to kill");
   const next = load.firstAckOfNextTerm();

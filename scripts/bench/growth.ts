@@ -1,4 +1,4 @@
-import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { withCluster } from "../support/cluster-commands.ts";
 import { runLoad } from "./child.ts";
 import { columns, numberText } from "./figure.ts";

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { loadOf } from "./cases.ts";
 import { runLoad } from "./child.ts";
 import { cpuTimesUs } from "./cpu-time.ts";

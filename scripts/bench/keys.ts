@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type View } from "balsa";
-import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { balsaAt, withCluster } from "../support/cluster-commands.ts";
 import { cpuTimesUs } from "./cpu-time.ts";
 import { type Figure, median } from "./figure.ts";

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/own-cluster.js";
-import { filesOf } from "#dist/chaos/own-config.js";
+import { ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/process-cluster.js";
+import { filesOf } from "#dist/chaos/process-config.js";
 import { runBalsa } from "../support/cluster-commands.ts";
 import type { BenchmarkName } from "./benchmarks.ts";
 import { runLoad } from "./child.ts";
@@ -86,7 +86,10 @@ async function measure(
   seconds: number,
   rounds: number,
 ): Promise<readonly Figure[]> {
-  const secured = await ProcessCluster.create({ directory: join(directory, "secured"), ...options });
+  const secured = await ProcessCluster.create({
+    directory: join(directory, "secured"),
+    ...options,
+  });
   const plain = await ProcessCluster.create({ directory: join(directory, "plain") });
   const clusters = [plain, secured];
   const runs = new Map<Compared, { readonly secured: Run; readonly plain: Run }[]>();

@@ -16,14 +16,14 @@ export interface Seen {
 }
 
 /** This is longer than the two minutes for which Java's producer repeats a request. */
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 
 type Attempt<T> = () => Promise<T | false | undefined> | T | false | undefined;
 
 /** Resolves with the first result other than `false` and undefined. It repeats failed attempts. */
 export async function waitFor<T>(what: string, attempt: Attempt<T>): Promise<T> {
   let cause: unknown;
-  for (const endMs = performance.now() + PATIENCE_MS; performance.now() < endMs; await sleep(400)) {
+  for (const endMs = performance.now() + TIMEOUT_MS; performance.now() < endMs; await sleep(400)) {
     try {
       const answer = await attempt();
       if (answer !== undefined && answer !== false) return answer;

@@ -18,7 +18,7 @@ export interface KafkaClusterOptions {
 }
 
 /** This is enough for three JVMs to start on a busy machine. */
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 function isListening(address: string): Promise<boolean> {
   const [host = "", port] = address.split(":");
@@ -98,7 +98,7 @@ export class KafkaCluster {
     const child = spawn(program, words, { stdio: ["ignore", output, output] });
     closeSync(output);
     this.#processes.set(id, child);
-    const untilMs = performance.now() + PATIENCE_MS;
+    const untilMs = performance.now() + TIMEOUT_MS;
     while (!(await isListening(broker.client))) {
       if (hasEnded(child) || performance.now() > untilMs) {
         const said = readFileSync(`${broker.directory}.out`, "utf8").trimEnd().split("\n");

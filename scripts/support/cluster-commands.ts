@@ -2,7 +2,7 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { promisify } from "node:util";
-import { BALSA, ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/own-cluster.js";
+import { BALSA, ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/process-cluster.js";
 
 /** This timeout is enough for killed nodes to restart on a busy or slow machine. */
 const LONG_TIMEOUT = ["--timeout", "4m"] as const;
@@ -19,7 +19,10 @@ export async function runBalsa(...words: readonly string[]): Promise<string> {
  * Runs a `balsa` command against the cluster, and returns what it printed.
  * @throws if it fails, with the last output of the nodes that had exited by themselves
  */
-export async function balsaAt(cluster: ProcessCluster, ...words: readonly string[]): Promise<string> {
+export async function balsaAt(
+  cluster: ProcessCluster,
+  ...words: readonly string[]
+): Promise<string> {
   try {
     return await runBalsa(...words, ...flagsFor(cluster));
   } catch (cause) {

@@ -112,7 +112,8 @@ export class Workload implements Disposable {
     this.#load = load;
     this.#context = { ...log, endpoints: log.nodes.map(({ client }) => client), closing };
     const idlesFromMs = load.idles === true ? driverNowMs() : undefined;
-    const pace = (at: number) => new ClientPacing(seededRandom(seed * 31 + at), stopping, idlesFromMs);
+    const pace = (at: number) =>
+      new ClientPacing(seededRandom(seed * 31 + at), stopping, idlesFromMs);
     this.#working = Promise.all(load.clients(this.#context).map((client, at) => client(pace(at))));
     // `stop` reports the error; until then nobody waits for the promise.
     this.#working.catch(() => undefined);

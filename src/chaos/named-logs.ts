@@ -214,7 +214,13 @@ export class NamedLogs implements Disposable {
   }
 
   #begin(kind: CatalogueChange["kind"], name: string, id: LogId | undefined): CatalogueChange {
-    const change: CatalogueChange = { kind, name, id, invokedMs: driverNowMs(), outcome: "unknown" };
+    const change: CatalogueChange = {
+      kind,
+      name,
+      id,
+      invokedMs: driverNowMs(),
+      outcome: "unknown",
+    };
     this.#changes.push(change);
     return change;
   }

@@ -21,7 +21,7 @@ export const QUEUE = "queue";
  * A client retries for this long. Some faults last longer on purpose, so that the writers, group
  * members and workers fail and restart.
  */
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 /**
  * The length of the lease of a group member or queue worker. Most injected faults last longer than
  * this, so they make leases expire.
@@ -53,7 +53,7 @@ export const resultsLoad: Load = {
     return [reader(context, "r1", "linearizable"), member, member, worker, worker];
   },
   async isDone({ endpoints, history }) {
-    await using client = await connect({ endpoints, retry: { maxElapsedMs: PATIENCE_MS } });
+    await using client = await connect({ endpoints, retry: { maxElapsedMs: TIMEOUT_MS } });
     const { admin } = history.logOf(client);
     const readers = [...(await admin.names()).groups, ...(await admin.queues())];
     return [GROUP, QUEUE].every((name) => readers.find((one) => one.name === name)?.lag === 0);
@@ -75,7 +75,7 @@ function restarted(
   main: (run: Run) => Promise<void>,
 ): (pace: ClientPacing) => Promise<void> {
   const runOnce = async (pace: ClientPacing): Promise<void> => {
-    await using client = await connect({ endpoints, retry: { maxElapsedMs: PATIENCE_MS } });
+    await using client = await connect({ endpoints, retry: { maxElapsedMs: TIMEOUT_MS } });
     const life = new AbortController();
     void pace.pause(LIFE_MS_MAX).then(() => life.abort());
     const close = (): void => void client.close().catch(() => undefined);

@@ -1,4 +1,4 @@
-import { UsageWarnings } from "./mistakes.ts";
+import { UsageWarnings } from "./usage-warnings.ts";
 
 let warn = (text: string): void => process.emitWarning(text, "BalsaWarning");
 

@@ -15,7 +15,7 @@ import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/c
 import { usageWarnings } from "./client-warnings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";
 import { refuseOtherLog } from "./log-option.ts";
-import type { Names } from "./mistakes.ts";
+import type { Names } from "./usage-warnings.ts";
 
 export interface ClientOptions extends ClientSettings, Identity {
   /**

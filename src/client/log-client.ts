@@ -18,7 +18,7 @@ import { Endpoints, type LeaderInfo } from "./connection/endpoints.ts";
 import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./connection/log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./admin/logs.ts";
-import type { Names, Signatures } from "./mistakes.ts";
+import type { Names, Signatures } from "./usage-warnings.ts";
 import { ReadWindow } from "./reading/read-window.ts";
 import { isFinal, Retries, type RetryOptions, retryPolicy } from "./connection/retries.ts";
 import { RetryBudget } from "./connection/retry-budget.ts";

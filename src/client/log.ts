@@ -14,7 +14,7 @@ import type { LeaderInfo } from "./connection/endpoints.ts";
 import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
 import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
-import type { AnyNames } from "./mistakes.ts";
+import type { AnyNames } from "./usage-warnings.ts";
 import { LogProducer, type Producer } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";

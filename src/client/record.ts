@@ -13,7 +13,7 @@ import {
   withRunAt,
 } from "../wire/records/record-batch.ts";
 import { classOf, invalid, kindOf } from "./producer/append-arguments.ts";
-import type { UsageWarnings, Names } from "./mistakes.ts";
+import type { UsageWarnings, Names } from "./usage-warnings.ts";
 
 /** A record of the log. */
 export interface LogRecord<V = Uint8Array> {

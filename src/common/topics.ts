@@ -11,7 +11,10 @@ export function topicOf(logName: string): string {
 }
 
 /** Gathers the items that have the same key, and keeps their order. */
-export function groupByKey<T>(items: readonly T[], keyOf: (item: T) => unknown): readonly NonEmptyArray<T>[] {
+export function groupByKey<T>(
+  items: readonly T[],
+  keyOf: (item: T) => unknown,
+): readonly NonEmptyArray<T>[] {
   const found = new Map<unknown, [T, ...T[]]>();
   for (const item of items) {
     const key = keyOf(item);
@@ -56,7 +59,9 @@ export function byCreation(one: Pick<NamedLog, "id">, other: Pick<NamedLog, "id"
  * new topic are separate groups. A topic's partition 0 is created first, so in the order of
  * creation, each partition 0 begins a new group.
  */
-export function topicsOverTime<Log extends NamedLog>(logs: readonly Log[]): readonly NonEmptyArray<Log>[] {
+export function topicsOverTime<Log extends NamedLog>(
+  logs: readonly Log[],
+): readonly NonEmptyArray<Log>[] {
   const topics: [Log, ...Log[]][] = [];
   for (const log of logs.toSorted(byCreation)) {
     const { topic, partition } = partitionOf(log.name);

@@ -5,7 +5,7 @@ import { systemClock, systemRandom, systemScheduler } from "../common/system-por
 import { checkIsGiven, invalid, kindOf } from "../client/producer/append-arguments.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
 import { usageWarnings } from "../client/client-warnings.ts";
-import type { Names } from "../client/mistakes.ts";
+import type { Names } from "../client/usage-warnings.ts";
 import { loadConfig } from "../server/node-config.ts";
 import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";

@@ -6,7 +6,7 @@ import {
   type ConditionOptions,
 } from "../client/producer/conditions.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
-import type { Names } from "../client/mistakes.ts";
+import type { Names } from "../client/usage-warnings.ts";
 import { addRecords, type AppendInput, codecs, type LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { type NodeId, Offset } from "../common/brand.ts";

@@ -152,7 +152,8 @@ async function changeAtLeader(
   scope: RequestScope,
 ): Promise<unknown> {
   const leaderId = leaderIn(log.status());
-  if (leaderId === log.nodeId) return changeTopicSettings(context.service.logs.contextOf(log.id), changes);
+  if (leaderId === log.nodeId)
+    return changeTopicSettings(context.service.logs.contextOf(log.id), changes);
   try {
     return await askLeader(context, log, scope, (channel, signal) =>
       channel.unary("ChangeSettings", requestOf(changes), signal, true),

@@ -7,14 +7,14 @@ import type { ServiceContext } from "../service/context.ts";
 /** The answer of another member is used for this long before the member is asked again. */
 const FRESH_MS = 500;
 /** How long a client waits for those answers. A paused member must not hold up every client. */
-const PATIENCE_MS = 100;
+const TIMEOUT_MS = 100;
 /**
  * To list the brokers for a client, this node asks the other nodes for their status. This is how
  * long it waits for a node's first answer, which is slower because a connection must be opened. If
  * it gave up too early, the client would cache a broker list without that node, and would not find
  * the consumer groups that the node coordinates.
  */
-const FIRST_PATIENCE_MS = 1000;
+const FIRST_TIMEOUT_MS = 1000;
 
 /** The broker number that means "none". */
 export const NO_BROKER = -1;
@@ -59,7 +59,7 @@ export class Brokers {
     if (asked.length > 0) {
       const isFirst = [...this.#known.values()].some((one) => one.answeredMs === -Infinity);
       const late = deferred<void>();
-      const cancel = scheduler.after(isFirst ? FIRST_PATIENCE_MS : PATIENCE_MS, late.resolve);
+      const cancel = scheduler.after(isFirst ? FIRST_TIMEOUT_MS : TIMEOUT_MS, late.resolve);
       await Promise.race([Promise.all(asked), late.promise]);
       cancel();
     }

@@ -4,7 +4,7 @@ import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import type { TimeIndex } from "./time-index.ts";
-import { TimeSlicer } from "./turns.ts";
+import { TimeSlicer } from "./time-slicer.ts";
 
 /** The batches that are decompressed and not yet counted as unanswered appends. */
 export const MAX_KAFKA_DECOMPRESSIONS = 4;

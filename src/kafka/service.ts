@@ -12,7 +12,7 @@ import { KafkaError } from "./errors.ts";
 import { fetch } from "./fetch.ts";
 import { deleteGroups, describeGroups, listGroups } from "./groups/administration.ts";
 import { Coordination } from "./groups/coordination.ts";
-import { forgettingDeletedTopics } from "./groups/logs-meant.ts";
+import { forgettingDeletedTopics } from "./groups/deleted-topics.ts";
 import {
   findCoordinator,
   heartbeat,

@@ -19,7 +19,7 @@ import { checkTopic } from "./partitions.ts";
  * How long a topic lookup keeps trying before it fails. It outlasts an election, because some
  * clients give up at the first error.
  */
-const PATIENCE_MS = 1500;
+const TIMEOUT_MS = 1500;
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
@@ -42,7 +42,7 @@ export async function lookUpTopics(
   allowsCreation: boolean,
   call: KafkaCall,
 ): Promise<ReadonlyMap<string, FoundTopic> | undefined> {
-  using scope = new RequestScope(context, call, PATIENCE_MS);
+  using scope = new RequestScope(context, call, TIMEOUT_MS);
   const lookup = new TopicLookup(context, call, scope);
   const found = await (asked === null ? lookup.all() : lookup.named(asked, allowsCreation));
   if (!knowsLeader(context)) await lookup.confirmOnce();
@@ -58,7 +58,7 @@ export async function lookUpTopics(
  * client tries another node. Returns whether it closed the connection.
  */
 export async function closeIfCutOff(context: KafkaContext, call: KafkaCall): Promise<boolean> {
-  using scope = new RequestScope(context, call, PATIENCE_MS);
+  using scope = new RequestScope(context, call, TIMEOUT_MS);
   const lookup = new TopicLookup(context, call, scope);
   await lookup.confirmOnce();
   return await lookup.closeIfCutOff();

@@ -272,11 +272,11 @@ function readMembership(body: Body): InitMessage {
 }
 
 /** The shortest time for which the workbench's clients wait for an answer. */
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 /**
  * Executes the requests of a lane (a named queue, such as that of one client) one after the other.
- * After `PATIENCE_MS` the next request begins anyway, because the client may have given up.
+ * After `TIMEOUT_MS` the next request begins anyway, because the client may have given up.
  */
 export class RequestOrder {
   readonly #scheduler: Scheduler;
@@ -303,7 +303,7 @@ export class RequestOrder {
 
   #inTime(answered: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#scheduler.after(PATIENCE_MS, resolve);
+      const cancel = this.#scheduler.after(TIMEOUT_MS, resolve);
       void answered.then(() => {
         cancel();
         resolve();

@@ -13,20 +13,20 @@ export class ReplicatedService {
   readonly #log: Pick<AdaptedLog, "replica">;
   readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
-  readonly #patience: StateWaiter;
+  readonly #waiter: StateWaiter;
   readonly #endMs: number;
 
   constructor(
     log: Pick<AdaptedLog, "replica">,
     applier: CommandApplier,
     leader: LeaderCalls,
-    patience: StateWaiter,
+    waiter: StateWaiter,
     endMs: number,
   ) {
     this.#log = log;
     this.#applier = applier;
     this.#leader = leader;
-    this.#patience = patience;
+    this.#waiter = waiter;
     this.#endMs = endMs;
   }
 
@@ -40,11 +40,7 @@ export class ReplicatedService {
     try {
       const refusal = this.#refusalOf(encodeCommand({ id, command }));
       const late = () => undecided("it is not known whether this took effect, or will");
-      const result = await this.#patience.until(
-        this.#endMs,
-        Promise.race([applied, refusal]),
-        late,
-      );
+      const result = await this.#waiter.until(this.#endMs, Promise.race([applied, refusal]), late);
       if (result instanceof WorkbenchError) throw result;
       return result;
     } finally {
@@ -57,13 +53,13 @@ export class ReplicatedService {
    * @throws WorkbenchError (rejects) with code 11 if there is no majority
    */
   async current(): Promise<StateMachines> {
-    const barrier = this.#patience.untilAccepted(this.#endMs, async () => {
+    const barrier = this.#waiter.untilAccepted(this.#endMs, async () => {
       const offsets = await this.#offsets().catch((thrown: unknown) => LogError.from(thrown));
       if (!(offsets instanceof LogError)) await this.#applier.caughtUp(offsets.highWatermark);
       return offsets;
     });
     const late = () => unavailable("no majority confirmed the read in time");
-    await this.#patience.until(this.#endMs, barrier, late);
+    await this.#waiter.until(this.#endMs, barrier, late);
     return this.#applier.machines;
   }
 
@@ -73,11 +69,9 @@ export class ReplicatedService {
 
   /** Sets `segment.bytes`. @throws WorkbenchError (rejects) */
   async changeSegmentBytes(segmentBytes: number): Promise<void> {
-    const attempt = await this.#patience.until<Attempt>(
+    const attempt = await this.#waiter.until<Attempt>(
       this.#endMs,
-      this.#patience.untilAccepted(this.#endMs, () =>
-        this.#leader.changeSegmentBytes(segmentBytes),
-      ),
+      this.#waiter.untilAccepted(this.#endMs, () => this.#leader.changeSegmentBytes(segmentBytes)),
       () => undecided("it is not known whether the settings were changed"),
     );
     if (attempt !== "done") throw undecided("leadership changed; send the settings again");
@@ -86,7 +80,7 @@ export class ReplicatedService {
   /** Settles only if the command is certainly not in the log and never will be. */
   async #refusalOf(payload: Uint8Array): Promise<WorkbenchError> {
     try {
-      await this.#patience.untilAccepted(this.#endMs, () => this.#leader.append(payload));
+      await this.#waiter.untilAccepted(this.#endMs, () => this.#leader.append(payload));
     } catch (thrown) {
       if (thrown instanceof WorkbenchError) return thrown;
       throw thrown;

@@ -37,7 +37,7 @@ export class RunningNode {
   readonly #calls: PeerCalls;
   readonly #applier: CommandApplier;
   readonly #leader: LeaderCalls;
-  readonly #patience: StateWaiter;
+  readonly #waiter: StateWaiter;
   readonly #segments: SegmentListing;
 
   private constructor(
@@ -60,9 +60,9 @@ export class RunningNode {
       `${node.nodeId}.${session}`,
     );
     this.#leader = new LeaderCalls(node.defaultLog, calls);
-    this.#patience = new StateWaiter(node.defaultLog, clock, scheduler);
-    this.#segments = new SegmentListing(node.defaultLog, this.#applier, this.#patience, clock);
-    this.ready = this.#patience.untilHealthy(FORMED_WITHIN_MS);
+    this.#waiter = new StateWaiter(node.defaultLog, clock, scheduler);
+    this.#segments = new SegmentListing(node.defaultLog, this.#applier, this.#waiter, clock);
+    this.ready = this.#waiter.untilHealthy(FORMED_WITHIN_MS);
     this.#applier.start();
   }
 
@@ -94,7 +94,7 @@ export class RunningNode {
       this.#node.defaultLog,
       this.#applier,
       this.#leader,
-      this.#patience,
+      this.#waiter,
       endMs,
     );
     return { service, segments: this.#segments, endMs };

@@ -24,20 +24,20 @@ interface ShownSegment {
 export class SegmentListing {
   readonly #log: Pick<LogApi, "status">;
   readonly #applier: CommandApplier;
-  readonly #patience: StateWaiter;
+  readonly #waiter: StateWaiter;
   readonly #clock: Clock;
   #waiting: (() => void)[] = [];
 
   constructor(
     log: Pick<LogApi, "status">,
     applier: CommandApplier,
-    patience: StateWaiter,
+    waiter: StateWaiter,
     clock: Clock,
   ) {
     this.#clock = clock;
     this.#log = log;
     this.#applier = applier;
-    this.#patience = patience;
+    this.#waiter = waiter;
   }
 
   /** The owner must call this whenever a segment has been sealed. */
@@ -54,7 +54,7 @@ export class SegmentListing {
   async describe(endMs: number): Promise<Body> {
     const settled = this.#allSealed();
     const sealedMs = Math.min(endMs, this.#clock.nowMs() + SEALED_WITHIN_MS);
-    await this.#patience.until(sealedMs, settled, () => new Error("late")).catch(() => undefined);
+    await this.#waiter.until(sealedMs, settled, () => new Error("late")).catch(() => undefined);
     const segments = this.#log.status().segments;
     const active = segments.find(({ state }) => state === "active");
     return {

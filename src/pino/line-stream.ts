@@ -14,14 +14,14 @@ import type { TransportSettings } from "./options.ts";
  * How long a burst of lines may wait for room in a full buffer before its lines are dropped. This
  * timeout is the only bound on the memory that the waiting lines use.
  */
-const BURST_PATIENCE_MS = 30_000;
+const BURST_TIMEOUT_MS = 30_000;
 /** Lines stop waiting for room in the buffer if the log acknowledges nothing for this long. */
-const ROOM_PATIENCE_MS = 5000;
+const ROOM_TIMEOUT_MS = 5000;
 /**
  * How long one write may keep pino waiting. When the process exits, pino waits for up to two writes
  * in a row, and throws if they take nine seconds.
  */
-const WRITE_PATIENCE_MS = 3000;
+const WRITE_TIMEOUT_MS = 3000;
 
 export interface StreamPorts extends NoticePorts {
   /** Resolves when all messages for stderr have been written, or cannot be. Never rejects. */
@@ -93,7 +93,7 @@ export class LineStream extends Writable {
 
   override _write(bytes: Buffer, _encoding: string, done: () => void): void {
     const chunk = this.#enqueue(this.#splitter.split(bytes));
-    const endMs = this.#ports.clock.nowMs() + WRITE_PATIENCE_MS;
+    const endMs = this.#ports.clock.nowMs() + WRITE_TIMEOUT_MS;
     void this.#waitFor(() => chunk.isRemoved !== undefined, endMs).then(done);
   }
 
@@ -202,8 +202,8 @@ export class LineStream extends Writable {
    */
   #roomDeadlineMs(): number {
     const nowMs = this.#ports.clock.nowMs();
-    this.#burstEndMs ??= nowMs + BURST_PATIENCE_MS;
-    return Math.min(this.#burstEndMs, (this.#notices.waitsSinceMs ?? nowMs) + ROOM_PATIENCE_MS);
+    this.#burstEndMs ??= nowMs + BURST_TIMEOUT_MS;
+    return Math.min(this.#burstEndMs, (this.#notices.waitsSinceMs ?? nowMs) + ROOM_TIMEOUT_MS);
   }
 
   #isPast(endMs: number): boolean {

@@ -12,7 +12,7 @@ import { settingsOf, type TransportOptions } from "./options.ts";
 export type { TransportOptions };
 
 /** How long the transport waits for its messages to be written to stderr before it ends. */
-const STDERR_PATIENCE_MS = 500;
+const STDERR_TIMEOUT_MS = 500;
 
 /**
  * Returns the stream that appends pino's lines to a log, one record for each line.
@@ -67,6 +67,6 @@ class Stderr {
   }
 
   async allSaid(): Promise<void> {
-    await Promise.race([this.#written, sleep(systemScheduler, STDERR_PATIENCE_MS)]);
+    await Promise.race([this.#written, sleep(systemScheduler, STDERR_TIMEOUT_MS)]);
   }
 }

@@ -1,7 +1,7 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
 import { advanceCommitIndex, commitTo, notifyReaders } from "./commit.ts";
-import { withLowDisk } from "./handicap.ts";
+import { withLowDisk } from "./fitness.ts";
 import { larger, type RaftLog, next, plus, smaller, ZERO_INDEX } from "./log.ts";
 import type { AppendConflict, AppendEntries, AppendEntriesResult } from "./messages.ts";
 import type { Progress } from "./progress.ts";
@@ -141,7 +141,7 @@ export function acknowledge(
       diskLow: disk.full,
       firstFaulty: installing === undefined ? log.firstFaulty : undefined,
       readersWait: state.readersWait || undefined,
-      handicap: withLowDisk(state.handicap, disk.low && !disk.full) || undefined,
+      handicap: withLowDisk(state.unfitness, disk.low && !disk.full) || undefined,
     },
     hardState,
   );
@@ -188,12 +188,12 @@ export function readersChanged(state: RaftState, waiting: boolean): void {
 }
 
 /**
- * Stores this node's new handicap (the problems that would make it a poor leader). The leader is
+ * Stores this node's new unfitness (the problems that would make it a poor leader). The leader is
  * told at once, because it may be about to transfer its leadership to this node.
  */
-export function handicapChanged(state: RaftState, handicap: number): void {
+export function fitnessChanged(state: RaftState, unfitness: number): void {
   const { role } = state;
-  state.handicap = handicap;
+  state.unfitness = unfitness;
   if (role.role === "follower" && role.leader !== undefined) acknowledge(state, role.leader);
 }
 

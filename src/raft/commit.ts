@@ -7,7 +7,13 @@ import { noopCommitted } from "./reads.ts";
 import { configure, mayChangeTo } from "./reconfiguration.ts";
 import { isStorageFull, replicateToAll, sendHeartbeat } from "./replication.ts";
 import { nextCommitIndex, storedOnMajority } from "./rules/commit.ts";
-import { countsForQuorum, leaderIdOf, type LeaderState, membershipOf, type RaftState } from "./state.ts";
+import {
+  countsForQuorum,
+  leaderIdOf,
+  type LeaderState,
+  membershipOf,
+  type RaftState,
+} from "./state.ts";
 import type { Membership, RejectReason } from "./types.ts";
 
 /**

@@ -59,7 +59,7 @@ type PaperEvent =
       readonly type: "proposed";
       readonly proposals: readonly Proposal[];
       /** True if many logs of this node are busy, so that each should save messages. */
-      readonly amongMany?: boolean;
+      readonly manyLogsBusy?: boolean;
     }
   /** All entries up to `last` are synced. Its term tells it from an earlier entry at that index. */
   | { readonly type: "entriesPersisted"; readonly last: EntryId }
@@ -128,7 +128,7 @@ type TimingEvent =
    * This node's process was paused or short of CPU time for `ms` since the previous event. That
    * time does not count towards the timeouts after which peers are presumed dead.
    */
-  | { readonly type: "excused"; readonly ms: number }
+  | { readonly type: "eventLoopLagged"; readonly ms: number }
   /** The disk is completing other writes, so it is not stalled even if this log's writes wait. */
   | { readonly type: "diskBusy" }
   /** Tells the core whether readers on this node are waiting for the next commit. */
@@ -152,7 +152,7 @@ type RestEvent =
       readonly peer: NodeId;
       readonly atMs: number;
       /** How much of the time since `atMs` this node itself was paused or short of CPU time. */
-      readonly excusedMs?: number;
+      readonly lagMs?: number;
     }
   /** Ends a rest, like any other event, and has no other meaning. */
   | { readonly type: "woken" };
@@ -173,7 +173,7 @@ type DistrustEvent =
    */
   | { readonly type: "peerAdmitted"; readonly peer: NodeId; readonly admitted: boolean }
   /** This node's disk has lost something that the node had acknowledged: it no longer votes. */
-  | { readonly type: "disowned" }
+  | { readonly type: "votingRevoked" }
   /** Corruption was found, repaired or truncated: `first` is now the lowest corrupt entry. */
   | { readonly type: "faultyChanged"; readonly first: LogIndex | undefined }
   /** An entry in `unread` was repaired. `membership` is undefined if it is not a configuration. */
@@ -218,7 +218,7 @@ type FitnessEvent =
       readonly unheard: readonly NodeId[];
     }
   /**
-   * This node's handicap has changed. The handicap is a bit set of the problems that would make the
-   * node a poor leader (see `handicap.ts`). This event leaves out the bit for low disk space.
+   * This node's unfitness has changed. The unfitness is a bit set of the problems that would make the
+   * node a poor leader (see `fitness.ts`). This event leaves out the bit for low disk space.
    */
-  | { readonly type: "handicapChanged"; readonly handicap: number };
+  | { readonly type: "fitnessChanged"; readonly unfitness: number };

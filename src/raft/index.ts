@@ -3,12 +3,12 @@ export type { Effect } from "./effects.ts";
 export type { Proposal, RaftEvent } from "./events.ts";
 export {
   FIT,
-  type HandicapCause,
-  HANDICAPS,
-  handicapText,
+  type UnfitCause,
+  UNFIT_CAUSES,
+  unfitnessText,
   hasCause,
   mayTakeOver,
-} from "./handicap.ts";
+} from "./fitness.ts";
 export { InvariantChecker } from "./invariants.ts";
 export { changeTo } from "./membership.ts";
 export type * from "./messages.ts";

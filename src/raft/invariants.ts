@@ -192,7 +192,8 @@ export function checkState(state: RaftStatus): void {
 }
 
 function checkRules(state: RaftStatus, rules: readonly StateRule[]): void {
-  for (const [sentence, holds] of rules) if (!holds(state)) failInvariant(`${state.nodeId}: ${sentence}`);
+  for (const [sentence, holds] of rules)
+    if (!holds(state)) failInvariant(`${state.nodeId}: ${sentence}`);
 }
 
 /** One step of the core, as seen from outside. */

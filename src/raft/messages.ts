@@ -74,7 +74,7 @@ export interface AppendEntriesResult {
   /** Set if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: true | undefined;
   /**
-   * The problems that would make the follower a poor leader (`handicap.ts`), apart from `diskLow`.
+   * The problems that would make the follower a poor leader (`fitness.ts`), apart from `diskLow`.
    */
   readonly handicap?: number | undefined;
 }

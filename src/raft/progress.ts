@@ -1,6 +1,6 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
-import { FIT, hasCause, withLowDisk } from "./handicap.ts";
+import { FIT, hasCause, withLowDisk } from "./fitness.ts";
 import { larger, next, ZERO_INDEX } from "./log.ts";
 import type { AppendEntriesResult } from "./messages.ts";
 import type { RaftConfig } from "./types.ts";
@@ -18,7 +18,7 @@ export interface PeerProgressStatus {
   /** True if the follower runs on its known disk and has lost nothing that it acknowledged. */
   readonly admitted: boolean;
   readonly diskLow: boolean;
-  readonly handicap: number;
+  readonly unfitness: number;
 }
 
 /** An AppendEntries whose frames were sent. It is removed when the follower has stored `last`. */
@@ -46,7 +46,7 @@ export class Progress {
   lastContactMs = Number.NEGATIVE_INFINITY;
   /**
    * The time from which the follower counts as silent. It is the time of the last contact, plus any
-   * time since then in which the leader's own process did not run (`patience.ts`).
+   * time since then in which the leader's own process did not run (`event-loop-lag.ts`).
    */
   silentSinceMs = Number.NEGATIVE_INFINITY;
   /** The time of the last answer. Moving data also counts as contact, but not as an answer. */
@@ -60,9 +60,9 @@ export class Progress {
   /** Whether the follower's last answer said that readers are waiting for the next commit. */
   readersWait = false;
   /**
-   * The problems that would make the follower a poor leader (`handicap.ts`), as of its last answer.
+   * The problems that would make the follower a poor leader (`fitness.ts`), as of its last answer.
    */
-  handicap = FIT;
+  unfitness = FIT;
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
   /** The highest ReadIndex round that had begun when matchIndex was received. */
@@ -114,7 +114,7 @@ export class Progress {
 
   /** Whether the follower's disk was nearly full when it last answered. */
   get diskLow(): boolean {
-    return hasCause(this.handicap, "lowDisk");
+    return hasCause(this.unfitness, "lowDisk");
   }
 
   /** Whether the follower's last answer said that its disk is too full to take entries. */
@@ -133,18 +133,18 @@ export class Progress {
   }
 
   /**
-   * Records a contact with the follower at `atMs`. `excusedMs` is the time since then in which the
+   * Records a contact with the follower at `atMs`. `lagMs` is the time since then in which the
    * leader's own process did not run, which does not count as the follower's silence.
    */
-  heard(atMs: number, excusedMs = 0): void {
+  heard(atMs: number, lagMs = 0): void {
     this.lastContactMs = Math.max(this.lastContactMs, atMs);
-    this.silentSinceMs = Math.max(this.silentSinceMs, atMs + excusedMs);
+    this.silentSinceMs = Math.max(this.silentSinceMs, atMs + lagMs);
   }
 
   /** Records what every answer contains, whether the logs match or not. */
   answered(nowMs: number, result: AppendEntriesResult): void {
-    const { diskLow, handicap = FIT, readersWait, readRound } = result;
-    this.handicap = withLowDisk(handicap, diskLow);
+    const { diskLow, handicap: unfitness = FIT, readersWait, readRound } = result;
+    this.unfitness = withLowDisk(unfitness, diskLow);
     this.heard(nowMs);
     this.answeredMs = nowMs;
     this.readRound = Math.max(this.readRound, readRound);
@@ -252,7 +252,7 @@ export class Progress {
     this.#firstIndex = firstIndex;
     this.#firstFaulty = undefined;
     this.#diskFull = false;
-    this.handicap = FIT;
+    this.unfitness = FIT;
     this.heard(nowMs);
     this.reset(nextIndex);
   }

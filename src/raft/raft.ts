@@ -3,7 +3,7 @@ import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import {
   acknowledgeDurable,
-  handicapChanged,
+  fitnessChanged,
   readersChanged,
   recvAppendEntries,
   recvAppendEntriesResult,
@@ -19,12 +19,12 @@ import {
 import type { Effect } from "./effects.ts";
 import { countOwnVote, recvRequestVote, recvRequestVoteResult, startPreVote } from "./election.ts";
 import type { Proposal, RaftEvent } from "./events.ts";
-import { FIT, hasCause } from "./handicap.ts";
+import { FIT, hasCause } from "./fitness.ts";
 import { larger, RaftLog, ZERO_INDEX } from "./log.ts";
 import { membersOf } from "../common/membership.ts";
 import type { ReceivedMessage } from "./messages.ts";
 import { DiskMonitor, Outbox } from "./outbox.ts";
-import { extendTimeouts } from "./patience.ts";
+import { extendTimeouts } from "./event-loop-lag.ts";
 import { expireForwardedReads, recvReadIndex, recvReadIndexResult, requestRead } from "./reads.ts";
 import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
@@ -41,7 +41,7 @@ import {
   countsForQuorum,
   diskStalled,
   type FollowerState,
-  handicapOf,
+  unfitnessOf,
   hasQuorum,
   type LeaderState,
   mayLead,
@@ -131,7 +131,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       return;
     case "proposed":
       if (state.role.role === "leader")
-        state.role.savesNotices = state.mayRest && event.amongMany === true;
+        state.role.savesNotices = state.mayRest && event.manyLogsBusy === true;
       return propose(state, event.proposals);
     case "entriesPersisted":
       return entriesPersisted(state, event.last);
@@ -157,7 +157,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       return leaderRests(state, event.peer);
     case "heardAtRest":
       return heardAtRest(state, event);
-    case "excused":
+    case "eventLoopLagged":
       return extendTimeouts(state, event.ms);
     case "woken":
       return;
@@ -165,7 +165,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       return state.disk.progressed();
     case "peerAdmitted":
       return peerAdmitted(state, event.peer, event.admitted);
-    case "disowned":
+    case "votingRevoked":
       return revokeVoting(state);
     case "applied":
       return recordApplied(state, event.index);
@@ -180,8 +180,8 @@ function handle(state: RaftState, event: RaftEvent): void {
       state.disk.low = event.low;
       state.disk.full = event.low && event.hasAllowance !== true;
       return;
-    case "handicapChanged":
-      return handicapChanged(state, event.handicap);
+    case "fitnessChanged":
+      return fitnessChanged(state, event.unfitness);
     case "linkSaturated":
       if (isReplaceable(state, event.unheard)) stepDown(state);
       return;
@@ -226,7 +226,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     role: { role: "follower", leader: undefined, electionDeadlineMs: 0 },
     mayVote: config.mayVote,
     readersWait: false,
-    handicap: FIT,
+    unfitness: FIT,
     mayRest: false,
     resting: false,
     nowMs: 0,
@@ -451,7 +451,7 @@ function campaignFirst(state: RaftState): void {
 }
 
 function holdsBack(state: RaftState): boolean {
-  return handicapOf(state) !== FIT && otherVoters(state).length > 0;
+  return unfitnessOf(state) !== FIT && otherVoters(state).length > 0;
 }
 
 /**
@@ -477,7 +477,7 @@ function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): 
  * log.
  */
 function campaign(state: RaftState): void {
-  const isAble = !diskStalled(state) && !hasCause(state.handicap, "stopping");
+  const isAble = !diskStalled(state) && !hasCause(state.unfitness, "stopping");
   if (isAble && state.installing === undefined) return startPreVote(state);
   if (state.role.role !== "follower") stepDown(state);
   if (state.role.role === "follower")

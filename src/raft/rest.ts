@@ -60,14 +60,14 @@ function rest(state: RaftState, peers: readonly NodeId[], silent: readonly NodeI
 /** Counts a sign of life of the peer's node as the last heartbeat, or as the last answer. */
 export function heardAtRest(
   state: RaftState,
-  { atMs, excusedMs = 0, peer }: Extract<RaftEvent, { type: "heardAtRest" }>,
+  { atMs, lagMs = 0, peer }: Extract<RaftEvent, { type: "heardAtRest" }>,
 ): void {
   const { nowMs, resting, role } = state;
   if (!resting) return;
   if (role.role === "leader") {
-    role.followers.get(peer)?.heard(atMs, excusedMs);
+    role.followers.get(peer)?.heard(atMs, lagMs);
   } else if (role.role === "follower" && role.leader?.leaderId === peer) {
-    role.leader.contactMs = Math.max(role.leader.contactMs, atMs + excusedMs);
+    role.leader.contactMs = Math.max(role.leader.contactMs, atMs + lagMs);
     role.electionDeadlineMs = randomElectionDeadlineMs(state) - (nowMs - role.leader.contactMs);
   }
 }

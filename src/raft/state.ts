@@ -1,7 +1,7 @@
 import { assert, unreachable } from "../common/assert.ts";
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
-import { withLowDisk } from "./handicap.ts";
+import { withLowDisk } from "./fitness.ts";
 import { larger, type RaftLog, previous } from "./log.ts";
 import type { DiskMonitor, Outbox } from "./outbox.ts";
 import type { Progress } from "./progress.ts";
@@ -130,10 +130,10 @@ export interface RaftState {
   /** Readers wait at this node for the next commit. */
   readersWait: boolean;
   /**
-   * The problems that make this node a poor leader, as bits (`handicap.ts`). Low disk space is not
-   * included here, but is added by {@link handicapOf}.
+   * The problems that make this node a poor leader, as bits (`fitness.ts`). Low disk space is not
+   * included here, but is added by {@link unfitnessOf}.
    */
-  handicap: number;
+  unfitness: number;
   /** Whether this node may begin a rest when it leads. */
   mayRest: boolean;
   /** True while the core has no deadline, and waits for the next event (`rest.ts`). */
@@ -213,8 +213,8 @@ export function mayLead(state: RaftState): boolean {
   return isVoterOf(membership, config.nodeId);
 }
 
-export function handicapOf({ disk, handicap }: RaftState): number {
-  return withLowDisk(handicap, disk.low);
+export function unfitnessOf({ disk, unfitness }: RaftState): number {
+  return withLowDisk(unfitness, disk.low);
 }
 
 /** The peers that vote. */
@@ -227,7 +227,10 @@ export function otherVoters(state: RaftState): readonly NodeId[] {
  * Whether the answers of `node` can count toward a majority: it runs on the disk that the cluster
  * knows, and has lost nothing. This does not check that the node is a voter.
  */
-export function countsForQuorum({ config, hardState, mayVote, peers }: RaftState, node: NodeId): boolean {
+export function countsForQuorum(
+  { config, hardState, mayVote, peers }: RaftState,
+  node: NodeId,
+): boolean {
   if (node === config.nodeId) return mayVote;
   const known = peers.get(node);
   return known?.admitted === true && known.forgotIn !== hardState.currentTerm;

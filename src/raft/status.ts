@@ -1,5 +1,11 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
-import { countsForQuorum, handicapOf, leaderIdOf, type LeaderState, type RaftState } from "./state.ts";
+import {
+  countsForQuorum,
+  unfitnessOf,
+  leaderIdOf,
+  type LeaderState,
+  type RaftState,
+} from "./state.ts";
 import type { PeerProgressStatus } from "./progress.ts";
 import { fitterFollower } from "./transfer.ts";
 import type { Configuration, EntryId, Role } from "./types.ts";
@@ -33,9 +39,9 @@ export interface RaftStatus {
   readonly repairing: boolean;
   /** The follower that this leader hands its leadership to. */
   readonly transferTo: NodeId | undefined;
-  /** The problems that make this node a poor leader, as bits (`handicap.ts`). */
-  readonly handicap: number;
-  /** A follower that would be a better leader than this node (`handicap.ts`), and can take over. */
+  /** The problems that make this node a poor leader, as bits (`fitness.ts`). */
+  readonly unfitness: number;
+  /** A follower that would be a better leader than this node (`fitness.ts`), and can take over. */
   readonly fitter: NodeId | undefined;
   /**
    * The number of the heartbeat round with which this leader is confirming its leadership for
@@ -62,7 +68,7 @@ function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgre
       lastContactMs: follower.lastContactMs,
       admitted: countsForQuorum(state, peer),
       diskLow: follower.diskLow,
-      handicap: follower.handicap,
+      unfitness: follower.unfitness,
     });
   return peers;
 }
@@ -91,7 +97,7 @@ export function statusOf(state: RaftState): RaftStatus {
     ready: leader?.ready ?? false,
     repairing: leader?.repair !== undefined,
     transferTo: leader?.transfer?.to,
-    handicap: handicapOf(state),
+    unfitness: unfitnessOf(state),
     fitter: leader && fitterFollower(state, leader),
     awaitedRound: leader?.reads.underWay === true ? leader.reads.started : undefined,
     resting: state.resting,

@@ -1,12 +1,12 @@
 import type { NodeId } from "../common/brand.ts";
 import { startElection } from "./election.ts";
-import { FIT, handicapText, hasCause, mayTakeOver } from "./handicap.ts";
+import { FIT, unfitnessText, hasCause, mayTakeOver } from "./fitness.ts";
 import type { TimeoutNow } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import {
   countsForQuorum,
   diskStalled,
-  handicapOf,
+  unfitnessOf,
   hasQuorum,
   isVoter,
   type LeaderState,
@@ -30,13 +30,13 @@ export function requestTransfer(state: RaftState, wanted: NodeId | undefined): v
 }
 
 /**
- * Returns a follower that should take over because it would be a better leader (`handicap.ts`), if
+ * Returns a follower that should take over because it would be a better leader (`fitness.ts`), if
  * there is one.
  */
 export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | undefined {
-  const own = handicapOf(state);
+  const own = unfitnessOf(state);
   const best = own === FIT ? undefined : bestSuccessor(state, leader);
-  return best !== undefined && best.follower.handicap < own ? best.peer : undefined;
+  return best !== undefined && best.follower.unfitness < own ? best.peer : undefined;
 }
 
 /**
@@ -47,7 +47,7 @@ export function fitterFollower(state: RaftState, leader: LeaderState): NodeId | 
 const SATURATED_TIMEOUTS = 5;
 
 /**
- * Whether this node leads, and its followers could elect a better leader (`handicap.ts`) without
+ * Whether this node leads, and its followers could elect a better leader (`fitness.ts`) without
  * this node's vote.
  */
 export function isReplaceable(state: RaftState, unheard: readonly NodeId[]): boolean {
@@ -58,7 +58,7 @@ export function isReplaceable(state: RaftState, unheard: readonly NodeId[]): boo
   const isFitter = (voter: NodeId): boolean => {
     const follower = heard.get(voter);
     if (follower === undefined || follower.state === "snapshot") return false;
-    return follower.firstFaulty === undefined && follower.handicap < handicapOf(state);
+    return follower.firstFaulty === undefined && follower.unfitness < unfitnessOf(state);
   };
   const runs = (voter: NodeId): boolean => heard.has(voter) || unheard.includes(voter);
   return hasQuorum(state, runs) && membershipOf(state).voters.some(isFitter);
@@ -71,7 +71,7 @@ interface Successor {
 
 /**
  * Among the followers that can take over, returns the one that would be the best leader
- * (`handicap.ts`). The longest log breaks a tie.
+ * (`fitness.ts`). The longest log breaks a tie.
  */
 function bestSuccessor(state: RaftState, leader: LeaderState): Successor | undefined {
   let best: Successor | undefined;
@@ -83,7 +83,7 @@ function bestSuccessor(state: RaftState, leader: LeaderState): Successor | undef
 }
 
 function isBetter(one: Progress, other: Progress): boolean {
-  if (one.handicap !== other.handicap) return one.handicap < other.handicap;
+  if (one.unfitness !== other.unfitness) return one.unfitness < other.unfitness;
   return one.matchIndex > other.matchIndex;
 }
 
@@ -100,8 +100,8 @@ function obstacle(
   if (silentMs > state.config.electionTimeoutMsMin) return `${peer} does not answer`;
   if (follower.state !== "replicate") return `${peer} is not up to date`;
   if (follower.firstFaulty !== undefined) return `${peer} repairs its log`;
-  if (mayTakeOver(follower.handicap, handicapOf(state))) return undefined;
-  return `${peer} ${handicapText(follower.handicap)}`;
+  if (mayTakeOver(follower.unfitness, unfitnessOf(state))) return undefined;
+  return `${peer} ${unfitnessText(follower.unfitness)}`;
 }
 
 /**
@@ -139,7 +139,7 @@ export function recvTimeoutNow(state: RaftState, from: NodeId, { term }: Timeout
   const { hardState, installing, role } = state;
   if (role.role !== "follower" || role.leader?.leaderId !== from) return;
   if (term !== hardState.currentTerm || !isVoter(state) || !mayLead(state)) return;
-  if (diskStalled(state) || installing !== undefined || hasCause(state.handicap, "stopping"))
+  if (diskStalled(state) || installing !== undefined || hasCause(state.unfitness, "stopping"))
     return;
   startElection(state, true);
 }

@@ -15,7 +15,7 @@ import { StartingLogs } from "./starting-logs.ts";
 import { LowDisk } from "./low-disk.ts";
 import { PeerDelays } from "./peers/peer-delays.ts";
 import { PeriodicChecks } from "./periodic-checks.ts";
-import { EventLoopMonitor } from "./processor-watch.ts";
+import { EventLoopMonitor } from "./event-loop-monitor.ts";
 import { JobBudget } from "./replica/queues/job-budget.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";

@@ -17,7 +17,7 @@ import type { BudgetOptions, NodeBudgets } from "./budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./metrics/metrics.ts";
 import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
-import type { SlowLinkDetector } from "./peers/link-watch.ts";
+import type { SlowLinkDetector } from "./peers/slow-link-detector.ts";
 import type { Problem } from "./problems.ts";
 import type { EmbeddedState } from "./replica/embedded-state.ts";
 import type { SiblingLog } from "./replica/holds/consumers.ts";
@@ -134,7 +134,7 @@ export interface LogContext extends Surroundings {
   /** The observer of {@link NodePorts}, bound to this log. */
   readonly observe?: ((unstarted: RaftStatus) => StepObserver) | undefined;
   /** The hook for failpoints in tests (`atMoment` of {@link NodePorts}), bound to this log. */
-  readonly reach?: FailpointHook | undefined;
+  readonly failpoint?: FailpointHook | undefined;
   readonly options: NodeOptions;
   readonly members: ClusterMembers;
   /** The resources that all logs of the node share. */

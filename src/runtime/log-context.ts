@@ -88,7 +88,8 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
     scheduler,
     embedded,
     observe: observe && ((unstarted) => observe(unstarted, logRef)),
-    reach: atMoment && ((name, facts) => atMoment({ name, node: nodeId, log: logRef.name, facts })),
+    failpoint:
+      atMoment && ((name, facts) => atMoment({ name, node: nodeId, log: logRef.name, facts })),
     members: new ClusterMembers(options, defaultLog?.members),
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
     tracer: new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents),

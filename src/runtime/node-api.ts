@@ -5,7 +5,7 @@ import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
-import type { ProcessorLoad } from "./processor-watch.ts";
+import type { ProcessorLoad } from "./event-loop-monitor.ts";
 import type { Problem } from "./problems.ts";
 import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
 

@@ -31,7 +31,7 @@ import { OldCopyDetector } from "./peers/old-copy.ts";
 import { isEventLoopBusy } from "./peers/peer-delays.ts";
 import { type Problem, problemsOf } from "./problems.ts";
 import type { Leadership } from "./replica/leadership.ts";
-import type { ProcessorLoad } from "./processor-watch.ts";
+import type { ProcessorLoad } from "./event-loop-monitor.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { Replica } from "./replica/replica.ts";
 
@@ -245,7 +245,9 @@ export class LogNode implements NodeApi {
 
   problemsOfPeer(nodeId: NodeId): readonly Problem[] {
     const lostShare = this.#context.budgets.peerDelays.lostShare(nodeId) ?? 0;
-    return problemsOf({ processorShort: isEventLoopBusy(lostShare) ? lateText(lostShare) : undefined });
+    return problemsOf({
+      processorShort: isEventLoopBusy(lostShare) ? lateText(lostShare) : undefined,
+    });
   }
 
   whyNotReady(): string | undefined {
@@ -444,7 +446,7 @@ export class LogNode implements NodeApi {
     this.#diskIdReplacement = undefined;
     tracer.trace("disk.forgot", { reason });
     for (const log of this.#all()) {
-      log.recoveredReplica?.core.release({ type: "disowned" });
+      log.recoveredReplica?.core.release({ type: "votingRevoked" });
       log.changed();
     }
   }

@@ -4,7 +4,7 @@ import { fstatSync, write, writeSync } from "node:fs";
 const MAX_WAITING_BYTES = 1 << 20;
 const RETRY_MS = 100;
 /** How long the exit of the process waits for a slow reader. */
-const LAST_PATIENCE_MS = 500;
+const LAST_TIMEOUT_MS = 500;
 
 /** Errors after which a later write may succeed. */
 const TEMPORARY: ReadonlySet<string | undefined> = new Set(["EAGAIN", "EINTR", "ENOSPC", "EDQUOT"]);
@@ -71,7 +71,7 @@ export class LineOutput {
   flush(): void {
     // Node.js lets its threads finish before it exits.
     if (this.#state === "writing") this.#took(this.#rest.length);
-    const endMs = performance.now() + LAST_PATIENCE_MS;
+    const endMs = performance.now() + LAST_TIMEOUT_MS;
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
     while (!this.#writeAll() && performance.now() < endMs) Atomics.wait(sleeper, 0, 0, 10);
   }

@@ -9,7 +9,7 @@ import type { LogApi } from "../runtime/node-api.ts";
  * How long a list waits for a majority. The wait is short, because operators need lists most when
  * the cluster is in trouble.
  */
-const LIST_PATIENCE_MS = 300;
+const LIST_TIMEOUT_MS = 300;
 
 /**
  * Waits briefly until this node has every acknowledged entry of the given logs.
@@ -29,7 +29,7 @@ export async function confirmedLogs(
     }
   });
   const { promise, resolve } = deferred<void>();
-  const cancel = scheduler.after(LIST_PATIENCE_MS, resolve);
+  const cancel = scheduler.after(LIST_TIMEOUT_MS, resolve);
   await Promise.race([Promise.allSettled(asked), promise]);
   cancel();
   return new Set(confirmed);

@@ -92,7 +92,7 @@ export const MAX_READ_BYTES = 4 << 20;
 /** The limit on concurrent calls on one connection. */
 export const MAX_CONCURRENT_STREAMS = 1024;
 /** How long a linearizable tail stays on a node that knows no leader. */
-export const LEADERLESS_PATIENCE_MS = 3000;
+export const LEADERLESS_TIMEOUT_MS = 3000;
 /** How long open calls may take to end when the service closes. */
 export const CLOSE_GRACE_MS = 500;
 /** The HTTP/2 window of a stream. It is large enough that a client on a LAN need not wait. */

@@ -3,7 +3,7 @@ import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { OpenCalls, type ServiceContext, ServiceMetrics, shuttingDown } from "./context.ts";
-import { FollowerMonitor } from "./follower-watch.ts";
+import { FollowerMonitor } from "./follower-monitor.ts";
 
 type Shared = Omit<ServiceContext, "log" | "calls" | "metrics">;
 

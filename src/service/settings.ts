@@ -15,7 +15,7 @@ import type { ServiceContext } from "./context.ts";
  * How long a change waits for the other partitions to copy the settings of partition 0. Their
  * leaders check for new settings once a second.
  */
-const PARTITIONS_PATIENCE_MS = 4000;
+const PARTITIONS_TIMEOUT_MS = 4000;
 const PARTITIONS_POLL_MS = 50;
 
 /**
@@ -30,7 +30,7 @@ export async function changeTopicSettings(
   const { proposals, settings } = log.replica();
   if (proposals.open) checkPartitions(node, log, changes);
   const changed = await settings.change(changes);
-  const untilMs = clock.nowMs() + PARTITIONS_PATIENCE_MS;
+  const untilMs = clock.nowMs() + PARTITIONS_TIMEOUT_MS;
   if (isDefaultLog(log)) return changed;
   // This node may not have heard of the newest partitions.
   while ((await confirmedLogs([node.defaultLog], scheduler)).size === 0) {

@@ -8,7 +8,7 @@ import type { ServiceContext } from "./context.ts";
  * How long one call waits for the named logs. It is shorter than a client's usual timeout, so that
  * the client learns which logs are missing before it gives up.
  */
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 const CHECK_EVERY_MS = 50;
 
 /** The error names at most this many logs. */
@@ -25,7 +25,7 @@ export async function upgrade(
   signal: AbortSignal,
 ): Promise<UpgradeResponse> {
   const clusterVersion = await node.catalogue.upgrade();
-  const deadlineMs = clock.nowMs() + PATIENCE_MS;
+  const deadlineMs = clock.nowMs() + TIMEOUT_MS;
   for (;;) {
     const names = await logsBelow(node, clusterVersion);
     if (names.length === 0) return { clusterVersion };

@@ -1,6 +1,6 @@
 import type { Workload } from "./clients/workload.ts";
 import type { Nemesis } from "./faults/nemesis.ts";
-import type { TruncationObserver } from "./observations/cut-watch.ts";
+import type { TruncationObserver } from "./observations/truncation-observer.ts";
 import type { ForkedNode } from "./observations/disks-record.ts";
 import type { RunRecord } from "./observations/history.ts";
 import { appendTo, outcomeOf } from "./refusals.ts";

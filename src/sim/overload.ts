@@ -1,6 +1,6 @@
 import { type Random, randomInteger } from "../common/ports.ts";
 import { JUDGED_MS, RECOVERY_MS, SERVED_WITHIN_MS } from "./checkers/overload.ts";
-import { KEEPING_SETTINGS, noteChange } from "./clients/log-keeper.ts";
+import { KEEPING_SETTINGS, noteChange } from "./clients/log-admin-client.ts";
 import { OpenLoad } from "./clients/open-load.ts";
 import type { Operations } from "./clients/operations.ts";
 import { SteadyWork } from "./clients/steady-work.ts";
@@ -8,7 +8,7 @@ import type { Workload } from "./clients/workload.ts";
 import type { Simulation } from "./cluster/simulation.ts";
 import { FaultInjection, type Nemesis, pick } from "./faults/nemesis.ts";
 import { throttle } from "./faults/overload-faults.ts";
-import { electionsSince } from "./lasting.ts";
+import { electionsSince } from "./permanent-fault.ts";
 import type { OverloadRecord } from "./observations/overload-record.ts";
 
 const LOG_COUNTS = [20, 30, 40, 60] as const;
@@ -34,10 +34,7 @@ const STEADY_MS = 6000;
  * Puts a steady load on many logs, and limits each node's CPU to about twice what the load needs.
  * Then it injects one brief disturbance, and records whether the load is served again.
  */
-export async function runOverload(
-  nemesis: Nemesis,
-  workload: Workload,
-): Promise<OverloadRecord> {
+export async function runOverload(nemesis: Nemesis, workload: Workload): Promise<OverloadRecord> {
   const { simulation } = nemesis;
   const { time } = simulation;
   const random = simulation.fork();

@@ -1,6 +1,6 @@
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import { randomInteger } from "../common/ports.ts";
-import { DrainWorkers } from "./clients/calm-work.ts";
+import { DrainWorkers } from "./clients/drain-work.ts";
 import { workThroughBacklog } from "./clients/groups.ts";
 import type { Workload } from "./clients/workload.ts";
 import type { Delays, Fault, Recovery } from "./observations/history.ts";

@@ -13,8 +13,8 @@ import { repairClosedLogs } from "./faults/closed-logs.ts";
 import { CLOCK_FAULTS } from "./faults/process-faults.ts";
 import { copyDisksOfPast } from "./faults/disk-copies.ts";
 import { recordFork } from "./fork.ts";
-import { TruncationObserver } from "./observations/cut-watch.ts";
-import { runPermanentFault } from "./lasting.ts";
+import { TruncationObserver } from "./observations/truncation-observer.ts";
+import { runPermanentFault } from "./permanent-fault.ts";
 import type { Recovery, Refusal, RunRecord } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
 import { NamedLogs } from "./named-logs.ts";
@@ -43,7 +43,7 @@ import {
   surviveLosses,
 } from "./refusals.ts";
 import { searchAfterLag } from "./observations/purge-search.ts";
-import { RetentionObserver } from "./observations/retention-watch.ts";
+import { RetentionObserver } from "./observations/retention-observer.ts";
 import {
   boundsOf,
   namesOf,
@@ -52,7 +52,7 @@ import {
   sealedFiles,
 } from "./observations/run-record.ts";
 import type { Simulation, SimulationEvent } from "./cluster/simulation.ts";
-import { TimestampObserver } from "./observations/stamp-watch.ts";
+import { TimestampObserver } from "./observations/timestamp-observer.ts";
 
 /** The cluster has this time to form before the first fault, in seven of eight simulations. */
 const FORMING_MS = 10_000;

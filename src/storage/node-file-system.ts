@@ -53,7 +53,7 @@ function write(fd: number, chunks: readonly Uint8Array[], position: number): Pro
 }
 
 /** How long opening a file for writing waits for a free descriptor. Reads wait without a limit. */
-const WRITE_PATIENCE_MS = 10_000;
+const WRITE_TIMEOUT_MS = 10_000;
 const RETRY_MS = 50;
 
 /** Only the user that runs the node may read the files. */
@@ -134,7 +134,7 @@ async function openDescriptor(file: string, flags: number): Promise<number> {
     } catch (error) {
       const noneFree = ["EMFILE", "ENFILE"].includes(String(codeOf(error)));
       const reads = flags === FLAGS.read;
-      if (!noneFree || (!reads && waitedMs >= WRITE_PATIENCE_MS)) throw error;
+      if (!noneFree || (!reads && waitedMs >= WRITE_TIMEOUT_MS)) throw error;
       await sleep(RETRY_MS);
     }
 }
@@ -206,7 +206,8 @@ export class NodeFile implements File {
     for (let written = 0; written < total; ) {
       const writing = descriptors.write(this.#fd, rest, position + written);
       const bytesWritten = await failing("write", this.path, writing);
-      if (bytesWritten === 0) failInvariant(`a write to ${this.path} wrote nothing and reported no error`);
+      if (bytesWritten === 0)
+        failInvariant(`a write to ${this.path} wrote nothing and reported no error`);
       written += bytesWritten;
       if (written < total) rest = chunksAfter(rest, bytesWritten);
     }

@@ -24,7 +24,7 @@ import { identify, type ProcessIdentity, readText, verdictOn } from "./node-proc
  */
 
 /** How long a process, which may have been paused, may take to withdraw a larger claim. */
-const WITHDRAWAL_PATIENCE_MS = 10_000;
+const WITHDRAWAL_TIMEOUT_MS = 10_000;
 const POLL_MS = 10;
 
 /** The longest socket path on macOS and the BSDs, minus a slash and the name of a claim. */
@@ -159,7 +159,7 @@ async function makeVisible(directory: string, hidden: string, random: string): P
 
 /** Resolves when no other claim is alive. Throws if this claim must be withdrawn. */
 async function outlastOthers(directory: string, socketBase: string, name: string): Promise<void> {
-  const endMs = performance.now() + WITHDRAWAL_PATIENCE_MS;
+  const endMs = performance.now() + WITHDRAWAL_TIMEOUT_MS;
   for (;;) {
     const living: string[] = [];
     for (const other of await claimsIn(directory)) {

@@ -21,7 +21,7 @@ export interface ProcessIdentity {
  */
 export type ProcessVerdict = "running" | "gone" | "unknown";
 
-const PS_PATIENCE_MS = 10_000;
+const PS_TIMEOUT_MS = 10_000;
 
 export async function identify(pid: number): Promise<ProcessIdentity> {
   const { startedAt, bootId } = await inspectProcess(pid);
@@ -74,7 +74,7 @@ async function askProc(pid: number): Promise<StateAndStart> {
 async function askPs(pid: number): Promise<StateAndStart> {
   const words = ["-o", "stat=", "-o", "lstart=", "-p", String(pid)];
   // The date must not depend on the language and the time zone of a terminal.
-  const options = { env: { LC_ALL: "C", TZ: "UTC0" }, timeout: PS_PATIENCE_MS };
+  const options = { env: { LC_ALL: "C", TZ: "UTC0" }, timeout: PS_TIMEOUT_MS };
   try {
     const { stdout } = await promisify(execFile)("/bin/ps", words, options);
     const [state, ...date] = stdout.trim().split(/\s+/);

@@ -13,7 +13,7 @@ import { TraceScene } from "./trace-scene.ts";
 /** How often the processes are checked, and how often a silent node is asked again. */
 const LOOK_EVERY_MS = 100;
 /** A node that does not answer for so long is shown as unreachable. */
-const PATIENCE_MS = 500;
+const TIMEOUT_MS = 500;
 /** After a longer gap between two pictures, the messages in between cannot be inferred. */
 const MAX_GAP_MS = 1000;
 /** A newer contact with a follower is reported only if it is at least this much newer. */
@@ -224,7 +224,7 @@ class WatchedNode {
     const known = this.#known;
     const nowMs = this.#nowMs();
     const before = this.#seen;
-    const isSilent = nowMs - this.#waitingSinceMs > PATIENCE_MS;
+    const isSilent = nowMs - this.#waitingSinceMs > TIMEOUT_MS;
     if (known !== undefined && known.state !== "up") {
       this.#waitingSinceMs = nowMs;
       // Use the time at which the process ended, and not the time of this poll. Otherwise the page
@@ -234,7 +234,7 @@ class WatchedNode {
     } else if (known !== undefined && (before === "down" || before === "halted"))
       this.#enter("starting", undefined);
     else if (isSilent && before !== "starting")
-      this.#enter("unreachable", `no answer for ${PATIENCE_MS} ms`);
+      this.#enter("unreachable", `no answer for ${TIMEOUT_MS} ms`);
   }
 
   #reportIsolation(): void {

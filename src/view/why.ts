@@ -191,11 +191,14 @@ function whyLeader(moment: ClusterMoment, node: string): Answer {
   const { leader } = moment;
   if (view.role === "leader") {
     const voters = votesFor(moment, node, view.term ?? 0);
-    const votes = voters.length === 0 ? [] : [`${joinNames([node, ...voters].sort())} voted for it.`];
+    const votes =
+      voters.length === 0 ? [] : [`${joinNames([node, ...voters].sort())} voted for it.`];
     const isAlone = !moment.isMajority(moment.reached(node));
     const twin = moment.running.find(
       (other) =>
-        other !== node && moment.viewOf(other).role === "leader" && moment.termOf(other) === view.term,
+        other !== node &&
+        moment.viewOf(other).role === "leader" &&
+        moment.termOf(other) === view.term,
     );
     if (twin !== undefined)
       return answer(`${twin} leads term ${view.term} too. That must never happen.`, votes);

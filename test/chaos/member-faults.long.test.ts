@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { newDiskFault, removeFault } from "../../src/chaos/member-faults.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect } from "../../src/client/index.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
@@ -14,7 +14,10 @@ let client;
 beforeAll(async () => {
   scratch = mkdtempSync(join(tmpdir(), "balsa-member-faults-"));
   cluster = await ProcessCluster.start({ directory: scratch, segmentBytes: "64KiB", faults: true });
-  client = await connect({ endpoints: cluster.nodes.map((node) => node.client), retry: LONG_RETRY });
+  client = await connect({
+    endpoints: cluster.nodes.map((node) => node.client),
+    retry: LONG_RETRY,
+  });
   for (const name of ["a", "b", "c"]) await client.logs.create(name, {}, { ifNotExists: true });
 });
 

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
 import { Nemesis } from "../../src/chaos/nemesis.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { parseScenario } from "../../src/chaos/scenario.ts";
 
 /** Kills nodes with almost no pause between the kills, until `stop` aborts. */

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ChaosCluster } from "../../src/chaos/cluster.ts";
 import type { RunHistory } from "../../src/chaos/history.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import type { ChaosReport } from "../../src/chaos/report.ts";
 import { judgeUnderLoad } from "../../src/chaos/run.ts";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";

@@ -453,7 +453,10 @@ it("says what a node waits for before the cluster bootstrap", async () => {
 });
 
 describe("the checks with named logs", () => {
-  const withLogs = (ofDefault: ClusterObservation, logs: Readonly<Record<string, ClusterObservation>>): ClusterObservation => ({
+  const withLogs = (
+    ofDefault: ClusterObservation,
+    logs: Readonly<Record<string, ClusterObservation>>,
+  ): ClusterObservation => ({
     ...ofDefault,
     named: Object.entries(logs).map(([name, log]) => ({ name, ...log })),
   });

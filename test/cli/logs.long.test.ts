@@ -12,7 +12,7 @@ import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";
 import { connect } from "../../src/index.ts";
 import { hashOfToken } from "../../src/service/access.ts";
 import { loadProto, LOG_PROTO } from "../../src/wire/protos.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 import { eventually } from "../support/until.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { runAtIn } from "../../src/client/producer/delays.ts";
-import { UsageWarnings } from "../../src/client/mistakes.ts";
+import { UsageWarnings } from "../../src/client/usage-warnings.ts";
 import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
 import type { DelayOptions, LogError } from "../../src/index.ts";
 import { ProposalQueue } from "../../src/runtime/replica/appends/proposals.ts";

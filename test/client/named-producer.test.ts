@@ -1,7 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Client, codecs, connect, LogError, type Producer } from "../../src/index.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 
 let cluster: ProcessCluster;

@@ -106,7 +106,7 @@ describe("The budget of retries", () => {
   it("keeps no loop beyond its patience, nor a worker beyond its longest pause", async () => {
     const loops = new Loops();
     times(120, (at) => void loops.run(`log-${at}`, Infinity));
-    const patient = loops.run("orders", 9000, { patienceMs: 8000 });
+    const patient = loops.run("orders", 9000, { timeLimitMs: 8000 });
     const worker = loops.run("jobs", 9000, { maxPauseMs: 250 });
     expect((await after(15_000, patient)) + 9000).toBeLessThanOrEqual(8500);
     expect(await worker).toBeLessThanOrEqual(250);

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";

@@ -217,9 +217,9 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
       const tls = hasTls ? await identities("n1", "admin") : undefined;
       const runs = faultsAt(HTTP2_STAGES, hasTls, random).map(async (fault, number) => {
         // Half of the programs give up and close the client before it has noticed a stall.
-        const [givesUp, patienceMs] = [random.next() < 0.5, 1000 * random.next()];
+        const [givesUp, timeLimitMs] = [random.next() < 0.5, 1000 * random.next()];
         const givenUp = new AbortController();
-        fault.hit.addEventListener("abort", () => setTimeout(() => givenUp.abort(), patienceMs));
+        fault.hit.addEventListener("abort", () => setTimeout(() => givenUp.abort(), timeLimitMs));
         await using link = await FaultyLink.start(node.address, tls);
         link.fault = fault;
         let round = 0;

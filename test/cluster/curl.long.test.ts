@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { membersOf } from "../support/cluster-state.ts";
 import { eventually } from "../support/until.ts";
 
@@ -47,9 +47,9 @@ it("writes each line once when curl repeats a request that failed with the leade
   broken.stdin.on("error", () => undefined).end();
   expect((await exit)[0]).not.toBe(0);
 
-  const patience = ["--location", "--retry", "1000", "--retry-delay", "1"];
+  const retryFlags = ["--location", "--retry", "1000", "--retry-delay", "1"];
   const url = urlOf(first);
-  const answer = await curl(...patience, "--data-binary", `@${file}`, `${url}?producer=import`);
+  const answer = await curl(...retryFlags, "--data-binary", `@${file}`, `${url}?producer=import`);
   // Each try printed an answer; the last one counts.
   expect(JSON.parse(answer.trim().split("\n").at(-1) ?? "")).toEqual({
     records: LINES.length,

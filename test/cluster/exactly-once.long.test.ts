@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, it } from "vitest";
 import { codecs, connect } from "../../src/index.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 

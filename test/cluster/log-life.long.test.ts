@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
 import {
   copyOf,
@@ -151,9 +151,9 @@ async function compactedTo(cluster: ProcessCluster, index: number, nodeIds: read
  */
 async function compactAll(cluster: ProcessCluster): Promise<void> {
   await using client = await connect({ endpoints: [...cluster.endpoints], retry: LONG_RETRY });
-  const patience = { timeoutMs: LONG_RETRY.maxElapsedMs };
-  await client.admin.changeSettings({ minCleanableDirtyRatio: 0 }, patience);
-  const { index } = await client.admin.triggerSnapshot(patience);
+  const timeLimit = { timeoutMs: LONG_RETRY.maxElapsedMs };
+  await client.admin.changeSettings({ minCleanableDirtyRatio: 0 }, timeLimit);
+  const { index } = await client.admin.triggerSnapshot(timeLimit);
   await compactedTo(cluster, index, cluster.nodeIds);
 }
 

@@ -10,7 +10,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { appendFileTo, balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { writeNumberedLines } from "../support/real-input.ts";

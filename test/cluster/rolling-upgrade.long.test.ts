@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../src/common/cluster-version.ts";

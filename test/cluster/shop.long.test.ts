@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { type Client, codecs, connect, type Log } from "../../src/index.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, it } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { connect } from "../../src/index.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually } from "../support/until.ts";
@@ -23,13 +23,13 @@ async function slowLink(target: string | undefined): Promise<TcpProxy> {
   return link;
 }
 
-const PATIENT_CONNECT = { timeoutMs: 120_000 };
+const LONG_CONNECT = { timeoutMs: 120_000 };
 let real: ProcessCluster;
 
 // The node starts before the tests, because on a busy machine that blocks this process for seconds.
 beforeAll(async () => {
   real = await ProcessCluster.start({ segmentBytes: "8MiB", size: 1 });
-  await using client = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
+  await using client = await connect({ endpoints: real.endpoints }, LONG_CONNECT);
   await client.producer().append({ value: "first" });
 });
 
@@ -38,10 +38,10 @@ afterAll(() => real?.[Symbol.asyncDispose]());
 describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("a tail gets its records once, and a later status call succeeds", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
-    await using near = await connect(cluster.addressOf("n1"), PATIENT_CONNECT);
+    await using near = await connect(cluster.addressOf("n1"), LONG_CONNECT);
     await near.producer().append({ value });
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using far = await connect({ endpoints: link.address, retry: false }, PATIENT_CONNECT);
+    await using far = await connect({ endpoints: link.address, retry: false }, LONG_CONNECT);
     const first = far.tail({ to: 1 })[Symbol.asyncIterator]().next();
     await eventually("the record is on its way", () => link.bytes > 20_000);
     const [record, status] = await Promise.all([first, far.admin.status()]);
@@ -53,7 +53,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("a producer sends its records once", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect({ endpoints: link.address, retry }, PATIENT_CONNECT);
+    await using client = await connect({ endpoints: link.address, retry }, LONG_CONNECT);
     const producer = client.producer();
     const [ack] = await Promise.all([producer.append({ value }), producer.flush()]);
     expect(ack.offset).toBe(0);
@@ -64,7 +64,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("an import waits for a batch that outlasts its limit for silence", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect(link.address, PATIENT_CONNECT);
+    await using client = await connect(link.address, LONG_CONNECT);
     const options = { clock: systemClock, scheduler: systemScheduler, silenceMs: 4000 };
     const result = await importRecords(client, [[{ value }]], options);
     expect(result).toMatchObject({ end: "complete", acknowledged: 1 });
@@ -74,15 +74,15 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("an append still ends with its own timeoutMs", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect(link.address, PATIENT_CONNECT);
+    await using client = await connect(link.address, LONG_CONNECT);
     const append = client.producer().append({ value }, { timeoutMs: 2000 });
     await expect(append).rejects.toMatchObject({ code: "TIMEOUT" });
   });
 
   it("a member keeps its place in the group while it uploads", async ({ expect }) => {
-    await using near = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
+    await using near = await connect({ endpoints: real.endpoints }, LONG_CONNECT);
     await using link = await slowLink(real.endpoints[0]);
-    await using far = await connect({ endpoints: link.address, retry }, PATIENT_CONNECT);
+    await using far = await connect({ endpoints: link.address, retry }, LONG_CONNECT);
     const active = far.group("g", { autoCommit: false });
     const { value: record } = await active[Symbol.asyncIterator]().next();
     if (record === undefined) throw new Error("the group has ended");
@@ -95,11 +95,11 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   });
 
   it("a worker keeps its job while it uploads the results", async ({ expect }) => {
-    await using near = await connect({ endpoints: real.endpoints }, PATIENT_CONNECT);
+    await using near = await connect({ endpoints: real.endpoints }, LONG_CONNECT);
     for (const name of ["jobs", "results"]) await near.logs.create(name);
     await near.log("jobs").producer().append({ value: "job" });
     await using link = await slowLink(real.endpoints[0]);
-    await using far = await connect({ endpoints: link.address, retry }, PATIENT_CONNECT);
+    await using far = await connect({ endpoints: link.address, retry }, LONG_CONNECT);
     const stop = new AbortController();
     const handler = () => {
       stop.abort();
@@ -115,7 +115,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
   it("the client gives up on a node that stops in the middle of an upload", async ({ expect }) => {
     await using cluster = await startFakeCluster(1);
     await using link = await slowLink(cluster.addressOf("n1"));
-    await using client = await connect({ endpoints: link.address, retry: false }, PATIENT_CONNECT);
+    await using client = await connect({ endpoints: link.address, retry: false }, LONG_CONNECT);
     const append = client.producer().append({ value });
     await eventually("the record is on its way", () => link.bytes > 100_000);
     link.isFrozen = true;

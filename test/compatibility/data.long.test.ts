@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { membersOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
@@ -191,7 +191,11 @@ async function recordsOf({ connect, codecs }: Library, address: string) {
   return records;
 }
 
-async function contentsOf(library: Library, cluster: ProcessCluster, address = cluster.endpoints[0]) {
+async function contentsOf(
+  library: Library,
+  cluster: ProcessCluster,
+  address = cluster.endpoints[0],
+) {
   await using client = await library.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   const { producers, groups } = await client.admin.names();
   return {

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/embedding/create-node.ts";
 import { connect } from "../../src/index.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
 import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import { codecs, connect } from "../../src/index.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import { membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt, withCluster } from "../../scripts/support/cluster-commands.ts";
 import { connect } from "../../src/index.ts";
 import { checkExample } from "../support/example-program.ts";

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
-import { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, membersOf } from "../support/cluster-state.ts";
 import { writeNumberedLines } from "../support/real-input.ts";

@@ -1,7 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Coordinator, GROUP_LIMITS, TAKEOVER_MS } from "../../src/kafka/groups/coordinator.ts";
-import type { Answer, GroupEvent, GroupRequest, MemberMetadata } from "../../src/kafka/groups/events.ts";
+import type {
+  Answer,
+  GroupEvent,
+  GroupRequest,
+  MemberMetadata,
+} from "../../src/kafka/groups/events.ts";
 import { bytesOf } from "../../src/kafka/groups/group.ts";
 import "../support/property-settings.ts";
 import { rounds } from "../support/seed.ts";
@@ -72,7 +77,11 @@ class Bench {
   }
 
   /** Sends a request of a member. A leader assigns each member its own id and the generation. */
-  send(type: "sync" | "heartbeat" | "commit" | "leave", { joined }: FetchPartition, group = "g"): FetchPartition {
+  send(
+    type: "sync" | "heartbeat" | "commit" | "leave",
+    { joined }: FetchPartition,
+    group = "g",
+  ): FetchPartition {
     const { generation = -1, memberId = "", members = [] } = joined ?? {};
     const assignments = members.map((one) => ({
       memberId: one.memberId,

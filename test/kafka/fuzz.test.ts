@@ -138,15 +138,15 @@ it("finds the same messages, wherever their bytes are cut", () => {
 
 describe("a node that gets random requests", () => {
   /** The longest wait of a fetch is shorter. A member of a group may wait for longer. */
-  const PATIENCE_MS = 6000;
+  const TIMEOUT_MS = 6000;
 
   /** Sends the bytes on a new connection. Returns the answer, "closed" or "waits". */
-  async function send(cluster: KafkaCluster, nodeId: string, bytes: Buffer, patienceMs: number) {
+  async function send(cluster: KafkaCluster, nodeId: string, bytes: Buffer, timeLimitMs: number) {
     let outcome: Buffer | "closed" | "waits" = "waits";
     const caller = cluster.connect(nodeId);
     const answer = caller.exchange(bytes).catch(() => "closed" as const);
     void answer.then((result) => (outcome = result));
-    await cluster.simulation.runUntil(() => outcome !== "waits", patienceMs);
+    await cluster.simulation.runUntil(() => outcome !== "waits", timeLimitMs);
     caller.hangUp();
     return outcome as Buffer | "closed" | "waits";
   }
@@ -166,7 +166,7 @@ describe("a node that gets random requests", () => {
       await send(cluster, leader, changed, 100);
       if (api === PRODUCE && request.acks === 0) continue;
       const what = `FUZZ_SEED=${SEED}: ${api.name} ${version} ${JSON.stringify(request)}`;
-      const outcome = await send(cluster, leader, bytes, PATIENCE_MS);
+      const outcome = await send(cluster, leader, bytes, TIMEOUT_MS);
       expect(outcome, what).not.toBe("closed");
       if (outcome instanceof Buffer)
         expect(decodeResponse(api, version, outcome).correlationId, what).toBe(round);

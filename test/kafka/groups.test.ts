@@ -17,7 +17,7 @@ import { StoredConsumers } from "../../src/runtime/replica/holds/stored-consumer
 import {
   MAX_KAFKA_POSITIONS,
   NEW_GROUPS_SHARE,
-} from "../../src/runtime/replica/cursors/kafka-room.ts";
+} from "../../src/runtime/replica/cursors/position-quota.ts";
 import { stopsOfGroups } from "../../src/statemachine/cursors.ts";
 import { GroupMember } from "./group-member.ts";
 import { KafkaCluster } from "./kafka-cluster.ts";

@@ -43,8 +43,8 @@ function serviceOf(node: FakeNode, endMs = ANSWER_BY_MS) {
   const replica = new CommandApplier(node, systemScheduler, fail, "s");
   replica.start();
   const leader = new LeaderCalls(node, calls);
-  const patience = new StateWaiter(node, hands.clock, hands.scheduler);
-  const service = new ReplicatedService(node, replica, leader, patience, endMs);
+  const waiter = new StateWaiter(node, hands.clock, hands.scheduler);
+  const service = new ReplicatedService(node, replica, leader, waiter, endMs);
   return { service, hands };
 }
 

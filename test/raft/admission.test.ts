@@ -222,7 +222,7 @@ describe("a node whose disk has lost what it had acknowledged", () => {
   it("continues to follow its leader, and neither votes nor campaigns", () => {
     const solo = new Solo({ log: [1] });
     solo.receive("n2", append(1, "n2", { prev: [1, 1] }));
-    solo.node.step({ type: "disowned" });
+    solo.node.step({ type: "votingRevoked" });
     expect(solo.status.leaderId).toBe("n2");
     solo.nowMs += 1_000;
     solo.node.step({ type: "timedOut" });
@@ -234,7 +234,7 @@ describe("a node whose disk has lost what it had acknowledged", () => {
   it("does not lead any more", () => {
     const solo = new Solo();
     solo.lead("n2");
-    solo.node.step({ type: "disowned" });
+    solo.node.step({ type: "votingRevoked" });
     expect(solo.status).toMatchObject({ role: "follower", leaderId: undefined, currentTerm: 1 });
   });
 

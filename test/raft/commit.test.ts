@@ -95,7 +95,7 @@ describe("a new commitIndex", () => {
     solo.node.step({ type: "restAllowed" });
     solo.receive("n3", appended(1, 1));
     solo.timeOut();
-    solo.node.propose(["a"], { amongMany: true });
+    solo.node.propose(["a"], { manyLogsBusy: true });
     solo.sync();
     solo.nowMs++;
     for (const follower of ["n2", "n3"]) solo.receive(follower, appended(1, 2));

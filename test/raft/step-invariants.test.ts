@@ -90,7 +90,7 @@ const LATE_MATCH = {
   conflict: undefined,
   readRound: 0,
   diskLow: false,
-  handicap: 0,
+  unfitness: 0,
 } as const;
 const PERSISTED: RaftEvent = { type: "hardStatePersisted", hardState: QUIET.durable };
 const REPORTED = { type: "stateChanged", role: "follower", term: one, leaderId: "n2" } as const;

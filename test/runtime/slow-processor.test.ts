@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { EventLoopMonitor } from "../../src/runtime/processor-watch.ts";
+import { EventLoopMonitor } from "../../src/runtime/event-loop-monitor.ts";
 import { SimProcess } from "../../src/sim/cluster/host.ts";
 import { VirtualTime } from "../../src/sim/virtual-time.ts";
 import { LogsCluster } from "./logs/logs-cluster.ts";
@@ -33,22 +33,22 @@ describe("the watch of a node's processor", () => {
       runFor(70);
       pauseFor(20);
     }
-    expect([watch.excusedSince(0), watch.patience, watch.lostMs]).toEqual([0, 1, 0]);
+    expect([watch.lagSince(0), watch.timeoutMultiplier, watch.lostMs]).toEqual([0, 1, 0]);
   });
 
   it("excuses a pause before any of its own timers has run", () => {
     const { watch, pauseFor } = watched();
     pauseFor(5000);
-    expect(watch.excusedSince(0)).toBe(5000 - 125);
+    expect(watch.lagSince(0)).toBe(5000 - 125);
   });
 
   it("is more patient after a pause of any length, up to a limit and for a few seconds", () => {
     const { watch, runFor, pauseFor } = watched();
     pauseFor(600_000);
     runFor(100);
-    expect([watch.patience, watch.isShort]).toEqual([4, false]);
+    expect([watch.timeoutMultiplier, watch.isShort]).toEqual([4, false]);
     runFor(8000);
-    expect(watch.patience).toBe(1);
+    expect(watch.timeoutMultiplier).toBe(1);
   });
 
   it("lets a timeout end even if the node never stops running late", () => {

@@ -3,7 +3,12 @@ import { LogError } from "../../src/common/errors.ts";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { type AccessRules, parseAccess } from "../../src/runtime/config/access-file.ts";
 import { type Right, RIGHT_FORMS, RIGHTS } from "../../src/runtime/config/rights.ts";
-import { AccessControl, type AdminAction, hashOfToken, REQUIRED_RIGHTS } from "../../src/service/access.ts";
+import {
+  AccessControl,
+  type AdminAction,
+  hashOfToken,
+  REQUIRED_RIGHTS,
+} from "../../src/service/access.ts";
 import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { callStream, callUnary } from "../../src/wire/grpc/grpc-channel.ts";

@@ -1,11 +1,14 @@
 import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
-import type { ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect, type MemberStatus } from "../../src/index.ts";
 import type { Copy } from "./cluster-history.ts";
 import { eventually } from "./until.ts";
 
 /** Returns the status of each member, or an empty list if no node answers. */
-export async function membersOf({ endpoints, tls }: ProcessCluster): Promise<readonly MemberStatus[]> {
+export async function membersOf({
+  endpoints,
+  tls,
+}: ProcessCluster): Promise<readonly MemberStatus[]> {
   try {
     await using client = await connect({ endpoints, tls, retry: false });
     return (await client.admin.status({ timeoutMs: 5000 })).members;
@@ -26,7 +29,11 @@ export async function untilSettled(cluster: ProcessCluster): Promise<void> {
 }
 
 /** Returns all records of a log, read from the node's own copy. */
-export async function copyOf(cluster: ProcessCluster, nodeId: string, log = "default"): Promise<Copy> {
+export async function copyOf(
+  cluster: ProcessCluster,
+  nodeId: string,
+  log = "default",
+): Promise<Copy> {
   const where = ["-o", "start", "-e", "-f", "%o %v\\n", "--from-node", nodeId];
   const printed = await balsaAt(cluster, "tail", "--log", log, ...where);
   const lines = printed.split("\n").slice(0, -1);

@@ -29,7 +29,7 @@ export function fakeStatus(node: FakeNode): NodeStatus {
       firstFaulty: undefined,
       repairing: false,
       transferTo: undefined,
-      handicap: 0,
+      unfitness: 0,
       fitter: undefined,
       resting: false,
       electionDeadlineMs: undefined,

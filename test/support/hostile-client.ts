@@ -309,8 +309,8 @@ export class HostileClient {
       call.end();
     });
     write(messages);
-    const patience = setTimeout(() => call.cancel(), UNANSWERED_MS);
-    return over.finally(() => clearTimeout(patience));
+    const timeLimit = setTimeout(() => call.cancel(), UNANSWERED_MS);
+    return over.finally(() => clearTimeout(timeLimit));
   }
 
   /** Most calls carry the identity of a member. The node refuses the others at once. */

@@ -102,5 +102,8 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
     state: (state ?? new LogState()) as LogState,
   };
   const core = { mayDiscard: () => false };
-  return { ...context, unrepaired: new UnrepairedCorruption({ ...context, core, marks, unread: [] }) };
+  return {
+    ...context,
+    unrepaired: new UnrepairedCorruption({ ...context, core, marks, unread: [] }),
+  };
 }

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ProcessCluster, type ProcessClusterOptions } from "../../src/chaos/own-cluster.ts";
-import { configureJoiner } from "../../src/chaos/own-config.ts";
+import { ProcessCluster, type ProcessClusterOptions } from "../../src/chaos/process-cluster.ts";
+import { configureJoiner } from "../../src/chaos/process-config.ts";
 import { type Client, codecs, connect, type MemberStatus } from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { membersOf } from "./cluster-state.ts";

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { releasePorts, reservePorts } from "../../src/chaos/free-ports.ts";
-import { BALSA, ProcessCluster } from "../../src/chaos/own-cluster.ts";
+import { BALSA, ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { portOf } from "../../src/common/address.ts";
 import {
   createTestCluster,

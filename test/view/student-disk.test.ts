@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { DiskStep } from "../../src/common/scene/disk-recording.ts";
 import { pictureOf } from "../../src/sim/disk/directory-picture.ts";
-import { ALL_KEPT, ALL_LOST, type CrashPolicy } from "../../src/sim/disk/fate.ts";
+import { ALL_KEPT, ALL_LOST, type CrashPolicy } from "../../src/sim/disk/write-outcome.ts";
 import type { OperationRecord } from "../../src/sim/disk/operations.ts";
 import { SimDirectory } from "../../src/sim/disk/sim-directory.ts";
 import { SimInode } from "../../src/sim/disk/sim-inode.ts";

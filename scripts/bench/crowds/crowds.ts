@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createConnection } from "node:net";
 import type { Client } from "balsa";
-import type { NodeLayout } from "#dist/chaos/own-config.js";
+import type { NodeLayout } from "#dist/chaos/process-config.js";
 import { MessageSplitter } from "#dist/kafka/message-splitter.js";
 import { decodeResponse, encodeRequest } from "#dist/kafka/protocol/api.js";
 import { FETCH } from "#dist/kafka/protocol/data.js";

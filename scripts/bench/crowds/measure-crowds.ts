@@ -2,7 +2,7 @@ import { setMaxListeners } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type Producer } from "balsa";
-import type { NodeLayout } from "#dist/chaos/own-config.js";
+import type { NodeLayout } from "#dist/chaos/process-config.js";
 import { deferred } from "#dist/common/promises.js";
 import { withCluster } from "../../support/cluster-commands.ts";
 import { cpuTimesUs } from "../cpu-time.ts";

@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { type Client, connect, type Log } from "balsa";
-import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { withCluster } from "../../support/cluster-commands.ts";
 import type { BenchmarkName } from "../benchmarks.ts";
 import type { Figure } from "../figure.ts";

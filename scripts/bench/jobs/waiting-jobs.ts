@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, GiveUp, type Job } from "balsa";
-import type { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { deferred } from "#dist/common/promises.js";
 import { cpuTimesUs } from "../cpu-time.ts";
 import type { Figure } from "../figure.ts";
@@ -54,7 +54,11 @@ export async function measureWaitingJobs(
 }
 
 /** Measures the costs in the most expensive case: an ordered queue with one key per earlier job. */
-async function measureCosts(cluster: ProcessCluster, rounds: number, fails: boolean): Promise<Costs> {
+async function measureCosts(
+  cluster: ProcessCluster,
+  rounds: number,
+  fails: boolean,
+): Promise<Costs> {
   await using client = await connect({ endpoints: cluster.endpoints });
   const producer = client.producer();
   const append = (keys: readonly string[]): Promise<unknown> =>

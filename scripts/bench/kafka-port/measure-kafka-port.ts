@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "balsa";
-import { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { FLUSH_ALWAYS } from "../../real-kafka/broker.ts";
 import { KafkaCluster } from "../../real-kafka/kafka-cluster.ts";

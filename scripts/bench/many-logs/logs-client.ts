@@ -8,7 +8,7 @@ const CREATED_AT_ONCE = 10;
 /**
  * Calls wait this long, so that a slow restart or failover is measured and does not end the run.
  */
-const PATIENCE_MS = 180_000;
+const TIMEOUT_MS = 180_000;
 
 /** The logs that get appends: `logs` of them, from the number `first` on. */
 export interface Spread {
@@ -34,7 +34,7 @@ type OpenLogsClient = (addresses: readonly string[], value: Uint8Array) => Promi
 
 /** Log 0 is the default log. */
 const openBalsa: OpenLogsClient = async (addresses, value) => {
-  const client = await connect({ endpoints: [...addresses], retry: { maxElapsedMs: PATIENCE_MS } });
+  const client = await connect({ endpoints: [...addresses], retry: { maxElapsedMs: TIMEOUT_MS } });
   const nameOf = (log: number): string => (log === 0 ? "default" : `log-${log}`);
   return {
     create: async (log) => log > 0 && client.logs.create(nameOf(log), {}, { ifNotExists: true }),

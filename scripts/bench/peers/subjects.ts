@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
-import { ProcessCluster } from "#dist/chaos/own-cluster.js";
+import { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { repositoryPath } from "../../support/repository-path.ts";
 import { exitOnSignals } from "../child.ts";

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** Retries `open`, because a cluster that has just started may have no leader yet. */
 export async function whenReady<T>(open: () => Promise<T>): Promise<T> {
@@ -8,7 +8,7 @@ export async function whenReady<T>(open: () => Promise<T>): Promise<T> {
     try {
       return await open();
     } catch (error) {
-      if (performance.now() > PATIENCE_MS) throw error;
+      if (performance.now() > TIMEOUT_MS) throw error;
       await sleep(100);
     }
 }

@@ -51,7 +51,7 @@ export const JOURNAL_BUGS: readonly Mutant[] = [
     breaks: "The node starts without the newest entries that it has acknowledged.",
     edits: [
       {
-        file: "storage/journal/survey.ts",
+        file: "storage/journal/slot-scan.ts",
         find: "const beyond = slots.slice(reach);",
         replace: "const beyond = slots.slice(slots.length);",
       },

@@ -10,8 +10,8 @@ export const LASTING_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/transfer.ts",
-        find: "best.follower.handicap < own",
-        replace: "best.follower.handicap < FIT",
+        find: "best.follower.unfitness < own",
+        replace: "best.follower.unfitness < FIT",
       },
     ],
     simulation: { faults: "stays-full" },
@@ -23,8 +23,8 @@ export const LASTING_BUGS: readonly Mutant[] = [
     breaks: "One pause on a busy processor deposes all leaders, and the elections never settle.",
     edits: [
       {
-        file: "runtime/processor-watch.ts",
-        find: "(sinceMs - listenedMs / probe.patience)",
+        file: "runtime/event-loop-monitor.ts",
+        find: "(sinceMs - listenedMs / probe.timeoutMultiplier)",
         replace: "0 * listenedMs",
       },
     ],
@@ -51,7 +51,7 @@ export const LASTING_BUGS: readonly Mutant[] = [
     breaks: "Tails and groups get no further record, and no error.",
     edits: [
       {
-        file: "service/follower-watch.ts",
+        file: "service/follower-monitor.ts",
         find: "lagMs > MAX_TAIL_LAG_MS",
         replace: "lagMs > 1000 * MAX_TAIL_LAG_MS",
       },

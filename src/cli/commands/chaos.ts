@@ -141,7 +141,7 @@ async function runOnOwnCluster(
   toRun: ProgramOptions | undefined,
 ): Promise<KeptResult> {
   const { keepHistory } = await import("../../chaos/history.ts");
-  const { ProcessCluster } = await import("../../chaos/own-cluster.ts");
+  const { ProcessCluster } = await import("../../chaos/process-cluster.ts");
   const { corruptionIn } = await import("../../chaos/report.ts");
   const { runChaos } = await import("../../chaos/run.ts");
   const directory = keptDirectory(keep);

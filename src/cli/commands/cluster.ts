@@ -179,11 +179,11 @@ function reasonIn(log: string): string {
   return reasons.join("\n") || lines.at(-1) || "the supervisor ended at once";
 }
 
-const LEADER_PATIENCE_MS = 60_000;
+const LEADER_TIMEOUT_MS = 60_000;
 
 /** @throws Failure if no leader is elected within a minute. The cluster keeps running. */
 async function awaitLeader(directory: string, signal: AbortSignal): Promise<string | null> {
-  const endMs = performance.now() + LEADER_PATIENCE_MS;
+  const endMs = performance.now() + LEADER_TIMEOUT_MS;
   while (!signal.aborted) {
     const file = readClusterFile(clusterFilePath(directory));
     try {
@@ -205,7 +205,7 @@ async function awaitLeader(directory: string, signal: AbortSignal): Promise<stri
   return null;
 }
 
-const DOWN_PATIENCE_MS = 30_000;
+const DOWN_TIMEOUT_MS = 30_000;
 
 export const down = defineCommand({
   flags: procfileFlag,
@@ -225,7 +225,7 @@ export const down = defineCommand({
     else {
       using _notice = sayWhileWaiting(() => "the nodes are stopping");
       await askSupervisor(found.file, { verb: "down", nodes: [] });
-      if (!(await untilExited([supervisor], DOWN_PATIENCE_MS)))
+      if (!(await untilExited([supervisor], DOWN_TIMEOUT_MS)))
         throw new Failure(
           EXIT.timeout,
           "TIMEOUT",

@@ -19,7 +19,7 @@ import { defineCommand, integer } from "../command.ts";
 import { logIdAt, pathOfLog, warnIfIncomplete } from "../directories/directory-logs.ts";
 import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../directories/hexdump.ts";
-import { BufferedOutput } from "../output/gathered-output.ts";
+import { BufferedOutput } from "../output/buffered-output.ts";
 import { logFlag } from "../arguments/log-flag.ts";
 import type { OutputFormat } from "../output/output.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";

@@ -75,7 +75,9 @@ const PARTITIONS: Column<NonEmptyArray<ListedGroup>> = {
   value: (row) => row.length,
 };
 
-function columnsFor(rows: readonly NonEmptyArray<ListedGroup>[]): readonly Column<NonEmptyArray<ListedGroup>>[] {
+function columnsFor(
+  rows: readonly NonEmptyArray<ListedGroup>[],
+): readonly Column<NonEmptyArray<ListedGroup>>[] {
   const columns = [
     ...COLUMNS,
     ...(rows.some(([{ source }]) => source !== undefined) ? [SOURCE] : []),

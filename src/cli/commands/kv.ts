@@ -3,7 +3,7 @@ import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
-import { BufferedOutput } from "../output/gathered-output.ts";
+import { BufferedOutput } from "../output/buffered-output.ts";
 import { type OutputFormat, printObject, write } from "../output/output.ts";
 import { offsetOrTime, parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";

@@ -206,11 +206,11 @@ async function realNodes(procfile: string): Promise<LessonNodes> {
 
 const LOOK_EVERY_MS = 50;
 const SHORT_MS = 500;
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 
 /** Waits until all nodes run and are up to date, because every lesson starts from that state. */
 async function untilLevel(nodes: LessonNodes): Promise<void> {
-  const hintMs = performance.now() + PATIENCE_MS;
+  const hintMs = performance.now() + TIMEOUT_MS;
   let isTold = false;
   while (!new Moment(nodes.history, nodes.nowMs).isLevel) {
     await nodes.goOn();

@@ -19,7 +19,10 @@ export const pause = defineCommand({
   examples: [["queue pause send", "while the mail server is down"]],
   async run(args) {
     await withLog(args, ({ admin }) => admin.pauseQueue(args.queue));
-    const undo = withLogFlag(`\`balsa queue resume ${nameInCommand(args.queue)}\``, chosenLog(args));
+    const undo = withLogFlag(
+      `\`balsa queue resume ${nameInCommand(args.queue)}\``,
+      chosenLog(args),
+    );
     const text = `paused the queue ${printable(args.queue)}: no further job starts until ${undo}`;
     await printObject(args.writeOut, { queue: args.queue, paused: true }, text);
   },

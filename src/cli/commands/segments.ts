@@ -162,7 +162,8 @@ export const info = defineCommand({
 function describe(where: string, segment: SegmentView): string {
   const { file, state, baseOffset, nextOffset, firstIndex, lastIndex, bytes } = segment;
   const { records, reason, explanation, keyIds = [], storedBytes, goesAt } = segment;
-  const held = records === undefined ? "some are compacted away" : `${formatCount(records)} records`;
+  const held =
+    records === undefined ? "some are compacted away" : `${formatCount(records)} records`;
   const offsets = nextOffset === baseOffset ? "none" : `${baseOffset} to ${nextOffset - 1}`;
   const rows: [string, string][] = [
     ["file", `${file} of ${where}`],

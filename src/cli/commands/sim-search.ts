@@ -45,7 +45,7 @@ export const search = defineCommand({
     const { seeds, firstSeed, budget, workers = availableParallelism(), writeOut } = args;
     const options = await runOptions(args, firstSeed);
     const { addUp, EMPTY_SUMMARY, neverReached } = await import("../../sim/campaign/summary.ts");
-    const { faultCountTable } = await import("../../sim/campaign/strikes.ts");
+    const { faultCountTable } = await import("../../sim/campaign/fault-counts.ts");
     let endMs = performance.now() + budget;
     process.once("SIGINT", () => {
       endMs = 0;

@@ -196,7 +196,10 @@ function ofManifest(manifest: Manifest): Contents {
     ["up to entry", String(index)],
     ["next offset", String(nextOffset)],
     ["no duplicates", `before offset ${cleanTo}`],
-    ["holds", `${formatCount(records)} of ${formatCount(nextOffset)} offsets, ${sizeText(bytesOf(files))}`],
+    [
+      "holds",
+      `${formatCount(records)} of ${formatCount(nextOffset)} offsets, ${sizeText(bytesOf(files))}`,
+    ],
   ];
   for (const file of files) {
     const offsets = `offsets ${file.baseOffset} to ${file.nextOffset - 1}`;

@@ -5,7 +5,7 @@ import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { EXIT, invalidValue } from "../failure.ts";
-import { BufferedOutput } from "../output/gathered-output.ts";
+import { BufferedOutput } from "../output/buffered-output.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { parseTemplate } from "../records/record-text.ts";

@@ -1,5 +1,5 @@
 import type { Client } from "../../client/index.ts";
-import type { UsageWarnings } from "../../client/mistakes.ts";
+import type { UsageWarnings } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";

@@ -137,7 +137,7 @@ export async function askEveryLog(
 /**
  * A command waits only this long for a majority, because diagnostic commands must work without one.
  */
-const MAJORITY_PATIENCE_MS = 1500;
+const MAJORITY_TIMEOUT_MS = 1500;
 
 /**
  * Returns the first answer that a majority confirms. Without a majority, returns the first answer
@@ -183,7 +183,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);
   if (wanted === "linearizable") return askAll("CONSISTENCY_LINEARIZABLE", timeout);
   try {
-    return await askAll("CONSISTENCY_LINEARIZABLE", Math.min(timeout, MAJORITY_PATIENCE_MS));
+    return await askAll("CONSISTENCY_LINEARIZABLE", Math.min(timeout, MAJORITY_TIMEOUT_MS));
   } catch (thrown) {
     if (isAnswer(thrown)) throw thrown;
     return askAll("CONSISTENCY_LOCAL", timeout);

@@ -23,7 +23,7 @@ import { type LogCommandArguments, withLog } from "./cluster-logs.ts";
 import { askAllReaders } from "./log-readers.ts";
 
 /** How long a command about a named log waits for the default log. */
-const PATIENCE_MS = 2000;
+const TIMEOUT_MS = 2000;
 
 export type ListedGroup = ConsumerGroup & { readonly kafka?: true };
 
@@ -49,7 +49,7 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
     if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka)))
       return { groups, notes: [] };
     const gaps: string[] = [];
-    const logs = await client.logs.list({ timeoutMs: PATIENCE_MS }).catch((thrown: unknown) => {
+    const logs = await client.logs.list({ timeoutMs: TIMEOUT_MS }).catch((thrown: unknown) => {
       gaps.push(`further partitions may be left out: ${LogError.from(thrown).message}`);
       return [];
     });
@@ -140,7 +140,7 @@ export function joinedPosition(all: NonEmptyArray<ListedGroup>): ListedGroup {
 /** A named log can be used without the default log, and without a right to it. */
 async function kafkaReaders(log: string, client: Client): Promise<readonly ConsumerGroup[]> {
   try {
-    const { kafkaGroups } = await client.admin.names({ timeoutMs: PATIENCE_MS });
+    const { kafkaGroups } = await client.admin.names({ timeoutMs: TIMEOUT_MS });
     return kafkaGroups.filter((group) => reads(group, log));
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
@@ -152,7 +152,7 @@ async function kafkaReaders(log: string, client: Client): Promise<readonly Consu
 
 /** Whether a Kafka group is known to have this name. The answer serves only as a hint. */
 export async function isKafkaGroup(client: Client, group: string): Promise<boolean> {
-  const names = await client.admin.names({ timeoutMs: PATIENCE_MS }).catch(() => undefined);
+  const names = await client.admin.names({ timeoutMs: TIMEOUT_MS }).catch(() => undefined);
   return names?.kafkaGroups.some(({ name }) => name === group) === true;
 }
 

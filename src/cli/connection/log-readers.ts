@@ -9,7 +9,7 @@ import { say } from "../output/terminal.ts";
 import type { ClusterArguments } from "./cluster-client.ts";
 import { resolveEndpoints } from "./endpoints.ts";
 
-const PATIENCE_MS = 2000;
+const TIMEOUT_MS = 2000;
 const LOGS_AT_ONCE = 16;
 const LOGS_SHOWN = 5;
 
@@ -64,7 +64,9 @@ export async function mentionOtherLogs(
   const names = joinNames([...logs.slice(0, LOGS_SHOWN), ...more]);
   const others = logs.length === 1 ? `the log ${names} has` : `the logs ${names} have`;
   const command = kind === "queue" ? "`balsa queue list`" : "`balsa group list`";
-  say(`balsa: the log ${here} has no ${kind}s, but ${others} some: ${withLogFlag(command, logs[0])}`);
+  say(
+    `balsa: the log ${here} has no ${kind}s, but ${others} some: ${withLogFlag(command, logs[0])}`,
+  );
 }
 
 /**
@@ -79,7 +81,7 @@ export async function askAllReaders(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const { ListLogs, Names, Queues } = logService();
-  const timeoutMs = Math.min(timeout, PATIENCE_MS);
+  const timeoutMs = Math.min(timeout, TIMEOUT_MS);
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
   const lists = resolveEndpoints(endpoints).map(async (address) => {
     const { logs } = await callNode(

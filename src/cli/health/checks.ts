@@ -1,5 +1,5 @@
 import { isFailure, shortFailure } from "../../common/connection-failures.ts";
-import { listed } from "../../common/event-text.ts";
+import { joinNames } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
@@ -18,7 +18,13 @@ import {
   warning,
 } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
-import { isDown, lagsOf, observe, type ClusterObservation, stoppingCorruptions } from "./observed.ts";
+import {
+  isDown,
+  lagsOf,
+  observe,
+  type ClusterObservation,
+  stoppingCorruptions,
+} from "./observed.ts";
 import { diskFindings } from "./disks.ts";
 import { checkKafkaPorts } from "./kafka-ports.ts";
 import { checkGroups } from "./groups.ts";
@@ -211,7 +217,10 @@ function renewal(nodeId: string): string {
 }
 
 /** Reports a node that leads although it lacks a committed change of members. */
-function leadsBeside(node: WireNodeStatus, nodes: ClusterObservation["nodes"]): Finding | undefined {
+function leadsBeside(
+  node: WireNodeStatus,
+  nodes: ClusterObservation["nodes"],
+): Finding | undefined {
   const { nodeId, role } = node;
   const witness = nodes.find((other) => isSuperseded(node, other));
   if (role !== "leader" || witness === undefined) return undefined;

@@ -96,7 +96,10 @@ export async function observe(args: Asking): Promise<ClusterObservation> {
   return args.connection.sharing(() => observeLogs(nodes, args));
 }
 
-async function observeLogs(nodes: ClusterObservation["nodes"], args: Asking): Promise<ClusterObservation> {
+async function observeLogs(
+  nodes: ClusterObservation["nodes"],
+  args: Asking,
+): Promise<ClusterObservation> {
   const [metrics, ofDefault, { logs, unseen }] = await Promise.all([
     askMetrics(nodes, args),
     askLeader(nodes, undefined, args),
@@ -126,7 +129,10 @@ async function observeLogs(nodes: ClusterObservation["nodes"], args: Asking): Pr
  * Adds log names to the nodes' problem reports. When a problem mentions another log, the node gives
  * only that log's id, because some callers have no right to see the name.
  */
-function withLogNames(nodes: ClusterObservation["nodes"], logs: readonly LogOnNodes[]): ClusterObservation["nodes"] {
+function withLogNames(
+  nodes: ClusterObservation["nodes"],
+  logs: readonly LogOnNodes[],
+): ClusterObservation["nodes"] {
   const named = (what: string): string =>
     logs.reduce((text, { id, name }) => text.replaceAll(id, `${id} (${name})`), what);
   return nodes.map((node) => ({

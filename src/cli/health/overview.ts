@@ -30,7 +30,10 @@ export interface PreviousEnds {
 
 type Verdict = Pick<Row, "level" | "what">;
 
-export function overviewOf(cluster: ClusterObservation, earlier?: PreviousEnds): Omit<Overview, "ageMs"> {
+export function overviewOf(
+  cluster: ClusterObservation,
+  earlier?: PreviousEnds,
+): Omit<Overview, "ageMs"> {
   const logs = logsOf(cluster);
   const groups = logs.flatMap(groupRows).toSorted(byAttention);
   const queues = logs.flatMap(queueRows).toSorted(byAttention);

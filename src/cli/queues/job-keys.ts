@@ -4,7 +4,7 @@ import type { Log, OpenJob } from "../../client/index.ts";
 const KEY_BYTES = 100;
 /** Each key costs a read, so only the first jobs get theirs, and only if the nodes are quick. */
 const MAX_READS = 20;
-const PATIENCE_MS = 2000;
+const TIMEOUT_MS = 2000;
 
 /**
  * Reads the keys that the leader has not sent, by offset. The leader has keys only while workers
@@ -17,7 +17,7 @@ export async function readKeys(
   const keys = new Map<number, Uint8Array>();
   const read = async ({ offset }: OpenJob): Promise<void> => {
     // Node 20 warns of a leak if more than ten reads share a signal.
-    const signal = AbortSignal.timeout(PATIENCE_MS);
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
     const range = { from: { offset }, to: offset + 1 };
     for await (const { key } of source.tail({ ...range, consistency: "local", signal }))
       if (key !== null) keys.set(offset, Buffer.from(key).subarray(0, KEY_BYTES));

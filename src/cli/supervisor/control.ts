@@ -93,7 +93,7 @@ type Reply =
 
 /** Requests are limited, because every user of this machine can connect. */
 const MAX_REQUEST_BYTES = 64 << 10;
-const REQUEST_PATIENCE_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 /** After so long without an answer, a command checks whether the supervisor still exists. */
 const SILENCE_MS = 1_000;
 
@@ -108,7 +108,7 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on("close", () => sockets.delete(socket)).on("error", () => socket.destroy());
-    socket.setTimeout(REQUEST_PATIENCE_MS, () => socket.destroy());
+    socket.setTimeout(REQUEST_TIMEOUT_MS, () => socket.destroy());
     socket.on("data", () => {
       if (socket.bytesRead > MAX_REQUEST_BYTES) socket.destroy();
     });

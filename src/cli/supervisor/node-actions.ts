@@ -18,10 +18,10 @@ import type { FaultTools, ManagedNode } from "./managed-node.ts";
 import { whyMembersChange } from "./member-changes.ts";
 import type { StatePrinter } from "./messages.ts";
 
-const LEADER_PATIENCE_MS = 10_000;
+const LEADER_TIMEOUT_MS = 10_000;
 
 /** How long `restart` waits for a node to serve clients. */
-const SERVING_PATIENCE_MS = 30_000;
+const SERVING_TIMEOUT_MS = 30_000;
 const POLL_MS = 50;
 /**
  * Changes of members are polled less often, because that asks all logs and a change takes seconds.
@@ -29,7 +29,7 @@ const POLL_MS = 50;
 const CHANGE_POLL_MS = 500;
 export const POLL_TIMEOUT_MS = 2_000;
 /** How long a rolling restart waits for a node that fetches what it missed. */
-const CATCH_UP_PATIENCE_MS = 300_000;
+const CATCH_UP_TIMEOUT_MS = 300_000;
 /** How often a rolling restart says what it is waiting for. */
 const REMIND_EVERY_MS = 5_000;
 
@@ -299,7 +299,7 @@ export class NodeActions {
     const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
     const { name, spec } = awaited;
-    const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
+    const deadline = Date.now() + CATCH_UP_TIMEOUT_MS;
     /** For each log, what was committed when its leader first answered. */
     const wanted = new Map<string, number>();
     const hasCaughtUp = ({ id, nodes }: Pick<LogOnNodes, "id" | "nodes">): boolean => {
@@ -337,7 +337,7 @@ export class NodeActions {
   async #untilItMayStop(next: ManagedNode, requester: Requester): Promise<void> {
     const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
-    const deadline = Date.now() + CATCH_UP_PATIENCE_MS;
+    const deadline = Date.now() + CATCH_UP_TIMEOUT_MS;
     let why: string | undefined;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();
@@ -361,7 +361,7 @@ export class NodeActions {
    * once.
    */
   async #untilItServes(node: ManagedNode): Promise<void> {
-    const deadline = Date.now() + SERVING_PATIENCE_MS;
+    const deadline = Date.now() + SERVING_TIMEOUT_MS;
     while (node.isUp && !this.#supervisor.isStopping() && Date.now() < deadline) {
       if ((await connectError(node.spec.listenClient)) === undefined) return;
       await sleep(POLL_MS);
@@ -421,7 +421,7 @@ export class NodeActions {
   resolve(log: string): ReturnType<typeof askLog> {
     const { connection } = this.#supervisor;
     const endpoints = this.#supervisor.endpoints().join(",");
-    return askLog({ connection, endpoints, timeout: LEADER_PATIENCE_MS }, log);
+    return askLog({ connection, endpoints, timeout: LEADER_TIMEOUT_MS }, log);
   }
 
   /**
@@ -429,7 +429,7 @@ export class NodeActions {
    */
   async leader(log?: string): Promise<Leader> {
     const logId = log === undefined ? undefined : (await this.resolve(log)).id;
-    const deadline = Date.now() + LEADER_PATIENCE_MS;
+    const deadline = Date.now() + LEADER_TIMEOUT_MS;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
       const leader = await (logId === undefined ? this.#defaultLeader() : this.#askLeader(logId));
       if (leader !== undefined) return leader;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ProcessIdentity, verdictOn } from "../../storage/node-process-identity.ts";
 
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const POLL_MS = 50;
 
 /** Sends a signal to the process group of `pid`, which may have ended. */
@@ -23,12 +23,12 @@ export async function liveProcesses(
   return processes.filter((_, at) => verdicts[at] !== "gone");
 }
 
-/** Waits for at most `patienceMs`; returns whether all processes have ended. */
+/** Waits for at most `timeLimitMs`; returns whether all processes have ended. */
 export async function untilExited(
   processes: readonly ProcessIdentity[],
-  patienceMs: number,
+  timeLimitMs: number,
 ): Promise<boolean> {
-  const endMs = performance.now() + patienceMs;
+  const endMs = performance.now() + timeLimitMs;
   while ((await liveProcesses(processes)).length > 0) {
     if (performance.now() > endMs) return false;
     await sleep(POLL_MS);
@@ -44,8 +44,8 @@ export async function untilExited(
 export async function stopOrphans(
   orphans: readonly ProcessIdentity[],
 ): Promise<readonly ProcessIdentity[]> {
-  await untilExited(await signalProven(orphans, ["SIGTERM", "SIGCONT"]), PATIENCE_MS);
-  await untilExited(await signalProven(orphans, ["SIGKILL"]), PATIENCE_MS);
+  await untilExited(await signalProven(orphans, ["SIGTERM", "SIGCONT"]), TIMEOUT_MS);
+  await untilExited(await signalProven(orphans, ["SIGKILL"]), TIMEOUT_MS);
   return liveProcesses(orphans);
 }
 

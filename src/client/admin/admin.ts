@@ -13,7 +13,7 @@ import {
   type OfTopic,
   warnOfFurtherPartitions,
 } from "../topics/further-partitions.ts";
-import type { Names as NamesOf, Signatures } from "../mistakes.ts";
+import type { Names as NamesOf, Signatures } from "../usage-warnings.ts";
 import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "../queues/queue-admin.ts";
 import { type From, FROM_NAMES } from "../reading/read-options.ts";
 import {

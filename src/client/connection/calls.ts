@@ -9,7 +9,7 @@ import type { AppendSpan } from "../../wire/tracing.ts";
 import { shownOption } from "../producer/append-arguments.ts";
 import type { TimeLimit } from "../producer/backlog.ts";
 import { refuseDryRun, refuseOtherLog } from "../log-option.ts";
-import type { UsageWarnings, Names } from "../mistakes.ts";
+import type { UsageWarnings, Names } from "../usage-warnings.ts";
 import type { ReadWindow } from "../reading/read-window.ts";
 import { isFinal, Retries, type RetryContext } from "./retries.ts";
 
@@ -85,7 +85,7 @@ export function callRetries(
   options: CallOptions | null,
 ): Retries {
   return new Retries(context, target, {
-    patienceMs: options?.timeoutMs ?? context.policy.maxElapsedMs,
+    timeLimitMs: options?.timeoutMs ?? context.policy.maxElapsedMs,
   });
 }
 

@@ -43,7 +43,10 @@ async function ask(
  * Asks all nodes whether they lead the log, and sends later reads to the leader. Returns whether a
  * leader was found.
  */
-export async function switchToLeader(context: ClientContext, signal: AbortSignal): Promise<boolean> {
+export async function switchToLeader(
+  context: ClientContext,
+  signal: AbortSignal,
+): Promise<boolean> {
   const addresses = [...context.endpoints.addresses];
   const answers = await Promise.all(addresses.map((one) => ask(context, one, signal)));
   const newest = Math.max(...answers.map((answer) => answer?.term ?? 0));

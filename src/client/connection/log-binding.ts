@@ -13,7 +13,7 @@ import type { ClusterBinding } from "./binding.ts";
 /** The client gives up on a node that does not resolve a name in this time: it may be paused. */
 const RESOLVE_TIMEOUT_MS = 3000;
 /** How long a caller that accepts a local answer waits for a majority first. */
-const MAJORITY_PATIENCE_MS = 500;
+const MAJORITY_TIMEOUT_MS = 500;
 
 /**
  * Binds calls to one log of the cluster. The first call resolves the name to an id, which never
@@ -114,7 +114,7 @@ export class LogBinding {
       this.resolved(id, partitions);
     };
     try {
-      await ask("CONSISTENCY_LINEARIZABLE", isLocal ? MAJORITY_PATIENCE_MS : RESOLVE_TIMEOUT_MS);
+      await ask("CONSISTENCY_LINEARIZABLE", isLocal ? MAJORITY_TIMEOUT_MS : RESOLVE_TIMEOUT_MS);
     } catch (thrown) {
       const error = LogError.from(thrown);
       if (!error.retryable && error.code !== "TIMEOUT") throw thrown;

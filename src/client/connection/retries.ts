@@ -119,7 +119,11 @@ export function isTransient({ code }: LogError): boolean {
  * Returns the error to throw when a caller stops waiting. If the wait ended by a timeout, this is
  * the last failure, if there was one, because that failure explains more than the timeout does.
  */
-export function abandonedCallError(end: LogError, last: LogError | undefined, elapsedMs?: number): LogError {
+export function abandonedCallError(
+  end: LogError,
+  last: LogError | undefined,
+  elapsedMs?: number,
+): LogError {
   if (end.code !== "TIMEOUT" || last === undefined) return end;
   const when = elapsedMs === undefined ? `: ${end.message}` : ` after ${Math.round(elapsedMs)} ms`;
   return copyError(last, { message: `${last.message} (gave up${when})`, outcome: "failed" });
@@ -145,7 +149,7 @@ interface RetryLimits {
    * The retries end after failing for this long. If it is not set, only the caller's signal ends
    * them.
    */
-  readonly patienceMs?: number;
+  readonly timeLimitMs?: number;
   /** The longest pause between attempts, even if a node's `retryAfterMs` asks for more. */
   readonly maxPauseMs?: number;
 }
@@ -197,7 +201,7 @@ export class Retries {
    * failure.
    */
   #sinceMs: number | undefined;
-  /** The time from which the retries' time limit (`patienceMs`) counts. */
+  /** The time from which the retries' time limit (`timeLimitMs`) counts. */
   #waitsSinceMs: number | undefined;
   #last: LogError | undefined;
   /** True if the last error named another leader, which is tried without a pause. */
@@ -271,9 +275,13 @@ export class Retries {
     if (!explainsLess) this.#last = error;
     if (!policy.enabled || isFinal(error)) return error;
     if (isHopeless) return this.#last;
-    if (this.#patienceLeftMs > 0) return undefined;
+    if (this.#timeLeftMs > 0) return undefined;
     const waitedMs = nowMs - this.#waitsSinceMs;
-    return abandonedCallError(new LogError("TIMEOUT", "no node serves the call"), this.#last, waitedMs);
+    return abandonedCallError(
+      new LogError("TIMEOUT", "no node serves the call"),
+      this.#last,
+      waitedMs,
+    );
   }
 
   /** Waits until it is time to retry after this error, or the signal aborts. Never rejects. */
@@ -302,7 +310,7 @@ export class Retries {
       Math.max(MIN_BUDGET_WAIT_MS, elapsedMs),
       MAX_BUDGET_WAIT_MS,
       maxPauseMs - pauseMs,
-      Math.max(0, this.#patienceLeftMs),
+      Math.max(0, this.#timeLeftMs),
     );
     await retryBudget.turn({ log: binding.name, isLasting, maxWaitMs }, signal);
   }
@@ -320,7 +328,7 @@ export class Retries {
    * Forgets all failures and resets the backoff. It is called after a node has served a request.
    */
   reset(): void {
-    this.renewPatience();
+    this.restartTimeLimit();
     this.#sinceMs = undefined;
     this.#backoff.reset();
     this.#isRedirected = false;
@@ -334,24 +342,24 @@ export class Retries {
    * Restarts the time limit of the retries, but keeps the backoff. It is meant for a stream that
    * was opened successfully but broke soon afterwards.
    */
-  renewPatience(): void {
+  restartTimeLimit(): void {
     this.#waitsSinceMs = undefined;
   }
 
   /** Sets how long the retries may go on failing. The time counts from the next failure. */
-  setPatience(patienceMs: number): void {
-    this.#limits = { ...this.#limits, patienceMs };
-    this.renewPatience();
+  setTimeLimit(timeLimitMs: number): void {
+    this.#limits = { ...this.#limits, timeLimitMs };
+    this.restartTimeLimit();
   }
 
   get #elapsedMs(): number {
     return this.#sinceMs === undefined ? 0 : this.#context.clock.nowMs() - this.#sinceMs;
   }
 
-  get #patienceLeftMs(): number {
+  get #timeLeftMs(): number {
     const nowMs = this.#context.clock.nowMs();
-    const { patienceMs = Number.POSITIVE_INFINITY } = this.#limits;
-    return patienceMs - (nowMs - (this.#waitsSinceMs ?? nowMs));
+    const { timeLimitMs = Number.POSITIVE_INFINITY } = this.#limits;
+    return timeLimitMs - (nowMs - (this.#waitsSinceMs ?? nowMs));
   }
 
   /**

@@ -73,7 +73,7 @@ export class GroupMember {
   /** Opens streams until the member leaves or fails permanently. Never rejects. */
   async #run(left: AbortSignal): Promise<void> {
     const { binding, clock, closing, policy } = this.#context;
-    const retries = new Retries(this.#context, "leader", { patienceMs: policy.maxElapsedMs });
+    const retries = new Retries(this.#context, "leader", { timeLimitMs: policy.maxElapsedMs });
     while (!left.aborted) {
       const { address } = retries;
       const startedMs = clock.nowMs();

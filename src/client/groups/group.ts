@@ -31,9 +31,9 @@ import {
   type Span,
   spanOf,
   type ActivePeriod,
-} from "./group-turn.ts";
+} from "./active-period.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
-import type { UsageWarnings, Names } from "../mistakes.ts";
+import type { UsageWarnings, Names } from "../usage-warnings.ts";
 import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
 import { TailIterator } from "../reading/tail.ts";
 import {

@@ -4,7 +4,7 @@ import { type Deferred, deferred } from "../../common/promises.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import { shownOption } from "./append-arguments.ts";
 import type { AppendExpectation } from "./conditions.ts";
-import type { Names } from "../mistakes.ts";
+import type { Names } from "../usage-warnings.ts";
 import type { Codec } from "../record.ts";
 
 /** The acknowledgement that a record is synced to disk on a majority of the nodes. */
@@ -99,7 +99,7 @@ export interface PendingAppend {
   /**
    * True if the caller set no timeout. The deadline then moves while a slow link carries appends.
    */
-  readonly isPatient?: boolean;
+  readonly hasDefaultTimeout?: boolean;
   /** The sequence of the first record, if the program numbers its records. */
   readonly sequence: number | undefined;
   /** The condition of the append. An append with a condition gets a batch of its own. */

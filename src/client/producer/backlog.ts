@@ -49,7 +49,7 @@ export class Backlog {
    * Undefined unless the cluster is overloaded, which means that answering the backlog would take
    * longer than a call's timeout. During an overload, this is that timeout.
    */
-  #patienceMs: number | undefined;
+  #timeLimitMs: number | undefined;
   /**
    * How long the last call with an abort signal took to time out. A signal does not reveal its
    * timeout, so this value is assumed for all calls with a signal.
@@ -103,16 +103,16 @@ export class Backlog {
 
   /** Returns a BACKPRESSURE error if new `work` would time out behind the `queued` work. */
   refusal(work: number, queued: number, limit: TimeLimit): LogError | undefined {
-    const patienceMs = this.#patienceMs;
-    if (patienceMs === undefined) return undefined;
+    const timeLimitMs = this.#timeLimitMs;
+    if (timeLimitMs === undefined) return undefined;
     const nowMs = this.#clock.nowMs();
     const room = this.#rate(nowMs) * WAITING_SHARE;
     const isOver =
-      nowMs - this.#overloadedAtMs > patienceMs || nowMs - this.#answeredMs > OUTAGE_MS;
+      nowMs - this.#overloadedAtMs > timeLimitMs || nowMs - this.#answeredMs > OUTAGE_MS;
     // Stop refusing calls if the overload is over. Also stop if this call would time out even
     // though nothing is queued, because shedding load cannot help then.
-    if (isOver || (queued === 0 && room * patienceMs < work)) {
-      this.#patienceMs = undefined;
+    if (isOver || (queued === 0 && room * timeLimitMs < work)) {
+      this.#timeLimitMs = undefined;
       this.#signalMs = Number.POSITIVE_INFINITY;
       return undefined;
     }
@@ -127,8 +127,8 @@ export class Backlog {
     ));
   }
 
-  #noteOverload(nowMs: number, patienceMs: number): void {
-    this.#patienceMs = patienceMs;
+  #noteOverload(nowMs: number, timeLimitMs: number): void {
+    this.#timeLimitMs = timeLimitMs;
     this.#overloadedAtMs = nowMs;
   }
 

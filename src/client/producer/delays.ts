@@ -12,7 +12,7 @@ import {
 } from "../../wire/records/record-batch.ts";
 import { classOf, invalid, kindOf } from "./append-arguments.ts";
 import { callCluster, type ClientContext } from "../connection/calls.ts";
-import type { Names } from "../mistakes.ts";
+import type { Names } from "../usage-warnings.ts";
 import { isTransient } from "../connection/retries.ts";
 
 /**

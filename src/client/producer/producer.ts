@@ -32,7 +32,7 @@ import {
 } from "./conditions.ts";
 import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "./delays.ts";
 import { refuseOtherLog } from "../log-option.ts";
-import type { Names } from "../mistakes.ts";
+import type { Names } from "../usage-warnings.ts";
 import { ProducerSession } from "./producer-session.ts";
 import { type Appendable, type Codec, encodeInputs, plainValues } from "../record.ts";
 import { abandonedCallError } from "../connection/retries.ts";
@@ -265,7 +265,7 @@ export class LogProducer<V> implements Producer<V> {
       bytes,
       sinceMs,
       deadlineMs: sinceMs + Number(timeoutMs),
-      isPatient: options.timeoutMs === undefined,
+      hasDefaultTimeout: options.timeoutMs === undefined,
       sequence,
       expect,
       isBatch,
@@ -459,11 +459,11 @@ export class LogProducer<V> implements Producer<V> {
     const nowMs = this.#context.clock.nowMs();
     const error = new LogError("TIMEOUT", "no acknowledgement came in the time allowed");
     let next = Number.POSITIVE_INFINITY;
-    const patientMs = nowMs - this.sinceCongested() + this.#context.policy.maxElapsedMs;
+    const extendedMs = nowMs - this.sinceCongested() + this.#context.policy.maxElapsedMs;
     for (const append of this.#buffer.unsettled()) {
-      const { deadlineMs, isPatient } = append;
-      const latestMs = isPatient ? deadlineMs + MAX_EXTENSION_MS : deadlineMs;
-      const dueMs = Math.min(latestMs, Math.max(deadlineMs, patientMs));
+      const { deadlineMs, hasDefaultTimeout } = append;
+      const latestMs = hasDefaultTimeout ? deadlineMs + MAX_EXTENSION_MS : deadlineMs;
+      const dueMs = Math.min(latestMs, Math.max(deadlineMs, extendedMs));
       if (dueMs <= nowMs) this.#giveUp(append, error);
       else next = Math.min(next, dueMs);
     }

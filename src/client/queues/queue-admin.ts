@@ -34,7 +34,7 @@ import {
   openScope,
   unlessAlreadyApplied,
 } from "../connection/calls.ts";
-import { type Names, rejectUnknownOptions, type Signatures } from "../mistakes.ts";
+import { type Names, rejectUnknownOptions, type Signatures } from "../usage-warnings.ts";
 import { checkRange } from "./queue-options.ts";
 import {
   type AskNames,
@@ -167,7 +167,7 @@ type Settings = Omit<ChangeQueueRequest, "queue">;
 type Describe = QueueAdmin["describeQueue"];
 
 /** A list waits only this long for the leader, which may be paused or cut off. */
-const LEADER_PATIENCE_MS = 3000;
+const LEADER_TIMEOUT_MS = 3000;
 
 export function createQueueAdmin(
   context: ClientContext,
@@ -342,7 +342,7 @@ async function askForQueues(
   using scope = openScope(context, options);
   const { signal } = scope;
   const timeoutMs = Math.min(
-    LEADER_PATIENCE_MS,
+    LEADER_TIMEOUT_MS,
     (options.timeoutMs ?? context.policy.maxElapsedMs) / 2,
   );
   const askLeader = (limit: CallOptions): Promise<QueuesResponse | undefined> =>

@@ -9,7 +9,7 @@ import {
 } from "../../common/limits.ts";
 import { invalid, kindOf } from "../producer/append-arguments.ts";
 import type { JobFailure } from "./job.ts";
-import { type AnyNames, type Names, rejectUnknownOptions } from "../mistakes.ts";
+import { type AnyNames, type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";
 import type { Codec } from "../record.ts";
 

@@ -22,7 +22,7 @@ import {
   type ClientContext,
   openScope,
 } from "../connection/calls.ts";
-import { type Names, rejectUnknownOptions } from "../mistakes.ts";
+import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { LogProducer } from "../producer/producer.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "../reading/read-options.ts";
 import { type AppendInput, type LogRecord, readHeaders } from "../record.ts";
@@ -219,7 +219,11 @@ export class Redrive {
   }
 
   /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
-  async *#letters({ context }: DeadLetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
+  async *#letters(
+    { context }: DeadLetterLog,
+    first: number,
+    to: number,
+  ): AsyncGenerator<LogRecord[]> {
     const { signal } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;

@@ -82,7 +82,7 @@ export class Worker<V> {
     // first answer is lost, the worker can reconnect with the same id and keep its jobs.
     this.#settings = { ...settings, newWorkerId: randomInteger(context.random, 1, 2 ** 48) };
     this.#runner = runner;
-    const limits = { patienceMs: context.policy.maxElapsedMs, maxPauseMs: settings.leaseMs / 4 };
+    const limits = { timeLimitMs: context.policy.maxElapsedMs, maxPauseMs: settings.leaseMs / 4 };
     this.#retries = new Retries(context, "leader", limits);
     this.#maxOutageMs = maxOutageMs;
   }
@@ -143,7 +143,7 @@ export class Worker<V> {
   #stop(): void {
     this.#isStopping = true;
     const { maxElapsedMs } = this.#context.policy;
-    if (this.#maxOutageMs > maxElapsedMs) this.#retries.setPatience(maxElapsedMs);
+    if (this.#maxOutageMs > maxElapsedMs) this.#retries.setTimeLimit(maxElapsedMs);
     this.#stream?.stop();
     if (this.#isDone && this.#stream === undefined)
       this.#life.end(new LogError("CLOSED", "the worker is stopped"));
@@ -160,7 +160,9 @@ export class Worker<V> {
     this.#lastWait.signal.addEventListener("abort", () => {
       const message = `the last outcomes were not confirmed in ${policy.maxElapsedMs} ms`;
       const hint = "these jobs may run again; `balsa check` says what is wrong with the cluster";
-      this.#life.end(abandonedCallError(new LogError("TIMEOUT", message, { hint }), this.#lastFailure));
+      this.#life.end(
+        abandonedCallError(new LogError("TIMEOUT", message, { hint }), this.#lastFailure),
+      );
     });
   }
 
@@ -179,7 +181,7 @@ export class Worker<V> {
       if (ended === NEW_SETTINGS) continue;
       const reason = (this.#lastFailure = binding.failed(address, ended));
       if (wasJoined && clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
-      else if (wasJoined) retries.renewPatience();
+      else if (wasJoined) retries.restartTimeLimit();
       // The leader keeps the jobs of a broken stream only briefly, so the worker tries it first.
       const stays = wasJoined && reason.code === "UNAVAILABLE" && reason.leader === undefined;
       const end = retries.failed(stays ? undefined : address, reason);
@@ -238,7 +240,7 @@ export class Worker<V> {
     this.#lastFailure = undefined;
     this.#outage?.end();
     this.#outage = undefined;
-    if (!this.#isStopping) this.#retries.setPatience(this.#maxOutageMs);
+    if (!this.#isStopping) this.#retries.setTimeLimit(this.#maxOutageMs);
     this.#hasOldLeader = !knowsVerdicts;
     if (this.#settings.retryJitterPercent) this.#warnIfLeaderIgnores("adds no jitter to delays");
     for (const { outcome } of this.#held.values()) if (outcome) this.#checkVerdict(outcome);

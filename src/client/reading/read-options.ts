@@ -9,7 +9,7 @@ import {
   type CallOptions,
   type ClientContext,
 } from "../connection/calls.ts";
-import { looksLikeSeconds, type Names, onlyOneOf } from "../mistakes.ts";
+import { looksLikeSeconds, type Names, onlyOneOf } from "../usage-warnings.ts";
 import { type Codec, type LogRecord, readKey } from "../record.ts";
 
 /**

@@ -10,7 +10,7 @@ import type {
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
-import { messageBatches } from "./arrivals.ts";
+import { messageBatches } from "./message-batches.ts";
 import {
   callCluster,
   type CallOptions,
@@ -273,7 +273,7 @@ export class TailIterator<V> implements Tail<V> {
   /** Reads from one stream after another. Each begins where the previous one broke off. */
   async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
     const { clock, policy, readWindow } = this.#context;
-    const retries = new Retries(this.#context, "member", { patienceMs: policy.maxElapsedMs });
+    const retries = new Retries(this.#context, "member", { timeLimitMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();
     // Under overload, the client refuses reads that would time out while they wait, and it assumes
     // that an abort signal is a timeout. `hasSignal: false` turns that assumption off, because a

@@ -15,7 +15,7 @@ import { CONDITION_OPTIONS, type ConditionOptions } from "../producer/conditions
 import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
 import { type OfTopic, warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { LinearizableGets } from "./get-stream.ts";
-import type { Names } from "../mistakes.ts";
+import type { Names } from "../usage-warnings.ts";
 import type { Producer } from "../producer/producer.ts";
 import { type Codec, codecs, decode } from "../record.ts";
 import { type InnerTailOptions, TailIterator } from "./tail.ts";

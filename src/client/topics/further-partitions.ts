@@ -9,7 +9,7 @@ import {
   type ClientContext,
   openScope,
 } from "../connection/calls.ts";
-import type { UsageWarnings } from "../mistakes.ts";
+import type { UsageWarnings } from "../usage-warnings.ts";
 
 /** The result of a call on a topic. The top-level fields are the result for partition 0. */
 export type OfTopic<Result> = Result & {

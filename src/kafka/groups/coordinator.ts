@@ -211,7 +211,12 @@ export class Coordinator {
 }
 
 /** Checks the claim of a request that the group does not serve in the phase `refusedIn`. */
-function hear(nowMs: number, group: Group, claim: MemberIdentity, refusedIn: Group["phase"]): Verdict {
+function hear(
+  nowMs: number,
+  group: Group,
+  claim: MemberIdentity,
+  refusedIn: Group["phase"],
+): Verdict {
   const verdict = group.hear(nowMs, claim);
   return verdict === "NONE" && group.phase === refusedIn ? "REBALANCE_IN_PROGRESS" : verdict;
 }

@@ -44,7 +44,10 @@ export interface Assignment {
 
 /** A request of a client. Each gets exactly one answer, unless it is abandoned. */
 export type GroupRequest =
-  | ({ readonly type: "join"; readonly profile: MemberMetadata } & Pick<MemberIdentity, "group" | "memberId">)
+  | ({ readonly type: "join"; readonly profile: MemberMetadata } & Pick<
+      MemberIdentity,
+      "group" | "memberId"
+    >)
   /** Asks for the member's assignment. The group's leader brings those of all members. */
   | ({
       readonly type: "sync";

@@ -104,7 +104,13 @@ export class Group implements GroupView {
    * Replaces a static member by its restarted instance, and fences the old instance. The group
    * rebalances only if it is not stable, or the old assignments may no longer be valid.
    */
-  replace(nowMs: number, ticket: RequestId, formerId: string, id: string, profile: MemberMetadata): void {
+  replace(
+    nowMs: number,
+    ticket: RequestId,
+    formerId: string,
+    id: string,
+    profile: MemberMetadata,
+  ): void {
     const former = this.members.get(formerId) as Member;
     this.#release(nowMs, former, { verdict: "FENCED_INSTANCE_ID" });
     const member = { ...former, id, profile, bytes: bytesOf(profile), delayedAnswers: 0 };

@@ -18,7 +18,7 @@ import {
   type OFFSET_DELETE,
   type OFFSET_FETCH,
 } from "../protocol/groups.ts";
-import { forgetDeletedTopics, refersToDeletedTopic, rememberTopic } from "./logs-meant.ts";
+import { forgetDeletedTopics, refersToDeletedTopic, rememberTopic } from "./deleted-topics.ts";
 import {
   checkedMember,
   confirmedFailure,

@@ -3,7 +3,7 @@ import zlib from "node:zlib";
 import { Semaphore } from "../../common/semaphore.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { KafkaError } from "../errors.ts";
-import { TimeSlicer } from "../turns.ts";
+import { TimeSlicer } from "../time-slicer.ts";
 import type { Codec } from "./batches.ts";
 import { type Decoding, tooLarge, undecodable } from "./bounded-output.ts";
 import { decodeLz4 } from "./lz4.ts";

@@ -1,5 +1,5 @@
 import { powerLosses } from "../../sim/disk/crash-outcomes.ts";
-import type { CrashPolicy, WriteOutcome } from "../../sim/disk/fate.ts";
+import type { CrashPolicy, WriteOutcome } from "../../sim/disk/write-outcome.ts";
 import type { OperationRecord } from "../../sim/disk/operations.ts";
 import { isFile, type SimDirectory } from "../../sim/disk/sim-directory.ts";
 import { type PendingFileChange, pendingChangesOf } from "../../sim/disk/sim-disk.ts";

@@ -28,7 +28,7 @@ import { configuredSettings, requireFeature, requireFeaturesOf } from "../replic
 import type { Replica } from "../replica/replica.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { logAsLastWord } from "../../common/log-hints.ts";
-import { roundRobinLeader } from "./log-founding.ts";
+import { roundRobinLeader } from "./initial-identity.ts";
 import { askForTopic } from "./wanted-topics.ts";
 
 /** A call of `create` that waits for earlier changes to the cluster's list of logs. */

@@ -142,10 +142,10 @@ export class LogMembers {
     if (next === undefined) return;
     const { core, members, transfer } = replica;
     const down = members.unavailable();
-    const { handicap, peers } = core.status();
+    const { unfitness, peers } = core.status();
     const isAble = (voter: NodeId): boolean =>
       !down.has(voter) &&
-      peers.some((one) => one.peer === voter && mayTakeOver(one.handicap, handicap));
+      peers.some((one) => one.peer === voter && mayTakeOver(one.unfitness, unfitness));
     const successor = members.present().voters.find((v) => next.voters.includes(v) && isAble(v));
     const leaves = !next.voters.includes(this.#defaultLog.nodeId);
     // A leader that must leave hands over first, so that clients do not wait for an election.

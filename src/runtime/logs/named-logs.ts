@@ -27,7 +27,7 @@ import { NodeMetrics } from "../metrics/metrics.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { Tracer } from "../tracer.ts";
 import { ClosedLog, canBecomeNonVoter } from "./closed-log.ts";
-import { initialIdentityOf } from "./log-founding.ts";
+import { initialIdentityOf } from "./initial-identity.ts";
 
 /**
  * The number of logs that are opened at a time. Opening them together saves writes and messages,
@@ -46,7 +46,7 @@ const ANNOUNCE_MS = { afterLast: 250, afterFirst: 5000 };
 const NO_ROOM_RETRY_MS = 1000;
 
 /** How long a node that cannot open a log waits to hear whether that log was deleted. */
-const VERDICT_PATIENCE_MS = 5000;
+const VERDICT_TIMEOUT_MS = 5000;
 const VERDICT_RETRY_MS = 100;
 
 interface OpenLog {
@@ -278,7 +278,7 @@ export class NamedLogs {
       const { gate } = this.#defaultLog.replica().reader;
       gate.pass().then(halt, () => isUndecided() && scheduler.after(VERDICT_RETRY_MS, ask));
     };
-    this.#cancelVerdicts.push(scheduler.after(VERDICT_PATIENCE_MS, halt));
+    this.#cancelVerdicts.push(scheduler.after(VERDICT_TIMEOUT_MS, halt));
     ask();
   }
 

@@ -207,7 +207,7 @@ export class Handshakes {
     schedule.again = false;
     schedule.askedMs = clock.nowMs();
     const sent = this.#validation.handshake(peer);
-    const timeoutMs = schedule.timeout.next() * budgets.processor.patience;
+    const timeoutMs = schedule.timeout.next() * budgets.processor.timeoutMultiplier;
     this.#meet(peer, schedule, sent, timeoutMs)
       .then(async (answer) => {
         schedule.resend = undefined;
@@ -249,10 +249,10 @@ export class Handshakes {
   }
 
   #askAgain(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): void {
-    const { patience } = this.#context.budgets.processor;
+    const { timeoutMultiplier } = this.#context.budgets.processor;
     if (!this.#running) return;
     if (hasNews) this.#askAfter(peer, schedule, HINT_MS);
     else if (this.#marks.isSettled(peer)) this.#askRoutinely(peer, schedule);
-    else this.#askAfter(peer, schedule, patience * schedule.retryDelay.next());
+    else this.#askAfter(peer, schedule, timeoutMultiplier * schedule.retryDelay.next());
   }
 }

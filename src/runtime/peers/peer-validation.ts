@@ -8,7 +8,7 @@ import type { Handshake, PeerIdentity, MembershipStatus } from "../../transport/
 import type { LogContext } from "../context.ts";
 import { DiskMarks, type MarkEvents } from "./disk-marks.ts";
 import { Handshakes } from "./handshakes.ts";
-import { SlowLinkDetector } from "./link-watch.ts";
+import { SlowLinkDetector } from "./slow-link-detector.ts";
 import { versionRefusal } from "./peer-versions.ts";
 
 const BOOT_ID_BYTES = 8;
@@ -77,7 +77,8 @@ export class PeerValidation {
       handshakeNeeded: (peer) => this.handshakes.needed(peer),
     });
     this.handshakes = new Handshakes(context, this, this.marks);
-    this.link = context.defaultLog?.link ?? new SlowLinkDetector(context, (peer) => this.handshake(peer));
+    this.link =
+      context.defaultLog?.link ?? new SlowLinkDetector(context, (peer) => this.handshake(peer));
     context.members.onChange(() => this.#reviewPeers());
   }
 

@@ -15,12 +15,12 @@ interface Batch {
  * appended, synced and committed on this node. A production node has no such object.
  */
 export class AppendMoments {
-  readonly #reach: FailpointHook;
+  readonly #failpoint: FailpointHook;
   #unsynced: Batch[] = [];
   #uncommitted: Batch[] = [];
 
-  constructor(reach: FailpointHook) {
-    this.#reach = reach;
+  constructor(failpoint: FailpointHook) {
+    this.#failpoint = failpoint;
   }
 
   /** Notes new entries of the log. It must be called before they are written or sent. */
@@ -33,20 +33,20 @@ export class AppendMoments {
       this.#unsynced.push({ facts, isOwn });
       if (!isOwn) continue;
       this.#uncommitted.push({ facts, isOwn });
-      this.#reach("append.stamped", facts);
+      this.#failpoint("append.stamped", facts);
     }
   }
 
   /** Must be called before the core learns of the sync. */
   synced(index: LogIndex): void {
     for (const { facts, isOwn } of takeUpTo(this.#unsynced, index))
-      this.#reach(isOwn ? "append.leaderSynced" : "append.followerSynced", facts);
+      this.#failpoint(isOwn ? "append.leaderSynced" : "append.followerSynced", facts);
   }
 
   /** Must be called before the entries are applied, because applying them answers the clients. */
   committed(index: LogIndex): void {
     for (const { facts } of takeUpTo(this.#uncommitted, index))
-      this.#reach("append.committed", facts);
+      this.#failpoint("append.committed", facts);
   }
 
   /**

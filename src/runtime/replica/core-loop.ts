@@ -15,7 +15,7 @@ const STALLED_MS = 10_000;
  * Delays of this node's event loop do not count towards Raft's timeouts. They are reported to the
  * Raft core only once they add up to this much.
  */
-const MIN_EXCUSED_MS = 10;
+const MIN_LAG_MS = 10;
 
 const NO_PAYLOAD: EventPayload = {};
 
@@ -34,7 +34,7 @@ export class CoreLoop implements Core {
    * The total excused time, as last reported to the Raft core. Time is excused when this node runs
    * late, and then does not count towards timeouts. Undefined before the first event.
    */
-  #excusedMs: number | undefined;
+  #lagMs: number | undefined;
 
   constructor(context: LogContext, raft: Raft, rest: Rest) {
     this.#observer = context.observe?.(raft.status());
@@ -55,7 +55,7 @@ export class CoreLoop implements Core {
   get diskStall(): string | undefined {
     const { budgets, clock } = this.#context;
     const nowMs = clock.nowMs();
-    const unknownMs = budgets.processor.excusedUntil(nowMs) - (this.#excusedMs ?? 0);
+    const unknownMs = budgets.processor.lagUntil(nowMs) - (this.#lagMs ?? 0);
     if (!this.#raft.isDiskStalled(nowMs, STALLED_MS + unknownMs)) return undefined;
     return `its disk has finished no write for more than ${STALLED_MS / 1000} seconds`;
   }
@@ -106,12 +106,12 @@ export class CoreLoop implements Core {
    * the core how long this node's event loop has been delayed.
    */
   #catchUp(nowMs: number): void {
-    const excusedMs = this.#context.budgets.processor.excusedUntil(nowMs);
-    const ms = excusedMs - (this.#excusedMs ??= excusedMs);
-    if (!this.#rest.isResting && ms < MIN_EXCUSED_MS) return;
-    this.#excusedMs = excusedMs;
+    const lagMs = this.#context.budgets.processor.lagUntil(nowMs);
+    const ms = lagMs - (this.#lagMs ??= lagMs);
+    if (!this.#rest.isResting && ms < MIN_LAG_MS) return;
+    this.#lagMs = lagMs;
     if (this.#rest.isResting) for (const event of this.#rest.end()) this.#step(nowMs, event);
-    else this.#step(nowMs, { type: "excused", ms });
+    else this.#step(nowMs, { type: "eventLoopLagged", ms });
   }
 
   #drain(): void {

@@ -147,10 +147,10 @@ export class Effects implements Sender {
   }
 
   #trace(effect: EffectOf<"trace">): void {
-    const { core, reach, tracer } = this.#context;
+    const { core, failpoint, tracer } = this.#context;
     tracer.add(effect);
     if (effect.event === "election.won")
-      reach?.("election.won", { term: core.status().currentTerm });
+      failpoint?.("election.won", { term: core.status().currentTerm });
   }
 
   #rest(effect: EffectOf<"rest">): void {
@@ -161,10 +161,10 @@ export class Effects implements Sender {
   }
 
   #persistHardState({ hardState }: EffectOf<"persistHardState">): void {
-    const { core, directory, fail, reach } = this.#context;
+    const { core, directory, fail, failpoint } = this.#context;
     const { currentTerm: term, votedFor } = hardState;
     const persisted = (): void => {
-      if (votedFor !== undefined) reach?.("vote.saved", { term, votedFor });
+      if (votedFor !== undefined) failpoint?.("vote.saved", { term, votedFor });
       core.post({ type: "hardStatePersisted", hardState });
     };
     directory.hardState.update(hardState).then(persisted, fail);

@@ -9,7 +9,7 @@ import { backlogOf, liveCount, type ReadRange } from "../../wire/answers/group-p
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 import type { CursorsApi } from "./cursors/cursors-api.ts";
-import { PositionQuota } from "./cursors/kafka-room.ts";
+import { PositionQuota } from "./cursors/position-quota.ts";
 import type { KeyIndexStatistics } from "./key-index/key-index.ts";
 import type { LogStatus } from "./replica-api.ts";
 
@@ -35,8 +35,8 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): 
   raft("raft_commit_index", "Last entry known to be committed.", (now) => now.commitIndex);
   raft("raft_applied_index", "Last entry applied.", ({ appliedIndex }) => appliedIndex);
   raft("raft_uncommitted_bytes", "Held until a majority has it.", (now) => now.uncommittedBytes);
-  raft("raft_fit", "1 if this node can do all that a leader must.", ({ handicap }) =>
-    handicap === FIT ? 1 : 0,
+  raft("raft_fit", "1 if this node can do all that a leader must.", ({ unfitness }) =>
+    unfitness === FIT ? 1 : 0,
   );
   raft("raft_damaged", "1 while an entry waits for its repair.", (now) => flag(now.firstFaulty));
   const ofPeers = (name: string, help: string, value: (peer: Peer, now: RaftStatus) => number) =>

@@ -108,9 +108,9 @@ export class Leadership {
   }
 
   /** Returns the error for an append that the core has refused because disks are nearly full. */
-  storageFull({ fitter, handicap, nodeId, peers }: RaftStatus): LogError {
+  storageFull({ fitter, unfitness, nodeId, peers }: RaftStatus): LogError {
     const { voters } = this.#members;
-    const isOwn = hasCause(handicap, "lowDisk");
+    const isOwn = hasCause(unfitness, "lowDisk");
     const others = peers.filter(({ diskLow }) => diskLow);
     const full = [...(isOwn ? [nodeId] : []), ...others.map(({ peer }) => peer)].sort();
     const why = isOwn ? `${nodeId} leads this log` : "the other nodes that answer are no majority";

@@ -15,7 +15,7 @@ import { type Problem, problemsOf } from "../problems.ts";
 import { MAX_LAG_ENTRIES } from "../readiness.ts";
 import { memberFacts, termRunsText, type Tracer } from "../tracer.ts";
 import { Cursors } from "./cursors/cursors.ts";
-import { ignoredLag, ignoredRetention } from "./appends/log-beginning.ts";
+import { ignoredLag, ignoredRetention } from "./appends/log-initializer.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
 import { AppendMoments } from "./append-moments.ts";
 import { Applier } from "./applier.ts";
@@ -690,7 +690,7 @@ class LogEvents implements LogListener {
   readonly #context: LogContext;
 
   constructor(context: LogContext) {
-    this.appendMoments = context.reach && new AppendMoments(context.reach);
+    this.appendMoments = context.failpoint && new AppendMoments(context.failpoint);
     this.#context = context;
   }
 
@@ -718,7 +718,7 @@ class LogEvents implements LogListener {
   segmentRolled({ baseOffset: offset, file, firstIndex }: SegmentStatus): void {
     this.#context.tracer.trace("segment.rolled", { file, firstIndex });
     // The creation of a log's first segment is not a roll, so it triggers no failpoint.
-    if (firstIndex > 1) this.#context.reach?.("segment.rolled", { file, offset });
+    if (firstIndex > 1) this.#context.failpoint?.("segment.rolled", { file, offset });
   }
 
   segmentSealed(segment: SegmentStatus): void {

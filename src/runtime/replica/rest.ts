@@ -71,7 +71,7 @@ export class Rest {
     if (!this.isResting || message.type !== "AppendEntriesResult") return false;
     if (message.term !== term || message.conflict !== undefined) return false;
     const { peerDelays, processor } = this.#context.budgets;
-    if (processor.patience === 1 && !peerDelays.isLate(from)) return false;
+    if (processor.timeoutMultiplier === 1 && !peerDelays.isLate(from)) return false;
     const { electionTimeoutMsMin } = this.#context.options;
     const wasAsked = this.#current?.peers.includes(from) === true;
     return wasAsked && processor.leftOf(electionTimeoutMsMin, this.#beganMs) > 0;
@@ -87,7 +87,7 @@ export class Rest {
     const { processor } = this.#context.budgets;
     return peers.map((peer) => {
       const { atMs } = watch.heard(peer);
-      return { type: "heardAtRest", peer, atMs, excusedMs: processor.excusedSince(atMs) };
+      return { type: "heardAtRest", peer, atMs, lagMs: processor.lagSince(atMs) };
     });
   }
 

@@ -34,7 +34,10 @@ export function isMembersDisk(
 }
 
 /** Makes the comparison with the others' marks that the node would make at its start. */
-function whyOldCopy({ disk, disks, survivor }: TrialStart, all: readonly TrialStart[]): string | undefined {
+function whyOldCopy(
+  { disk, disks, survivor }: TrialStart,
+  all: readonly TrialStart[],
+): string | undefined {
   for (const witness of all) {
     const { nodeId, path } = witness.survivor;
     const mark = witness.disks?.marks.get(survivor.nodeId);
@@ -47,7 +50,10 @@ function whyOldCopy({ disk, disks, survivor }: TrialStart, all: readonly TrialSt
 }
 
 /** Whether the copy has an entry that `best` would have too if both had the same history. */
-export async function hasOtherHistory({ history }: TrialStart, best: WriteAheadLog): Promise<boolean> {
+export async function hasOtherHistory(
+  { history }: TrialStart,
+  best: WriteAheadLog,
+): Promise<boolean> {
   if (history === undefined) return false;
   const { committed, last } = history;
   const terms = best.terms();

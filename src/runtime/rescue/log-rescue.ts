@@ -6,7 +6,12 @@ import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
 import type { Voter } from "../../storage/types.ts";
 import { finishCut } from "./cut.ts";
 import { hasOtherHistory, isMembersDisk } from "./evidence.ts";
-import { cutWarnings, type RescuedRecords, rescuedRecordsOf, rangeText } from "./holdings.ts";
+import {
+  cutWarnings,
+  type RescuedRecords,
+  rescuedRecordsOf,
+  rangeText,
+} from "./rescued-records.ts";
 import {
   type LogPlace,
   flushJournalEntries,
@@ -22,7 +27,13 @@ import {
   requireCompactedLog,
   type RescuedLog,
 } from "./renew-log.ts";
-import { ranked, type Survivor, type TrialStart, type UsableSurvivor, rankingReason } from "./survivors.ts";
+import {
+  ranked,
+  type Survivor,
+  type TrialStart,
+  type UsableSurvivor,
+  rankingReason,
+} from "./survivors.ts";
 
 /** The choice of the copy from which a log continues. */
 export interface LogChoice extends RescuedRecords {
@@ -71,7 +82,10 @@ export class LogRescue {
    * then to the first one. Writes nothing.
    * @returns undefined if no copy can be used
    */
-  static async plan(ports: RescuePorts, trials: readonly TrialStart[]): Promise<LogRescue | undefined> {
+  static async plan(
+    ports: RescuePorts,
+    trials: readonly TrialStart[],
+  ): Promise<LogRescue | undefined> {
     const [first, ...rest] = ranked(trials);
     if (first === undefined) return undefined;
     const { place, survivor: best } = first;
@@ -117,7 +131,8 @@ export class LogRescue {
    * other copies, it first takes its entries from the journal, which the next start deletes.
    */
   async move(from: string, rename: () => Promise<string>): Promise<void> {
-    for (const place of this.#others) if (place.path === from) await flushJournalEntries(this.#ports, place);
+    for (const place of this.#others)
+      if (place.path === from) await flushJournalEntries(this.#ports, place);
     const to = await rename();
     this.#others = this.#others.map((one) => (one.path === from ? { ...one, path: to } : one));
   }

@@ -132,7 +132,8 @@ export async function planNamedLogs(
     }
     // Copies without entries are ignored. Among equal copies, the one in the chosen data directory
     // is preferred, because it does not have to be copied.
-    const isOwn = ({ place }: TrialStart) => Number(place.path === namedLogPath(main.place.path, id));
+    const isOwn = ({ place }: TrialStart) =>
+      Number(place.path === namedLogPath(main.place.path, id));
     const begun = trials.filter(({ survivor }) => survivor.log?.last.index !== 0);
     const rescue = await LogRescue.plan(
       ports,

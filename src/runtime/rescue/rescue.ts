@@ -11,17 +11,21 @@ import {
   type LogDescriptor,
 } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
-import { withOverrides, type DirectoryLock, type FileSystem } from "../../storage/disk/file-system.ts";
+import {
+  withOverrides,
+  type DirectoryLock,
+  type FileSystem,
+} from "../../storage/disk/file-system.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { readRecordPair, winnerOf, writeRecord } from "../../storage/disk/paired-record.ts";
 import type { Voter } from "../../storage/types.ts";
-import { initialIdentityOf } from "../logs/log-founding.ts";
+import { initialIdentityOf } from "../logs/initial-identity.ts";
 import { type NewLog, readerControls, stoppedGroupWarnings } from "../offline-entries.ts";
 import { queueWarnings } from "../offline-queues.ts";
 import { compareDisks } from "./evidence.ts";
-import { rangeText } from "./holdings.ts";
+import { rangeText } from "./rescued-records.ts";
 import { clusterOfAll, identityIn, type JoinedIdentity, newCluster, retire } from "./identities.ts";
 import { type LogChoice, LogRescue } from "./log-rescue.ts";
 import {
@@ -40,7 +44,7 @@ import { placeCopy, placeEmptyLog } from "./place-copy.ts";
 import { SalvagedJournal } from "./salvaged-journal.ts";
 import { type Survivor, type TrialStart, tryStart } from "./survivors.ts";
 import { retentionWarnings, settingsControls, settingsWarnings } from "./topic-settings.ts";
-import { completeTopics } from "./whole-topics.ts";
+import { completeTopics } from "./complete-topics.ts";
 
 /** The plan for a named log that the new cluster keeps. */
 export type NamedLogPlan = LogChoice & Pick<KeptLog, "formerName" | "id" | "isAdopted" | "name">;
@@ -339,5 +343,7 @@ function goneOnWithout({ nodeId }: Survivor, best: Survivor, clusterId: string):
 
 /** Returns a file system whose `lock` does nothing, for directories that are already locked. */
 function unlocked(fileSystem: FileSystem): FileSystem {
-  return withOverrides(fileSystem, { lock: () => Promise.resolve({ release: async () => undefined }) });
+  return withOverrides(fileSystem, {
+    lock: () => Promise.resolve({ release: async () => undefined }),
+  });
 }

@@ -17,7 +17,10 @@ export class SalvagedJournal extends StoredJournal {
     return this.#gaps.get(path);
   }
 
-  override async groupsOf(log: JournaledLog, use: JournalUse): Promise<UnflushedGroups | undefined> {
+  override async groupsOf(
+    log: JournaledLog,
+    use: JournalUse,
+  ): Promise<UnflushedGroups | undefined> {
     if (await this.isDetached(log, use))
       this.#gaps.set(log.path, `${this.path}: a log was copied here without its own journal`);
     const left = await super.groupsOf(log, use);

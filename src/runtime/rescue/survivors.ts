@@ -84,7 +84,11 @@ interface History {
  * Opens a log as a starting node would, but without changing the disk. For a named log, `root` is
  * the trial of its data directory.
  */
-export async function tryStart(ports: RescuePorts, place: LogPlace, root?: TrialStart): Promise<TrialStart> {
+export async function tryStart(
+  ports: RescuePorts,
+  place: LogPlace,
+  root?: TrialStart,
+): Promise<TrialStart> {
   const { path, identity } = place;
   const { nodeId, retired } = identity;
   let opened: OpenedLog | undefined;
@@ -181,7 +185,9 @@ function countCorrupt({ corrupt, corruptFiles, lacksCheckpoint }: SurvivingLog):
 }
 
 /** Returns the usable copies, the best one first. */
-export function ranked(trials: readonly TrialStart[]): (TrialStart & { survivor: UsableSurvivor })[] {
+export function ranked(
+  trials: readonly TrialStart[],
+): (TrialStart & { survivor: UsableSurvivor })[] {
   return trials
     .flatMap(({ survivor, ...rest }) => (isUsable(survivor) ? [{ ...rest, survivor }] : []))
     .sort((one, other) => compare(other.survivor.log, one.survivor.log));

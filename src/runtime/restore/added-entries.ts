@@ -10,7 +10,7 @@ import { isGroup } from "../../statemachine/cursors.ts";
 import { deletes, type LogSettings } from "../../statemachine/settings.ts";
 import type { StampInput, Voter } from "../../storage/types.ts";
 import { ageText } from "../config/quantity.ts";
-import { roundRobinLeader } from "../logs/log-founding.ts";
+import { roundRobinLeader } from "../logs/initial-identity.ts";
 import {
   controlEntry,
   membersEntry,

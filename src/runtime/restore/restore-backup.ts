@@ -9,7 +9,7 @@ import { namedLogPath } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { writeRecord } from "../../storage/disk/paired-record.ts";
 import type { ClusterIdentity, Voter } from "../../storage/types.ts";
-import { initialIdentityOf } from "../logs/log-founding.ts";
+import { initialIdentityOf } from "../logs/initial-identity.ts";
 import { controlEntry } from "../offline-entries.ts";
 import {
   addedEntries,

@@ -3,7 +3,7 @@ import { outcomeOf } from "../checkers/index.ts";
 import { replayLine } from "../options.ts";
 import { RARE_STATE_NAMES, type RareState } from "../rare-states/list.ts";
 import type { RunResult } from "../run.ts";
-import { addFaultCounts, type FaultCounts, faultCountsOf } from "./strikes.ts";
+import { addFaultCounts, type FaultCounts, faultCountsOf } from "./fault-counts.ts";
 
 /** A run that violated a check, and the command that repeats it. */
 export interface Failure extends CheckLabel {

@@ -2,7 +2,7 @@ import type { TraceEventName } from "../../common/trace.ts";
 import type { Exemption } from "../observations/fault-kinds.ts";
 import type { Bounded, LogSize, RunRecord, TrimSeen } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
-import { isExempt } from "./excuses.ts";
+import { isExempt } from "./exemptions.ts";
 import { leaderships } from "./leaders.ts";
 
 export const bounds = defineCheck({
@@ -71,7 +71,7 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
     // The check `members` decides whether the node was really removed.
     if (kind === "removed") continue;
     const excuses: readonly Exemption[] =
-      event === "node.halted" ? excusesForHalt(kind, reason) : ["corruption"];
+      event === "node.halted" ? exemptionsForHalt(kind, reason) : ["corruption"];
     const excused =
       faults === undefined || excuses.some((excuse) => isExempt(faults, excuse, node, time));
     if (kind !== "invariant" && excused) continue;
@@ -85,7 +85,7 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
 }
 
 /** Returns the excuses that each explain a halt. */
-function excusesForHalt(kind: unknown, reason: unknown): readonly Exemption[] {
+function exemptionsForHalt(kind: unknown, reason: unknown): readonly Exemption[] {
   const excuses: Exemption[] = ["any halt"];
   if (kind === "io") excuses.push("I/O halt");
   if (String(reason).includes("ENOSPC")) excuses.push("ENOSPC halt");

@@ -3,7 +3,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { ClusterLogs, factOf, type NodeLog, withoutLogTrace } from "./cluster-logs.ts";
-import { isExempt } from "./excuses.ts";
+import { isExempt } from "./exemptions.ts";
 import { isMajority, MemberLogs, type SeenMembers } from "./members.ts";
 
 /** Finds every acknowledgement that came too early, even if no power loss followed. */

@@ -1,5 +1,5 @@
 import { defineCheck } from "./check.ts";
-import { isExempt } from "./excuses.ts";
+import { isExempt } from "./exemptions.ts";
 
 export const exceptions = defineCheck({
   name: "exceptions",

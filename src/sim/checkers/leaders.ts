@@ -3,7 +3,7 @@ import type { TraceEvent, TraceEventName } from "../../common/trace.ts";
 import type { Fault } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
-import { isExempt } from "./excuses.ts";
+import { isExempt } from "./exemptions.ts";
 
 export const oneLeader = defineCheck({
   name: "one-leader",

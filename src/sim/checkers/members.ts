@@ -3,7 +3,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
-import { isExempt } from "./excuses.ts";
+import { isExempt } from "./exemptions.ts";
 import { LEADERSHIP_ENDS } from "./leaders.ts";
 
 /** The members that one entry of the log names, as a node traced them. */

@@ -211,7 +211,11 @@ function isOverdue({ record }: CheckedQueue, { entry, turn }: JobRelease): boole
 }
 
 /** Returns true if the worker ran no other job when the entry took this one from it. */
-function ranAlone(judged: CheckedQueue, turn: JobLease | undefined, { index }: CommittedEntry): boolean {
+function ranAlone(
+  judged: CheckedQueue,
+  turn: JobLease | undefined,
+  { index }: CommittedEntry,
+): boolean {
   const isBeside = (other: JobLease, offset: number): boolean => {
     if (other === turn || other.holder.id !== turn?.holder.id) return false;
     if (other.given.index >= index || (other.ended?.index ?? index) < index) return false;

@@ -3,7 +3,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Fault, Recovery, Refusal, RunRecord } from "../observations/history.ts";
 import { defineCheck, type Findings } from "./check.ts";
 import { factOf } from "./cluster-logs.ts";
-import { isExempt } from "./excuses.ts";
+import { isExempt } from "./exemptions.ts";
 import { leaderships } from "./leaders.ts";
 import { isMajority, memberChanges, type MembersSince } from "./members.ts";
 

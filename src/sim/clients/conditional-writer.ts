@@ -61,9 +61,9 @@ export class ConditionalWriter extends Writer {
    * INVALID_ARGUMENT is expected in runs that switch the key index on and off, because a log
    * refuses conditions on keys while that index is off.
    */
-  protected override isSurprise(code: ErrorCode): boolean {
+  protected override isUnexpected(code: ErrorCode): boolean {
     const isSwitched = this.operations.simulation.options.keyIndex === "switched";
-    return super.isSurprise(code) && !(code === "INVALID_ARGUMENT" && isSwitched);
+    return super.isUnexpected(code) && !(code === "INVALID_ARGUMENT" && isSwitched);
   }
 
   #burst(session: Session): void {
@@ -110,7 +110,7 @@ export class ConditionalWriter extends Writer {
     operation.lastKeyOffset = expect?.lastKeyOffset;
     session.unanswered++;
     try {
-      const options = { ...this.drawPatience(), expect };
+      const options = { ...this.drawTimeout(), expect };
       const [first] = await session.producer.appendBatch(drawn.inputs, options);
       const { offset } = first as AppendAck;
       operations.acknowledge(operation, offset);

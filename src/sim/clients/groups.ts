@@ -2,7 +2,7 @@ import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../../common/log-id.ts";
 import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { GroupConsumer, GroupOptions } from "../../client/groups/group.ts";
-import type { Processed } from "../../client/groups/group-turn.ts";
+import type { Processed } from "../../client/groups/active-period.ts";
 import type { LogRecord } from "../../client/record.ts";
 import type { Random } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
@@ -98,8 +98,8 @@ export class Processor extends Program {
    * Also counts OFFSET_BEYOND_END as unexpected, because a source that lags on some node must not
    * stop the group.
    */
-  protected override isSurprise(code: ErrorCode): boolean {
-    return code === "OFFSET_BEYOND_END" || super.isSurprise(code);
+  protected override isUnexpected(code: ErrorCode): boolean {
+    return code === "OFFSET_BEYOND_END" || super.isUnexpected(code);
   }
 
   async #process(

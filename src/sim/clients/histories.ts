@@ -32,8 +32,8 @@ export class HistoryClient extends Writer {
   }
 
   /** A log refuses conditions on keys while its index is switched off. */
-  protected override isSurprise(code: ErrorCode): boolean {
-    return super.isSurprise(code) && !(code === "INVALID_ARGUMENT" && this.#isSwitched);
+  protected override isUnexpected(code: ErrorCode): boolean {
+    return super.isUnexpected(code) && !(code === "INVALID_ARGUMENT" && this.#isSwitched);
   }
 
   get #isSwitched(): boolean {

@@ -15,7 +15,7 @@ const READ_SHARE = 0.2;
  */
 const EXCESS_FACTOR = 6;
 /** The timeouts of an impatient caller, which retries as soon as an attempt has timed out. */
-const IMPATIENT_LIMITS_MS = [300, 300, 300, 300] as const;
+const SHORT_TIMEOUTS_MS = [300, 300, 300, 300] as const;
 
 export interface LoadPlan {
   /** For each log to be called, the history in which its requests are recorded. */
@@ -61,7 +61,7 @@ export class OpenLoad {
   /** Returns a program that overloads the cluster with extra calls until `signal` aborts. */
   excess(kind: OverloadKind, signal: AbortSignal): SteadyProgram {
     const { callsPerSecond, timeoutMs } = this.#plan;
-    const limitsMs = kind === "burst" ? [timeoutMs] : IMPATIENT_LIMITS_MS;
+    const limitsMs = kind === "burst" ? [timeoutMs] : SHORT_TIMEOUTS_MS;
     return (run) =>
       issue(
         { ...run, signal },

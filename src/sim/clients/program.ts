@@ -11,9 +11,9 @@ import { RestartedProgram } from "./restarted-program.ts";
  * The retry limits of clients. Two are so short that calls give up during faults, and the last is
  * the default.
  */
-const PATIENCE_MS = [1500, 4000, 30_000] as const;
+const TIMEOUT_MS = [1500, 4000, 30_000] as const;
 /** A correct program never gets these errors from a correct library. */
-const SURPRISES: ReadonlySet<ErrorCode> = new Set([
+const UNEXPECTED_CODES: ReadonlySet<ErrorCode> = new Set([
   "INVALID_ARGUMENT",
   "PERMISSION_DENIED",
   "RECORD_TOO_LARGE",
@@ -38,7 +38,7 @@ export abstract class Program extends RestartedProgram {
     const error = LogError.from(thrown);
     const { operations } = this;
     if (error.code === "CLUSTER_MISMATCH") operations.report("otherCluster");
-    if (!(thrown instanceof LogError) || this.isSurprise(error.code))
+    if (!(thrown instanceof LogError) || this.isUnexpected(error.code))
       operations.programs.surprises.push({
         client: this.name,
         timeMs: operations.nowMs,
@@ -47,8 +47,8 @@ export abstract class Program extends RestartedProgram {
     return error;
   }
 
-  protected isSurprise(code: ErrorCode): boolean {
-    return SURPRISES.has(code) || this.#isWronglyMissed(code);
+  protected isUnexpected(code: ErrorCode): boolean {
+    return UNEXPECTED_CODES.has(code) || this.#isWronglyMissed(code);
   }
 
   /**
@@ -76,7 +76,7 @@ export abstract class Program extends RestartedProgram {
     const first = randomInteger(this.random, 0, members.length - 1);
     // With one endpoint, the client has to learn the others.
     const endpoints = this.random.next() < 0.3 ? members.slice(first, first + 1) : members;
-    const retry = { maxElapsedMs: this.oneOf(...PATIENCE_MS) };
+    const retry = { maxElapsedMs: this.oneOf(...TIMEOUT_MS) };
     try {
       const client = await host.connect({ endpoints, retry });
       // A program that starts while another cluster answers is right to use that one.

@@ -8,7 +8,7 @@ import { randomInteger } from "../../common/ports.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
 import type { QueueDetails } from "../../wire/answers/queue-info.ts";
 import { drawBatch } from "./batch.ts";
-import { liftLimits } from "./calm-work.ts";
+import { liftLimits } from "./drain-work.ts";
 import type { Operations } from "./operations.ts";
 import { Program, type Run } from "./program.ts";
 import { JOB_TIMEOUT_MS, QUEUE_NAME, type QueueWork } from "./queue-work.ts";
@@ -89,9 +89,9 @@ export class JobWorker extends QueueProgram {
   }
 
   /** A deleted queue ends its workers with INVALID_ARGUMENT. No run restores the source. */
-  protected override isSurprise(code: ErrorCode): boolean {
+  protected override isUnexpected(code: ErrorCode): boolean {
     if (code === "INVALID_ARGUMENT") return !this.work.orders.some(({ kind }) => kind === "delete");
-    return code === "OFFSET_BEYOND_END" || super.isSurprise(code);
+    return code === "OFFSET_BEYOND_END" || super.isUnexpected(code);
   }
 
   /** Chooses a named log, which may be deleted at any time, or lets dead jobs be parked. */

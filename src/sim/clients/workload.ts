@@ -10,7 +10,7 @@ import { Importer, Printer } from "./commands.ts";
 import { ConditionalWriter } from "./conditional-writer.ts";
 import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME } from "./groups.ts";
 import { HistoryClient, IndexSwitch } from "./histories.ts";
-import { LogAdminClient } from "./log-keeper.ts";
+import { LogAdminClient } from "./log-admin-client.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
 import { QueueWork } from "./queue-work.ts";
@@ -169,7 +169,8 @@ export class Workload {
   #createQueuePrograms(): readonly Worker[] {
     const { operations, queue } = this;
     if (queue === undefined) return [];
-    const writers = operations === queue.source ? [new DelayedJobWriter("l1", operations, queue)] : [];
+    const writers =
+      operations === queue.source ? [new DelayedJobWriter("l1", operations, queue)] : [];
     if (!queue.watch(operations)) return writers;
     const workers = [1, 2].map((n) => new JobWorker(`${this.prefix}j${n}`, operations, queue));
     return [

@@ -8,7 +8,7 @@ import { Program, type Run } from "./program.ts";
 /** The fraction of appends that start a burst, which fills the producer's buffer. */
 const BURST_SHARE = 0.04;
 /** The fraction of appends that have a shorter timeout than their client. */
-const IMPATIENT_SHARE = 0.05;
+const SHORT_TIMEOUT_SHARE = 0.05;
 /** The number of appends that one program has in flight, except during bursts. */
 const WINDOW = 3;
 
@@ -30,9 +30,9 @@ export abstract class Writer extends Program {
     };
   }
 
-  protected drawPatience(): AppendOptions {
-    const isImpatient = this.random.next() < IMPATIENT_SHARE;
-    return isImpatient ? { timeoutMs: this.oneOf(1, 50, 500) } : {};
+  protected drawTimeout(): AppendOptions {
+    const hasShortTimeout = this.random.next() < SHORT_TIMEOUT_SHARE;
+    return hasShortTimeout ? { timeoutMs: this.oneOf(1, 50, 500) } : {};
   }
 }
 
@@ -74,7 +74,7 @@ export class PlainWriter extends Writer {
   ): Promise<boolean> {
     const { operations } = this;
     try {
-      const [first] = await producer.appendBatch(inputs, this.drawPatience());
+      const [first] = await producer.appendBatch(inputs, this.drawTimeout());
       operations.acknowledge(operation, (first as AppendAck).offset);
       return true;
     } catch (thrown) {
@@ -155,7 +155,7 @@ export class NamedWriter extends Writer {
     const { expectedOffset: nextOffset } = operation;
     const expect = nextOffset === undefined ? undefined : { nextOffset };
     try {
-      const options = { ...this.drawPatience(), sequence, expect };
+      const options = { ...this.drawTimeout(), sequence, expect };
       const [first] = await producer.appendBatch(drawn.inputs, options);
       const { duplicate, offset } = first as AppendAck;
       if (duplicate) operations.report("program.repeated");

@@ -1,5 +1,12 @@
 import type { FileSystem } from "../../storage/disk/file-system.ts";
-import { ALL_KEPT, ALL_LOST, type CrashPolicy, SECTOR_FILLS, SECTOR_BYTES, type Torn } from "./fate.ts";
+import {
+  ALL_KEPT,
+  ALL_LOST,
+  type CrashPolicy,
+  SECTOR_FILLS,
+  SECTOR_BYTES,
+  type Torn,
+} from "./write-outcome.ts";
 import type { BoundarySide, OperationRecord } from "./operations.ts";
 import { type PendingFileChange, SimDisk } from "./sim-disk.ts";
 

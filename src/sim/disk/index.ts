@@ -9,7 +9,7 @@ export {
   randomOutcomes,
   SECTOR_BYTES,
   type Torn,
-} from "./fate.ts";
+} from "./write-outcome.ts";
 export type { Fault } from "./operations.ts";
 export type { BoundarySide, OperationRecord, Timing } from "./operations.ts";
 export { type PendingFileChange, SimDisk } from "./sim-disk.ts";

@@ -1,4 +1,4 @@
-import type { CrashPolicy } from "./fate.ts";
+import type { CrashPolicy } from "./write-outcome.ts";
 import type { OperationRecord } from "./operations.ts";
 import { SimInode } from "./sim-inode.ts";
 

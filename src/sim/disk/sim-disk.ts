@@ -1,6 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
-import { ALL_LOST, type CrashPolicy, randomOutcomes } from "./fate.ts";
+import { ALL_LOST, type CrashPolicy, randomOutcomes } from "./write-outcome.ts";
 import {
   type BoundarySide,
   type Fault,

@@ -1,6 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import { type Random, seededRandom } from "../../common/ports.ts";
-import type { CrashPolicy, Torn } from "./fate.ts";
+import type { CrashPolicy, Torn } from "./write-outcome.ts";
 import type { OperationRecord } from "./operations.ts";
 
 type PendingChange =

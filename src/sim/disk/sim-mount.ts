@@ -8,7 +8,7 @@ import {
   type FreeSpace,
   ioError,
 } from "../../storage/disk/file-system.ts";
-import type { CrashPolicy } from "./fate.ts";
+import type { CrashPolicy } from "./write-outcome.ts";
 import type { Incarnation, Operation, OperationRecord, Operations } from "./operations.ts";
 import {
   directoryAt,
@@ -254,7 +254,8 @@ class SimFile implements File {
       fail: half,
       half,
       finish: () => {
-        if (!same(bytes, chunks)) failInvariant(`bytes changed while they were written: ${this.path}`);
+        if (!same(bytes, chunks))
+          failInvariant(`bytes changed while they were written: ${this.path}`);
       },
     });
   }
@@ -277,7 +278,9 @@ class SimFile implements File {
       if (change.kind === "truncate") continue;
       const { position: from, bytes } = change;
       if (from < position || from + bytes.length > end)
-        failInvariant(`writeAndSync on ${this.path}, where ${change.operation.label} is not synced`);
+        failInvariant(
+          `writeAndSync on ${this.path}, where ${change.operation.label} is not synced`,
+        );
     }
   }
 
@@ -341,7 +344,8 @@ class SimFile implements File {
   }
 
   #check(what: string): void {
-    if (!this.#open && this.#owner.alive) failInvariant(`${what} on ${this.path}, which was closed`);
+    if (!this.#open && this.#owner.alive)
+      failInvariant(`${what} on ${this.path}, which was closed`);
   }
 }
 

@@ -80,7 +80,9 @@ function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundF
 function findFileToLose(injection: FaultInjection): FoundFile | undefined {
   const found = findFile(injection, /\.(log|index)$/);
   if (found === undefined || !canBeDown(injection, found.host)) return undefined;
-  return mayHaltPermanently(injection.simulation, found.host) ? bringDown(injection, found) : undefined;
+  return mayHaltPermanently(injection.simulation, found.host)
+    ? bringDown(injection, found)
+    : undefined;
 }
 
 /**
@@ -215,7 +217,8 @@ function findSnapshotFile(injection: FaultInjection, which: RegExp): FoundFile |
   const { simulation, random } = injection;
   // Without any checkpoint a node halts for good, so only the files of one node are corrupted, and
   // the others must be able to go on without it.
-  const mayLose = (host: SimHost) => !hasLostDisk(simulation) && mayHaltPermanently(simulation, host);
+  const mayLose = (host: SimHost) =>
+    !hasLostDisk(simulation) && mayHaltPermanently(simulation, host);
   const host = pick(random, simulation.hosts.filter(mayLose));
   if (host === undefined) return undefined;
   const files = host.disk.files().filter((file) => which.test(file));

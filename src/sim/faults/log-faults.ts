@@ -1,5 +1,5 @@
 import { randomInteger } from "../../common/ports.ts";
-import { noteChange } from "../clients/log-keeper.ts";
+import { noteChange } from "../clients/log-admin-client.ts";
 import { isLeader } from "../cluster/host.ts";
 import { areDisksIntact, FORGOTTEN_LOG_FAULTS, removeLog } from "./forgetful-disks.ts";
 import { canLoseDisk } from "./maintenance-faults.ts";

@@ -5,8 +5,8 @@ import { KafkaMember } from "./member.ts";
 import { KafkaPorts } from "./ports.ts";
 import type { KafkaProgram } from "./program.ts";
 import { KafkaTopic } from "./topic.ts";
-import { TopicAdminClient } from "./topic-keeper.ts";
-import { ElectionProbe } from "./witness.ts";
+import { TopicAdminClient } from "./topic-admin-client.ts";
+import { ElectionProbe } from "./election-probe.ts";
 import { IdempotentWriter, SingleAttemptWriter } from "./writers.ts";
 
 /** The longest pause of the clients that work after the faults. */

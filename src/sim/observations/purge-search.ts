@@ -2,7 +2,7 @@ import { plainBytes } from "../../storage/compression/inflating-file-system.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { RunRecord } from "./history.ts";
-import { MAX_SKEW_MS } from "./stamp-watch.ts";
+import { MAX_SKEW_MS } from "./timestamp-observer.ts";
 
 /**
  * Matches the start of a simulated record's value, which is the record's name followed by `|`. It

@@ -58,7 +58,10 @@ function parseKind(name: string, nodes: number): PastKind {
 }
 
 /** Returns the options that a cluster needs for its past, in place of the drawn ones. */
-export function optionsForPast(run: RunOptions, { maintenance }: SimulationOptions): OptionOverrides {
+export function optionsForPast(
+  run: RunOptions,
+  { maintenance }: SimulationOptions,
+): OptionOverrides {
   const past = planPast(run);
   // Retention and compaction need small segments to have anything to do.
   const hasLongSegments = past.includes("long-replay") && maintenance !== true;

@@ -1,6 +1,6 @@
 import { randomInteger } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
-import { LOG_NAMES, noteChange } from "../clients/log-keeper.ts";
+import { LOG_NAMES, noteChange } from "../clients/log-admin-client.ts";
 import type { Workload } from "../clients/workload.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { Fault } from "../observations/history.ts";
@@ -50,20 +50,20 @@ export async function playPast(workload: Workload): Promise<readonly Fault[]> {
   if (error !== undefined) programs.surprises.push({ client: "the past", timeMs, error });
   simulation.record("end of the past");
   simulation.encryption?.beginFaults(timeMs);
-  endExcuses(simulation, faults);
+  endExemptions(simulation, faults);
   workload.start();
   return faults.toSorted((a, b) => a.atMs - b.atMs);
 }
 
 /** Once all new disks vote, they must keep their entries like any other disk. */
-function endExcuses(simulation: Simulation, faults: readonly Fault[]): void {
+function endExemptions(simulation: Simulation, faults: readonly Fault[]): void {
   const { hosts, time } = simulation;
   // A fault may remove a node before it has ever opened the log on its new disk.
   const renewed = hosts.filter(({ nodeId }) => faults.some(({ wiped }) => wiped?.includes(nodeId)));
   const areMembers = renewed.every((host) => simulation.members.includes(host));
   if (areMembers && simulation.isReady && simulation.areMembersSettled)
     for (const fault of faults) fault.excusesUntilMs = time.nowMs;
-  else time.plan(LOOK_EVERY_MS, () => endExcuses(simulation, faults));
+  else time.plan(LOOK_EVERY_MS, () => endExemptions(simulation, faults));
 }
 
 async function playSteps(operator: PastOperator): Promise<void> {

@@ -82,8 +82,8 @@ export class ObservedProducer {
     this.#open.add(append);
     try {
       // The user may leave the nodes down for any length of time.
-      const patiently = { timeoutMs: Number.MAX_SAFE_INTEGER };
-      const { index, offset } = await producer.append({ value }, patiently);
+      const noTimeout = { timeoutMs: Number.MAX_SAFE_INTEGER };
+      const { index, offset } = await producer.append({ value }, noTimeout);
       // Without an answer, the producer can know the offset only from the log.
       const resolved = append.state === "unknown" ? "found" : append.resolved;
       this.#tell(append, { outcome: "acknowledged", index, offset, resolved });

@@ -106,7 +106,12 @@ export class OutputFiles {
   #lastIndex: LogIndex = 0 as LogIndex;
   #lastTimestamp = 0;
 
-  constructor(files: UnfinishedFiles, limiter: RateLimiter, order: CompactionRequest, base: Offset) {
+  constructor(
+    files: UnfinishedFiles,
+    limiter: RateLimiter,
+    order: CompactionRequest,
+    base: Offset,
+  ) {
     this.#files = files;
     this.#limiter = limiter;
     this.#order = order;

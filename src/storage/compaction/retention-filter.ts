@@ -73,7 +73,11 @@ export class RetentionFilter {
 }
 
 /** Returns the offset below which tombstones are old enough to be dropped. */
-function expiredBelow(order: CompactionRequest, covers: readonly CompactionPoint[], oldest: boolean): number {
+function expiredBelow(
+  order: CompactionRequest,
+  covers: readonly CompactionPoint[],
+  oldest: boolean,
+): number {
   if (!oldest) return 0;
   const own = covers.findLast((cover) => isExpired(cover, order))?.nextOffset ?? 0;
   const { cover } = order;
@@ -81,7 +85,10 @@ function expiredBelow(order: CompactionRequest, covers: readonly CompactionPoint
 }
 
 /** Returns whether the tombstones that were first compacted at `cover` may be dropped. */
-export function isExpired({ timestamp, period }: CompactionPoint, order: CompactionRequest): boolean {
+export function isExpired(
+  { timestamp, period }: CompactionPoint,
+  order: CompactionRequest,
+): boolean {
   const coveredMs = writtenMs(order.period, period ?? (0 as LogIndex), timestamp);
   return coveredMs + order.rules.deleteRetentionMs <= order.snapshotTimestamp;
 }

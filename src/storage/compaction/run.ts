@@ -167,7 +167,10 @@ function coverOf({ order, nextOffset }: CompactionTask): CompactionPoint {
 }
 
 /** Drops unneeded covers. Among the expired covers, only the newest is needed. */
-function pruned(covers: readonly CompactionPoint[], order: CompactionRequest): readonly CompactionPoint[] {
+function pruned(
+  covers: readonly CompactionPoint[],
+  order: CompactionRequest,
+): readonly CompactionPoint[] {
   const expired = covers.findLastIndex((cover) => isExpired(cover, order));
   return covers.slice(Math.max(0, expired, covers.length - MAX_COVERS));
 }

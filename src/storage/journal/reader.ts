@@ -18,7 +18,7 @@ import {
   type JournalFault,
   shortJournal,
 } from "./replay.ts";
-import { headerAt, type SlotScan, scanSlots } from "./survey.ts";
+import { headerAt, type SlotScan, scanSlots } from "./slot-scan.ts";
 
 /** The file is read in pieces of this many slots, so that it is never in memory as a whole. */
 const PIECE_SLOTS = 128;

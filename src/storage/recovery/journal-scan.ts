@@ -119,7 +119,10 @@ export async function checkJournalFile(
 
 function findingsOf(
   file: string,
-  { brokenCopies = [], corruptCopies = [] }: Pick<UnflushedGroups, "brokenCopies" | "corruptCopies">,
+  {
+    brokenCopies = [],
+    corruptCopies = [],
+  }: Pick<UnflushedGroups, "brokenCopies" | "corruptCopies">,
   fault: JournalFault | undefined,
 ): readonly VerifyFinding[] {
   if (fault !== undefined) return [unusableJournal({ file, ...fault })];

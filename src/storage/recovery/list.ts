@@ -212,7 +212,10 @@ function isSnapshotName(name: string): boolean {
 }
 
 /** Returns the folder of the snapshots, or undefined if the data directory has none yet. */
-async function findSnapshotDirectory(fileSystem: FileSystem, path: string): Promise<string | undefined> {
+async function findSnapshotDirectory(
+  fileSystem: FileSystem,
+  path: string,
+): Promise<string | undefined> {
   const names = await fileSystem.list(path);
   if (names === undefined) throw ioError("read", path, "ENOENT");
   if (names.includes(SNAPSHOT_DIRECTORY)) return join(path, SNAPSHOT_DIRECTORY);

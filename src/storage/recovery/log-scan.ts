@@ -237,7 +237,11 @@ interface Position {
   readonly expected: SegmentStart | undefined;
 }
 
-async function lookInto(options: SegmentScanOptions, position: Position, opened: File[]): Promise<Part> {
+async function lookInto(
+  options: SegmentScanOptions,
+  position: Position,
+  opened: File[],
+): Promise<Part> {
   const { fileSystem, disk } = options;
   const { stem } = position.found;
   const log = await fileSystem.open(disk.logPath(stem), "write", "synced");

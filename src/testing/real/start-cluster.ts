@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { MessageChannel } from "node:worker_threads";
 import type { LogSettings } from "../../client/admin/settings.ts";
 import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
-import { type Names, rejectUnknownOptions } from "../../client/mistakes.ts";
+import { type Names, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import type { RealCluster } from "./cluster.ts";
 import { checkSize } from "../arguments.ts";
 
@@ -41,7 +41,7 @@ const OPTIONS: Names<RealClusterOptions> = {
 const OWN_KEYS =
   /^(node\.(id|data-dir)|cluster\.(voters|clients|join)|listen\.(client|peer|http|kafka))$/;
 
-const TIMER_PATIENCE_MS = 500;
+const TIMER_TIMEOUT_MS = 500;
 
 /**
  * Starts real nodes, named `n1`, `n2` …, each in a process of its own and on free ports. Resolves
@@ -57,7 +57,7 @@ export async function startCluster(
   await checkTimers();
   const { certificates, config, directory, seed, settings } = options;
   // These imports are dynamic, so that tests of the simulated cluster do not load gRPC.
-  const { ProcessCluster } = await import("../../chaos/own-cluster.ts");
+  const { ProcessCluster } = await import("../../chaos/process-cluster.ts");
   const { RealCluster } = await import("./cluster.ts");
   const { claimDirectory } = await import("./directory.ts");
   const lock =
@@ -111,7 +111,7 @@ async function checkTimers(): Promise<void> {
   port1.ref();
   const doRun = await new Promise<boolean>((answer) => {
     setTimeout(() => answer(true));
-    limit.setTimeout(TIMER_PATIENCE_MS, () => answer(false));
+    limit.setTimeout(TIMER_TIMEOUT_MS, () => answer(false));
   });
   limit.destroy();
   port1.close();

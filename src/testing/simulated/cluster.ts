@@ -1,7 +1,7 @@
 import { usageWarnings } from "../../client/client-warnings.ts";
 import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
-import type { Names } from "../../client/mistakes.ts";
+import type { Names } from "../../client/usage-warnings.ts";
 import { CONSISTENCIES, type ReadOptions } from "../../client/reading/read-options.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";

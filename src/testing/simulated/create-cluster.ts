@@ -1,5 +1,5 @@
 import { usageWarnings } from "../../client/client-warnings.ts";
-import type { Names } from "../../client/mistakes.ts";
+import type { Names } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
 import type { StateMachine } from "../../embedding/replicated-state.ts";

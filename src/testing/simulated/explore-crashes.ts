@@ -2,7 +2,7 @@
 // those places. That works because a simulated run repeats itself exactly up to the crash.
 import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
-import { type AnyNames, rejectUnknownOptions } from "../../client/mistakes.ts";
+import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 
 export interface CrashOptions {
   /** The number of nodes. Default 3. */

@@ -52,7 +52,8 @@ export const WAY_OF_AN_ENTRY: Lesson = {
       text: "Wait until the entries are full on all three nodes.",
       hint: "Followers learn of a commit with the next message. All three must run.",
       needsAllNodes: true,
-      watch: () => (now) => now.nodes.every((node) => now.viewOf(node).commitIndex === now.commitIndex),
+      watch: () => (now) =>
+        now.nodes.every((node) => now.viewOf(node).commitIndex === now.commitIndex),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "quiet" },

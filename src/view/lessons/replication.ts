@@ -132,7 +132,8 @@ function oldEntryOnMajority(now: Moment): { index: number; term: number } | unde
 function hasDeadRival(now: Moment): boolean {
   return now.stopped.some(
     (node) =>
-      now.ledBefore(node) && now.termAt(node, now.viewOf(node).durableIndex ?? 0) === now.termOf(node),
+      now.ledBefore(node) &&
+      now.termAt(node, now.viewOf(node).durableIndex ?? 0) === now.termOf(node),
   );
 }
 

@@ -7,7 +7,7 @@ import type { LessonAction, LessonStep } from "./lesson.ts";
 /** A learner may stop a node and look for this long before the lesson says that it is missing. */
 const GRACE_MS = 1500;
 /** Every step comes true within this time, once its actions are done. */
-const PATIENCE_MS = 6000;
+const TIMEOUT_MS = 6000;
 /** Forty clicks on Append write this many records. No step needs half as many. */
 const APPENDS_MAX = 480;
 
@@ -23,10 +23,10 @@ export function wrongTurnOf(step: LessonStep, now: Moment, begin: Moment): strin
   if (faults !== undefined && !canFormMajority(now))
     return `No majority of the nodes can work together: ${faults}.`;
   if (faults !== undefined && step.needsAllNodes) return `The step needs all nodes, but ${faults}.`;
-  if (!hasWaited(step, now, begin, PATIENCE_MS)) return undefined;
+  if (!hasWaited(step, now, begin, TIMEOUT_MS)) return undefined;
   if (!asksForAppends(step, now, begin))
     return "The step should be done by now, but an earlier click has changed the run.";
-  if (now.earlier(PATIENCE_MS).appendsSince(begin).length < APPENDS_MAX) return undefined;
+  if (now.earlier(TIMEOUT_MS).appendsSince(begin).length < APPENDS_MAX) return undefined;
   return "You have appended far more than the step needs. A setting or a fault is in its way.";
 }
 

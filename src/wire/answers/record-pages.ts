@@ -30,7 +30,7 @@ export interface QueryTarget {
   readonly channel: Channel;
   readonly signal: AbortSignal;
   /** Returns a signal that aborts when a step of a search, or optional work, should end. */
-  readonly patience: () => AbortSignal;
+  readonly stepTimeout: () => AbortSignal;
 }
 
 /** The records that were found among the offsets from `from` up to, and without, `nextOffset`. */
@@ -93,19 +93,27 @@ function clamp(offset: number, lowest: number, highest: number): number {
  * Reads one page of records: the first ones in the range, or, if the query has `before`, the last
  * ones below that offset.
  */
-function step(asked: QueryTarget, read: Read, { from, to }: OffsetRange, query: Query): Promise<Found> {
+function step(
+  asked: QueryTarget,
+  read: Read,
+  { from, to }: OffsetRange,
+  query: Query,
+): Promise<Found> {
   if (query.before === undefined) return read(from, to);
   const isSearch = query.key !== undefined || query.text !== undefined;
   return pageBefore(
     read,
     from,
     clamp(query.before, from, to),
-    isSearch ? asked.patience() : undefined,
+    isSearch ? asked.stepTimeout() : undefined,
   );
 }
 
 /** Returns one record with all its bytes. @throws LogError */
-export async function askRecord({ channel, signal }: QueryTarget, offset: number): Promise<WholeRecord> {
+export async function askRecord(
+  { channel, signal }: QueryTarget,
+  offset: number,
+): Promise<WholeRecord> {
   for (;;) {
     const request = { fromOffset: offset, maxBytes: 1, rawFrames: false, consistency } as const;
     const { records, nextOffset, highWatermark } = await channel.unary("Read", request, signal);
@@ -137,9 +145,14 @@ function isFull(records: readonly LogRecord[]): boolean {
 /**
  * Reads the log sequentially from `from` towards `end`, and keeps the records that pass `filter`.
  */
-async function scan(asked: QueryTarget, from: number, end: number, filter?: Filter): Promise<Found> {
+async function scan(
+  asked: QueryTarget,
+  from: number,
+  end: number,
+  filter?: Filter,
+): Promise<Found> {
   const { channel, signal } = asked;
-  const patience = filter && asked.patience();
+  const stepTimeout = filter && asked.stepTimeout();
   const maxBytes = filter === undefined ? PAGE_READ_BYTES : SEARCH_READ_BYTES;
   const records: LogRecord[] = [];
   let next = from;
@@ -153,7 +166,7 @@ async function scan(asked: QueryTarget, from: number, end: number, filter?: Filt
     if (nextOffset <= next && frames.length === 0) break;
     next = Math.min(end, Math.max(next, nextOffset));
     bytes += frames.length;
-    if (patience?.aborted === true) break;
+    if (stepTimeout?.aborted === true) break;
   }
   return { from, nextOffset: next, records };
 }
@@ -180,13 +193,13 @@ async function pageBefore(
   read: Read,
   start: number,
   before: number,
-  patience: AbortSignal | undefined,
+  stepTimeout: AbortSignal | undefined,
 ): Promise<Found> {
   let records: readonly LogRecord[] = [];
   let from = before;
   let width = 8;
   for (let left = MAX_WINDOWS; left > 0 && from > start && !isFull(records); left--) {
-    if (from < before && patience?.aborted === true) break;
+    if (from < before && stepTimeout?.aborted === true) break;
     const window = await read(Math.max(start, from - width), from);
     if (window.nextOffset < from) {
       width = Math.ceil((from - window.nextOffset) / 2);
@@ -209,7 +222,7 @@ async function findKey(
   wanted: OffsetRange,
   query: Query,
 ): Promise<Pick<RecordsPicture, "from" | "nextOffset" | "records" | "newest">> {
-  const newest = await newestOf(asked.channel, key, asked.patience());
+  const newest = await newestOf(asked.channel, key, asked.stepTimeout());
   const filter = keyFilter(key, finder);
   // The index has said that the key has no later record.
   const keyEnd = newest === null ? 0 : (newest?.offset ?? wanted.to) + 1;
@@ -233,13 +246,13 @@ async function findKey(
 
 /** Reads a key's records through `key.index`. Returns undefined if the log lacks that index. */
 async function readHistory(
-  { channel, signal, patience }: QueryTarget,
+  { channel, signal, stepTimeout }: QueryTarget,
   key: Buffer,
   filter: Filter,
   from: number,
   end: number,
 ): Promise<Found | undefined> {
-  const enough = patience();
+  const enough = stepTimeout();
   const request = { fromOffset: from, key, maxBytes: PAGE_READ_BYTES, consistency } as const;
   const tail = channel.serverStream("Tail", { ...request, rawFrames: false }, signal);
   const records: LogRecord[] = [];
@@ -277,13 +290,13 @@ function newestOf(
  * known, because among rows with marks a row without one looks current.
  */
 async function newestOffsets(
-  { channel, patience }: QueryTarget,
+  { channel, stepTimeout }: QueryTarget,
   records: readonly LogRecord[],
 ): Promise<readonly (number | undefined)[] | undefined> {
   const names = records.map(({ key }) => key && Buffer.from(key).toString("latin1"));
   const unknown = [...new Set(names)].filter((name) => name !== undefined);
   const offsets = new Map<string | undefined, number | undefined>();
-  const signal = patience();
+  const signal = stepTimeout();
   // The first key is asked alone, since a log without an index refuses all of them.
   for (let count = 1; unknown.length > 0; count = GETS_AT_ONCE) {
     const some = unknown.splice(0, count);

@@ -11,20 +11,20 @@ import { UNLIMITED_SETTINGS } from "../settings-fields.ts";
 
 /**
  * Fetches the contents of a table from the node.
- * @param patience returns a signal that ends one step of a search
+ * @param stepTimeout returns a signal that ends one step of a search
  * @throws LogError
  */
 export async function askTable(
   channel: Channel,
   query: Query,
   signal: AbortSignal,
-  patience: () => AbortSignal = () => signal,
+  stepTimeout: () => AbortSignal = () => signal,
 ): Promise<Tables[Query["table"]]> {
   switch (query.table) {
     case "records":
-      return askRecords({ channel, signal, patience }, query);
+      return askRecords({ channel, signal, stepTimeout }, query);
     case "record":
-      return askRecord({ channel, signal, patience }, query.from ?? 0);
+      return askRecord({ channel, signal, stepTimeout }, query.from ?? 0);
     case "segments": {
       const { segments } = await allSegments((page) => channel.unary("Segments", page, signal));
       return segments.map((segment) => segmentPictureOf(segment, segment.reason));

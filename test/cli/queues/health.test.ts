@@ -22,7 +22,11 @@ function check(differences: object, { queueFacts = {}, name = 'queue="send"', mo
   const metrics = new Map([["n1", parseMetrics(lines.join("") + more)]]);
   const nodes = [{ nodeId: "n1", role: "leader" }];
   const facts = { details: new Map(), ...queueFacts };
-  return inEveryLog(checkQueues)({ nodes, metrics, queueFacts: facts } as unknown as ClusterObservation);
+  return inEveryLog(checkQueues)({
+    nodes,
+    metrics,
+    queueFacts: facts,
+  } as unknown as ClusterObservation);
 }
 
 const withDetails = (queue: object) => ({ queueFacts: { details: new Map([[1, queue]]) } });

@@ -153,6 +153,7 @@ function checkKept(commits: readonly Commit[], before: View | undefined, view: V
     if (term < inTerm || log[at] === prefix) return;
     if (before?.diskId === diskId && before.synced[at] === prefix && before.log[at] === prefix)
       failInvariant(`Durability: ${nodeId} deletes entry ${at + 1}, which is committed`);
-    if (leads) failInvariant(`Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`);
+    if (leads)
+      failInvariant(`Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`);
   });
 }

@@ -117,7 +117,7 @@ export function describeEvent(event: RaftEvent): string {
       return `learns that ${event.peer} rests`;
     case "heardAtRest":
       return `has heard the node of ${event.peer}`;
-    case "excused":
+    case "eventLoopLagged":
       return `has run ${event.ms} ms late`;
     case "woken":
       return "is woken";
@@ -125,7 +125,7 @@ export function describeEvent(event: RaftEvent): string {
       return "sees its disk finish other writes";
     case "peerAdmitted":
       return `learns that ${event.peer} ${event.admitted ? "counts" : "does not count"}`;
-    case "disowned":
+    case "votingRevoked":
       return "learns that its disk lost entries";
     case "applied":
       return `has applied up to ${event.index}`;
@@ -141,8 +141,8 @@ export function describeEvent(event: RaftEvent): string {
       return event.waiting ? "has readers that wait" : "has no readers that wait";
     case "readRequested":
       return `is asked for read ${event.requestId}`;
-    case "handicapChanged":
-      return `has the handicap ${event.handicap}`;
+    case "fitnessChanged":
+      return `has the unfitness ${event.unfitness}`;
     case "linkSaturated":
       return "finds its link saturated";
     case "transferRequested":

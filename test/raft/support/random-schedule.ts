@@ -61,7 +61,7 @@ export class RandomSchedule {
     if (kind < 69) return cluster.fetches.ask(id);
     if (kind < 71) return void cluster.fetches.answer(kind < 70 ? 0 : choice);
     if (kind < 72 && choice % 5 === 0)
-      return cluster.nodes.get(id)?.step({ type: "handicapChanged", handicap: choice % 4 });
+      return cluster.nodes.get(id)?.step({ type: "fitnessChanged", unfitness: choice % 4 });
     if (kind < 72)
       return cluster.nodes.get(id)?.step({ type: "diskSpaceChanged", low: choice % 3 === 0 });
     if (kind < 74) return this.#trim(id, choice);

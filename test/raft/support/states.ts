@@ -29,7 +29,7 @@ export const FOLLOWER: RaftStatus = {
   ready: false,
   repairing: false,
   transferTo: undefined,
-  handicap: 0,
+  unfitness: 0,
   fitter: undefined,
   resting: false,
   electionDeadlineMs: 500,
@@ -46,7 +46,7 @@ export const PEER: PeerProgressStatus = {
   lastContactMs: 0,
   admitted: true,
   diskLow: false,
-  handicap: 0,
+  unfitness: 0,
 };
 
 export const LEADER: RaftStatus = {

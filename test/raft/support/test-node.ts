@@ -188,10 +188,10 @@ export class TestNode {
     this.step({ type: "proposed", proposals: [{ bytes: ENTRY_BYTES, membership }] });
   }
 
-  propose(values: readonly string[], { makesRoom = false, amongMany = false } = {}): void {
+  propose(values: readonly string[], { makesRoom = false, manyLogsBusy = false } = {}): void {
     this.#proposed = values;
     const proposals = values.map(() => ({ bytes: ENTRY_BYTES, makesRoom }));
-    this.step({ type: "proposed", proposals, amongMany });
+    this.step({ type: "proposed", proposals, manyLogsBusy });
   }
 
   /** @returns whether a write was waiting. */

@@ -4,7 +4,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { leaderIn } from "../../../src/runtime/node-api.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
-import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/fate.ts";
+import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/write-outcome.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { LOG_LIST_FORMAT } from "../../../src/storage/disk/log-list.ts";
 import { decodeRecord } from "../../../src/storage/disk/paired-record.ts";

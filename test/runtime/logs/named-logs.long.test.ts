@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { MAX_LOGS } from "../../../src/common/limits.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/fate.ts";
+import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../src/sim/disk/write-outcome.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { lowBytes } from "../../../src/sim/options.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { withoutMember } from "../../../src/common/membership.ts";
-import { ALL_LOST } from "../../../src/sim/disk/fate.ts";
+import { ALL_LOST } from "../../../src/sim/disk/write-outcome.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 

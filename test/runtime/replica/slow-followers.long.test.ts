@@ -25,7 +25,10 @@ async function started(settings: Partial<LogSettings>, options = {}) {
   simulation.kill(follower);
   while (appended < KEYS) await append();
   await simulation.runFor(11_000);
-  const link = simulation.network.links.between(cluster.host(leader.nodeId).nodeId, follower.nodeId);
+  const link = simulation.network.links.between(
+    cluster.host(leader.nodeId).nodeId,
+    follower.nodeId,
+  );
   /** Appends every `everyMs`, while the follower's link is `times` as fast as these appends. */
   const write = async (durationMs: number, times: number, everyMs = 100) => {
     for (let ms = 0; ms < durationMs; ms += everyMs) {

@@ -30,7 +30,11 @@ describe("power loss during a repair", () => {
     const operations = await operationsOfRepair(image);
     expect(operations).toBeGreaterThan(10);
     const failures: string[] = [];
-    const fates = [() => ALL_LOST, () => ALL_KEPT, (at: number) => randomOutcomes(seededRandom(at))];
+    const fates = [
+      () => ALL_LOST,
+      () => ALL_KEPT,
+      (at: number) => randomOutcomes(seededRandom(at)),
+    ];
     // Before an operation, the disk is as after the previous one.
     for (let at = 1; at <= operations; at++) {
       const fate = fates[at % fates.length] ?? (() => ALL_LOST);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { isExempt } from "../../../src/sim/checkers/excuses.ts";
+import { isExempt } from "../../../src/sim/checkers/exemptions.ts";
 import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 

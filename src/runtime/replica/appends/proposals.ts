@@ -29,7 +29,7 @@ import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } fro
 import type { AppendAck, AppendBatch, ProducerOpened, AppendCallback } from "./append-api.ts";
 import { AppendQueue } from "./append-queue.ts";
 import type { KeyIndexes } from "./committed-keys.ts";
-import { LogInitializer, type NextKey } from "./log-beginning.ts";
+import { LogInitializer, type NextKey } from "./log-initializer.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { TracedEntries } from "./traced-entries.ts";
 
@@ -514,8 +514,8 @@ export class ProposalQueue {
 
   #propose(group: readonly ProposedEntry[]): void {
     if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
-    const amongMany = this.#context.budgets.busyLogs.areMany;
-    this.#context.core.post({ type: "proposed", proposals: group, amongMany }, { group });
+    const manyLogsBusy = this.#context.budgets.busyLogs.areMany;
+    this.#context.core.post({ type: "proposed", proposals: group, manyLogsBusy }, { group });
   }
 
   #stampMs(accepted: readonly ProposedEntry[]): number {

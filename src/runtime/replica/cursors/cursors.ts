@@ -34,7 +34,7 @@ import { plainName, storedName } from "../stored-texts.ts";
 import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
-import { LagTimestamps } from "./unread-times.ts";
+import { LagTimestamps } from "./lag-timestamps.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 
 /**

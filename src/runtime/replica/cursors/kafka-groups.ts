@@ -25,7 +25,7 @@ import type {
   KafkaPosition,
   Roster,
 } from "./kafka-groups-api.ts";
-import { PositionQuota } from "./kafka-room.ts";
+import { PositionQuota } from "./position-quota.ts";
 import { rosterChanges, storedRosters } from "./stored-members.ts";
 
 const KIND = "kafkaGroup";

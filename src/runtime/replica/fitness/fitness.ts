@@ -3,15 +3,15 @@ import type { LogId } from "../../../common/log-id.ts";
 import { randomInteger } from "../../../common/ports.ts";
 import {
   FIT,
-  type HandicapCause,
-  HANDICAPS,
-  handicapText,
+  type UnfitCause,
+  UNFIT_CAUSES,
+  unfitnessText,
   type RaftStatus,
 } from "../../../raft/index.ts";
 import { CHECK_EVERY_MS } from "../../periodic-checks.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
 import type { KeyIndexes } from "../appends/committed-keys.ts";
-import { allLogIds } from "../holds/consumer-watch.ts";
+import { allLogIds } from "../holds/consumer-monitor.ts";
 import type { RemoteTier } from "../maintenance/remote-tier.ts";
 import type { LeadershipTransfer } from "../members/transfer.ts";
 import type { Queues } from "../queues/queues.ts";
@@ -19,7 +19,7 @@ import type { LogReader } from "../reads/log-reader.ts";
 import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
-import { hasStalled, KeyIndexMonitor, SlowDiskDetector } from "./watches.ts";
+import { hasStalled, KeyIndexMonitor, SlowDiskDetector } from "./detectors.ts";
 
 /**
  * A fault makes the replica unfit to lead only after this many checks in a row have found it. The
@@ -65,8 +65,8 @@ export class Fitness implements FitnessApi {
    */
   readonly #missedSources = new Set<LogId>();
   /** For each current fault, the number of checks in a row that have found it. */
-  #checksByCause = new Map<HandicapCause, number>();
-  #handicap = FIT;
+  #checksByCause = new Map<UnfitCause, number>();
+  #unfitness = FIT;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
   /** Whether the previous check found a follower that should take over from this leader. */
   #hadSuccessor = false;
@@ -107,7 +107,7 @@ export class Fitness implements FitnessApi {
    */
   resign(): Promise<void> {
     this.stop();
-    this.#context.core.post({ type: "handicapChanged", handicap: HANDICAPS.stopping.bit });
+    this.#context.core.post({ type: "fitnessChanged", unfitness: UNFIT_CAUSES.stopping.bit });
     return this.#parts.transfer.beforeStop();
   }
 
@@ -150,11 +150,11 @@ export class Fitness implements FitnessApi {
    * Returns the faults that this replica has now, except for low disk space, which the core already
    * knows of.
    */
-  #causes(): readonly HandicapCause[] {
+  #causes(): readonly UnfitCause[] {
     const { embedded, state, unrepaired, validation } = this.#context;
     const { compactedKeys, fileRepair, keyIndex } = this.#parts;
     const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
-    const causes: HandicapCause[] = [];
+    const causes: UnfitCause[] = [];
     if (this.#isDiskSlow) causes.push("slowDisk");
     if (validation.link.isSlow) causes.push("slowLink");
     if (this.#tier.isUnusable) causes.push("remoteStore");
@@ -181,7 +181,7 @@ export class Fitness implements FitnessApi {
     return this.#parts.queues.stall;
   }
 
-  #lasts(cause: HandicapCause): boolean {
+  #lasts(cause: UnfitCause): boolean {
     // One check is enough for a slow network link, because `SlowLinkDetector` reports it only after it has
     // lasted for a while.
     return (this.#checksByCause.get(cause) ?? 0) >= (cause === "slowLink" ? 1 : LASTING_CHECKS);
@@ -194,12 +194,12 @@ export class Fitness implements FitnessApi {
       causes.map((cause) => [cause, (this.#checksByCause.get(cause) ?? 0) + 1]),
     );
     const lasting = causes.filter((cause) => this.#lasts(cause));
-    const handicap = lasting.reduce((bits, cause) => bits | HANDICAPS[cause].bit, FIT);
-    if (handicap === this.#handicap) return;
-    this.#handicap = handicap;
-    if (handicap === FIT) tracer.trace("replica.fit");
-    else tracer.trace("replica.unfit", { reason: handicapText(handicap) });
-    core.post({ type: "handicapChanged", handicap });
+    const unfitness = lasting.reduce((bits, cause) => bits | UNFIT_CAUSES[cause].bit, FIT);
+    if (unfitness === this.#unfitness) return;
+    this.#unfitness = unfitness;
+    if (unfitness === FIT) tracer.trace("replica.fit");
+    else tracer.trace("replica.unfit", { reason: unfitnessText(unfitness) });
+    core.post({ type: "fitnessChanged", unfitness });
   }
 
   /**
@@ -227,7 +227,7 @@ export class Fitness implements FitnessApi {
     // logs use the answers.
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
     const status = this.#context.core.status();
-    if (status.handicap === FIT && !isShort) this.#attempts = 0;
+    if (status.unfitness === FIT && !isShort) this.#attempts = 0;
     // Hand over only if two checks in a row find a successor. A fault that all nodes share does not
     // begin or end at the same moment on each, so one node may briefly look better.
     const hadSuccessor = this.#hadSuccessor;
@@ -238,8 +238,8 @@ export class Fitness implements FitnessApi {
   }
 
   /** Returns the follower that should lead instead of this node, and why. */
-  #successor({ fitter, handicap, role }: RaftStatus): { to: NodeId; reason: string } | undefined {
-    if (fitter !== undefined) return { to: fitter, reason: handicapText(handicap) };
+  #successor({ fitter, unfitness, role }: RaftStatus): { to: NodeId; reason: string } | undefined {
+    if (fitter !== undefined) return { to: fitter, reason: unfitnessText(unfitness) };
     const { budgets, members, random } = this.#context;
     if (role !== "leader" || !budgets.processor.isShort) return undefined;
     const relievers = budgets.peerDelays.relievers(members.voters);

@@ -13,7 +13,7 @@ import { requireFeature } from "../features.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { plainName, QueueTexts } from "../stored-texts.ts";
-import { isDeleted } from "./consumer-watch.ts";
+import { isDeleted } from "./consumer-monitor.ts";
 import type { Consumer, SiblingLog } from "./consumers.ts";
 
 /** A log counts as unavailable if this node cannot catch up with it within this time. */

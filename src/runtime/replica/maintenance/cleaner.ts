@@ -14,7 +14,7 @@ import type { CleanupReason } from "./maintenance-api.ts";
 import type { RemoteTier } from "./remote-tier.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import type { TransferPins } from "./transfer-pins.ts";
-import { countCovered } from "./truncation.ts";
+import { countCovered } from "./deletable-segments.ts";
 
 /** How long the cleaner pauses after corruption or a full disk has interrupted its work. */
 const RETRY_MS = 1000;
@@ -46,7 +46,7 @@ export class Cleaner {
    * The number of deletable segments that may wait for a running compaction. It doubles each time a
    * compaction is aborted, so that one eventually finishes.
    */
-  #patience = MAX_HELD_BACK_SEGMENTS;
+  #maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
   /**
    * The last compaction that was not worthwhile. It is tried again after the next snapshot or a
    * change of the ratio.
@@ -93,7 +93,7 @@ export class Cleaner {
     // aborted if too many are waiting.
     if (this.#compaction?.signal.aborted === false && this.#isHeldTooMuch()) {
       this.#compaction.abort();
-      this.#patience *= 2;
+      this.#maxWaitingSegments *= 2;
     }
     if (!this.#suspended) this.#task.wake();
   }
@@ -201,7 +201,7 @@ export class Cleaner {
     // follower still needs would stay on disk even then.
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.pins;
     const waiting = this.#deletable().filter(({ lastIndex }) => lastIndex < pinnedFrom);
-    return bytesOf(waiting) > this.#patience * (settings ? segmentLimit(settings) : 0);
+    return bytesOf(waiting) > this.#maxWaitingSegments * (settings ? segmentLimit(settings) : 0);
   }
 
   /**
@@ -244,7 +244,7 @@ export class Cleaner {
   }
 
   async #deleteSegments(): Promise<void> {
-    const { core, log, reach, state, unrepaired } = this.#context;
+    const { core, log, failpoint, state, unrepaired } = this.#context;
     const last = this.#lastDeletable();
     if (last === undefined) return;
     await this.#saveCheckpoint(last);
@@ -253,8 +253,8 @@ export class Cleaner {
     // A snapshot was installed meanwhile.
     if (term === undefined || last.lastIndex <= log.start.last.index) return;
     const { lastIndex } = last;
-    reach?.("snapshot.saved", { lastIndex });
-    const halfway = reach && (() => reach("truncation.halfway", { lastIndex }));
+    failpoint?.("snapshot.saved", { lastIndex });
+    const halfway = failpoint && (() => failpoint("truncation.halfway", { lastIndex }));
     const snapshot = { index: lastIndex, term };
     const gone = await log.truncatePrefix(lastIndex, { snapshot }, halfway);
     if (gone.length === 0 || this.#stopped) return;
@@ -336,7 +336,7 @@ export class Cleaner {
       spareBytes = directory.space.spareBytes;
       tracer.trace("compaction.started", { upTo: snapshot.index });
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
-      this.#patience = MAX_HELD_BACK_SEGMENTS;
+      this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
       this.#tooLarge = undefined;
       if (outcome.kind === "skipped")
         this.#skipped = { upTo: snapshot.index, ratio, dirtyRatio: outcome.dirtyRatio };

@@ -9,7 +9,7 @@ import type { RestoredState } from "../checkpoints/checkpoints.ts";
 import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
 import { snapshotRefusal, trimRefusal, withoutDeletion } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
-import { ConsumerMonitor } from "../holds/consumer-watch.ts";
+import { ConsumerMonitor } from "../holds/consumer-monitor.ts";
 import type { VisibilityCheck } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -291,7 +291,8 @@ export class LogMaintenance implements MaintenanceApi {
     this.#needLeader();
     if (this.#purges.isUseful) return this.#purges.order();
     const index = LogIndex((await this.roll()) - 1);
-    if (index <= Math.max(state.snapshotMark.index, log.start.last.index)) return state.snapshotMark.index;
+    if (index <= Math.max(state.snapshotMark.index, log.start.last.index))
+      return state.snapshotMark.index;
     await this.#rolls.sealedAt(index);
     // With remote storage, a snapshot entry would let nodes delete the segments that
     // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
@@ -333,7 +334,10 @@ export class LogMaintenance implements MaintenanceApi {
     }
   }
 
-  retentionStatus(select?: SegmentSelection, maySee?: VisibilityCheck): readonly SegmentRetention[] {
+  retentionStatus(
+    select?: SegmentSelection,
+    maySee?: VisibilityCheck,
+  ): readonly SegmentRetention[] {
     const { encryptionKeys: keys } = this.#context.state;
     const found = retentionStatusOf(this.#retentionInput(), select, maySee);
     if (keys.length === 0) return found;

@@ -10,7 +10,7 @@ import {
 import { MIN_BYTES_WITHOUT_RECORDS } from "../../../storage/log/log-tail.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Unprocessed } from "../holds/consumers.ts";
-import { countOverLimit, countReplicated } from "./truncation.ts";
+import { countOverLimit, countReplicated } from "./deletable-segments.ts";
 
 /** The maximum number of expired segments that are kept for a live follower that lacks them. */
 export const MAX_HELD_BACK_SEGMENTS = 8;

@@ -365,7 +365,7 @@ export class MemberChanges implements MembersApi {
     });
   }
 
-  #preferLeader(preferred: readonly NodeId[], { commitIndex, handicap, peers }: RaftStatus): void {
+  #preferLeader(preferred: readonly NodeId[], { commitIndex, unfitness, peers }: RaftStatus): void {
     const { budgets, clock, nodeId, options } = this.#context;
     // A node whose event loop is delayed postpones the handover to the preferred leader. That
     // handover costs an election and is not urgent.
@@ -377,7 +377,7 @@ export class MemberChanges implements MembersApi {
       (peer) =>
         isConnected(peer, nowMs, options.electionTimeoutMsMin) &&
         !budgets.peerDelays.isLate(peer.peer) &&
-        mayTakeOver(peer.handicap, handicap),
+        mayTakeOver(peer.unfitness, unfitness),
     );
     const next = this.#preference.choose(nowMs, better, able, commitIndex);
     // If the voter fails to take over, it must be healthy for the full time again before the next

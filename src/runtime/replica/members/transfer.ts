@@ -8,12 +8,12 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { NewLeader } from "./members-api.ts";
 
 /** The longest time that a stopping leader waits for a follower that has become silent. */
-const STOP_PATIENCE_MS = 3000;
+const STOP_TIMEOUT_MS = 3000;
 /**
  * How long a stopping leader that has stepped down waits to learn the new leader, so that it can
  * redirect its clients.
  */
-const SUCCESSOR_PATIENCE_MS = 500;
+const SUCCESSOR_TIMEOUT_MS = 500;
 
 interface Running {
   readonly done: Deferred<NewLeader>;
@@ -70,9 +70,9 @@ export class LeadershipTransfer {
     if (leader.role !== "leader") return;
     const { promise, resolve } = deferred<void>();
     const end = (): void => resolve();
-    const timers = [scheduler.after(STOP_PATIENCE_MS, end)];
+    const timers = [scheduler.after(STOP_TIMEOUT_MS, end)];
     leader.onChange((led) => {
-      if (led && leader.role !== "leader") timers.push(scheduler.after(SUCCESSOR_PATIENCE_MS, end));
+      if (led && leader.role !== "leader") timers.push(scheduler.after(SUCCESSOR_TIMEOUT_MS, end));
     });
     (this.#running?.done.promise ?? this.request(undefined)).then(end, end);
     await promise;

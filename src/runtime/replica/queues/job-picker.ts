@@ -3,7 +3,7 @@ import type { DueJob } from "./due-heap.ts";
 import type { JobAssigner } from "./job-assigner.ts";
 import type { JobOpener } from "./job-opener.ts";
 import { type Lane, monotonic } from "./job-schedule.ts";
-import { JobRateLimiter } from "./pace.ts";
+import { JobRateLimiter } from "./job-rate-limiter.ts";
 import type { RoundInput } from "./round-input.ts";
 
 /**

@@ -8,7 +8,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Job, JobId } from "../../../wire/messages/log-messages.ts";
 import type { AppendBatch } from "../appends/append-api.ts";
 import type { ReadApi } from "../reads/read-api.ts";
-import type { JobSummary } from "./job-survey.ts";
+import type { JobSummary } from "./job-summary.ts";
 
 /** The queues of a log. Only the leader changes them. */
 export interface QueuesApi {

@@ -14,8 +14,8 @@ import type { LogOffsets } from "../reads/read-api.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { JobDispatcher, type JobDispatcherPorts } from "./dealer.ts";
-import { type JobSummary, JobSummaries } from "./job-survey.ts";
+import { JobDispatcher, type JobDispatcherPorts } from "./job-dispatcher.ts";
+import { type JobSummary, JobSummaries } from "./job-summary.ts";
 import { deletedQueue, noRoom, optionsMismatch, replacedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../stored-texts.ts";
 import type {
@@ -40,7 +40,7 @@ export class Queues implements QueuesApi {
   readonly #proposals: ProposalQueue;
   readonly #gate: ReadGate;
   readonly #consumers: StoredConsumers;
-  readonly #dealers = new Map<number, JobDispatcher>();
+  readonly #dispatchers = new Map<number, JobDispatcher>();
   /** The read error of each queue whose jobs this node cannot read, by queue id. */
   readonly #stalls = new Map<number, LogError>();
   readonly #surveys = new JobSummaries();
@@ -70,33 +70,33 @@ export class Queues implements QueuesApi {
     const queue = known ?? (await this.#create(wanted, worker));
     const mismatch = optionsMismatch(wanted, queue);
     if (mismatch !== undefined) throw mismatch;
-    const dealer = this.#dealerOf(queue);
-    dealer.readFrom(wanted.reader);
-    return dealer.pool.join(worker);
+    const dispatcher = this.#dispatcherOf(queue);
+    dispatcher.readFrom(wanted.reader);
+    return dispatcher.pool.join(worker);
   }
 
   async command(name: string, command: QueueCommand): Promise<number> {
     const queue = await this.#confirmed(name);
     if (queue === undefined) throw unknownQueue(name);
     if (command.kind === "change") requireFeature(this.#context, "queueSettings");
-    return this.#dealerOf(queue).command(command);
+    return this.#dispatcherOf(queue).command(command);
   }
 
   /** Describes the first queue that waits for disk space on this leader, if there is one. */
   get spaceProblem(): string | undefined {
     for (const { definition, id } of this.#context.state.queues.all()) {
-      const dealer = this.#dealers.get(id);
-      if (dealer?.space.reason === undefined || dealer.hasEnded) continue;
+      const dispatcher = this.#dispatchers.get(id);
+      if (dispatcher?.space.reason === undefined || dispatcher.hasEnded) continue;
       // An encrypted queue name must not appear in the status, so the id stands for it.
       const { name } = definition;
       const which = typeof name === "string" ? JSON.stringify(name) : `with id ${id}`;
-      return `in the queue ${which}, ${dealer.space.reason}`;
+      return `in the queue ${which}, ${dispatcher.space.reason}`;
     }
     return undefined;
   }
 
   get hasWorkers(): boolean {
-    return [...this.#dealers.values()].some(({ pool }) => pool.connected().length > 0);
+    return [...this.#dispatchers.values()].some(({ pool }) => pool.connected().length > 0);
   }
 
   all(): readonly QueueStatus[] {
@@ -114,18 +114,18 @@ export class Queues implements QueuesApi {
 
   /** Called when this leader has appended entries, which are not committed yet. */
   stamped(frames: FrameBlock): void {
-    for (const dealer of this.#dealers.values()) dealer.stamped(frames);
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.stamped(frames);
   }
 
   /** Called at every change of role, term, leader or readiness. */
   leaderChanged(): void {
     if (!this.#leads) {
-      if (this.#dealers.size > 0) this.#endDealers(this.#context.leader.refusal());
+      if (this.#dispatchers.size > 0) this.#endDispatchers(this.#context.leader.refusal());
       return;
     }
-    // Start the dealer (which assigns jobs) of every queue before any worker connects. Otherwise
+    // Start the dispatcher (which assigns jobs) of every queue before any worker connects. Otherwise
     // the leases of workers that never reconnect would not expire.
-    for (const queue of this.#context.state.queues.all()) this.#dealerOf(queue);
+    for (const queue of this.#context.state.queues.all()) this.#dispatcherOf(queue);
   }
 
   /** The reason why this node cannot read the jobs of a queue, if there is one. */
@@ -137,12 +137,12 @@ export class Queues implements QueuesApi {
   stop(reason: LogError): void {
     this.#stopping.abort(reason);
     this.#context.budgets.jobs.states.delete(this.#context.state);
-    this.#endDealers(reason);
+    this.#endDispatchers(reason);
   }
 
-  #endDealers(reason: LogError): void {
-    for (const dealer of this.#dealers.values()) dealer.end(reason);
-    this.#dealers.clear();
+  #endDispatchers(reason: LogError): void {
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.end(reason);
+    this.#dispatchers.clear();
   }
 
   get #leads(): boolean {
@@ -191,16 +191,17 @@ export class Queues implements QueuesApi {
   }
 
   /** @throws LogError if this node does not lead */
-  #dealerOf(queue: Queue): JobDispatcher {
+  #dispatcherOf(queue: Queue): JobDispatcher {
     if (!this.#leads) throw this.#context.leader.refusal();
-    for (const [id, { hasEnded }] of this.#dealers) if (hasEnded) this.#dealers.delete(id);
+    for (const [id, { hasEnded }] of this.#dispatchers) if (hasEnded) this.#dispatchers.delete(id);
     const ports: JobDispatcherPorts = {
       proposals: this.#proposals,
       stalled: (error, retry) => void this.#stalled(queue, error, retry),
     };
-    const dealer = this.#dealers.get(queue.id) ?? new JobDispatcher(this.#context, ports, queue);
-    this.#dealers.set(queue.id, dealer);
-    return dealer;
+    const dispatcher =
+      this.#dispatchers.get(queue.id) ?? new JobDispatcher(this.#context, ports, queue);
+    this.#dispatchers.set(queue.id, dispatcher);
+    return dispatcher;
   }
 
   /**
@@ -234,15 +235,15 @@ export class Queues implements QueuesApi {
     const { jobs, settings } = queue;
     const nowMs = clock.wallMs();
     const texts = new QueueTexts(this.#context, queue.definition.hash);
-    const dealer = this.#dealers.get(queue.id);
-    const present = (dealer?.pool.connected() ?? []).filter(({ isLost }) => !isLost);
+    const dispatcher = this.#dispatchers.get(queue.id);
+    const present = (dispatcher?.pool.connected() ?? []).filter(({ isLost }) => !isLost);
     const sourceSurvey = this.#leads ? this.#sources.forQueue(queue) : undefined;
     let survey: JobSummary | undefined;
     return {
       queue,
       name: texts.open(queue.definition.name),
       workers: present.map(({ delivered, holder, options: { name, places } }) => {
-        const failing = dealer?.pool.health.isReportedFailing(holder.id) === true;
+        const failing = dispatcher?.pool.health.isReportedFailing(holder.id) === true;
         return {
           id: holder.id,
           name,
@@ -265,8 +266,8 @@ export class Queues implements QueuesApi {
       stateOf,
       isDelayed: (job) => isDelayed(job, nowMs),
       errorOf: ({ error = "" }) => texts.show(error),
-      keyOf: (job) => dealer?.keyOf(job),
-      waitsFor: (job) => dealer?.waitsFor(job),
+      keyOf: (job) => dispatcher?.keyOf(job),
+      waitsFor: (job) => dispatcher?.waitsFor(job),
     };
   }
 }

@@ -157,7 +157,7 @@ export class WorkerPool {
       }
       const id = idOf(job);
       delivered.set(job.offset, { id, sinceMs: nowMs });
-      this.#reach("job.dealt", id);
+      this.#failpoint("job.dealt", id);
       stream.send({ id, record, lastError: this.#texts.show(job.error ?? "") });
     }
     records.read(unread, schedule);
@@ -167,14 +167,15 @@ export class WorkerPool {
 
   /** Triggers the failpoint `job.finished` for each successful job among the committed outcomes. */
   reachFinished(committed: ReadonlySet<Outcome>): void {
-    if (this.#context.reach === undefined) return;
-    for (const { error, id } of committed) if (error === undefined) this.#reach("job.finished", id);
+    if (this.#context.failpoint === undefined) return;
+    for (const { error, id } of committed)
+      if (error === undefined) this.#failpoint("job.finished", id);
   }
 
-  #reach(moment: "job.dealt" | "job.finished", { attempt, dead, offset }: JobId): void {
+  #failpoint(moment: "job.dealt" | "job.finished", { attempt, dead, offset }: JobId): void {
     // A job that has no attempts left triggers no failpoint, because its worker only copies it to
     // the dead-letter log.
-    if (!dead) this.#context.reach?.(moment, { queue: this.#name, offset, attempt });
+    if (!dead) this.#context.failpoint?.(moment, { queue: this.#name, offset, attempt });
   }
 
   /** Returns the reason why no job can be dealt until an operator acts, if there is one. */

@@ -6,7 +6,7 @@ import type { ReplicaContext } from "../replica-context.ts";
  * A request for metrics, or for a list of groups or queues, waits at most this long for a read of
  * the log. The request is thus answered even while a disk or an object store hangs.
  */
-const PATIENCE_MS = 300;
+const TIMEOUT_MS = 300;
 /**
  * The status of a group or queue needs data that is read from the log. The result of such a read is
  * reused for this long, even if the group or queue has advanced meanwhile.
@@ -50,13 +50,13 @@ export class Lookups {
   }
 
   /**
-   * Waits up to `PATIENCE_MS` for the running lookups, and never rejects. Slower lookups continue,
+   * Waits up to `TIMEOUT_MS` for the running lookups, and never rejects. Slower lookups continue,
    * and the next caller gets their results.
    */
   async waitBriefly(): Promise<void> {
     if (this.#running.size === 0) return;
     const { promise, resolve } = deferred<void>();
-    const cancel = this.#context.scheduler.after(PATIENCE_MS, resolve);
+    const cancel = this.#context.scheduler.after(TIMEOUT_MS, resolve);
     await Promise.race([Promise.all(this.#running.values()), promise]);
     cancel();
   }

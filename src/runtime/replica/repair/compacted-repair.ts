@@ -105,7 +105,8 @@ export class CompactedRepair {
   #fits({ index }: Manifest): boolean {
     const { upTo } = this.#context.compacted;
     return (
-      index === upTo.index || (index > upTo.index && index <= this.#context.state.snapshotMark.index)
+      index === upTo.index ||
+      (index > upTo.index && index <= this.#context.state.snapshotMark.index)
     );
   }
 

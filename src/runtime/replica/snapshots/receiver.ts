@@ -212,7 +212,7 @@ export class SnapshotReceiver {
           receiving.bytes = at + bytes.length;
           if (!wasBelowHalf || 2 * receiving.bytes < totalBytes) return;
           const facts = { from, lastIndex: last.index, bytes: receiving.bytes, totalBytes };
-          this.#context.reach?.("snapshot.halfway", facts);
+          this.#context.failpoint?.("snapshot.halfway", facts);
         }),
       finish: () => ifCurrent((incoming) => this.#finish(incoming, receiving)),
       abandon: () => {

@@ -97,8 +97,8 @@ function Figure({ drawing }: { readonly drawing: CompactionDrawing }) {
           {bars(after)}
           {untouched.length > 0 && (
             <p class="quiet">
-              Compaction does not look at {shortNames(joinNames(untouched))} yet, so a newer record in
-              there does not count.
+              Compaction does not look at {shortNames(joinNames(untouched))} yet, so a newer record
+              in there does not count.
             </p>
           )}
         </div>

@@ -2,11 +2,11 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../../../src/common/frame.ts";
-import { FIT, HANDICAPS } from "../../../../src/raft/handicap.ts";
+import { FIT, UNFIT_CAUSES } from "../../../../src/raft/fitness.ts";
 import type { LocalLog } from "../../../../src/runtime/local-log.ts";
 import type { LogApi } from "../../../../src/runtime/node-api.ts";
 import { EntryRepair } from "../../../../src/runtime/replica/repair/entry-repair.ts";
-import { KeyIndexMonitor } from "../../../../src/runtime/replica/fitness/watches.ts";
+import { KeyIndexMonitor } from "../../../../src/runtime/replica/fitness/detectors.ts";
 import { lowBytes } from "../../../../src/sim/options.ts";
 import type { RemoteStore } from "../../../../src/storage/remote/remote-store.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
@@ -201,8 +201,8 @@ describe("A leader that cannot serve some calls", () => {
     failing.add(log.nodeId);
     await cluster.fill(30);
     await cluster.until("a segment is uploaded", () => uploaders.size > 0, 60_000);
-    const handicap = HANDICAPS.remoteStore.bit;
-    expect(log.status().raft).toMatchObject({ role: "follower", handicap });
+    const unfitness = UNFIT_CAUSES.remoteStore.bit;
+    expect(log.status().raft).toMatchObject({ role: "follower", unfitness });
     expect(log.problems()).toMatchObject([{ kind: "remoteDelayed" }]);
   });
 
@@ -217,10 +217,10 @@ describe("A leader that cannot serve some calls", () => {
     const { file, position } = await cluster.result(log.replica().reader.locate(Offset(3)));
     cluster.host(log.nodeId).disk.flip(`data/log/${file}`, position + FRAME_HEADER_BYTES + 2);
     await cluster.until("it hands over", () => log.status().raft?.role !== "leader");
-    expect(log.status().raft?.handicap).toBe(HANDICAPS.corruption.bit);
+    expect(log.status().raft?.unfitness).toBe(UNFIT_CAUSES.corruption.bit);
     expect(await cluster.records(await cluster.leader())).toHaveLength(60);
     answer.mockRestore();
-    await cluster.until("it is fit again", () => log.status().raft?.handicap === FIT);
+    await cluster.until("it is fit again", () => log.status().raft?.unfitness === FIT);
   });
 
   it("hands over if a call needs a log that is not open on its node", async () => {

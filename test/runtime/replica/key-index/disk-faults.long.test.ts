@@ -3,7 +3,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { randomInteger } from "../../../../src/common/ports.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
-import { randomOutcomes } from "../../../../src/sim/disk/fate.ts";
+import { randomOutcomes } from "../../../../src/sim/disk/write-outcome.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
 

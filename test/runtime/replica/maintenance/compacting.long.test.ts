@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
-import { ALL_LOST } from "../../../../src/sim/disk/fate.ts";
+import { ALL_LOST } from "../../../../src/sim/disk/write-outcome.ts";
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 

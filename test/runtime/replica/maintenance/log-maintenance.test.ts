@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
-import { ALL_LOST } from "../../../../src/sim/disk/fate.ts";
+import { ALL_LOST } from "../../../../src/sim/disk/write-outcome.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { randomInteger } from "../../../../src/common/ports.ts";
-import { randomOutcomes } from "../../../../src/sim/disk/fate.ts";
+import { randomOutcomes } from "../../../../src/sim/disk/write-outcome.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 import { rounds, SEED } from "../../../support/seed.ts";

@@ -3,7 +3,7 @@ import { LogIndex, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
-import { SlowDiskDetector } from "../../../../src/runtime/replica/fitness/watches.ts";
+import { SlowDiskDetector } from "../../../../src/runtime/replica/fitness/detectors.ts";
 import { LeadershipTransfer } from "../../../../src/runtime/replica/members/transfer.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";

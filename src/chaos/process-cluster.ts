@@ -31,7 +31,7 @@ import {
   type NodeLayout,
   nodeLayout,
   PORTS_OF_NODE,
-} from "./own-config.ts";
+} from "./process-config.ts";
 import { Reaper } from "./reaper.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
-import { LEADERLESS_PATIENCE_MS, type ServiceContext } from "./context.ts";
+import { LEADERLESS_TIMEOUT_MS, type ServiceContext } from "./context.ts";
 
 /**
  * A follower that lags behind the leader's commits by more than this time ends its linearizable
@@ -52,7 +52,7 @@ export class FollowerMonitor {
       return;
     }
     this.#hasLostLeader = true;
-    this.#cancelLeaderless ??= scheduler.after(LEADERLESS_PATIENCE_MS, () => {
+    this.#cancelLeaderless ??= scheduler.after(LEADERLESS_TIMEOUT_MS, () => {
       this.#cancelLeaderless = undefined;
       this.#endCalls("NO_QUORUM", "has no contact with a leader");
       // Restart the timer, so that calls that begin later are ended too.
@@ -64,7 +64,7 @@ export class FollowerMonitor {
     if (this.#cancelCheck !== undefined) return;
     const { calls, scheduler } = this.#context;
     this.#hasLostLeader = false;
-    this.#cancelCheck = scheduler.after(LEADERLESS_PATIENCE_MS, () => {
+    this.#cancelCheck = scheduler.after(LEADERLESS_TIMEOUT_MS, () => {
       this.#cancelCheck = undefined;
       this.#check();
       if (calls.isLeaderNeeded) this.#checkLater();

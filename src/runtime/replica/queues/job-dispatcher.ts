@@ -45,7 +45,7 @@ interface RunningCommand {
 
 const NO_OUTCOMES: ReadonlySet<Outcome> = new Set();
 
-/** The parts of the replica that a dealer uses. */
+/** The parts of the replica that a dispatcher uses. */
 export interface JobDispatcherPorts {
   readonly proposals: Pick<ProposalQueue, "appendForQueue" | "lackOfSpace">;
   /** Reports that this node cannot read the log with the jobs. `retry` repeats the failed read. */

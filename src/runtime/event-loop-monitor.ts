@@ -4,10 +4,10 @@ import type { Cancel, Clock, Scheduler } from "../common/ports.ts";
 const USUAL_DELAY_MS = 25;
 /**
  * A node whose event loop runs late stretches its timeouts. Each `DELAY_MS_PER_TIMEOUT` of recent
- * delay adds one normal timeout, up to a total of `MAX_PATIENCE` times the normal length.
+ * delay adds one normal timeout, up to a total of `MAX_TIMEOUT_MULTIPLIER` times the normal length.
  */
 const DELAY_MS_PER_TIMEOUT = 50;
-const MAX_PATIENCE = 4;
+const MAX_TIMEOUT_MULTIPLIER = 4;
 /**
  * Timeouts are stretched according to the recent event-loop delay. That delay is capped at this
  * value, so that the timeouts return to normal soon after a long pause.
@@ -36,9 +36,9 @@ interface Probe {
   /**
    * The total time before `atMs` that does not count towards timeouts, because this node ran late.
    */
-  readonly excusedMs: number;
+  readonly lagMs: number;
   /** The factor by which timeouts are stretched until the next measurement. */
-  readonly patience: number;
+  readonly timeoutMultiplier: number;
 }
 
 /** How well a node keeps up with its events. */
@@ -82,7 +82,7 @@ export class EventLoopMonitor implements ProcessorLoad {
   /** @param onShort called when the node becomes short of processor time */
   start(onShort: () => void): void {
     this.#onShort = onShort;
-    this.#continueFrom({ atMs: this.#clock.nowMs(), excusedMs: 0, patience: 1 });
+    this.#continueFrom({ atMs: this.#clock.nowMs(), lagMs: 0, timeoutMultiplier: 1 });
   }
 
   stop(): void {
@@ -91,31 +91,31 @@ export class EventLoopMonitor implements ProcessorLoad {
   }
 
   /** The factor by which the node stretches its timeouts. It is 1 for a node without delays. */
-  get patience(): number {
-    return Math.min(MAX_PATIENCE, 1 + this.delayMs / DELAY_MS_PER_TIMEOUT);
+  get timeoutMultiplier(): number {
+    return Math.min(MAX_TIMEOUT_MULTIPLIER, 1 + this.delayMs / DELAY_MS_PER_TIMEOUT);
   }
 
   /**
    * Returns how much of the time before `atMs` is *excused*. Excused time does not count when this
    * node decides whether a peer has timed out. It has two parts: this node's own delays, including
-   * a current one, and the extra time that `patience` has added to the timeouts.
+   * a current one, and the extra time that `timeoutMultiplier` has added to the timeouts.
    */
-  excusedUntil(atMs: number): number {
+  lagUntil(atMs: number): number {
     const probe = this.#probes.findLast((one) => one.atMs <= atMs);
-    if (probe === undefined) return this.#probes[0]?.excusedMs ?? 0;
+    if (probe === undefined) return this.#probes[0]?.lagMs ?? 0;
     const sinceMs = atMs - probe.atMs;
     const listenedMs = Math.min(sinceMs, this.#everyMs + USUAL_DELAY_MS);
-    return probe.excusedMs + (sinceMs - listenedMs / probe.patience);
+    return probe.lagMs + (sinceMs - listenedMs / probe.timeoutMultiplier);
   }
 
   /** Returns the time on a monotonic clock that leaves out this node's own event-loop delays. */
   listenedMs(): number {
     const nowMs = this.#clock.nowMs();
-    return nowMs - this.excusedUntil(nowMs);
+    return nowMs - this.lagUntil(nowMs);
   }
 
-  excusedSince(fromMs: number): number {
-    return this.excusedUntil(this.#clock.nowMs()) - this.excusedUntil(fromMs);
+  lagSince(fromMs: number): number {
+    return this.lagUntil(this.#clock.nowMs()) - this.lagUntil(fromMs);
   }
 
   /**
@@ -123,7 +123,7 @@ export class EventLoopMonitor implements ProcessorLoad {
    * own event-loop delays does not count as elapsed.
    */
   leftOf(timeoutMs: number, fromMs: number): number {
-    return fromMs + timeoutMs + this.excusedSince(fromMs) - this.#clock.nowMs();
+    return fromMs + timeoutMs + this.lagSince(fromMs) - this.#clock.nowMs();
   }
 
   after(timeoutMs: number, run: () => void): Cancel {
@@ -131,7 +131,7 @@ export class EventLoopMonitor implements ProcessorLoad {
     const look = (): void => {
       const leftMs = this.leftOf(timeoutMs, fromMs);
       if (leftMs < 1 || this.#cancel === undefined) run();
-      else cancel = this.#scheduler.after(leftMs * this.patience, look);
+      else cancel = this.#scheduler.after(leftMs * this.timeoutMultiplier, look);
     };
     let cancel = this.#scheduler.after(Math.max(0, timeoutMs), look);
     return () => cancel();
@@ -159,6 +159,10 @@ export class EventLoopMonitor implements ProcessorLoad {
     const wasShort = this.isShort;
     this.isShort = this.lostShare > (wasShort ? SHORT_SHARE.ends : SHORT_SHARE.begins);
     if (this.isShort && !wasShort) this.#onShort();
-    this.#continueFrom({ atMs, excusedMs: this.excusedUntil(atMs), patience: this.patience });
+    this.#continueFrom({
+      atMs,
+      lagMs: this.lagUntil(atMs),
+      timeoutMultiplier: this.timeoutMultiplier,
+    });
   }
 }

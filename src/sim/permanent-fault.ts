@@ -31,7 +31,10 @@ const END_MS = 35_000;
  * progress under it. The earlier clients are stopped first. They crash, hang and give up on
  * purpose, so their lack of progress would prove nothing.
  */
-export async function runPermanentFault(nemesis: Nemesis, workload: Workload): Promise<ProgressRecord> {
+export async function runPermanentFault(
+  nemesis: Nemesis,
+  workload: Workload,
+): Promise<ProgressRecord> {
   const { simulation } = nemesis;
   workload.stop();
   // The bootstrap and the last change of a past need all nodes, so the fault waits for them.

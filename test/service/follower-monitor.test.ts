@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { OpenCalls, type ServiceContext } from "../../src/service/context.ts";
-import { FollowerMonitor } from "../../src/service/follower-watch.ts";
+import { FollowerMonitor } from "../../src/service/follower-monitor.ts";
 import { SimProcess } from "../../src/sim/cluster/host.ts";
 import { VirtualTime } from "../../src/sim/virtual-time.ts";
 import { FakeNode } from "../support/fake-node.ts";

@@ -2,11 +2,11 @@ import { describe, expect, it } from "vitest";
 import { append, requestVote, Solo } from "./support/solo.ts";
 
 /**
- * Pauses the node for ten seconds, reports `excusedMs` of them as lost time, and fires its timer.
+ * Pauses the node for ten seconds, reports `lagMs` of them as lost time, and fires its timer.
  */
-function pause(solo: Solo, excusedMs = 10_000): void {
+function pause(solo: Solo, lagMs = 10_000): void {
   solo.nowMs += 10_000;
-  solo.node.step({ type: "excused", ms: excusedMs });
+  solo.node.step({ type: "eventLoopLagged", ms: lagMs });
   solo.node.step({ type: "timedOut" });
 }
 

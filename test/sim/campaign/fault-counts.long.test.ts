@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { PAST_COLUMNS, type PastColumn } from "../../../src/sim/campaign/strikes.ts";
+import { PAST_COLUMNS, type PastColumn } from "../../../src/sim/campaign/fault-counts.ts";
 import { addUp, summaryOf } from "../../../src/sim/campaign/summary.ts";
 import type { Simulation } from "../../../src/sim/cluster/simulation.ts";
 import { FAULT_KINDS, parseMix } from "../../../src/sim/faults/mixes.ts";

@@ -31,7 +31,9 @@ interface PendingOperation {
 
 /** Decides what a power loss does to unsynced operations. */
 export interface CrashPolicy {
-  write(operation: PendingOperation & { readonly position: number; readonly length: number }): WriteOutcome;
+  write(
+    operation: PendingOperation & { readonly position: number; readonly length: number },
+  ): WriteOutcome;
   truncate(operation: PendingOperation): "lost" | "kept";
   /**
    * Decides about a name that was created, renamed or unlinked in a directory that was not synced

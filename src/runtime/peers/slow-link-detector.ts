@@ -9,7 +9,7 @@ import type {
 } from "../../transport/peer-transport.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 import type { PeriodicChecks } from "../periodic-checks.ts";
-import type { EventLoopMonitor } from "../processor-watch.ts";
+import type { EventLoopMonitor } from "../event-loop-monitor.ts";
 import type { Tracer } from "../tracer.ts";
 
 /** A link counts as fast if a probe with this many bytes is answered within `FAST_MS`. */
@@ -234,7 +234,7 @@ export class SlowLinkDetector {
           if (reports.size >= needed) end();
         };
         transport
-          .meet(peer, ours, timeoutMs * budgets.processor.patience)
+          .meet(peer, ours, timeoutMs * budgets.processor.timeoutMultiplier)
           .then(answered, () => undefined);
       }
     });

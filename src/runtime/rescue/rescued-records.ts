@@ -67,7 +67,10 @@ export function rangeText({ baseOffset, nextOffset }: OffsetRange): string {
 }
 
 /** Describes what a cut removes apart from records, and where its records may still be. */
-export function cutWarnings({ cut }: RepairedLog, trials: readonly TrialStart[]): readonly string[] {
+export function cutWarnings(
+  { cut }: RepairedLog,
+  trials: readonly TrialStart[],
+): readonly string[] {
   if (cut === undefined) return [];
   const warnings: string[] = [];
   if (cut.unknown > 0)

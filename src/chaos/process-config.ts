@@ -41,7 +41,11 @@ export interface IdentityFiles {
   readonly key: string;
 }
 
-export function nodeLayout(directory: string, nodeId: NodeId, ports: readonly number[]): NodeLayout {
+export function nodeLayout(
+  directory: string,
+  nodeId: NodeId,
+  ports: readonly number[],
+): NodeLayout {
   return {
     nodeId,
     client: `127.0.0.1:${ports[0]}`,

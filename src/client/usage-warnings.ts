@@ -228,7 +228,12 @@ export class UsageWarnings {
  * release use this instead of warnings, because no working program can have such a mistake.
  * @throws LogError INVALID_ARGUMENT
  */
-export function rejectUnknownOptions(call: string, given: unknown, names: AnyNames, path = ""): void {
+export function rejectUnknownOptions(
+  call: string,
+  given: unknown,
+  names: AnyNames,
+  path = "",
+): void {
   if (given === undefined || given === null || !isOptions(given)) {
     const place = path === "" ? `the options of ${call} are` : `${path.slice(0, -1)} is`;
     throw invalid(`${place} ${kindOf(given)}`, `write { ${listOf(names)} }`);

@@ -76,7 +76,10 @@ function offsetsOf(records: Processed): Span {
 }
 
 /** Refuses to commit past an append that was given up, because its results may be missing. */
-export function checkNoneIsMissing({ givenUp = Infinity }: ActivePeriod<unknown>, next: number): void {
+export function checkNoneIsMissing(
+  { givenUp = Infinity }: ActivePeriod<unknown>,
+  next: number,
+): void {
   if (next > givenUp) throw undecided(givenUp);
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { usageWarnings } from "../../src/client/client-warnings.ts";
-import { UsageWarnings, type Names } from "../../src/client/mistakes.ts";
+import { UsageWarnings, type Names } from "../../src/client/usage-warnings.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";

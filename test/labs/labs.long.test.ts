@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { transformSync } from "esbuild";
-import { afterAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SMALL_LABS } from "../../src/labs/small-labs.ts";
 import { bundle } from "../../src/labs/bundle.ts";
 import type { Damage } from "../../src/labs/cluster-run.ts";

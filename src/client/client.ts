@@ -1,5 +1,5 @@
 import { hostname } from "node:os";
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import {
   backgroundScheduler,
   systemClock,
@@ -10,7 +10,7 @@ import { accessOf, type Identity } from "../wire/tls/identity.ts";
 import { ClientConnections } from "../wire/grpc/client-connections.ts";
 import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
-import { invalid, kindOf } from "./producer/append-arguments.ts";
+import { kindOf } from "./producer/append-arguments.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/calls.ts";
 import { usageWarnings } from "./client-warnings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";

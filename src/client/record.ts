@@ -1,5 +1,5 @@
 import { withReason } from "../common/error-reasons.ts";
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import type { Frame, ProducerStamp } from "../common/frame.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/limits.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
@@ -12,7 +12,7 @@ import {
   recordSize,
   withRunAt,
 } from "../wire/records/record-batch.ts";
-import { classOf, invalid, kindOf } from "./producer/append-arguments.ts";
+import { classOf, kindOf } from "./producer/append-arguments.ts";
 import type { UsageWarnings, Names } from "./usage-warnings.ts";
 
 /** A record of the log. */

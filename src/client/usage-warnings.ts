@@ -1,5 +1,6 @@
+import { invalid } from "../common/errors.ts";
 import { nearest } from "../common/nearest.ts";
-import { classOf, invalid, kindOf } from "./producer/append-arguments.ts";
+import { classOf, kindOf } from "./producer/append-arguments.ts";
 
 /**
  * The valid names in options of the type `T`, each with the rule for checking its value. The

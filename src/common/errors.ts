@@ -114,6 +114,10 @@ export class LogError extends Error {
   }
 }
 
+export function invalid(message: string, hint?: string): LogError {
+  return new LogError("INVALID_ARGUMENT", message, { hint });
+}
+
 interface Advised {
   readonly message: string;
   readonly hint?: string | undefined;

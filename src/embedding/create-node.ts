@@ -1,8 +1,8 @@
 // oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
 import "../common/dispose-symbols.ts";
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { checkIsGiven, invalid, kindOf } from "../client/producer/append-arguments.ts";
+import { checkIsGiven, kindOf } from "../client/producer/append-arguments.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
 import { usageWarnings } from "../client/client-warnings.ts";
 import type { Names } from "../client/usage-warnings.ts";

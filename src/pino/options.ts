@@ -1,7 +1,8 @@
-import { invalid, kindOf } from "../client/producer/append-arguments.ts";
+import { kindOf } from "../client/producer/append-arguments.ts";
 import { checkClusterId, checkIdentity, IDENTITY, readEndpoints } from "../client/client.ts";
 import type { ClientOptions } from "../client/index.ts";
 import { type Names, rejectUnknownOptions } from "../client/usage-warnings.ts";
+import { invalid } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
 /** The options of the transport. pino copies them to another thread, so none can be a function. */

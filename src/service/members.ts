@@ -1,5 +1,5 @@
 import { brokerCollision } from "../common/broker-id.ts";
-import { LogError, withoutHint } from "../common/errors.ts";
+import { invalid, LogError, withoutHint } from "../common/errors.ts";
 import { MAX_MEMBERS } from "../common/limits.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import {
@@ -389,10 +389,6 @@ function noMember(nodeId: string): LogError {
     `${nodeId} is not a member`,
     `add it first: \`balsa members add ${nodeId} HOST:PORT\``,
   );
-}
-
-function invalid(message: string, hint?: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
 interface Effect {

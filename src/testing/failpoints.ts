@@ -1,8 +1,8 @@
 // The part of `failAt` that the simulated and the real test cluster share: its types, the checks of
 // its arguments, and the object that it returns.
-import { invalid, shownOption } from "../client/producer/append-arguments.ts";
+import { shownOption } from "../client/producer/append-arguments.ts";
 import { rejectUnknownOptions } from "../client/usage-warnings.ts";
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import { checkLogName } from "../common/log-id.ts";
 import {
   type ArmedFailpoints,

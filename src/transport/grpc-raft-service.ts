@@ -7,7 +7,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import type { NodeId } from "../common/brand.ts";
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import { MAX_MEMBERS } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
@@ -361,10 +361,6 @@ interface Refused {
 
 function refused(details: string): Refused {
   return { code: status.FAILED_PRECONDITION, details };
-}
-
-function invalid(message: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message);
 }
 
 function voteKey(peer: NodeId, preVote: boolean): string {

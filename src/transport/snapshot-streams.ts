@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import { assert, unreachable } from "../common/assert.ts";
 import type { NodeId } from "../common/brand.ts";
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import { MAX_SNAPSHOT_BYTES } from "../common/limits.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred, Sequencer } from "../common/promises.ts";
@@ -271,8 +271,4 @@ export class SnapshotReceiving {
     // This waits for the running call, because only one call of a sink may run at a time.
     void this.#jobs.run(() => Promise.resolve(this.#sink?.abandon()));
   }
-}
-
-function invalid(what: string): LogError {
-  return new LogError("INVALID_ARGUMENT", what);
 }

@@ -1,6 +1,6 @@
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import type { Scope } from "../../common/scope.ts";
-import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../producer/append-arguments.ts";
 import type { LogRecord } from "../record.ts";
 import type { TailIterator } from "../reading/tail.ts";
 

@@ -1,11 +1,7 @@
-import { LogError } from "../../common/errors.ts";
+import { invalid } from "../../common/errors.ts";
 
 // These checks are for callers in plain JavaScript, where no compiler finds an argument that has
 // the wrong type or position.
-
-export function invalid(message: string, hint: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message, { hint });
-}
 
 /** Describes a value for an error message: `undefined`, `42`, `a string`, `an Array`. */
 export function kindOf(value: unknown): string {

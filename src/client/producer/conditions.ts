@@ -1,7 +1,7 @@
-import { copyError, type LogError } from "../../common/errors.ts";
+import { copyError, invalid, type LogError } from "../../common/errors.ts";
 import type { AppendRequest } from "../../wire/messages/log-messages.ts";
 import { hasOtherKeys } from "../../wire/records/key-condition.ts";
-import { invalid, kindOf } from "./append-arguments.ts";
+import { kindOf } from "./append-arguments.ts";
 import type { UsageWarnings, Names } from "../usage-warnings.ts";
 import type { AppendInput } from "../record.ts";
 

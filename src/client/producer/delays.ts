@@ -1,5 +1,5 @@
 // This file handles the append options that delay a job: `delayMs` and `runAt`.
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { elapsedText } from "../../common/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import { errorAbout } from "../../common/log-hints.ts";
@@ -10,7 +10,7 @@ import {
   encodeRecordBatch,
   withRunAt,
 } from "../../wire/records/record-batch.ts";
-import { classOf, invalid, kindOf } from "./append-arguments.ts";
+import { classOf, kindOf } from "./append-arguments.ts";
 import { callCluster, type ClientContext } from "../connection/calls.ts";
 import type { Names } from "../usage-warnings.ts";
 import { isTransient } from "../connection/retries.ts";

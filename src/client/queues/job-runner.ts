@@ -1,8 +1,8 @@
-import { copyError, LogError } from "../../common/errors.ts";
+import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { joinedWithin } from "../../common/job-error.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
-import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../producer/append-arguments.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import type { DeadLetters } from "./dead-letters.ts";
 import { DecodedJob, type HeldJob, type Job } from "./job.ts";

@@ -1,7 +1,8 @@
 // This file has the errors that a job handler throws to postpone its job or to give it up.
+import { invalid } from "../../common/errors.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
-import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../producer/append-arguments.ts";
 import { thrownText } from "./thrown-text.ts";
 
 type Verdict = Pick<JobOutcome, "giveUp" | "retryAfterMs">;

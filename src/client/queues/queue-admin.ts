@@ -1,6 +1,6 @@
 // This file has the calls with which an operator looks at the queues of a log and changes them.
 import { reasonOf } from "../../common/error-reasons.ts";
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import {
   MAX_OPEN_JOBS,
   MAX_QUEUE_WINDOW,
@@ -25,7 +25,6 @@ import type {
   QueuesRequest,
   QueuesResponse,
 } from "../../wire/messages/log-messages.ts";
-import { invalid } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
   callCluster,

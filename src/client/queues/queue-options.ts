@@ -1,3 +1,4 @@
+import { invalid } from "../../common/errors.ts";
 import {
   MAX_JOB_ATTEMPTS,
   MAX_JOB_TIMEOUT_MS,
@@ -7,7 +8,7 @@ import {
   MAX_RETRY_DELAY_MS,
   MIN_LEASE_MS,
 } from "../../common/limits.ts";
-import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../producer/append-arguments.ts";
 import type { JobFailure } from "./job.ts";
 import { type AnyNames, type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";

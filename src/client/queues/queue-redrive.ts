@@ -4,7 +4,7 @@
 // sequence number. A consumer group could track the progress too, but between two calls of
 // `redriveQueue` it would look like a lagging consumer.
 import { createHash } from "node:crypto";
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
@@ -13,7 +13,7 @@ import { Scope, sleep, within } from "../../common/scope.ts";
 import type { QueueInfo } from "../../wire/answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
 import type { RecordHeader } from "../../wire/records/record-batch.ts";
-import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
   callCluster,

@@ -1,7 +1,6 @@
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { WORKER_DEFAULTS } from "../../common/limits.ts";
 import { Scope } from "../../common/scope.ts";
-import { invalid } from "../producer/append-arguments.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";

@@ -1,8 +1,8 @@
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import type { OffsetsResponse } from "../../wire/messages/log-messages.ts";
-import { classOf, invalid, kindOf, shownOption } from "../producer/append-arguments.ts";
+import { classOf, kindOf, shownOption } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
   callCluster,

@@ -1,4 +1,5 @@
-import { invalid, kindOf } from "../producer/append-arguments.ts";
+import { invalid } from "../../common/errors.ts";
+import { kindOf } from "../producer/append-arguments.ts";
 import type { LogRecord } from "../record.ts";
 
 /**

@@ -1,8 +1,8 @@
-import { copyError, LogError } from "../../common/errors.ts";
+import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { Scope } from "../../common/scope.ts";
 import type { GetResponse, TailResponse } from "../../wire/messages/log-messages.ts";
-import { invalid, kindOf, shownOption } from "../producer/append-arguments.ts";
+import { kindOf, shownOption } from "../producer/append-arguments.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
 import {
   CALL_OPTIONS,

@@ -1,6 +1,6 @@
 import { exec, type ExecException } from "node:child_process";
 import { promisify } from "node:util";
-import { LogError } from "../../common/errors.ts";
+import { invalid } from "../../common/errors.ts";
 import { MAX_TEXT_FILE_BYTES, readTextFile } from "../../common/system-text-file.ts";
 import { aesCipher } from "../../storage/encryption/aes-gcm.ts";
 import { KEY_BYTES, type PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
@@ -48,10 +48,6 @@ export function parseEncryptionKeys(where: string, text: string): PayloadCipher 
   if (keys.size > MAX_KEYS)
     throw invalid(`${where}: ${keys.size} keys; the limit is ${MAX_KEYS}, so remove unused ones`);
   return aesCipher([...keys.keys()].map((key) => Buffer.from(key, "hex")));
-}
-
-function invalid(message: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message);
 }
 
 async function outputOf(command: string): Promise<string> {

@@ -1,8 +1,7 @@
 import { createUnzip } from "node:zlib";
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { beginsLikeGzip, withHead } from "../../wire/records/input-encoding.ts";
 import { HttpError } from "./headers.ts";
-import { invalid } from "./query.ts";
 
 type Decoder = (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;
 

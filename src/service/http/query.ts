@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
-import { LogError } from "../../common/errors.ts";
+import { invalid } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { nearest } from "../../common/nearest.ts";
 import type { Consistency } from "../../runtime/replica/reads/read-api.ts";
@@ -202,8 +202,4 @@ export function parametersOf(
  */
 function afterEvent(id: string): ReadFrom | undefined {
   return /^(-1|\d{1,15})$/.test(id) ? { offset: Number(id) + 1 } : undefined;
-}
-
-export function invalid(message: string, hint: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message, { hint });
 }

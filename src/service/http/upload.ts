@@ -1,6 +1,6 @@
 import { isAscii } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
-import { copyError, LogError, type Outcome } from "../../common/errors.ts";
+import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import type { CursorOpened } from "../../runtime/replica/cursors/cursors-api.ts";
@@ -20,7 +20,7 @@ import { beginsArrayOfObjects, ObjectSplitter } from "../../wire/records/object-
 import { append } from "../append.ts";
 import type { ServiceContext } from "../context.ts";
 import { HttpError, ignoredHeaders, mediaTypeIn } from "./headers.ts";
-import { type AppendQuery, type Condition, invalid, OBJECTS_PARAMETER } from "./query.ts";
+import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
 import type { PendingAppends } from "../pending-appends.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */

@@ -1,12 +1,11 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../chaos/process-cluster.ts";
-import { invalid } from "../../client/producer/append-arguments.ts";
 import { type ClientOptions, connect, IDENTITY } from "../../client/client.ts";
 import { type Client, CLIENT_SETTINGS } from "../../client/log-client.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
 import { rejectUnknownOptions } from "../../client/usage-warnings.ts";
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import type { MomentName } from "../../common/moments.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
 import {

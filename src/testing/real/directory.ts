@@ -2,8 +2,7 @@ import { lstat, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises
 import { join } from "node:path";
 import { JOURNAL_FILE } from "../../chaos/failpoint-journal.ts";
 import { MOMENTS_FILE } from "../../chaos/moment-log.ts";
-import { invalid } from "../../client/producer/append-arguments.ts";
-import { FatalError, LogError } from "../../common/errors.ts";
+import { FatalError, invalid, LogError } from "../../common/errors.ts";
 import { TEST_RECORDING_FILE } from "../../common/scene/test-recording.ts";
 import { parseObject } from "../../sim/campaign/trace-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";

@@ -2,8 +2,9 @@ import { Socket } from "node:net";
 import { resolve } from "node:path";
 import { MessageChannel } from "node:worker_threads";
 import type { LogSettings } from "../../client/admin/settings.ts";
-import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
+import { shownOption } from "../../client/producer/append-arguments.ts";
 import { type Names, rejectUnknownOptions } from "../../client/usage-warnings.ts";
+import { invalid } from "../../common/errors.ts";
 import type { RealCluster } from "./cluster.ts";
 import { checkSize } from "../arguments.ts";
 

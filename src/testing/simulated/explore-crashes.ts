@@ -1,8 +1,9 @@
 // `exploreCrashes` runs a test once to learn where a crash is possible, and then once for each of
 // those places. That works because a simulated run repeats itself exactly up to the crash.
-import { invalid, shownOption } from "../../client/producer/append-arguments.ts";
+import { shownOption } from "../../client/producer/append-arguments.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
 import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings.ts";
+import { invalid } from "../../common/errors.ts";
 
 export interface CrashOptions {
   /** The number of nodes. Default 3. */

@@ -1,4 +1,4 @@
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { Pieces } from "./line-splitter.ts";
 
@@ -132,10 +132,6 @@ export class ObjectSplitter {
         : "the input must be JSON in UTF-8, not gzip or MessagePack (in Fluent Bit: Format json)",
     );
   }
-}
-
-function invalid(message: string, hint: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
 /** Returns whether the bytes look like the start of a JSON array of objects. */

@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import type { SecureContextOptions, TLSSocket } from "node:tls";
-import { LogError } from "../../common/errors.ts";
+import { invalid } from "../../common/errors.ts";
 import { systemClock } from "../../common/system-ports.ts";
 import { isPipe, readTextFile } from "../../common/system-text-file.ts";
 import {
@@ -149,10 +149,6 @@ function readAll({ ca, cert, key }: TlsFiles, earlier?: Texts): Promise<Texts> {
 const MAKE = "`balsa certs create` makes certificates";
 const RENEW = "`balsa certs renew` makes a new one";
 
-function wrong(message: string, hint: string): LogError {
-  return new LogError("INVALID_ARGUMENT", message, { hint });
-}
-
 /** Checks all that can be checked without the other party. @throws LogError INVALID_ARGUMENT */
 function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): Loaded {
   const [ca = "", cert, key] = texts;
@@ -160,23 +156,23 @@ function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): L
   if (files.cert === undefined || files.key === undefined)
     return { texts, options: { ca }, authorities, certificate: undefined };
   const [certificate, ...between] = certificatesIn(files.cert, cert ?? "");
-  if (certificate === undefined) throw wrong(`${files.cert}: is empty`, MAKE);
+  if (certificate === undefined) throw invalid(`${files.cert}: is empty`, MAKE);
   if (!certificate.checkPrivateKey(privateKeyIn(files.key, key ?? "")))
-    throw wrong(`${files.key} does not belong to ${files.cert}`, "replace both files together");
+    throw invalid(`${files.key} does not belong to ${files.cert}`, "replace both files together");
   if (expiryOf(certificate) < systemClock.wallMs())
-    throw wrong(`${files.cert}: ${expired(certificate)}`, RENEW);
+    throw invalid(`${files.cert}: ${expired(certificate)}`, RENEW);
   const intermediates = intermediatesOf(certificate, authorities, between.slice(0, MAX_CHAIN));
   if (intermediates === undefined)
-    throw wrong(
+    throw invalid(
       `${files.cert}: no authority in ${files.ca} has signed it`,
       `${MAKE}; intermediate certificates belong in ${files.cert}, after the first one`,
     );
   const fault = expiredAmong(intermediates);
   if (fault !== undefined)
-    throw wrong(`${files.cert}: ${fault}`, "get a new chain from its issuer");
+    throw invalid(`${files.cert}: ${fault}`, "get a new chain from its issuer");
   const name = nameOf(certificate.subjectAltName);
   if (owner !== undefined && name !== owner)
-    throw wrong(`${files.cert}: is for ${name}, not for ${owner}`, "is it another node's file?");
+    throw invalid(`${files.cert}: is for ${name}, not for ${owner}`, "is it another node's file?");
   return { texts, options: { ca, cert, key }, authorities, certificate };
 }
 
@@ -187,13 +183,13 @@ function certificatesIn(path: string, text: string): readonly X509Certificate[] 
   } catch {
     // The error is thrown below.
   }
-  throw wrong(`${path}: has no valid certificate in PEM format`, MAKE);
+  throw invalid(`${path}: has no valid certificate in PEM format`, MAKE);
 }
 
 function privateKeyIn(path: string, text: string) {
   try {
     return createPrivateKey(text);
   } catch {
-    throw wrong(`${path}: is not a private key in PEM format without a password`, MAKE);
+    throw invalid(`${path}: is not a private key in PEM format without a password`, MAKE);
   }
 }

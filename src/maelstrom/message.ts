@@ -1,4 +1,5 @@
 import type { LogError } from "../common/errors.ts";
+import { isPlainObject, isText } from "../common/json-fields.ts";
 
 /** The payload of a message: `type`, `msg_id` in requests, and other fields. */
 export type Body = Readonly<Record<string, unknown>>;
@@ -27,36 +28,28 @@ const SHOWN_CHARACTERS = 60;
 export function parseMessage(line: string): WorkbenchMessage | BadLine {
   const parsed = parseJson(line);
   const nobody = { src: undefined, dest: undefined, msgId: undefined };
-  if (!isObject(parsed)) {
+  if (!isPlainObject(parsed)) {
     const shown = line.length > SHOWN_CHARACTERS ? `${line.slice(0, SHOWN_CHARACTERS)}…` : line;
     return { ...nobody, problem: `a line is not a JSON object: ${shown}` };
   }
   const { src, dest, body } = parsed;
-  if (!isName(src)) return { ...nobody, problem: 'a message without "src": nobody to answer' };
-  const msgId = isObject(body) && isWhole(body["msg_id"]) ? body["msg_id"] : undefined;
+  if (!isText(src)) return { ...nobody, problem: 'a message without "src": nobody to answer' };
+  const msgId = isPlainObject(body) && isWhole(body["msg_id"]) ? body["msg_id"] : undefined;
   const bad = (problem: string): BadLine => {
-    return { problem, src, dest: isName(dest) ? dest : undefined, msgId };
+    return { problem, src, dest: isText(dest) ? dest : undefined, msgId };
   };
-  if (!isName(dest)) return bad('"dest" is missing: the name of a node');
-  if (!isObject(body)) return bad('"body" is missing: an object');
+  if (!isText(dest)) return bad('"dest" is missing: the name of a node');
+  if (!isPlainObject(body)) return bad('"body" is missing: an object');
   const { type } = body;
-  if (!isName(type)) return bad('"type" is missing: what the message asks for');
+  if (!isText(type)) return bad('"type" is missing: what the message asks for');
   if (body["msg_id"] !== undefined && msgId === undefined)
     return bad('"msg_id" must be a whole number');
   return { src, dest, type, msgId, body };
 }
 
-export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 /** Returns whether the value is a safe integer that is not negative. */
 export function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
-function isName(value: unknown): value is string {
-  return typeof value === "string" && value !== "";
 }
 
 /** Returns undefined if the text is not JSON. */
@@ -106,7 +99,7 @@ export function textsField(body: Body, name: string): readonly string[] {
  */
 export function offsetsField(body: Body, name: string): readonly (readonly [string, number])[] {
   const value = anyField(body, name);
-  if (!isObject(value)) throw malformed(`"${name}" must be an object of offsets by key`);
+  if (!isPlainObject(value)) throw malformed(`"${name}" must be an object of offsets by key`);
   return Object.entries(value).map(([key, offset]) => {
     if (!isWhole(offset)) throw malformed(`"${name}": the offset of "${key}" must be whole`);
     return [key, offset] as const;

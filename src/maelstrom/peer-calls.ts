@@ -1,8 +1,9 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { isPlainObject } from "../common/json-fields.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import { type Body, isObject } from "./message.ts";
+import type { Body } from "./message.ts";
 
 /** Sends a body to another node. The message may be delayed or lost. */
 export type SendToNode = (to: NodeId, body: Body) => void;
@@ -84,7 +85,7 @@ export class PeerCalls {
 
   #answerTo(from: NodeId, { ask, what, question }: Body): void {
     const answerer = typeof what === "string" ? this.#answerers.get(what) : undefined;
-    if (this.#closed || answerer === undefined || !isObject(question)) return;
+    if (this.#closed || answerer === undefined || !isPlainObject(question)) return;
     if (typeof ask !== "string" || !this.#isNew(`${from} ${ask}`)) return;
     const reply = (fields: Body) => {
       if (!this.#closed) this.#send(from, { type: ANSWER, ask, ...fields });
@@ -106,7 +107,7 @@ export class PeerCalls {
   #answered(from: NodeId, { ask, answer, refused }: Body): void {
     const asked = typeof ask === "string" ? this.#asked.get(ask) : undefined;
     if (asked === undefined || asked.of !== from) return;
-    if (isObject(answer)) asked.answer.resolve(answer);
+    if (isPlainObject(answer)) asked.answer.resolve(answer);
     else asked.answer.reject(new LogError("UNAVAILABLE", `${from}: ${String(refused)}`));
   }
 }

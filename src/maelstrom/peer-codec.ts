@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { isPlainObject } from "../common/json-fields.ts";
 import type { Message } from "../raft/index.ts";
 import type {
   FetchAnswer,
@@ -13,7 +14,7 @@ import type {
   SnapshotRequest,
   SnapshotResponse,
 } from "../transport/peer-transport.ts";
-import { type Body, isObject } from "./message.ts";
+import type { Body } from "./message.ts";
 
 /** Converts a message to JSON with the same fields. Bytes become base64. */
 export function toJson(message: object): Body {
@@ -24,7 +25,7 @@ function json(value: unknown): unknown {
   if (value instanceof Uint8Array)
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64");
   if (Array.isArray(value)) return value.map(json);
-  return isObject(value) ? toJson(value) : value;
+  return isPlainObject(value) ? toJson(value) : value;
 }
 
 /** Reads a message of another node. @throws LogError INVALID_ARGUMENT */

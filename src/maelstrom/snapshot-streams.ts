@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { isPlainObject } from "../common/json-fields.ts";
 import type { Scheduler } from "../common/ports.ts";
 import {
   type PeerHandler,
@@ -7,7 +8,7 @@ import {
   TRANSFER_WINDOW,
 } from "../transport/peer-transport.ts";
 import { SnapshotReceiving, SnapshotSending } from "../transport/snapshot-streams.ts";
-import { type Body, isObject, isWhole } from "./message.ts";
+import { type Body, isWhole } from "./message.ts";
 import { fromJson, snapshotRequest, snapshotResponse, toJson } from "./peer-codec.ts";
 
 export const SNAPSHOT = "balsa_snapshot";
@@ -59,7 +60,7 @@ export class JsonSnapshotStreams {
     });
     if (signal.aborted) return sending.finished;
     const arrivals = new InOrder<Body>(({ say, refusal }) => {
-      if (!isObject(say)) return sending.broke(new LogError("UNAVAILABLE", String(refusal)));
+      if (!isPlainObject(say)) return sending.broke(new LogError("UNAVAILABLE", String(refusal)));
       guarded(
         () => sending.received(fromJson(snapshotResponse, say)),
         (error) => sending.broke(error),
@@ -106,7 +107,7 @@ export class JsonSnapshotStreams {
     });
     const arrivals = new InOrder<Body>(({ say, end }) => {
       if (end === true) return receiving.closed();
-      if (!isObject(say)) return;
+      if (!isPlainObject(say)) return;
       guarded(
         () => receiving.received(fromJson(snapshotRequest, say)),
         (error) => receiving.received(error),

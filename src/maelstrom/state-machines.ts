@@ -3,8 +3,9 @@ import { unreachable } from "../common/assert.ts";
 import { partitionPoint } from "../common/binary-search.ts";
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { isPlainObject } from "../common/json-fields.ts";
 import { countRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
-import { type Body, CODES, isObject, parseJson, refused, WorkbenchError } from "./message.ts";
+import { type Body, CODES, parseJson, refused, WorkbenchError } from "./message.ts";
 
 /** The result of a command. It is the same on every node. */
 export type CommandResult = Body | WorkbenchError;
@@ -88,7 +89,7 @@ export function decodeCommand(value: Uint8Array | undefined): NamedCommand | und
   if (value === undefined) return undefined;
   const fields = parseJson(decoder.decode(value));
   const { success, data: command } = commandSchema.safeParse(fields);
-  if (!success || !isObject(fields) || typeof fields["id"] !== "string") return undefined;
+  if (!success || !isPlainObject(fields) || typeof fields["id"] !== "string") return undefined;
   return { id: fields["id"], command };
 }
 
@@ -192,7 +193,7 @@ export function canonicalJson(value: unknown): string {
 
 function sorted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sorted);
-  if (!isObject(value)) return value;
+  if (!isPlainObject(value)) return value;
   const pairs = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
   return Object.fromEntries(pairs.map(([key, inner]) => [key, sorted(inner)]));
 }

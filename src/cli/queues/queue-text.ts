@@ -5,6 +5,7 @@ import { DEFAULT_QUEUE_WINDOW, MAX_QUEUE_WINDOW } from "../../common/limits.ts";
 import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
+import { sourceText } from "../../wire/answers/group-position.ts";
 import { pluralize, formatCount } from "../output/numbers.ts";
 import { asTable, type Column } from "../output/output.ts";
 import { rateText } from "./rate.ts";
@@ -91,11 +92,6 @@ export function adviceOn(queue: QueueInfo): readonly string[] {
   if (overBudget && queue.lag > queue.running + queue.waiting + parked)
     advice.push(`it ${OVER_BUDGET}; ${BUDGET_ADVICE}`);
   return advice;
-}
-
-function sourceText({ source }: QueueInfo): string {
-  if (source === "") return "(hidden)";
-  return source === null ? "(deleted)" : (source ?? "-");
 }
 
 /** Without a right to the source, or without the source, only the open jobs can be counted. */

@@ -8,6 +8,7 @@ import {
   sequenceOf,
 } from "../../common/log-id.ts";
 import type { Cancel } from "../../common/ports.ts";
+import { byCreation } from "../../common/topics.ts";
 import {
   type Catalogue,
   EMPTY_CATALOGUE,
@@ -541,10 +542,6 @@ export class NamedLogs {
     if (replica?.replay.isOver !== true) return [];
     return replica.state.encryptionKeys.map(({ keyId }) => keyId);
   }
-}
-
-function byCreation(one: NamedLog, other: NamedLog): number {
-  return sequenceOf(one.id) - sequenceOf(other.id);
 }
 
 /**

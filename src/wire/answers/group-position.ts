@@ -62,7 +62,7 @@ export function lagText(
   return lost === undefined ? text : `${text} (${numberText(lost)} lost)`;
 }
 
-export function sourceText({ source }: GroupPosition): string {
+export function sourceText({ source }: Pick<GroupPosition, "source">): string {
   if (source === "") return "(hidden)";
   return source === null ? "(deleted)" : (source ?? "-");
 }

@@ -96,14 +96,6 @@ export class TestDisk {
     return String(Number(this.diskId) + 1);
   }
 
-  get waitsForLog(): boolean {
-    return this.#logWrites.length > 0;
-  }
-
-  get waitsForHardState(): boolean {
-    return this.#hardStateWrites.length > 0;
-  }
-
   /** Lowest corrupt entry of the log as its node sees it. */
   get firstFaulty(): LogIndex | undefined {
     if (this.#faulty.size === 0) return undefined;

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Random, randomInteger, seededRandom } from "../../../src/common/ports.ts";
 import { randomOutcomes, SimDisk } from "../../../src/sim/disk/index.ts";
+import { pick } from "../../support/mutate.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 import {
   DEFAULT,
@@ -21,13 +22,9 @@ const SEEDS = rounds(40);
 const LIVES = 4;
 const SIZES = [20, 100, 100, 300, 1500, 3000, TWO_SLOTS, TWO_SLOTS, TOO_LARGE];
 
-function oneOf<T>(random: Random, all: readonly T[]): T {
-  return all[randomInteger(random, 0, all.length - 1)] as T;
-}
-
 /** Lets the disk do some of its work, but rarely all of it. */
 async function someWork(random: Random): Promise<void> {
-  const most = oneOf(random, [3, 30, 200]);
+  const most = pick(random, [3, 30, 200]);
   for (let ticks = randomInteger(random, 0, most); ticks > 0; ticks--) await Promise.resolve();
 }
 
@@ -47,13 +44,13 @@ class Life {
 
   async act(): Promise<void> {
     const [node, random] = [this.#node, this.#random];
-    const [id, log] = oneOf(random, [...node.logs]);
+    const [id, log] = pick(random, [...node.logs]);
     const choice = random.next();
     if (choice < 0.65) await this.#change(log);
     else if (choice < 0.7) node.timers.fire();
     else if (choice < 0.72) {
       this.#resume();
-      this.#resume = node.stall(oneOf(random, [segmentsOf(id), /\.index$/, /journal$/]));
+      this.#resume = node.stall(pick(random, [segmentsOf(id), /\.index$/, /journal$/]));
     } else if (choice < 0.73) await this.settle();
     else if (choice < 0.735 && id !== DEFAULT) {
       this.#resume();
@@ -72,7 +69,7 @@ class Life {
     const random = this.#random;
     const choice = random.next();
     const fixed = Math.max(log.promise.committed, log.log.start.last.index);
-    if (choice < 0.78) log.append(oneOf(random, SIZES));
+    if (choice < 0.78) log.append(pick(random, SIZES));
     else if (choice < 0.81) log.append("roll", 100);
     else if (choice < 0.91 && log.last > fixed)
       log.cut(randomInteger(random, Math.max(fixed + 1, log.last - 5), log.last));
@@ -91,7 +88,7 @@ function end(disk: SimDisk, random: Random): void {
 async function crashedStart(disk: SimDisk, random: Random, before: Promises): Promise<Promises> {
   const node = new JournalNode(disk.mount(), before);
   const operation = disk.operationCount + randomInteger(random, 1, 110);
-  const side = oneOf(random, ["before", "after"] as const);
+  const side = pick(random, ["before", "after"] as const);
   await Promise.race([disk.stopAtBoundary(operation, side), node.start()]);
   node.expectNoFailure();
   end(disk, random);
@@ -106,7 +103,7 @@ async function lives(seed: number): Promise<number> {
   let timesFull = 0;
   disk.kill();
   for (let count = 0; count < LIVES; count++) {
-    const slots = oneOf(random, [TINY_SLOTS, TINY_SLOTS + 1, 2 * TINY_SLOTS]);
+    const slots = pick(random, [TINY_SLOTS, TINY_SLOTS + 1, 2 * TINY_SLOTS]);
     const node = await new JournalNode(disk.mount(), promises).start(slots);
     const life = new Life(node, random);
     for (let acts = randomInteger(random, 10, 200); acts > 0; acts--) await life.act();

@@ -17,6 +17,7 @@ import { digestOf } from "./support/disk-digest.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-bench.ts";
 import { sampledOutcomes } from "../../support/sample.ts";
+import { judged } from "./support/tracked-prefix.ts";
 
 interface CopyStart {
   readonly disk: SimDisk;
@@ -92,12 +93,6 @@ function isNew(seen: Set<string>, disk: SimDisk, tracked: TrackedLog): boolean {
   const promised = tracked.required.at(-1)?.header;
   const { size } = seen;
   return seen.add(`${digestOf(disk)} ${promised?.index} ${promised?.chain}`).size > size;
-}
-
-async function judged(crash: string, judgement: Promise<void>): Promise<void> {
-  await judgement.catch((cause: unknown) => {
-    throw new Error(crash, { cause });
-  });
 }
 
 const entries = (count: number) => Array.from({ length: count }, (_, at) => data(at, 1, 60));

@@ -1,18 +1,14 @@
-import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { ALL_LOST } from "../../../../src/sim/disk/write-outcome.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
+import { sha256 } from "../../../transport/snapshot-ends.ts";
 
 /** What a host's disk holds of the log, byte for byte. */
 function logFiles(host: SimHost): Record<string, string> {
   const files = host.disk.files().filter((path) => path.endsWith(".log"));
   return Object.fromEntries(files.map((path) => [path, sha256(host.disk.readFile(path))]));
-}
-
-function sha256(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("hex");
 }
 
 function checkpointFiles(host: SimHost): readonly string[] {

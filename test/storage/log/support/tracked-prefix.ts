@@ -291,7 +291,7 @@ function isNew(seen: Set<string>, disk: SimDisk, tracked: TrackedPrefix): boolea
   return seen.add(`${digestOf(disk)} ${promises}`).size > size;
 }
 
-async function judged(crash: string, judgement: Promise<void>): Promise<void> {
+export async function judged(crash: string, judgement: Promise<void>): Promise<void> {
   await judgement.catch((cause: unknown) => {
     throw new Error(crash, { cause });
   });

@@ -8,9 +8,8 @@ export interface Proposal {
   /** True if the entry will free disk space. It is accepted on full disks, and uses the reserve. */
   readonly makesRoom?: boolean;
   /**
-   * True if the entry may use the *allowance*, which is disk space set aside for recording the
-   * progress of queues and consumer groups. Such an entry is accepted on disks that are low on
-   * space, until the allowance is used up.
+   * True if the entry may use the *allowance*, which is disk space set aside for chosen entries.
+   * Such an entry is accepted on disks that are low on space, until the allowance is used up.
    */
   readonly usesAllowance?: boolean;
   /** Set if the entry changes the members (see `changeTo`). Such an entry is proposed alone. */
@@ -200,10 +199,7 @@ type FitnessEvent =
   | {
       readonly type: "diskSpaceChanged";
       readonly low: boolean;
-      /**
-       * True if the disk is low on space, but still has room for the entries that record the
-       * progress of queues and consumer groups. A low disk without that room counts as *full*.
-       */
+      /** True if a low disk has allowance left (see `Proposal`). Without any, it is *full*. */
       readonly hasAllowance?: boolean;
     }
   /**

@@ -97,10 +97,7 @@ interface Watched {
 export class DiskMonitor {
   /** True while the free space is below the limit. */
   low = false;
-  /**
-   * True if the disk is low on space, and even the space that is set aside for recording the
-   * progress of queues and consumer groups is used up.
-   */
+  /** True if the disk is low on space, and even its allowance (see `Proposal`) is used up. */
   full = false;
   #synced = ZERO_INDEX;
   #durable: HardState | undefined;

@@ -96,7 +96,7 @@ export class EventLoopMonitor implements ProcessorLoad {
   }
 
   /**
-   * Returns how much of the time before `atMs` is *excused*. Excused time does not count when this
+   * Returns how much of the time before `atMs` is *event loop lag*. Lag does not count when this
    * node decides whether a peer has timed out. It has two parts: this node's own delays, including
    * a current one, and the extra time that `timeoutMultiplier` has added to the timeouts.
    */

@@ -81,7 +81,7 @@ export class LogState {
   #appliedIndex = LogIndex(0);
   #highWatermark = Offset(0);
   #logStartOffset = Offset(0);
-  #snapshot = NO_SNAPSHOT_MARK;
+  #snapshotMark = NO_SNAPSHOT_MARK;
   #purge: PurgeMark | undefined;
   #isPurgeOutdated = false;
   #settings: LogSettings | undefined;
@@ -125,7 +125,7 @@ export class LogState {
    * the first snapshot.
    */
   get snapshotMark(): SnapshotMark {
-    return this.#snapshot;
+    return this.#snapshotMark;
   }
 
   /** The latest snapshot that ordered a purge, which is a compaction of all files of the log. */
@@ -202,7 +202,7 @@ export class LogState {
     return {
       settings: this.#settings,
       logStartOffset: this.#logStartOffset,
-      snapshot: this.#snapshot,
+      snapshot: this.#snapshotMark,
       ...(this.#purge !== undefined && { purge: this.#purge }),
       ...(this.#periods.length > 0 && { periods: this.#periods }),
       ...(this.#configuration !== undefined && { configuration: this.#configuration }),
@@ -221,7 +221,7 @@ export class LogState {
   install(image: StateImage, { index, nextOffset }: ImagePosition): void {
     this.#settings = image.settings;
     this.#logStartOffset = image.logStartOffset;
-    this.#snapshot = image.snapshot;
+    this.#snapshotMark = image.snapshot;
     this.#purge = image.purge;
     this.#isPurgeOutdated = true;
     this.#periods = image.periods ?? [];
@@ -282,9 +282,9 @@ export class LogState {
       this.#logStartOffset = Offset(Math.max(this.#logStartOffset, reached));
       this.#remote = this.#remote && trimmed(this.#remote, this.#logStartOffset);
     }
-    if (control.control === "snapshot" && control.index > this.#snapshot.index) {
+    if (control.control === "snapshot" && control.index > this.#snapshotMark.index) {
       const reached = LogIndex(Math.min(control.index, index - 1));
-      this.#snapshot = { index: reached, timestamp, period: this.period };
+      this.#snapshotMark = { index: reached, timestamp, period: this.period };
       if (control.purgeTo === undefined) return;
       const nextOffset = Offset(Math.min(control.purgeTo, baseOffset));
       this.#purge = nextPurge(this.#purge, { index: reached, nextOffset, timestamp }, this.period);

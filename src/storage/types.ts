@@ -106,12 +106,12 @@ export interface HardStateRecord {
   readonly firstSegment: SegmentRef | undefined;
   readonly activeSegment: SegmentRef | undefined;
   /** The last entry of the newest durable snapshot. Entries up to it may be removed. */
-  readonly snapshot: EntryId | undefined;
+  readonly lastIncluded: EntryId | undefined;
   /** An entry that was committed. It says nothing about a log that does not have this entry. */
   readonly committed?: EntryId | undefined;
   /** The last index that the compacted log covers, or 0 before the first compaction. */
   readonly compactedTo: LogIndex;
-  /** Set while the log is being reset to `snapshot`. The old segments are then ignored. */
+  /** Set while the log is being reset to `lastIncluded`. The old segments are then ignored. */
   readonly reset: LogStart | undefined;
   /** The id of the node's journal, while that may hold entries that no segment has. */
   readonly journalId: number | undefined;

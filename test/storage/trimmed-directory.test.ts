@@ -147,7 +147,7 @@ describe("verify of a log whose prefix was deleted", () => {
 
   it("reports an unfinished reset, and nothing about the files that it replaces", async () => {
     const { data } = await openLog(disk.mount());
-    await data.hardState.update({ snapshot: FAR_AHEAD.last, reset: FAR_AHEAD });
+    await data.hardState.update({ lastIncluded: FAR_AHEAD.last, reset: FAR_AHEAD });
     await data.close();
     disk.kill();
     flip(disk, `${FIRST}.log`, 50);
@@ -169,9 +169,11 @@ describe("verify of a running node", () => {
         const running = whole.fork();
         const { log, data, heard } = await openLog(running.mount());
         await data.checkpoints.save({ start: FAR_AHEAD, state: new Uint8Array(2) });
-        const snapshot = startAfterSegment(log, 12).last;
+        const lastIncluded = startAfterSegment(log, 12).last;
         const work =
-          what === "reset" ? log.reset(FAR_AHEAD) : log.truncatePrefix(LogIndex(12), { snapshot });
+          what === "reset"
+            ? log.reset(FAR_AHEAD)
+            : log.truncatePrefix(LogIndex(12), { lastIncluded });
         for (let turn = 0; turn < moment * 6; turn++) await Promise.resolve();
         const found = (await verify(running)).filter(isCorruption);
         expect(lines(found), `moment ${moment}`).toEqual([]);
@@ -253,7 +255,7 @@ describe("a log whose prefix was deleted and whose hard state is lost", () => {
     const { log, data } = await openLog(disk.mount());
     expect(data.hardState.trusted).toBe(false);
     expect(log.start.last.index).toBe(8);
-    expect(data.hardState.current.snapshot).toEqual({ index: 8, term: 1 });
+    expect(data.hardState.current.lastIncluded).toEqual({ index: 8, term: 1 });
     expect(log.tail.last.index).toBe(14);
   });
 
@@ -277,7 +279,7 @@ describe("segments older than the first", () => {
     bringBack([STEM_1, STEM_5]);
     const opened = await openLog(disk.mount());
     expect(opened.notes.filter((note) => /the log begins after it/.test(note)).length).toBe(4);
-    await opened.data.hardState.update({ snapshot: undefined });
+    await opened.data.hardState.update({ lastIncluded: undefined });
     await opened.data.close();
     disk.kill();
     bringBack([STEM_5]);

@@ -26,7 +26,7 @@ export async function adoptLog(from: StoppedNode, to: StoppedNode): Promise<void
       if (at < names.length - 4) linkSync(join(source, name), join(target, name));
       else cpSync(join(source, name), join(target, name));
   }
-  const { currentTerm, firstSegment, activeSegment, snapshot } = await manifestOf(from);
+  const { currentTerm, firstSegment, activeSegment, lastIncluded } = await manifestOf(from);
   const data = await open(to);
   try {
     const later = Math.max(currentTerm, data.hardState.current.currentTerm) as typeof currentTerm;
@@ -34,7 +34,7 @@ export async function adoptLog(from: StoppedNode, to: StoppedNode): Promise<void
     await data.hardState.update({
       firstSegment,
       activeSegment,
-      snapshot,
+      lastIncluded,
       currentTerm: later,
       votedFor: later === known ? votedFor : undefined,
     });

@@ -58,8 +58,8 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/log/segment-files.ts",
-        find: "update({ ...recorded, snapshot: start.last, reset: start });",
-        replace: "update({ ...recorded, snapshot: start.last });",
+        find: "update({ ...recorded, lastIncluded: start.last, reset: start });",
+        replace: "update({ ...recorded, lastIncluded: start.last });",
       },
     ],
     simulation: { fixed: TRIMMED },

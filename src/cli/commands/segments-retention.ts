@@ -110,7 +110,7 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
     remote: remote as unknown as SegmentStatus[],
     compacted: compacted as unknown as SegmentStatus[],
     compactedTo: (compacted.at(-1)?.lastIndex ?? 0) as LogIndex,
-    snapshot: { index: last, timestamp: 0 },
+    snapshotMark: { index: last, timestamp: 0 },
     period: undefined,
     logStartOffset: 0 as Offset,
     appliedIndex: last,

@@ -173,9 +173,9 @@ async function remoteReferences(
     return undefined;
   });
   if (state?.remote === undefined) return undefined;
-  const { logStartOffset, remote, snapshotMark: snapshot } = state;
+  const { logStartOffset, remote, snapshotMark } = state;
   const local = first && startOf(first);
-  return { segments: remote.segments, logStartOffset, snapshotIndex: snapshot.index, local };
+  return { segments: remote.segments, logStartOffset, snapshotIndex: snapshotMark.index, local };
 }
 
 async function readObjects(

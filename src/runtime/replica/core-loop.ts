@@ -31,7 +31,7 @@ export class CoreLoop implements Core {
   #stopped = false;
   #held = false;
   /**
-   * The total excused time, as last reported to the Raft core. Time is excused when this node runs
+   * The total event loop lag, as last reported to the Raft core. Lag grows when this node runs
    * late, and then does not count towards timeouts. Undefined before the first event.
    */
   #lagMs: number | undefined;

@@ -8,9 +8,9 @@ import type { NodeMetrics } from "../metrics/metrics.ts";
  * that the state needs.
  */
 export interface EmbeddedState {
-  /** The newest complete snapshot in the log covers the records before this offset. */
+  /** The newest complete state snapshot in the log covers the records before this offset. */
   savedTo: number;
-  /** True if records that the state needs are deleted and no snapshot in the log covers them. */
+  /** True if records that the state needs are deleted and no state snapshot covers them. */
   isLost: boolean;
 }
 

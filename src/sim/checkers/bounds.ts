@@ -70,11 +70,12 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
     const { kind, reason, index } = facts;
     // The check `members` decides whether the node was really removed.
     if (kind === "removed") continue;
-    const excuses: readonly Exemption[] =
+    const exemptions: readonly Exemption[] =
       event === "node.halted" ? exemptionsForHalt(kind, reason) : ["corruption"];
-    const excused =
-      faults === undefined || excuses.some((excuse) => isExempt(faults, excuse, node, time));
-    if (kind !== "invariant" && excused) continue;
+    const exempt =
+      faults === undefined ||
+      exemptions.some((exemption) => isExempt(faults, exemption, node, time));
+    if (kind !== "invariant" && exempt) continue;
     const corrupt = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
     const what =
       event === "node.halted"
@@ -84,12 +85,12 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
   }
 }
 
-/** Returns the excuses that each explain a halt. */
+/** Returns the exemptions that each explain a halt. */
 function exemptionsForHalt(kind: unknown, reason: unknown): readonly Exemption[] {
-  const excuses: Exemption[] = ["any halt"];
-  if (kind === "io") excuses.push("I/O halt");
-  if (String(reason).includes("ENOSPC")) excuses.push("ENOSPC halt");
-  return excuses;
+  const exemptions: Exemption[] = ["any halt"];
+  if (kind === "io") exemptions.push("I/O halt");
+  if (String(reason).includes("ENOSPC")) exemptions.push("ENOSPC halt");
+  return exemptions;
 }
 
 /** After these events a disk no longer counts as nearly full. */

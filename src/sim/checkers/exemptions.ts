@@ -6,21 +6,21 @@ import type { Fault } from "../observations/history.ts";
 /** Whether a fault that has begun by `timeMs` explains this behaviour of the node. */
 export function isExempt(
   faults: readonly Fault[],
-  excuse: Exemption,
+  exemption: Exemption,
   node: NodeId,
   timeMs: number,
 ): boolean {
   return faults.some((fault) => {
     const ofKind: readonly Exemption[] = EXEMPTIONS[fault.kind];
     const isInTime = fault.atMs <= timeMs && timeMs <= (fault.excusesUntilMs ?? Infinity);
-    return isInTime && ofKind.includes(excuse) && nodesOf(fault, excuse).includes(node);
+    return isInTime && ofKind.includes(exemption) && nodesOf(fault, exemption).includes(node);
   });
 }
 
-/** Returns the nodes that get the excuse. A fault may stop other nodes too, to reach its aim. */
-function nodesOf(fault: Fault, excuse: Exemption): readonly NodeId[] {
+/** Returns the nodes that get the exemption. A fault may stop other nodes too, to reach its aim. */
+function nodesOf(fault: Fault, exemption: Exemption): readonly NodeId[] {
   const { mayHalt = [], stopped = [], target, wentBack = [], wiped = [] } = fault;
-  switch (excuse) {
+  switch (exemption) {
     case "ENOSPC halt":
     case "I/O halt":
     case "any halt":
@@ -33,6 +33,6 @@ function nodesOf(fault: Fault, excuse: Exemption): readonly NodeId[] {
     case "late step-down":
       return target === undefined ? stopped : [...stopped, target];
     default:
-      return unreachable(excuse);
+      return unreachable(exemption);
   }
 }

@@ -61,9 +61,9 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
       if (stretch.fromMs >= untilMs) break;
       const lacksQuorum = !voters.hearEachOther(node, stretch);
       // A paused process cannot step down, and late answers count when they arrive.
-      const excused = isStopped(node, stretch) || stretch.faults.some(({ hinders }) => hinders);
-      alone = !lacksQuorum || excused ? undefined : alone;
-      if (!lacksQuorum || excused) continue;
+      const exempt = isStopped(node, stretch) || stretch.faults.some(({ hinders }) => hinders);
+      alone = !lacksQuorum || exempt ? undefined : alone;
+      if (!lacksQuorum || exempt) continue;
       alone ??= Math.max(fromMs, stretch.fromMs);
       const aloneMs = Math.min(untilMs, stretch.untilMs) - alone;
       const dueMs = wasDelayed(node, faults, alone) ? AFTER_DELAY.factor * usualMs : usualMs;
@@ -145,7 +145,7 @@ function checkNeedless(record: RunRecord, found: Findings): void {
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
     // A leader that has judged itself unfit to lead, for example because its disk is slow, may hand
-    // over its leadership long after the fault has ended. So its successor's election is excused.
+    // over its leadership long after the fault has ended. So its successor's election is exempt.
     const wasUnfit = trace.some(
       (one) =>
         one.event === "leader.unfit" &&
@@ -461,21 +461,21 @@ interface Stall {
 
 /**
  * Checks that no node leads for long while its disk hangs. Slow disks and paused processes are
- * excused.
+ * exempt.
  */
 function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings): void {
   const { faults = [], trace } = record;
   const endMs = endOfRun(record);
-  const excuses = stretches(faults, endMs);
+  const exemptions = stretches(faults, endMs);
   const led = leaderships(trace);
   for (const { node, fromMs, untilMs } of stallsOf(trace, endMs)) {
-    const excused = excuses.some(
+    const exempt = exemptions.some(
       (stretch) =>
         stretch.fromMs < untilMs &&
         stretch.untilMs > fromMs &&
         (isStopped(node, stretch) || stretch.faults.some(({ hinders }) => hinders === true)),
     );
-    if (excused) continue;
+    if (exempt) continue;
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);

@@ -21,7 +21,7 @@ export class BrokerConnection {
   isOpen = true;
   readonly #host: ClientProcess;
   readonly #random: Random;
-  readonly #surprised: (error: string) => void;
+  readonly #reportUnexpected: (error: string) => void;
   readonly #socket: SimKafkaSocket | undefined;
   readonly #input = new MessageSplitter();
   readonly #open: OpenRequest[] = [];
@@ -32,11 +32,11 @@ export class BrokerConnection {
     host: ClientProcess,
     random: Random,
     broker: SimHost,
-    surprised: (error: string) => void,
+    reportUnexpected: (error: string) => void,
   ) {
     this.#host = host;
     this.#random = random;
-    this.#surprised = surprised;
+    this.#reportUnexpected = reportUnexpected;
     const { calls, time } = topic.operations.simulation;
     const { link, process } = host;
     const route = {
@@ -79,7 +79,8 @@ export class BrokerConnection {
         settle: (answer) => {
           if (answer === undefined) return resolve(undefined);
           const { correlationId, response } = decodeResponse(api, version, answer);
-          if (correlationId !== number) this.#surprised(`answer ${correlationId} to ${number}`);
+          if (correlationId !== number)
+            this.#reportUnexpected(`answer ${correlationId} to ${number}`);
           resolve(response);
         },
       });
@@ -94,7 +95,7 @@ export class BrokerConnection {
     this.#input.push(bytes);
     while (this.#input.hasMessage) {
       const [request, answer] = [this.#open.shift(), this.#input.take()];
-      if (request === undefined) return this.#surprised("an answer without a request");
+      if (request === undefined) return this.#reportUnexpected("an answer without a request");
       request.cancelTimeout();
       request.settle(answer);
     }

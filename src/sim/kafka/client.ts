@@ -61,7 +61,9 @@ export class KafkaClient {
     const known = this.#connections.get(key);
     if (known?.isOpen === true) return known;
     const { topic, host, random } = this;
-    const opened = new BrokerConnection(topic, host, random, broker, (why) => this.surprised(why));
+    const opened = new BrokerConnection(topic, host, random, broker, (why) =>
+      this.reportUnexpected(why),
+    );
     this.#connections.set(key, opened);
     return opened;
   }
@@ -111,10 +113,10 @@ export class KafkaClient {
   expectRetriable(error: KafkaCode | undefined, api: Api): void {
     if (error === undefined || RETRIABLE.has(error)) return;
     if (error === "UNKNOWN_TOPIC_OR_PARTITION" && this.topic.operations.mayBeDeleted) return;
-    this.surprised(`${error} from ${api.name}`);
+    this.reportUnexpected(`${error} from ${api.name}`);
   }
 
-  surprised(error: string): void {
+  reportUnexpected(error: string): void {
     const { nowMs, programs } = this.topic.operations;
     programs.surprises.push({ client: this.name, timeMs: nowMs, error });
   }
@@ -134,7 +136,7 @@ export class KafkaClient {
     const leaderId = answer.topics[0]?.partitions[this.topic.partition]?.leader;
     // A log's clients start only after its creation is committed, so its partition must be listed.
     if (error === "NONE" && leaderId === undefined)
-      this.surprised(`Metadata without partition ${this.topic.partition}`);
+      this.reportUnexpected(`Metadata without partition ${this.topic.partition}`);
     this.leader = this.hostNamed(answer.brokers.find(({ id }) => id === leaderId)?.host);
   }
 }

@@ -34,7 +34,8 @@ export class KafkaMember extends KafkaProgram {
       if (turn === undefined) continue;
       if (commitOfFormerRun !== undefined) {
         this.operations.report("kafka.restarted");
-        if (await commitOfFormerRun()) client.surprised("a replaced static member could commit");
+        if (await commitOfFormerRun())
+          client.reportUnexpected("a replaced static member could commit");
       }
       commitOfFormerRun = await this.#work(client, group, turn);
       if (commitOfFormerRun !== undefined)

@@ -85,7 +85,7 @@ export class PartitionReader {
     // one timestamp type, so if any record in it has a producer's timestamp, the others show the
     // leader's timestamp as their `createTime`.
     if (expected === undefined && batch.some((one) => timeOf(one) !== undefined)) return;
-    this.#client.surprised(
+    this.#client.reportUnexpected(
       `the time ${record.createTime} instead of ${expected} at offset ${offset}`,
     );
   }

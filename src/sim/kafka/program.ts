@@ -31,7 +31,7 @@ export abstract class KafkaProgram extends RestartedProgram {
   protected async runOnce(host: ClientProcess): Promise<void> {
     // Nothing is promised across two runs, so each has a name of its own.
     const client = new KafkaClient(`${this.name}#${++this.#runs}`, this.#topic, host, this.random);
-    const failed = (thrown: unknown) => client.surprised(`an exception: ${String(thrown)}`);
+    const failed = (thrown: unknown) => client.reportUnexpected(`an exception: ${String(thrown)}`);
     client.keepFresh(this.oneOf(300, 1000, 10_000)).catch(failed);
     await this.main(client).catch(failed);
   }

@@ -92,7 +92,7 @@ export class TopicAdminClient extends KafkaProgram {
     const least = Math.max(FIRST_PARTITIONS, this.#known);
     this.#known = topic.partitions.length;
     if (this.#known < least)
-      client.surprised(`Metadata with ${this.#known} of ${least} partitions`);
+      client.reportUnexpected(`Metadata with ${this.#known} of ${least} partitions`);
   }
 
   async #create(client: KafkaClient): Promise<void> {

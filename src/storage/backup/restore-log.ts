@@ -305,7 +305,7 @@ async function writeHardState(
     incarnation: 0,
     firstSegment: first && refOf(first),
     activeSegment: last && refOf(last),
-    snapshot: start?.last,
+    lastIncluded: start?.last,
     compactedTo: manifest && start !== undefined ? start.last.index : LogIndex(0),
     // Without a segment the log is created empty, as after InstallSnapshot.
     reset: first === undefined ? start : undefined,

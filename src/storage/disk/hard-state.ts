@@ -37,17 +37,20 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
   // The file is one sector, which is quick to write. It never grows, so a sync does not have to
   // write a new file size.
   fileBytes: 512,
-  encode({ record: { snapshot, compactedTo, reset, journalId, oldJournal, ...record }, trusted }) {
+  encode({
+    record: { lastIncluded, compactedTo, reset, journalId, oldJournal, ...record },
+    trusted,
+  }) {
     const { nextOffset, chain, timestamp } = reset ?? {};
     assert(
-      reset === undefined || reset.last.index === snapshot?.index,
+      reset === undefined || reset.last.index === lastIncluded?.index,
       "a log is reset to the snapshot",
     );
     return {
       ...record,
       // A reset replaces the entry, and the sector has no room for both.
       committed: reset === undefined ? record.committed : undefined,
-      snapshot,
+      snapshot: lastIncluded,
       compactedTo: compactedTo === 0 ? undefined : compactedTo,
       reset: reset && { nextOffset, chain, timestamp },
       journal: journalId,
@@ -59,19 +62,19 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     const { currentTerm, votedFor, incarnation, trusted, compactedTo = 0, recent = 0 } = body;
     const firstSegment = segmentRef(body["firstSegment"]);
     const activeSegment = segmentRef(body["activeSegment"]);
-    const snapshot = entryId(body["snapshot"]);
+    const lastIncluded = entryId(body["snapshot"]);
     if (!isCount(currentTerm) || !isCount(incarnation) || typeof trusted !== "boolean")
       return undefined;
     if (votedFor !== undefined && !isText(votedFor)) return undefined;
     const { journal: journalId } = body;
     if (journalId !== undefined && !isCount(journalId)) return undefined;
     if (recent !== 0 && recent !== 1) return undefined;
-    if (firstSegment === "wrong" || activeSegment === "wrong" || snapshot === "wrong")
+    if (firstSegment === "wrong" || activeSegment === "wrong" || lastIncluded === "wrong")
       return undefined;
-    const reset = logStart(body["reset"], snapshot);
+    const reset = logStart(body["reset"], lastIncluded);
     const committed = entryId(body["committed"]);
     if (!isCount(compactedTo) || reset === "wrong" || committed === "wrong") return undefined;
-    const manifest = { firstSegment, activeSegment, snapshot, committed };
+    const manifest = { firstSegment, activeSegment, lastIncluded, committed };
     const term = Term(currentTerm);
     const prefix = { compactedTo: LogIndex(compactedTo), reset };
     const journal = { journalId, oldJournal: recent === 1 };
@@ -112,7 +115,7 @@ const FIRST_START: HardStateRecord = {
   incarnation: 1,
   firstSegment: undefined,
   activeSegment: undefined,
-  snapshot: undefined,
+  lastIncluded: undefined,
   compactedTo: LogIndex(0),
   reset: undefined,
   journalId: undefined,

@@ -44,7 +44,7 @@ export class LogStartMover {
     halfway?: () => void,
   ): Promise<readonly SegmentStatus[]> {
     assert(
-      to <= this.#files.snapshotIndex(recorded),
+      to <= this.#files.lastIncludedIndex(recorded),
       "only what a durable snapshot covers may be deleted",
     );
     const { segments } = this.#contents;
@@ -71,7 +71,7 @@ export class LogStartMover {
     this.#writer.exclusively(async () => {
       const gone = last.index > this.#contents.start.last.index ? this.#dropThrough(start) : [];
       taken();
-      if (gone.length > 0) await this.#removeFiles(gone, { ...recorded, snapshot: last });
+      if (gone.length > 0) await this.#removeFiles(gone, { ...recorded, lastIncluded: last });
       done.resolve();
     });
     await done.promise;
@@ -125,7 +125,7 @@ export class LogStartMover {
     halfway?: () => void,
   ): Promise<void> {
     const { first } = this.#contents.segments;
-    if (gone.length === 0) return recorded.snapshot && this.#files.record(recorded);
+    if (gone.length === 0) return recorded.lastIncluded && this.#files.record(recorded);
     assert(first !== undefined, "the active segment is never deleted");
     const { baseOffset, firstIndex } = first;
     await this.#sealedRepair.exclusively(async () => {

@@ -70,7 +70,7 @@ export function compareSegmentNames(
 
 /** The fields that are written to the hard state together with the removal of a prefix. */
 export interface PrefixRemoval {
-  readonly snapshot?: EntryId;
+  readonly lastIncluded?: EntryId;
   readonly compactedTo?: LogIndex;
 }
 
@@ -165,8 +165,8 @@ export class SegmentFiles {
   }
 
   /** Returns the last index of the newest snapshot: the given one, or else the recorded one. */
-  snapshotIndex({ snapshot }: PrefixRemoval): LogIndex {
-    return (snapshot ?? this.#named().current.snapshot)?.index ?? (0 as LogIndex);
+  lastIncludedIndex({ lastIncluded }: PrefixRemoval): LogIndex {
+    return (lastIncluded ?? this.#named().current.lastIncluded)?.index ?? (0 as LogIndex);
   }
 
   async record(recorded: PrefixRemoval & { readonly committed?: EntryId }): Promise<void> {
@@ -193,7 +193,7 @@ export class SegmentFiles {
    * the old files are ignored, and a start after a crash completes the reset.
    */
   async reset(start: LogStart, recorded: ResetRecord): Promise<FilePair> {
-    await this.#named().update({ ...recorded, snapshot: start.last, reset: start });
+    await this.#named().update({ ...recorded, lastIncluded: start.last, reset: start });
     return this.finishReset(start);
   }
 

@@ -98,9 +98,9 @@ export class LogCheck {
     readonly first: number;
     readonly end: number;
   } {
-    const { firstSegment, activeSegment, snapshot } = this.#facts;
+    const { firstSegment, activeSegment, lastIncluded } = this.#facts;
     const covered =
-      firstSegment !== undefined && firstSegment.firstIndex - 1 <= (snapshot?.index ?? 0);
+      firstSegment !== undefined && firstSegment.firstIndex - 1 <= (lastIncluded?.index ?? 0);
     const first = covered ? positionOf(segments, firstSegment) : 0;
     const last = activeSegment === undefined ? -1 : positionOf(segments, activeSegment);
     return { first: Math.max(0, first), end: last < 0 ? segments.length : last + 1 };

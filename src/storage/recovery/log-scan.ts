@@ -73,7 +73,7 @@ export function takeInventory(
   const dropped = found.slice(0, first);
   const [stray] = dropped;
   // Older segments may exist only if a snapshot covers them. Their contents then do not matter.
-  if (stray !== undefined && firstSegment.firstIndex > (manifest.snapshot?.index ?? 0) + 1)
+  if (stray !== undefined && firstSegment.firstIndex > (manifest.lastIncluded?.index ?? 0) + 1)
     throw corruptionAt(
       { file: join(directory, `${stray.stem}.log`), byte: 0 },
       "the segment is older than the oldest one that the hard state names",

@@ -140,10 +140,10 @@ export async function manifestOfFiles(
   const firstSegment = refs.at(0);
   if (firstSegment === undefined) return undefined;
   const found = { firstSegment, activeSegment: refs.at(-1) };
-  if (firstSegment.firstIndex === 1) return { ...found, snapshot: undefined };
+  if (firstSegment.firstIndex === 1) return { ...found, lastIncluded: undefined };
   const index = LogIndex(firstSegment.firstIndex - 1);
   const start = await startAt(fileSystem, snapshots, index);
-  if (start !== undefined) return { ...found, snapshot: start.last };
+  if (start !== undefined) return { ...found, lastIncluded: start.last };
   throw new CorruptionError(
     `${directory}: the log begins with entry ${firstSegment.firstIndex}, the hard state that ` +
       `could say so is lost, and no intact ${join(nameOf(snapshots), checkpointName(index))} ` +

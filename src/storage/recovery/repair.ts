@@ -102,7 +102,7 @@ async function repairAll(repair: OfflineRepair, path: string, journals: Journals
     (await manifestOfFiles(fileSystem, directory, snapshots)) ?? {
       firstSegment: undefined,
       activeSegment: undefined,
-      snapshot: undefined,
+      lastIncluded: undefined,
     };
   const chainSeed = initialChain(identity.cluster);
   await repairLog(repair, directory, findManifest, chainSeed, checkpoints);

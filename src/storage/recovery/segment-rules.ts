@@ -15,7 +15,7 @@ import { parseSegmentFileName, type SegmentFileName } from "../log/segment-files
 import type { HardStateRecord, SegmentRef } from "../types.ts";
 
 /** The part of the hard state that says which segments the log has. */
-export type LogManifest = Pick<HardStateRecord, "firstSegment" | "activeSegment" | "snapshot">;
+export type LogManifest = Pick<HardStateRecord, "firstSegment" | "activeSegment" | "lastIncluded">;
 
 /** What is known about a segment besides its frames. */
 export interface SegmentEvidence {

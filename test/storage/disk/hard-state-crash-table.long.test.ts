@@ -112,7 +112,7 @@ describe("hard state after a crash", () => {
         incarnation: 9,
         firstSegment: undefined,
         activeSegment: undefined,
-        snapshot: undefined,
+        lastIncluded: undefined,
         compactedTo: LogIndex(0),
         reset: undefined,
         journalId: undefined,

@@ -31,7 +31,7 @@ describe("hard state", () => {
       incarnation: 1,
       firstSegment: undefined,
       activeSegment: undefined,
-      snapshot: undefined,
+      lastIncluded: undefined,
       compactedTo: LogIndex(0),
       reset: undefined,
       journalId: undefined,

@@ -24,7 +24,7 @@ beforeEach(async () => {
 });
 
 function drop({ log }: OpenLog, to: number) {
-  return log.truncatePrefix(LogIndex(to), { snapshot: startAfterSegment(log, to).last });
+  return log.truncatePrefix(LogIndex(to), { lastIncluded: startAfterSegment(log, to).last });
 }
 
 function firstBytes(file: string): number {
@@ -52,7 +52,7 @@ describe("deleting a prefix", () => {
     });
     expect(log.chainAt(LogIndex(8))).toBe(wanted.chain);
     expect(opened.data.hardState.current).toMatchObject({
-      snapshot: { index: 8, term: 1 },
+      lastIncluded: { index: 8, term: 1 },
       firstSegment: { baseOffset: 8, firstIndex: 9 },
     });
     expect(disk.files().filter((name) => name.startsWith(`${LOG}/`)).length).toBe(4);
@@ -60,12 +60,12 @@ describe("deleting a prefix", () => {
 
   it("ends at the end of a segment, and never includes the active one", async () => {
     const opened = await openLog(disk.mount());
-    const snapshot = startAfterSegment(opened.log, 12).last;
-    expect(await opened.log.truncatePrefix(LogIndex(3), { snapshot })).toEqual([]);
+    const lastIncluded = startAfterSegment(opened.log, 12).last;
+    expect(await opened.log.truncatePrefix(LogIndex(3), { lastIncluded })).toEqual([]);
     expect((await opened.log.truncatePrefix(LogIndex(11))).length).toBe(2);
     expect((await opened.log.truncatePrefix(LogIndex(12))).length).toBe(1);
     expect(opened.log.segments().length).toBe(1);
-    expect(opened.data.hardState.current.snapshot).toEqual(snapshot);
+    expect(opened.data.hardState.current.lastIncluded).toEqual(lastIncluded);
   });
 
   it("is limited by the newest snapshot", async () => {
@@ -268,7 +268,7 @@ describe("a log that is reset to a snapshot", () => {
     expect(log.durable).toBe(40);
     expect(log.terms()).toEqual({ prev: FAR_AHEAD.last, runs: [] });
     expect(opened.data.hardState.current).toMatchObject({
-      snapshot: FAR_AHEAD.last,
+      lastIncluded: FAR_AHEAD.last,
       compactedTo: 40,
       reset: undefined,
       firstSegment: { baseOffset: 9, firstIndex: 41 },

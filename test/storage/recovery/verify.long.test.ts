@@ -340,7 +340,7 @@ describe("verify, with files that do not belong together", () => {
       incarnation: 1,
       firstSegment: undefined,
       activeSegment: undefined,
-      snapshot: undefined,
+      lastIncluded: undefined,
       compactedTo: 0,
       reset: undefined,
     } as never;

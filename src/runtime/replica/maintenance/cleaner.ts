@@ -255,10 +255,10 @@ export class Cleaner {
     const { lastIndex } = last;
     failpoint?.("snapshot.saved", { lastIndex });
     const halfway = failpoint && (() => failpoint("truncation.halfway", { lastIndex }));
-    const snapshot = { index: lastIndex, term };
-    const gone = await log.truncatePrefix(lastIndex, { snapshot }, halfway);
+    const lastIncluded = { index: lastIndex, term };
+    const gone = await log.truncatePrefix(lastIndex, { lastIncluded }, halfway);
     if (gone.length === 0 || this.#stopped) return;
-    core.post({ type: "prefixTruncated", last: snapshot });
+    core.post({ type: "prefixTruncated", last: lastIncluded });
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     this.#traceDeleted(gone, state.logStartOffset);
   }
@@ -295,21 +295,23 @@ export class Cleaner {
 
   async #compact(): Promise<void> {
     const { log, state, compacted, directory, tracer } = this.#context;
-    const { settings, snapshotMark: snapshot } = state;
+    const { settings, snapshotMark } = state;
     if (settings === undefined || !compacts(settings)) return;
     const ratio = settings.minCleanableDirtyRatio;
-    const skipped = this.#skipped?.upTo === snapshot.index && this.#skipped.ratio === ratio;
-    if (snapshot.index <= compacted.upTo.index || skipped) return;
+    const skipped = this.#skipped?.upTo === snapshotMark.index && this.#skipped.ratio === ratio;
+    if (snapshotMark.index <= compacted.upTo.index || skipped) return;
     const { upTo, spareBytes: triedBytes = 0 } = this.#tooLarge ?? {};
-    if (upTo === snapshot.index && directory.space.spareBytes <= MORE_ROOM * triedBytes) return;
+    if (upTo === snapshotMark.index && directory.space.spareBytes <= MORE_ROOM * triedBytes) return;
     // A compaction would stop at the corrupt file each time.
-    if (snapshot.index <= log.start.last.index || compacted.corruption.length > 0) return;
+    if (snapshotMark.index <= log.start.last.index || compacted.corruption.length > 0) return;
     const segments = log
       .segments()
-      .filter((one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= snapshot.index);
+      .filter(
+        (one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= snapshotMark.index,
+      );
     const [first, last] = [segments[0], segments.at(-1)];
     const sealed = segments.every((segment) => segment.state === "sealed");
-    if (!sealed || first === undefined || last?.lastIndex !== snapshot.index) return;
+    if (!sealed || first === undefined || last?.lastIndex !== snapshotMark.index) return;
     // Records may be missing between the compacted log and the log only below the log start.
     const follows = first.firstIndex === compacted.upTo.index + 1;
     if (!follows && first.baseOffset > state.logStartOffset) return;
@@ -334,23 +336,23 @@ export class Cleaner {
       // The free space is measured again, because another log's compaction may have just used some.
       await directory.space.check();
       spareBytes = directory.space.spareBytes;
-      tracer.trace("compaction.started", { upTo: snapshot.index });
+      tracer.trace("compaction.started", { upTo: snapshotMark.index });
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
       this.#tooLarge = undefined;
       if (outcome.kind === "skipped")
-        this.#skipped = { upTo: snapshot.index, ratio, dirtyRatio: outcome.dirtyRatio };
+        this.#skipped = { upTo: snapshotMark.index, ratio, dirtyRatio: outcome.dirtyRatio };
       else this.#task.wake();
       const { bytesWritten, recordsDropped } = compacted.counters;
       tracer.trace("compaction.finished", {
-        upTo: snapshot.index,
+        upTo: snapshotMark.index,
         outcome: outcome.kind,
         bytesWritten: bytesWritten - before.bytesWritten,
         recordsDropped: recordsDropped - before.recordsDropped,
       });
     } catch (thrown) {
       if (thrown instanceof LogError && thrown.code === "STORAGE_FULL")
-        this.#tooLarge = { upTo: snapshot.index, spareBytes };
+        this.#tooLarge = { upTo: snapshotMark.index, spareBytes };
       throw thrown;
     } finally {
       if (isPermitted) cleaning.release();
@@ -360,12 +362,12 @@ export class Cleaner {
 
   /** Compresses only a few files per pass, so that deletions need not wait long. */
   async #compress(compressor: Compressor): Promise<void> {
-    const { settings, snapshotMark: snapshot } = this.#context.state;
+    const { settings, snapshotMark } = this.#context.state;
     if (settings === undefined || this.#stopped || this.#suspended) return;
     const { cleaning } = this.#context.budgets;
     // Another log is compacting or compressing. The next wake tries again.
     if (!cleaning.tryAcquire()) return;
-    const leaving = { upTo: snapshot.index, all: compacts(settings) };
+    const leaving = { upTo: snapshotMark.index, all: compacts(settings) };
     this.#compression = new AbortController();
     try {
       if (await compressor.run(leaving, this.#compression.signal)) this.#task.wake();
@@ -391,14 +393,14 @@ export class Cleaner {
 }
 
 function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex): CompactionRequest {
-  const { snapshotMark: snapshot, logStartOffset, purge } = state;
+  const { snapshotMark, logStartOffset, purge } = state;
   const { deleteRetentionMs, minCompactionLagMs, minCleanableDirtyRatio } = settings;
   const { compactionStrategy: strategy } = settings;
   const segmentBytes = segmentLimit(settings);
   return {
-    index: snapshot.index,
-    snapshotTimestamp: snapshot.timestamp,
-    period: snapshot.period,
+    index: snapshotMark.index,
+    snapshotTimestamp: snapshotMark.timestamp,
+    period: snapshotMark.period,
     keyId: state.encryptionKeys.at(-1)?.keyId,
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,

@@ -208,18 +208,19 @@ export class LogMaintenance implements MaintenanceApi {
   /** Reacts to newly applied entries, which may include a trim, a snapshot or a time period. */
   applied(): void {
     const { state, tracer } = this.#context;
-    const { logStartOffset, snapshotMark: snapshot, period } = state;
+    const { logStartOffset, snapshotMark, period } = state;
     this.#tier.wakeFence();
     if (period !== undefined && period.index !== this.#periodIndex) {
       this.#periodIndex = period.index;
       tracer.trace("period.started", { ...period });
     }
-    if (logStartOffset === this.#logStartOffset && snapshot.index === this.#snapshotIndex) return;
+    if (logStartOffset === this.#logStartOffset && snapshotMark.index === this.#snapshotIndex)
+      return;
     if (logStartOffset !== this.#logStartOffset) tracer.trace("log.trimmed", { logStartOffset });
-    if (snapshot.index !== this.#snapshotIndex)
-      tracer.trace("snapshot.taken", { upTo: snapshot.index });
+    if (snapshotMark.index !== this.#snapshotIndex)
+      tracer.trace("snapshot.taken", { upTo: snapshotMark.index });
     this.#logStartOffset = logStartOffset;
-    this.#snapshotIndex = snapshot.index;
+    this.#snapshotIndex = snapshotMark.index;
     this.#cleaner.wake();
     this.#tier.wake();
   }
@@ -228,9 +229,9 @@ export class LogMaintenance implements MaintenanceApi {
    * Notes that a snapshot has replaced the state, so that its changes are not traced one by one.
    */
   stateReplaced(): void {
-    const { logStartOffset, snapshotMark: snapshot, period } = this.#context.state;
+    const { logStartOffset, snapshotMark, period } = this.#context.state;
     this.#logStartOffset = logStartOffset;
-    this.#snapshotIndex = snapshot.index;
+    this.#snapshotIndex = snapshotMark.index;
     this.#periodIndex = period?.index;
   }
 
@@ -364,7 +365,7 @@ export class LogMaintenance implements MaintenanceApi {
   snapshots(): SnapshotStatus {
     const { compacted, directory, state } = this.#context;
     // A snapshot that the leader sent is in the hard state before it is in the log's state.
-    const recorded = directory.hardState.current.snapshot?.index ?? LogIndex(0);
+    const recorded = directory.hardState.current.lastIncluded?.index ?? LogIndex(0);
     return {
       index: recorded > state.snapshotMark.index ? recorded : state.snapshotMark.index,
       checkpoints: directory.checkpoints.list(),
@@ -430,7 +431,7 @@ export class LogMaintenance implements MaintenanceApi {
       compacted: compacted.segments(),
       compactedTo: compacted.upTo.index,
       remote: remote.segments(),
-      snapshot: state.snapshotMark,
+      snapshotMark: state.snapshotMark,
       period: state.period,
       logStartOffset: state.logStartOffset,
       appliedIndex: state.appliedIndex,

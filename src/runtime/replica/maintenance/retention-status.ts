@@ -94,7 +94,7 @@ function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey 
 }
 
 function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
-  const { compactedTo, snapshot, logStartOffset, settings, pinnedFrom } = input;
+  const { compactedTo, snapshotMark, logStartOffset, settings, pinnedFrom } = input;
   const { lastIndex, nextOffset, bytes } = segment;
   if (segment.state === "active")
     return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`];
@@ -104,9 +104,9 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
     return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
   const behindStart = nextOffset <= logStartOffset;
   const isUploaded = lastIndex <= (input.remote.at(-1)?.lastIndex ?? 0);
-  if (!remote && isUploaded && !behindStart && lastIndex <= snapshot.index)
+  if (!remote && isUploaded && !behindStart && lastIndex <= snapshotMark.index)
     return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
-  if (!compacted && lastIndex <= snapshot.index && (behindStart || lastIndex <= compactedTo)) {
+  if (!compacted && lastIndex <= snapshotMark.index && (behindStart || lastIndex <= compactedTo)) {
     if (pinnedFrom !== undefined && lastIndex >= pinnedFrom)
       return ["pinned by a transfer", "a follower needs it after its snapshot"];
     return ["goes next", behindStart ? "it is below the log start" : "it is compacted"];
@@ -127,9 +127,9 @@ function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDeci
 }
 
 function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
-  const { settings, snapshot } = input;
-  if (compacts(settings) && segment.lastIndex <= snapshot.index)
-    return ["waits for compaction", `snapshot ${snapshot.index} covers it`];
+  const { settings, snapshotMark } = input;
+  if (compacts(settings) && segment.lastIndex <= snapshotMark.index)
+    return ["waits for compaction", `snapshot ${snapshotMark.index} covers it`];
   if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
   const { retentionBytes, retentionMs } = settings;
   const reasons: string[] = [];

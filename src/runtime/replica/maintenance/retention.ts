@@ -41,7 +41,7 @@ export interface RetentionInput {
   /** The confirmed segments in the remote store, oldest first, with or without a local copy. */
   readonly remote: readonly SegmentStatus[];
   /** The snapshot that the newest applied `control: snapshot` entry describes. */
-  readonly snapshot: SnapshotMark;
+  readonly snapshotMark: SnapshotMark;
   /** The newest time period. Undefined while the log is in its first period. */
   readonly period: TimePeriod | undefined;
   readonly logStartOffset: Offset;
@@ -99,7 +99,7 @@ export function decideRetention(input: RetentionInput): RetentionDecision {
   const snapshot = Math.max(isInLog ? last.lastIndex : 0, compaction.index, localEnd(input));
   return {
     roll: rollByAge(input) ?? (compaction.needsRoll ? "snapshot" : undefined),
-    snapshot: snapshot > input.snapshot.index ? LogIndex(snapshot) : undefined,
+    snapshot: snapshot > input.snapshotMark.index ? LogIndex(snapshot) : undefined,
     trim:
       last !== undefined && last.nextOffset > input.logStartOffset ? last.nextOffset : undefined,
     expired,
@@ -155,8 +155,8 @@ function hasContent(segments: readonly SegmentStatus[]): boolean {
 }
 
 /** Returns the segments after the last snapshot. */
-export function uncovered({ segments, snapshot }: RetentionInput): readonly SegmentStatus[] {
-  return segments.filter(({ firstIndex }) => firstIndex > snapshot.index);
+export function uncovered({ segments, snapshotMark }: RetentionInput): readonly SegmentStatus[] {
+  return segments.filter(({ firstIndex }) => firstIndex > snapshotMark.index);
 }
 
 function isCompacted({ compacted }: RetentionInput, segment: SegmentStatus): boolean {
@@ -289,14 +289,18 @@ function snapshotToCompact(input: RetentionInput): {
 }
 
 function isSnapshotDue(
-  { settings, snapshot, period, nowMs }: RetentionInput,
+  { settings, snapshotMark, period, nowMs }: RetentionInput,
   behind: readonly SegmentStatus[],
 ): boolean {
   if (bytesOf(behind) >= settings.snapshotMaxRecordBytes) return true;
-  const snapshotMs = writtenMs(period, snapshot.period?.index ?? LogIndex(0), snapshot.timestamp);
+  const snapshotMs = writtenMs(
+    period,
+    snapshotMark.period?.index ?? LogIndex(0),
+    snapshotMark.timestamp,
+  );
   const [oldest] = behind;
   const sinceMs = Math.max(
-    snapshot.index === 0 ? 0 : snapshotMs,
+    snapshotMark.index === 0 ? 0 : snapshotMs,
     oldest === undefined ? 0 : writtenMs(period, oldest.lastIndex, oldest.firstTimestamp),
   );
   return nowMs !== undefined && nowMs - sinceMs >= settings.snapshotMaxIntervalMs;

@@ -53,10 +53,10 @@ describe("the retention status of a segment", () => {
   it("says that it is deleted next because of a limit, a trim or a compaction", () => {
     const byBytes = told({ settings: settingsOf({ retentionBytes: 4000 }) });
     expect(byBytes[0]).toBe("0.log goes next: retention.bytes no longer keeps it");
-    expect(told({ logStartOffset: Offset(10), snapshot: mark(10) })[0]).toBe(
+    expect(told({ logStartOffset: Offset(10), snapshotMark: mark(10) })[0]).toBe(
       "0.log goes next: it is below the log start",
     );
-    expect(told({ compactedTo: LogIndex(10), snapshot: mark(10) })[0]).toBe(
+    expect(told({ compactedTo: LogIndex(10), snapshotMark: mark(10) })[0]).toBe(
       "0.log goes next: it is compacted",
     );
   });
@@ -68,14 +68,14 @@ describe("the retention status of a segment", () => {
       "0.log held back for a follower: n3 does not have it yet; 7.8 KiB wait at most",
     );
     const pinnedFrom = LogIndex(1);
-    expect(told({ logStartOffset: Offset(10), snapshot: mark(10), pinnedFrom })[0]).toBe(
+    expect(told({ logStartOffset: Offset(10), snapshotMark: mark(10), pinnedFrom })[0]).toBe(
       "0.log pinned by a transfer: a follower needs it after its snapshot",
     );
   });
 
   it("says that it waits for its seal, for a snapshot, or for a compaction", () => {
     const settings = settingsOf({ cleanupPolicy: "compact" });
-    const lines = told({ settings, snapshot: mark(10), appliedIndex: LogIndex(35) });
+    const lines = told({ settings, snapshotMark: mark(10), appliedIndex: LogIndex(35) });
     expect(lines.slice(0, 4)).toEqual([
       "0.log waits for compaction: snapshot 10 covers it",
       "1.log no snapshot covers it: a snapshot is taken at 20 MiB or after 1h; " +
@@ -89,7 +89,7 @@ describe("the retention status of a segment", () => {
     const compacted = segmentsOf(3).slice(0, 1);
     const segments = segmentsOf(3).slice(1);
     const statuses = retentionStatusOf({
-      ...inputOf({ compacted, segments, compactedTo: LogIndex(10), snapshot: mark(10) }),
+      ...inputOf({ compacted, segments, compactedTo: LogIndex(10), snapshotMark: mark(10) }),
       settings: settingsOf({ cleanupPolicy: "compact" }),
       pinnedFrom: undefined,
     });

@@ -67,7 +67,7 @@ describe("a leader that applies retention", () => {
       "nothing twice",
       {
         settings: settingsOf({ retentionBytes: 3000 }),
-        snapshot: mark(20),
+        snapshotMark: mark(20),
         logStartOffset: Offset(20),
       },
       {},
@@ -92,7 +92,7 @@ describe("a leader that applies retention", () => {
           .map((one) => ({ ...one, state: "remote" })),
         segments: segmentsOf(5).slice(2),
         compactedTo: LogIndex(20),
-        snapshot: mark(20),
+        snapshotMark: mark(20),
       },
       { trim: 10 },
     ],
@@ -127,7 +127,7 @@ describe("a follower that is behind", () => {
 
 describe("a leader that compacts", () => {
   it.each<[string, Partial<RetentionInput>, object]>([
-    ["takes no snapshot while little is new", { settings: compact(), snapshot: mark(10) }, {}],
+    ["takes no snapshot while little is new", { settings: compact(), snapshotMark: mark(10) }, {}],
     [
       "takes a snapshot at the newest seal once enough was written",
       { settings: compact({ snapshotMaxRecordBytes: 5000 }) },
@@ -135,14 +135,14 @@ describe("a leader that compacts", () => {
     ],
     [
       "counts from the last snapshot",
-      { settings: compact({ snapshotMaxRecordBytes: 5000 }), snapshot: mark(10) },
+      { settings: compact({ snapshotMaxRecordBytes: 5000 }), snapshotMark: mark(10) },
       {},
     ],
     [
       "takes a snapshot after the interval even if little is new",
       {
         settings: compact({ snapshotMaxIntervalMs: 2 * MINUTE_MS }),
-        snapshot: mark(10, NOW_MS - 2 * MINUTE_MS),
+        snapshotMark: mark(10, NOW_MS - 2 * MINUTE_MS),
       },
       { snapshot: 40 },
     ],
@@ -150,7 +150,7 @@ describe("a leader that compacts", () => {
       "rolls for a snapshot if only the active segment is new",
       {
         settings: compact({ snapshotMaxIntervalMs: MINUTE_MS }),
-        snapshot: mark(40, NOW_MS - MINUTE_MS),
+        snapshotMark: mark(40, NOW_MS - MINUTE_MS),
         segments: segmentsOf(5).map((one) => ({ ...one, firstTimestamp: 0 })),
       },
       { roll: "snapshot" },
@@ -159,7 +159,7 @@ describe("a leader that compacts", () => {
       "takes no snapshot if no record is new",
       {
         settings: compact({ snapshotMaxIntervalMs: MINUTE_MS }),
-        snapshot: mark(40, 0),
+        snapshotMark: mark(40, 0),
         segments: segmentsOf(5).map((one) => ({ ...one, nextOffset: one.baseOffset })),
       },
       {},
@@ -181,7 +181,7 @@ describe("a leader that compacts", () => {
         compacted: segmentsOf(5).slice(0, 2),
         segments: segmentsOf(5).slice(2),
         compactedTo: LogIndex(20),
-        snapshot: mark(20),
+        snapshotMark: mark(20),
       },
       { trim: 20 },
     ],

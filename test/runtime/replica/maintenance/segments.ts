@@ -39,7 +39,7 @@ export function inputOf(changes: Partial<RetentionInput> = {}): RetentionInput {
     compacted: [],
     compactedTo: LogIndex(0),
     remote: [],
-    snapshot: { index: LogIndex(0), timestamp: 0 },
+    snapshotMark: { index: LogIndex(0), timestamp: 0 },
     period: undefined,
     logStartOffset: Offset(0),
     appliedIndex: segments.at(-1)?.lastIndex ?? LogIndex(0),

@@ -134,7 +134,7 @@ export class PromisedLog extends Heard {
    * Deletes the segments up to `last`. This model of the log does not allow for a crash meanwhile.
    */
   async deleteUpTo({ last }: LogStart): Promise<void> {
-    await this.log.truncatePrefix(last.index, { snapshot: last });
+    await this.log.truncatePrefix(last.index, { lastIncluded: last });
     this.#frames = this.#frames.filter(({ header }) => header.index > last.index);
     this.#keep(this.log.durable);
   }

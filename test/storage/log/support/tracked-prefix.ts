@@ -125,7 +125,7 @@ export class TrackedPrefix extends Heard {
     if (simulation === undefined) throw new Error("a log has at least one possible state");
     const frames = simulation.frames.filter(({ header }) => header.index > to);
     this.possible = [simulation, { start, frames }];
-    await this.log.truncatePrefix(LogIndex(to), { snapshot: start.last });
+    await this.log.truncatePrefix(LogIndex(to), { lastIncluded: start.last });
     this.possible = this.possible.slice(-1);
   }
 

@@ -11,8 +11,8 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/repair.ts",
-        find: "  if (term !== hardState.currentTerm || !counts(state, peer)) return;\n",
-        replace: "  if (term > hardState.currentTerm || !counts(state, peer)) return;\n",
+        find: "  if (term !== hardState.currentTerm || !countsForQuorum(state, peer)) return;\n",
+        replace: "  if (term > hardState.currentTerm || !countsForQuorum(state, peer)) return;\n",
       },
     ],
     simulation: { nodes: 5, faults: "old-denial" },

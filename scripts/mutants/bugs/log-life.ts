@@ -208,7 +208,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/commit.ts",
-        find: "    if (!counts(state, voter)) return ZERO_INDEX;\n",
+        find: "    if (!countsForQuorum(state, voter)) return ZERO_INDEX;\n",
         replace: "",
       },
     ],

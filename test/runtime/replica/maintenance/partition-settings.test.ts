@@ -24,7 +24,7 @@ describe("a partition that cannot take the settings of its topic", () => {
     const { cluster, leaderOf } = await started();
     await cluster.simulation.runFor(5000);
     const host = cluster.host((await leaderOf("t@1")).nodeId);
-    cluster.others.set(host.nodeId, { logById: () => undefined } as never);
+    cluster.others.set(host.nodeId, { forNode: () => undefined } as never);
     cluster.simulation.kill(host);
     await cluster.restarted(host);
     const own = () => host.node?.named("t@1");

@@ -214,7 +214,7 @@ type FitnessEvent =
       readonly unheard: readonly NodeId[];
     }
   /**
-   * This node's unfitness has changed. The unfitness is a bit set of the problems that would make the
+   * This node's unfitness has changed. It is a bit set of the problems that would make the
    * node a poor leader (see `fitness.ts`). This event leaves out the bit for low disk space.
    */
   | { readonly type: "fitnessChanged"; readonly unfitness: number };

@@ -216,7 +216,8 @@ export const remove = defineCommand({
     await withLog(args, async ({ admin }) => {
       if (!args.yes) {
         const { lag, totals } = await admin.describeQueue(args.queue, { maxJobs: 1 });
-        const jobs = `${formatCount(totals.finished)} finished and ${formatCount(lag)} unfinished jobs`;
+        const finished = formatCount(totals.finished);
+        const jobs = `${finished} finished and ${formatCount(lag)} unfinished jobs`;
         const question = `delete the queue ${name}, and forget its ${jobs}?`;
         await confirm(question, "nothing was deleted", "--yes deletes it without a question");
       }

@@ -225,8 +225,8 @@ function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string):
     lines.push(`- CORRUPT: ${place(first)}. Readers and new nodes stop there.`);
   if (cutAt !== undefined)
     lines.push(
-      `- LOST: ${pluralize(cutRecords, "record")} from offset ${formatCount(nextOffset)} on, because ` +
-        `${place(cutAt)}.`,
+      `- LOST: ${pluralize(cutRecords, "record")} from offset ${formatCount(nextOffset)} on, ` +
+        `because ${place(cutAt)}.`,
     );
   for (const file of best.log.corruptFiles)
     lines.push(

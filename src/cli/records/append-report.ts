@@ -79,8 +79,8 @@ export function importWarning(
   const known = `the log knows "${producer}" up to sequence ${knownEnd - 1}`;
   if (beyondInput > 0)
     return (
-      `the input has only ${pluralize(skipped, "record")}, but ${known}, so nothing was appended; ` +
-      "if this is another input, give it another --producer"
+      `the input has only ${pluralize(skipped, "record")}, but ${known}, so nothing was ` +
+      "appended; if this is another input, give it another --producer"
     );
   if (knownEnd > 0 && sequence > knownEnd && acknowledged > 0)
     return `${known}, and the input began at ${sequence}: the numbers between are left out`;

@@ -15,8 +15,8 @@ export function roundRobinVoter(turn: number, voters: readonly NodeId[]): readon
 
 /**
  * Encodes an operator's choice of leaders as a named log stores it. A single name is stored twice,
- * so that it is not mistaken for a result of `roundRobinVoter`. A separate field would not work: older
- * releases would drop it, but they pass this list on.
+ * so that it is not mistaken for a result of `roundRobinVoter`. A separate field would not work:
+ * older releases would drop it, but they pass this list on.
  */
 export function chosenLeaders(nodeIds: readonly NodeId[]): readonly NodeId[] {
   const names = [...new Set(nodeIds)];

@@ -200,7 +200,7 @@ export function joinCluster(
   if (member === undefined) {
     const tried = contacts.map((contact) =>
       "error" in contact
-        ? `${contact.address}: ${connectErrorText(contact.error.replace(`${contact.address}: `, ""))}`
+        ? `${contact.address}: ${shortErrorText(contact.error.replace(`${contact.address}: `, ""))}`
         : `${contact.address} knows none yet`,
     );
     return `waiting for a cluster to join: ${tried.join("; ")}`;
@@ -224,7 +224,7 @@ export function joinCluster(
  * Shortens a connection error of grpc-js. The result contains no timestamps, because a reason is
  * reported only if it stays the same.
  */
-function connectErrorText(error: string): string {
+function shortErrorText(error: string): string {
   if (isFailure(error, "refused")) return REFUSED;
   if (isFailure(error, "unknownHost")) return "no such host";
   if (isFailure(error, "otherProtocol"))

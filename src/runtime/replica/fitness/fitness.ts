@@ -182,8 +182,8 @@ export class Fitness implements FitnessApi {
   }
 
   #lasts(cause: UnfitCause): boolean {
-    // One check is enough for a slow network link, because `SlowLinkDetector` reports it only after it has
-    // lasted for a while.
+    // One check is enough for a slow network link, because `SlowLinkDetector` reports it only
+    // after it has lasted for a while.
     return (this.#checksByCause.get(cause) ?? 0) >= (cause === "slowLink" ? 1 : LASTING_CHECKS);
   }
 

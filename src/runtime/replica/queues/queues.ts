@@ -32,8 +32,8 @@ import { SourceSurveys } from "./source-survey.ts";
 const RETRY_STALLED_MS = 1000;
 
 /**
- * Creates the queues of a log. While this node leads, it runs a {@link JobDispatcher} for each queue,
- * which assigns the queue's jobs to workers.
+ * Creates the queues of a log. While this node leads, it runs a {@link JobDispatcher} for each
+ * queue, which assigns the queue's jobs to workers.
  */
 export class Queues implements QueuesApi {
   readonly #context: ReplicaContext;
@@ -123,7 +123,7 @@ export class Queues implements QueuesApi {
       if (this.#dispatchers.size > 0) this.#endDispatchers(this.#context.leader.refusal());
       return;
     }
-    // Start the dispatcher (which assigns jobs) of every queue before any worker connects. Otherwise
+    // Start the dispatcher of every queue before any worker connects. Otherwise
     // the leases of workers that never reconnect would not expire.
     for (const queue of this.#context.state.queues.all()) this.#dispatcherOf(queue);
   }

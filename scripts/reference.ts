@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { CONFIG_KEYS, type ConfigKey, SETTING_KEYS } from "#dist/runtime/config/keys.js";
+import { SETTINGS } from "#dist/common/log-settings.js";
+import { CONFIG_KEYS, type ConfigKey } from "#dist/runtime/config/keys.js";
 import { ALL_CHECKS } from "#dist/sim/checkers/index.js";
 import { metricsOn, metricsPage } from "./dashboard.ts";
 import { repositoryPath } from "./support/repository-path.ts";
@@ -26,7 +27,7 @@ function settingRow({ key, flag, choices, fallback, fallbackNote, describe }: Co
 }
 
 function settingsTables(): string {
-  const replicated = new Set<string>(Object.values(SETTING_KEYS));
+  const replicated = new Set<string>(SETTINGS.map(({ key }) => key));
   const ofNode = CONFIG_KEYS.filter(({ key }) => !replicated.has(key));
   const ofLog = CONFIG_KEYS.filter(({ key }) => replicated.has(key));
   return [

@@ -18,7 +18,7 @@ export type {
   SegmentInfo,
 } from "./admin/status.ts";
 export type { ConsumerGroup, NamedProducer, Names, SeekGroupOptions } from "./admin/names.ts";
-export type { LogSettings } from "./admin/settings.ts";
+export type { LogSettings } from "../common/log-settings.ts";
 export type { MemberOptions } from "./admin/member-calls.ts";
 export type { AppendAck, ProducerOptions } from "./producer/append-buffer.ts";
 export type { AppendExpectation, ConditionOptions } from "./producer/conditions.ts";

@@ -1,11 +1,11 @@
 /** Describes the settings of topics and brokers. Each value is the one that is in force. */
+import { isDefaultSetting, SETTING_NAMES } from "../runtime/config/log-setting-text.ts";
 import {
-  definitionOf,
-  isDefaultSetting,
-  SETTING_NAMES,
+  MAX_KAFKA_MESSAGE_BYTES,
   type SettingName,
-} from "../runtime/config/log-setting-text.ts";
-import { type LogSettings, MAX_KAFKA_MESSAGE_BYTES } from "../runtime/settings-api.ts";
+  settingByName,
+} from "../common/log-settings.ts";
+import type { LogSettings } from "../runtime/settings-api.ts";
 import { votersOf } from "./admin-requests.ts";
 import type { KafkaContext } from "./context.ts";
 import { fixedSettings, LONG_MAX } from "./fixed-settings.ts";
@@ -57,7 +57,7 @@ export function describeLog({ node }: KafkaContext, settings: LogSettings): Desc
     if (name === "compactionKeepLastRecord")
       return {
         ...described(key, textOf(settings, name)),
-        documentation: definitionOf(name).describe,
+        documentation: settingByName(name).describe,
       };
     const inherited = describeDefault(defaults, name, BROKER_KEYS.get(name) ?? key);
     if (settings[name] === defaults[name]) return { ...inherited, name: key };
@@ -86,7 +86,7 @@ export function describeBroker(context: KafkaContext, id: number): DescribedSett
 
 function describeDefault(defaults: LogSettings, name: SettingName, key: string): DescribedSetting {
   const source = isDefaultSetting(defaults, name) ? SOURCE.default : SOURCE.brokerFile;
-  const { describe, kind } = definitionOf(name);
+  const { describe, kind } = settingByName(name);
   return {
     ...described(key, textOf(defaults, name), source),
     ...(kind === "ratio" && { valueType: VALUE_TYPE.double }),

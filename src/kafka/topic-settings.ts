@@ -3,13 +3,14 @@
  * the same names for the settings that they share, but Kafka allows more values and combinations.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
-import { MAX_SEGMENT_BYTES } from "../common/limits.ts";
 import { nearest } from "../common/nearest.ts";
+import { SETTING_NAMES, settingValueOf } from "../runtime/config/log-setting-text.ts";
 import {
-  SETTING_NAMES,
+  MAX_KAFKA_MESSAGE_BYTES,
   type SettingName,
-  settingValueOf,
-} from "../runtime/config/log-setting-text.ts";
+  settingByName,
+  SETTINGS,
+} from "../common/log-settings.ts";
 import { InvalidValue } from "../runtime/config/quantity.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import {
@@ -17,8 +18,6 @@ import {
   deletes,
   kafkaTopicChanges,
   type LogSettings,
-  MAX_KAFKA_MESSAGE_BYTES,
-  MAX_SETTING_MS,
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../runtime/settings-api.ts";
@@ -38,21 +37,9 @@ export interface TopicSetting {
 type Changes = { -readonly [Name in SettingName]?: LogSettings[Name] };
 
 /** Maps each log setting that Kafka also has to the broker setting that holds its default. */
-export const BROKER_KEYS: ReadonlyMap<SettingName, string> = new Map([
-  ["segmentBytes", "log.segment.bytes"],
-  ["segmentMs", "log.roll.ms"],
-  ["retentionMs", "log.retention.ms"],
-  ["retentionBytes", "log.retention.bytes"],
-  ["cleanupPolicy", "log.cleanup.policy"],
-  ["minCleanableDirtyRatio", "log.cleaner.min.cleanable.ratio"],
-  ["minCompactionLagMs", "log.cleaner.min.compaction.lag.ms"],
-  ["maxCompactionLagMs", "log.cleaner.max.compaction.lag.ms"],
-  ["deleteRetentionMs", "log.cleaner.delete.retention.ms"],
-  ["localRetentionMs", "log.local.retention.ms"],
-  ["localRetentionBytes", "log.local.retention.bytes"],
-  ["messageTimestampType", "log.message.timestamp.type"],
-  ["maxMessageBytes", "message.max.bytes"],
-]);
+export const BROKER_KEYS: ReadonlyMap<SettingName, string> = new Map(
+  SETTINGS.flatMap(({ kafka, name }) => (kafka === undefined ? [] : [[name, kafka]])),
+);
 
 /** An error message quotes at most this many characters of a setting's name. */
 const MAX_SHOWN_KEY = 100;
@@ -62,33 +49,6 @@ const MAX_SHOWN_KEY = 100;
  * accepted only this value, with that meaning.
  */
 const LEGACY_NO_LIMIT_BYTES = 4_194_304;
-
-type Fit = (value: number) => number | undefined;
-
-const atMost =
-  (max: number): Fit =>
-  (value) =>
-    Math.min(value, max);
-const unlimitedAbove =
-  (max: number): Fit =>
-  (value) =>
-    value > max ? undefined : Math.max(value, 1);
-
-/**
- * For each numeric setting, a function that maps a value that Kafka allows to one that Balsa
- * allows. A result of undefined means "no limit".
- */
-const FITS: Partial<Record<SettingName, Fit>> = {
-  segmentBytes: atMost(MAX_SEGMENT_BYTES),
-  segmentMs: unlimitedAbove(MAX_SETTING_MS),
-  retentionMs: unlimitedAbove(MAX_SETTING_MS),
-  retentionBytes: unlimitedAbove(Number.MAX_SAFE_INTEGER),
-  minCompactionLagMs: atMost(MAX_SETTING_MS),
-  maxCompactionLagMs: unlimitedAbove(MAX_SETTING_MS),
-  deleteRetentionMs: atMost(MAX_SETTING_MS),
-  localRetentionMs: unlimitedAbove(MAX_SETTING_MS),
-  localRetentionBytes: unlimitedAbove(Number.MAX_SAFE_INTEGER),
-};
 
 /**
  * Returns the settings of the log for a new topic.
@@ -180,8 +140,15 @@ function textAfter(
 
 function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
   if (name === "maxMessageBytes" && Number(text) === LEGACY_NO_LIMIT_BYTES) return undefined;
-  const fit = FITS[name];
-  if (fit !== undefined && /^\d+$/.test(text.trim())) return fit(Number(text));
+  const setting = settingByName(name);
+  // Kafka allows wider ranges, so a number is fitted to Balsa's. A batch size that is too large is
+  // refused instead, because the client would rely on it.
+  const isFitted = setting.kafka !== undefined && name !== "maxMessageBytes";
+  if (isFitted && "range" in setting && /^\d+$/.test(text.trim())) {
+    const [, max] = setting.range;
+    if (setting.default !== undefined) return Math.min(Number(text), max);
+    return Number(text) > max ? undefined : Math.max(Number(text), 1);
+  }
   // Java writes a small ratio as 1.0E-4.
   if (name === "minCleanableDirtyRatio" && /^\d(\.\d+)?e-\d+$/i.test(text)) return Number(text);
   if (name === "cleanupPolicy" && text.trim() === "")

@@ -4,8 +4,6 @@ export {
   compacts,
   deletes,
   type LogSettings,
-  MAX_KAFKA_MESSAGE_BYTES,
-  MAX_SETTING_MS,
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../statemachine/settings.ts";

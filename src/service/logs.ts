@@ -210,7 +210,7 @@ export async function createLog(
   request: CreateLogRequest,
   signal: AbortSignal,
   caller: Caller,
-): Promise<CreateLogResponse> {
+): Promise<Required<CreateLogResponse>> {
   const { name, partitions = 1, settings: changes, token, unlimited } = request;
   if (!may(caller, "admin", checkLogName(name))) throw denied("admin", name);
   const settings = requestedChanges({ changes, unlimited });

@@ -100,7 +100,9 @@ function furtherPartitions(node: NodeApi, log: LogApi): readonly LogApi[] {
 export function toWireSettings(settings: Partial<LogSettings>): WireLogSettings {
   const { minCleanableDirtyRatio: ratio, ...same } = settings;
   const millionths = ratio === undefined ? undefined : Math.round(ratio * MILLION);
-  return { ...same, minCleanableDirtyRatioMillionths: millionths };
+  // This does not compile if `admin.proto` lacks a setting.
+  const fields: Pick<WireLogSettings, keyof typeof same> = same;
+  return { ...fields, minCleanableDirtyRatioMillionths: millionths };
 }
 
 /** Builds the request for these changes. It is the inverse of {@link requestedChanges}. */

@@ -1,6 +1,7 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
+import { SETTINGS } from "../common/log-settings.ts";
 import { isCreateTime } from "./records/create-time.ts";
 
 /** A call of a service. Its handler receives a checked message, or an error if that is invalid. */
@@ -28,9 +29,9 @@ const NOT_COUNTED: ReadonlySet<string> = new Set([
   "producerId",
   "holder",
   "toOffset",
-  "retentionBytes",
-  "localRetentionBytes",
-  "snapshotMaxRecordBytes",
+  ...SETTINGS.flatMap((one) =>
+    "range" in one && one.range[1] > MAX_RECEIVED_NUMBER ? one.name : [],
+  ),
 ]);
 
 /**

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { LogSettings } from "../../src/client/admin/settings.ts";
+import type { LogSettings } from "../../src/common/log-settings.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { ALL_LOST } from "../../src/sim/disk/index.ts";
 import { journalBytes, lowBytes, type SimulationOptions } from "../../src/sim/options.ts";

@@ -7,6 +7,7 @@ import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
+import { settingsFrom } from "../../statemachine/settings.ts";
 import { pluralize } from "../output/numbers.ts";
 import { printRows } from "../output/output.ts";
 import {
@@ -96,16 +97,7 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
   )?.baseOffset;
   const sizes = new Map(segments.map(({ file, unprocessedBytes }) => [file, unprocessedBytes]));
   const { expired } = decideRetention({
-    settings: {
-      ...settings,
-      segmentMs: settings.segmentMs ?? undefined,
-      retentionMs: settings.retentionMs ?? undefined,
-      retentionBytes: settings.retentionBytes ?? undefined,
-      maxCompactionLagMs: settings.maxCompactionLagMs ?? undefined,
-      maxMessageBytes: undefined,
-      localRetentionMs: settings.localRetentionMs ?? undefined,
-      localRetentionBytes: settings.localRetentionBytes ?? undefined,
-    },
+    settings: settingsFrom(({ name }) => settings[name] ?? undefined),
     segments: local as unknown as SegmentStatus[],
     remote: remote as unknown as SegmentStatus[],
     compacted: compacted as unknown as SegmentStatus[],

@@ -1,5 +1,6 @@
 import type { LogSettings } from "../../client/index.ts";
 import { keyHistoryWarning } from "../../common/log-hints.ts";
+import type { DeletingSetting } from "../../common/log-settings.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
 import { compacts, deletes, MIN_FITTED_SEGMENT_BYTES } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";
@@ -10,23 +11,50 @@ type Limit = "retentionMs" | "retentionBytes" | "deleteRetentionMs" | "minCompac
 
 /** Describes the records that the settings `after` would delete and the settings `before` keep. */
 export function deletionsBy(before: LogSettings, after: LogSettings): readonly string[] {
-  const found: string[] = [];
   const lowered = (name: Limit, applies: typeof deletes, records: (limit: string) => string) => {
     const limitIn = (settings: LogSettings) =>
       (applies(settings) ? settings[name] : null) ?? Number.POSITIVE_INFINITY;
-    if (limitIn(after) < limitIn(before)) found.push(records(valueText(name, after[name])));
+    return limitIn(after) < limitIn(before) && records(valueText(name, after[name]));
   };
   const cost = keyHistoryWarning(after);
-  lowered("retentionMs", deletes, (age) => `records that are older than ${age}${cost}`);
-  lowered("retentionBytes", deletes, (size) => `the oldest records, down to ${size}${cost}`);
   const hasLimit = (after.retentionMs ?? after.retentionBytes) !== null;
-  if (hasLimit && before.retentionKeepUnprocessed && !after.retentionKeepUnprocessed)
-    found.push("unprocessed records that are beyond the retention limits");
-  lowered("minCompactionLagMs", compacts, () => "all records of a key but the newest");
-  lowered("deleteRetentionMs", compacts, (age) => `tombstones, ${age} after their compaction`);
-  if (compacts(after) && before.compactionKeepLastRecord && !after.compactionKeepLastRecord)
-    found.push("an expired tombstone at the end of the log");
-  return found;
+  const turnedOff = (name: DeletingSetting, records: string) =>
+    before[name] === true && after[name] === false && records;
+  const found: Record<DeletingSetting, string | false> = {
+    retentionMs: lowered(
+      "retentionMs",
+      deletes,
+      (age) => `records that are older than ${age}${cost}`,
+    ),
+    retentionBytes: lowered(
+      "retentionBytes",
+      deletes,
+      (size) => `the oldest records, down to ${size}${cost}`,
+    ),
+    retentionKeepUnprocessed:
+      hasLimit &&
+      turnedOff(
+        "retentionKeepUnprocessed",
+        "unprocessed records that are beyond the retention limits",
+      ),
+    minCompactionLagMs: lowered(
+      "minCompactionLagMs",
+      compacts,
+      () => "all records of a key but the newest",
+    ),
+    deleteRetentionMs: lowered(
+      "deleteRetentionMs",
+      compacts,
+      (age) => `tombstones, ${age} after their compaction`,
+    ),
+    compactionKeepLastRecord:
+      compacts(after) &&
+      turnedOff("compactionKeepLastRecord", "an expired tombstone at the end of the log"),
+    // These two decide only whether and how soon the limits above apply.
+    cleanupPolicy: false,
+    maxCompactionLagMs: false,
+  };
+  return Object.values(found).filter((records) => records !== false);
 }
 
 /**

@@ -1,14 +1,7 @@
 import type { LogSettings } from "../../client/index.ts";
-import { SETTING_KEYS } from "../../runtime/config/keys.ts";
 import { nearest } from "../../common/nearest.ts";
-import {
-  definitionOf,
-  SETTING_NAMES,
-  type SettingName,
-  settingValueOf,
-  shortKey,
-  UNLIMITED,
-} from "../../runtime/config/log-setting-text.ts";
+import { SETTING_NAMES, settingValueOf, UNLIMITED } from "../../runtime/config/log-setting-text.ts";
+import { type SettingName, settingByName, shortKey } from "../../common/log-settings.ts";
 import { formatDuration, formatSize, InvalidValue } from "../../runtime/config/quantity.ts";
 import { adviceFor, COMPACTION_SWITCH, meaningOf } from "../../runtime/config/spellings.ts";
 import { invalidValue } from "../failure.ts";
@@ -16,7 +9,7 @@ import { invalidValue } from "../failure.ts";
 export { SETTING_NAMES, type SettingName };
 
 export function settingKey(name: SettingName): string {
-  return shortKey(SETTING_KEYS[name]);
+  return shortKey(settingByName(name).key);
 }
 
 /** @throws Failure with a suggestion if `key` is not a replicated setting */
@@ -54,7 +47,7 @@ export function parseSetting(name: SettingName, text: string): LogSettings[Setti
 /** Formats a value as `config set` would take it. */
 export function valueText(name: SettingName, value: LogSettings[SettingName]): string {
   if (value === null) return UNLIMITED;
-  const { kind } = definitionOf(name);
+  const { kind } = settingByName(name);
   if (kind === "size") return formatSize(Number(value));
   return kind === "duration" ? formatDuration(Number(value)) : String(value);
 }

@@ -31,7 +31,8 @@ import {
   type NewMember,
 } from "./members.ts";
 import { confirmedNames, type Names, namesOf, seekGroup, type SeekGroupOptions } from "./names.ts";
-import { changeSettings, confirmedSettings, type LogSettings } from "./settings.ts";
+import { changeSettings, confirmedSettings } from "./settings.ts";
+import type { LogSettings } from "../../common/log-settings.ts";
 import { bestStatus, type ClusterStatus, clusterStatus } from "./status.ts";
 import { atMember, callMember, type MemberOptions } from "./member-calls.ts";
 

@@ -9,7 +9,13 @@ import type {
   ChangeSettingsRequest,
   CreateLogResponse,
 } from "../../wire/messages/admin-messages.ts";
-import { type LogSettings, settingIgnored, topicSettingIn, toWireChanges } from "./settings.ts";
+import {
+  featuresOf,
+  type LogSettings,
+  type SettingFeature,
+  shortKey,
+} from "../../common/log-settings.ts";
+import { settingIgnored, toWireChanges } from "./settings.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
 import type { Log } from "../log.ts";
 
@@ -204,17 +210,19 @@ function checkSettingsKnown(
   changes: ChangeSettingsRequest["changes"],
   created: CreateLogResponse,
 ): void {
-  if (changes?.keyIndex && created.knowsKeyIndex !== true)
-    throw settingIgnored("key.index", `it has created the log ${name} without an index`);
-  const ignored = (key: string) =>
-    settingIgnored(key, `it has created the log ${name} without that setting`);
-  if (changes?.retentionKeepUnprocessed && created.knowsKeepUnprocessed !== true)
-    throw ignored("retention.keep.unprocessed");
-  if (changes?.maxCompactionLagMs !== undefined && created.knowsMaxCompactionLag !== true)
-    throw ignored("max.compaction.lag.ms");
-  if (changes?.compactionKeepLastRecord && created.knowsKeepLastRecord !== true)
-    throw ignored("compaction.keep.last.record");
-  const topicSetting = topicSettingIn(changes);
-  if (topicSetting !== undefined && created.knowsTopicSettings !== true)
-    throw ignored(topicSetting);
+  const isKnown: Record<SettingFeature, boolean | undefined> = {
+    // Remote storage is older than named logs.
+    remoteStorage: true,
+    keyIndex: created.knowsKeyIndex,
+    keepUnprocessed: created.knowsKeepUnprocessed,
+    purges: created.knowsMaxCompactionLag,
+    createTime: created.knowsTopicSettings,
+    topicSettings: created.knowsTopicSettings,
+    keepLastRecord: created.knowsKeepLastRecord,
+  };
+  for (const [feature, { key }] of featuresOf(changes ?? {})) {
+    if (isKnown[feature] === true) continue;
+    const missing = feature === "keyIndex" ? "an index" : "that setting";
+    throw settingIgnored(shortKey(key), `it has created the log ${name} without ${missing}`);
+  }
 }

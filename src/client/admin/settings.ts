@@ -3,82 +3,18 @@ import { noOwnSettings } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { nearest } from "../../common/nearest.ts";
 import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import {
+  featuresOf,
+  type Setting,
+  SETTINGS,
+  shortKey,
+  type LogSettings,
+} from "../../common/log-settings.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
 import { checkIsGiven, shownOption } from "../producer/append-arguments.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { atConfirmedLeader } from "./member-calls.ts";
-
-/** The replicated settings of the log. A value of `null` means unlimited. */
-export interface LogSettings {
-  readonly segmentBytes: number;
-  readonly segmentMs: number | null;
-  /**
-   * The age after which retention may delete a record. Retention deletes whole segments, so a
-   * record can stay for up to `segmentMs` longer.
-   */
-  readonly retentionMs: number | null;
-  readonly retentionBytes: number | null;
-  /** Whether retention deletes only records that all queues and groups have processed. */
-  readonly retentionKeepUnprocessed: boolean;
-  readonly cleanupPolicy: "delete" | "compact" | "compact,delete";
-  readonly compactionStrategy: "key" | "merge" | "time-window" | "tiered";
-  /** A ratio from 0 to 1. */
-  readonly minCleanableDirtyRatio: number;
-  readonly minCompactionLagMs: number;
-  /** In a compacted log, a deleted or replaced value is removed from the files within this time. */
-  readonly maxCompactionLagMs: number | null;
-  readonly deleteRetentionMs: number;
-  /** Whether a tombstone at the end of a compacted log stays until another record follows. */
-  readonly compactionKeepLastRecord: boolean;
-  readonly snapshotMaxRecordBytes: number;
-  readonly snapshotMaxIntervalMs: number;
-  /** Whether the nodes index all records by key. A compacted log cannot have this. */
-  readonly keyIndex: boolean;
-  /** Whether sealed segments are copied to the remote store. */
-  readonly remoteStorageEnable: boolean;
-  /**
-   * The age and size above which a node deletes its local copies of segments in the remote store.
-   */
-  readonly localRetentionMs: number | null;
-  readonly localRetentionBytes: number | null;
-  /** Whether Kafka clients see the timestamp that the producer gave a record, or the leader's. */
-  readonly messageTimestampType: "CreateTime" | "LogAppendTime";
-  /** The size in bytes of the largest record batch that the Kafka port accepts. */
-  readonly maxMessageBytes: number | null;
-}
-
-type Key = keyof LogSettings;
-
-const KEYS: ReadonlySet<string> = new Set<Key>([
-  "segmentBytes",
-  "segmentMs",
-  "retentionMs",
-  "retentionBytes",
-  "retentionKeepUnprocessed",
-  "cleanupPolicy",
-  "compactionStrategy",
-  "minCleanableDirtyRatio",
-  "minCompactionLagMs",
-  "maxCompactionLagMs",
-  "deleteRetentionMs",
-  "compactionKeepLastRecord",
-  "snapshotMaxRecordBytes",
-  "snapshotMaxIntervalMs",
-  "keyIndex",
-  "remoteStorageEnable",
-  "localRetentionMs",
-  "localRetentionBytes",
-  "messageTimestampType",
-  "maxMessageBytes",
-]);
-
-const SWITCHES: ReadonlySet<string> = new Set<Key>([
-  "compactionKeepLastRecord",
-  "keyIndex",
-  "remoteStorageEnable",
-  "retentionKeepUnprocessed",
-]);
 
 export function confirmedSettings(
   context: ClientContext,
@@ -97,18 +33,7 @@ function fromWireSettings(wire: WireLogSettings): LogSettings {
   // Protobuf omits undefined fields, but the simulated network of a test cluster delivers them.
   const given = Object.entries(same).filter(([, value]) => value !== undefined);
   return {
-    segmentMs: null,
-    retentionMs: null,
-    retentionBytes: null,
-    retentionKeepUnprocessed: false,
-    maxCompactionLagMs: null,
-    compactionKeepLastRecord: false,
-    localRetentionMs: null,
-    localRetentionBytes: null,
-    keyIndex: false,
-    remoteStorageEnable: false,
-    messageTimestampType: "LogAppendTime",
-    maxMessageBytes: null,
+    ...Object.fromEntries(SETTINGS.map((setting) => [setting.name, setting.default ?? null])),
     ...Object.fromEntries(given),
     minCleanableDirtyRatio: ratio / MILLION,
   } as LogSettings;
@@ -122,7 +47,8 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
   const wire: Record<string, number | string | boolean> = {};
   const unlimited: string[] = [];
   for (const [key, value] of Object.entries(changes)) {
-    if (!KEYS.has(key)) throw unknownSetting(key);
+    const setting = SETTINGS.find(({ name }) => name === key);
+    if (setting === undefined) throw unknownSetting(key);
     if (value === null) {
       const name = UNLIMITED_SETTINGS.get(key);
       if (name === undefined) throw invalid(`${key} cannot be unlimited`);
@@ -134,16 +60,17 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
         value,
       );
     else if (typeof value === "number") wire[key] = checked(key, value);
-    else if (value !== undefined) wire[key] = checkedType(key, value);
+    else if (value !== undefined) wire[key] = checkedType(setting, value);
   }
   return { changes: wire, unlimited };
 }
 
 function unknownSetting(key: string): LogError {
+  const names = SETTINGS.map(({ name }) => name);
   // The command line writes `retention.ms` for `retentionMs`.
-  const guess = nearest(key.replaceAll(".", ""), [...KEYS]);
+  const guess = nearest(key.replaceAll(".", ""), names);
   const meant = guess === undefined ? "" : `did you mean ${guess}? `;
-  return invalid(`there is no setting ${key}`, `${meant}settings: ${[...KEYS].join(", ")}`);
+  return invalid(`there is no setting ${key}`, `${meant}settings: ${names.join(", ")}`);
 }
 
 function checked(key: string, value: number, given: unknown = value): number {
@@ -152,11 +79,11 @@ function checked(key: string, value: number, given: unknown = value): number {
 }
 
 /** Rejects strings that Protobuf would misread: "1h" as 1, and "false" as true. */
-function checkedType(key: string, value: string | boolean): string | boolean {
+function checkedType({ kind, name: key }: Setting, value: string | boolean): string | boolean {
   const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
-  if (/(Ms|Bytes)$/.test(key) && !/^\d+$/.test(String(value)))
-    throw refusal(`give a number of ${key.endsWith("Ms") ? "milliseconds" : "bytes"}`);
-  if (SWITCHES.has(key) && String(value) !== String(Boolean(value)))
+  if ((kind === "duration" || kind === "size") && !/^\d+$/.test(String(value)))
+    throw refusal(`give a number of ${kind === "duration" ? "milliseconds" : "bytes"}`);
+  if (kind === "switch" && String(value) !== String(Boolean(value)))
     throw refusal("give true or false");
   return value;
 }
@@ -177,16 +104,10 @@ export async function changeSettings(
   if (request.changes?.retentionKeepUnprocessed) await keepUnprocessed(context, options);
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
   if (settings === null) throw new LogError("UNAVAILABLE", "the node answered without settings");
-  if (request.changes?.keyIndex && settings.keyIndex === undefined)
-    throw settingIgnored("key.index", "it has changed only the other settings");
-  const hasLag = request.changes?.maxCompactionLagMs !== undefined;
-  if (hasLag && settings.maxCompactionLagMs === undefined)
-    throw settingIgnored("max.compaction.lag.ms", "it has changed only the other settings");
-  if (request.changes?.compactionKeepLastRecord && settings.compactionKeepLastRecord === undefined)
-    throw settingIgnored("compaction.keep.last.record", "it has changed only the other settings");
-  const topicSetting = topicSettingIn(request.changes);
-  if (topicSetting !== undefined && settings.messageTimestampType === undefined)
-    throw settingIgnored(topicSetting, "it has changed only the other settings");
+  const answered: Readonly<Record<string, unknown>> = { ...settings };
+  for (const [, setting] of featuresOf(changes))
+    if (answered[setting.name] === undefined)
+      throw settingIgnored(shortKey(setting.key), "it has changed only the other settings");
   return fromWireSettings(settings);
 }
 
@@ -201,15 +122,6 @@ async function keepUnprocessed(context: ClientContext, options?: CallOptions): P
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
   if (settings?.retentionKeepUnprocessed === undefined)
     throw settingIgnored("retention.keep.unprocessed", "no setting has changed");
-}
-
-/**
- * Returns the name of a Kafka topic setting in `changes` that a leader of an older release would
- * ignore, if there is one.
- */
-export function topicSettingIn(changes: WireLogSettings | null): string | undefined {
-  if (changes?.messageTimestampType === "CreateTime") return "message.timestamp.type";
-  return changes?.maxMessageBytes === undefined ? undefined : "max.message.bytes";
 }
 
 /**

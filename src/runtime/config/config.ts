@@ -1,29 +1,19 @@
 import { hostOf, isWildcardAddress, isLoopback, portOf, withPort } from "../../common/address.ts";
 import { brokerCollision } from "../../common/broker-id.ts";
 import {
-  COMPACTION_STRATEGIES,
   COMPRESSION_TYPES,
   MAX_APPEND_ENTRIES_BYTES,
   MAX_BATCH_BYTES,
   MAX_LOGS,
-  MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
 } from "../../common/limits.ts";
 import { withHome } from "../../common/system-text-file.ts";
-import {
-  badCombination,
-  CLEANUP_POLICIES,
-  type LogSettings,
-  MAX_KAFKA_MESSAGE_BYTES,
-  MAX_SETTING_MS,
-  MIN_SNAPSHOT_INTERVAL_MS,
-  MIN_SNAPSHOT_RECORD_BYTES,
-  TIMESTAMP_TYPES,
-} from "../../statemachine/settings.ts";
+import { type Setting, settingByName, SETTINGS } from "../../common/log-settings.ts";
+import { badCombination, type LogSettings, settingsFrom } from "../../statemachine/settings.ts";
 import type { TlsFiles } from "../../wire/tls/tls.ts";
 import type { NodeOptions } from "../context.ts";
 import type { KeySource } from "./encryption-keys.ts";
-import { CONFIG_KEYS, SETTING_KEYS } from "./keys.ts";
+import { CONFIG_KEYS } from "./keys.ts";
 import {
   formatDuration,
   formatSize,
@@ -125,6 +115,17 @@ function optional<Given, T>(parse: (given: Given) => T): (given: Given) => T | u
   return parse;
 }
 
+function parserOf(setting: Setting): Parse<unknown> {
+  if (setting.kind === "switch") return parseSwitch;
+  if (setting.kind === "ratio") return parseRatio;
+  if (setting.kind === "choice") return choice(setting.choices);
+  const [min, max] = setting.range;
+  if (setting.kind === "duration")
+    return duration(min, max, setting.key.endsWith(".ms") ? "ms" : undefined);
+  // Retention keeps at least one segment.
+  return bytes(setting.name === "retentionBytes" ? MIN_SEGMENT_BYTES : min, Math.min(max, 2 ** 50));
+}
+
 /** The function that parses and validates each setting, by the setting's full key. */
 export const SETTING_PARSERS = {
   "node.id": parseName,
@@ -152,32 +153,13 @@ export const SETTING_PARSERS = {
   "raft.max.inflight.bytes": bytes(MAX_APPEND_ENTRIES_BYTES, 2 ** 30),
   "raft.max.append-entries.bytes": bytes(1024, MAX_BATCH_BYTES),
   "raft.max.uncommitted.bytes": bytes(MAX_BATCH_BYTES, 2 ** 32),
-  "log.segment.bytes": bytes(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES),
-  "log.segment.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
-  "log.retention.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
-  "log.retention.bytes": optional(bytes(MIN_SEGMENT_BYTES, 2 ** 50)),
-  "log.retention.keep.unprocessed": parseSwitch,
-  "log.cleanup.policy": choice(CLEANUP_POLICIES),
-  "log.compaction.strategy": choice(COMPACTION_STRATEGIES),
-  "log.min.cleanable.dirty.ratio": parseRatio,
-  "log.min.compaction.lag.ms": duration(0, MAX_SETTING_MS, "ms"),
-  "log.max.compaction.lag.ms": optional(duration(0, MAX_SETTING_MS, "ms")),
-  "log.delete.retention.ms": duration(0, MAX_SETTING_MS, "ms"),
-  "log.compaction.keep.last.record": parseSwitch,
+  ...Object.fromEntries(SETTINGS.map((setting) => [setting.key, parserOf(setting)])),
   "log.cleaner.threads": count(1, 64),
   "log.cleaner.io.max.bytes.per.second": bytes(4096, 2 ** 40),
   "log.compression.type": choice(COMPRESSION_TYPES),
-  "log.key.index": parseSwitch,
-  "log.remote.storage.enable": parseSwitch,
-  "log.local.retention.ms": optional(duration(1, MAX_SETTING_MS, "ms")),
-  "log.local.retention.bytes": optional(bytes(1, 2 ** 50)),
-  "log.message.timestamp.type": choice(TIMESTAMP_TYPES),
-  "log.max.message.bytes": optional(bytes(0, MAX_KAFKA_MESSAGE_BYTES)),
   "remote.storage.location": optional(parseLocation),
   "remote.storage.cache.bytes": bytes(2 ** 20, 2 ** 50),
   "log.scrub.bytes.per.second": bytes(4096, 2 ** 30),
-  "snapshot.max.record.bytes.between": bytes(MIN_SNAPSHOT_RECORD_BYTES, 2 ** 50),
-  "snapshot.max.interval": duration(MIN_SNAPSHOT_INTERVAL_MS, MAX_SETTING_MS),
   "auto.create.topics.enable": parseSwitch,
   "num.partitions": count(1, MAX_LOGS - 1),
 };
@@ -187,9 +169,8 @@ type Settings = {
 };
 
 /** Returns the settings that this node proposes if it becomes the first leader. */
-function logSettingsOf(settings: Settings): LogSettings {
-  const values = Object.entries(SETTING_KEYS).map(([name, key]) => [name, settings[key]]);
-  return Object.fromEntries(values) as LogSettings;
+function logSettingsOf(settings: Readonly<Record<string, unknown>>): LogSettings {
+  return settingsFrom(({ key }) => settings[key]);
 }
 
 export { ConfigError } from "./sources.ts";
@@ -427,7 +408,7 @@ function crossCheck(
   const twice = all.find((one, at) => portOf(one) !== 0 && first.get(one) !== at);
   if (twice !== undefined) refuse("cluster.voters", `${twice} is used twice`);
   const conflict = badCombination(logSettingsOf(settings));
-  if (conflict !== undefined) refuse(SETTING_KEYS[conflict.key], conflict.message);
+  if (conflict !== undefined) refuse(settingByName(conflict.key).key, conflict.message);
   if (node.settings.remoteStorageEnable && settings["remote.storage.location"] === undefined)
     refuse("log.remote.storage.enable", "remote.storage.location is missing: where to?");
   if (node.heartbeatIntervalMs * 2 > node.electionTimeoutMsMin)

@@ -1,9 +1,6 @@
-import { COMPACTION_STRATEGIES, COMPRESSION_TYPES } from "../../common/limits.ts";
-import {
-  CLEANUP_POLICIES,
-  type LogSettings,
-  TIMESTAMP_TYPES,
-} from "../../statemachine/settings.ts";
+import { COMPRESSION_TYPES } from "../../common/limits.ts";
+import { type Setting, SETTINGS, shortKey } from "../../common/log-settings.ts";
+import { formatDuration, formatSize } from "./quantity.ts";
 
 /** One setting of a node. Its parser is in config.ts, because `--help` does not need it. */
 export interface ConfigKey {
@@ -189,82 +186,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     fallback: "64MiB",
     describe: "Uncommitted appends of a leader; beyond it, appends fail with BACKPRESSURE",
   },
-  "log.segment.bytes": {
-    flag: "segment-bytes",
-    kind: "size",
-    fallback: "64MiB",
-    describe: "Size at which the leader starts a new segment; proposed by the first leader",
-  },
-  "log.segment.ms": {
-    flag: "segment-ms",
-    kind: "duration",
-    fallback: "7d",
-    describe: "Age at which the leader starts a new segment; proposed by the first leader",
-  },
-  "log.retention.ms": {
-    flag: "retention-ms",
-    kind: "duration",
-    fallbackNote: "unlimited",
-    describe:
-      "Age at which a record may be deleted; it goes with its segment, up to segment.ms later; " +
-      "proposed by the first leader",
-  },
-  "log.retention.bytes": {
-    flag: "retention-bytes",
-    kind: "size",
-    fallbackNote: "unlimited",
-    describe: "Size that stays when the oldest segments are deleted; proposed by the first leader",
-  },
-  "log.retention.keep.unprocessed": {
-    flag: "retention-keep-unprocessed",
-    kind: "switch",
-    fallback: "false",
-    describe: "Retention deletes only records that all queues and groups have processed",
-  },
-  "log.cleanup.policy": {
-    flag: "cleanup-policy",
-    kind: "choice",
-    choices: CLEANUP_POLICIES,
-    fallback: "delete",
-    describe: "Delete old segments, keep only the newest record of each key, or both",
-  },
-  "log.compaction.strategy": {
-    flag: "compaction-strategy",
-    kind: "choice",
-    choices: COMPACTION_STRATEGIES,
-    fallback: "key",
-    describe: "Which segments are rewritten together when the policy compacts",
-  },
-  "log.min.cleanable.dirty.ratio": {
-    flag: "min-cleanable-dirty-ratio",
-    kind: "ratio",
-    fallback: "0.5",
-    describe: "Fraction of the log, 0 to 1, that must be new before it is compacted again",
-  },
-  "log.min.compaction.lag.ms": {
-    flag: "min-compaction-lag-ms",
-    kind: "duration",
-    fallback: "0ms",
-    describe: "Records younger than this are not compacted away",
-  },
-  "log.max.compaction.lag.ms": {
-    flag: "max-compaction-lag-ms",
-    kind: "duration",
-    fallbackNote: "unlimited",
-    describe: "Time within which a deleted or replaced value leaves the files of a compacted log",
-  },
-  "log.delete.retention.ms": {
-    flag: "delete-retention-ms",
-    kind: "duration",
-    fallback: "24h",
-    describe: "How long a compacted log still shows that a key was deleted",
-  },
-  "log.compaction.keep.last.record": {
-    flag: "compaction-keep-last-record",
-    kind: "switch",
-    fallback: "false",
-    describe: "A tombstone at the end of a compacted log stays until another record follows",
-  },
+  ...Object.fromEntries(SETTINGS.map((setting) => [setting.key, definitionOf(setting)])),
   "log.cleaner.threads": {
     flag: "cleaner-threads",
     kind: "count",
@@ -283,55 +205,6 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     choices: COMPRESSION_TYPES,
     fallback: "none",
     describe: "Whether this node's cold segments and compacted files are kept compressed",
-  },
-  "snapshot.max.record.bytes.between": {
-    flag: "snapshot-max-record-bytes-between",
-    kind: "size",
-    fallback: "20MiB",
-    describe: "Bytes after which the next snapshot is taken when the policy compacts",
-  },
-  "snapshot.max.interval": {
-    flag: "snapshot-max-interval",
-    kind: "duration",
-    fallback: "1h",
-    describe: "Time after which a snapshot is taken anyway, if there is a new record",
-  },
-  "log.key.index": {
-    flag: "key-index",
-    kind: "switch",
-    fallback: "false",
-    describe: "Index all records by key, for a key's history; proposed by the first leader",
-  },
-  "log.remote.storage.enable": {
-    flag: "remote-storage-enable",
-    kind: "switch",
-    fallback: "false",
-    describe: "Copy sealed segments to remote.storage.location; proposed by the first leader",
-  },
-  "log.local.retention.ms": {
-    flag: "local-retention-ms",
-    kind: "duration",
-    fallbackNote: "as long as the log has them",
-    describe: "Age at which nodes delete their copy of a segment that the remote storage has",
-  },
-  "log.local.retention.bytes": {
-    flag: "local-retention-bytes",
-    kind: "size",
-    fallbackNote: "all that the log has",
-    describe: "Size that stays on each node when such copies are deleted",
-  },
-  "log.message.timestamp.type": {
-    flag: "message-timestamp-type",
-    kind: "choice",
-    choices: TIMESTAMP_TYPES,
-    fallback: "CreateTime",
-    describe: "Whether Kafka's clients see the producer's time of a record or the leader's",
-  },
-  "log.max.message.bytes": {
-    flag: "max-message-bytes",
-    kind: "size",
-    fallbackNote: "only the limits of all records and batches",
-    describe: "Size of the largest batch that the Kafka port takes, at most 1048588",
   },
   "remote.storage.location": {
     flag: "remote-storage-location",
@@ -369,29 +242,24 @@ export const CONFIG_KEYS: readonly ConfigKey[] = Object.entries(DEFINITIONS).map
   ([key, definition]) => ({ key, ...definition }),
 );
 
-/** The key under which each replicated setting is configured. */
-export const SETTING_KEYS = {
-  segmentBytes: "log.segment.bytes",
-  segmentMs: "log.segment.ms",
-  retentionMs: "log.retention.ms",
-  retentionBytes: "log.retention.bytes",
-  retentionKeepUnprocessed: "log.retention.keep.unprocessed",
-  cleanupPolicy: "log.cleanup.policy",
-  compactionStrategy: "log.compaction.strategy",
-  minCleanableDirtyRatio: "log.min.cleanable.dirty.ratio",
-  minCompactionLagMs: "log.min.compaction.lag.ms",
-  maxCompactionLagMs: "log.max.compaction.lag.ms",
-  deleteRetentionMs: "log.delete.retention.ms",
-  compactionKeepLastRecord: "log.compaction.keep.last.record",
-  snapshotMaxRecordBytes: "snapshot.max.record.bytes.between",
-  snapshotMaxIntervalMs: "snapshot.max.interval",
-  keyIndex: "log.key.index",
-  remoteStorageEnable: "log.remote.storage.enable",
-  localRetentionMs: "log.local.retention.ms",
-  localRetentionBytes: "log.local.retention.bytes",
-  messageTimestampType: "log.message.timestamp.type",
-  maxMessageBytes: "log.max.message.bytes",
-} as const satisfies Record<keyof LogSettings, string>;
+/** Returns how a node's configuration sets the default of a log's setting. */
+export function definitionOf(setting: Setting): ConfigKey {
+  const { describe, fallback = defaultText(setting), key, kind } = setting;
+  const { fallbackNote = "unlimited" } = setting;
+  return {
+    key,
+    flag: shortKey(key).replaceAll(".", "-"),
+    kind,
+    ...(setting.kind === "choice" && { choices: setting.choices }),
+    ...(fallback === undefined ? { fallbackNote } : { fallback }),
+    describe,
+  };
+}
+
+function defaultText({ default: value, kind }: Setting): string | undefined {
+  if (typeof value !== "number" || kind === "ratio") return value?.toString();
+  return kind === "size" ? formatSize(value) : formatDuration(value);
+}
 
 /**
  * Returns the environment variable of a flag, such as `BALSA_SEGMENT_BYTES` for `segment-bytes`.

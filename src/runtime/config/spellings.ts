@@ -1,3 +1,4 @@
+import { SETTINGS } from "../../common/log-settings.ts";
 import { CONFIG_KEYS } from "./keys.ts";
 
 /** The meaning of a key that a user wrote in the configuration. */
@@ -110,19 +111,9 @@ export function adviceFor(name: string, value: string): string | undefined {
   return `Balsa's key is "${isPolicy ? "log.cleanup.policy" : meaning.key}"`;
 }
 
-/** The settings that can be unlimited, and the values that say so. The numbers are Kafka's. */
-const UNLIMITED: Readonly<Record<string, readonly string[]>> = {
-  "log.segment.ms": ["unlimited", "-1"],
-  "log.retention.ms": ["unlimited", "-1"],
-  "log.retention.bytes": ["unlimited", "-1"],
-  "log.max.compaction.lag.ms": ["unlimited", "-1", "9223372036854775807"],
-  "log.max.message.bytes": ["unlimited", "-1"],
-  // The value -2 means that a node keeps as much as the log does.
-  "log.local.retention.ms": ["unlimited", "-1", "-2"],
-  "log.local.retention.bytes": ["unlimited", "-1", "-2"],
-};
-
 /** Returns whether the text means "unlimited" for the setting `key`. */
 export function isUnlimited(key: string, text: string): boolean {
-  return UNLIMITED[key]?.includes(text.trim().toLowerCase()) === true;
+  const setting = SETTINGS.find((one) => one.key === key);
+  if (setting === undefined || setting.default !== undefined) return false;
+  return ["unlimited", "-1", setting.kafkaUnlimited].includes(text.trim().toLowerCase());
 }

@@ -1,6 +1,7 @@
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
-import { type LogSettings, WITHOUT_TOPIC_SETTINGS } from "../../statemachine/settings.ts";
+import { featuresOf, type SettingFeature } from "../../common/log-settings.ts";
+import { type LogSettings, settingsFrom } from "../../statemachine/settings.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /** The features that need a certain cluster version, with their names for error messages. */
@@ -63,14 +64,21 @@ export function refuseDuringUpgrade(
   });
 }
 
+/** An older cluster refuses to create a log with these features, rather than drop them. */
+const NEVER_DROPPED: ReadonlySet<SettingFeature> = new Set([
+  "remoteStorage",
+  "keyIndex",
+  "keepUnprocessed",
+  "purges",
+]);
+
 /** Returns the configured settings without those that this cluster version does not support. */
 export function configuredSettings(settings: LogSettings, clusterVersion: number): LogSettings {
-  const isOld = clusterVersion < SINCE_VERSION.topicSettings;
-  return {
-    ...settings,
-    ...(isOld && WITHOUT_TOPIC_SETTINGS),
-    ...(clusterVersion < SINCE_VERSION.keepLastRecord && { compactionKeepLastRecord: false }),
-  };
+  return settingsFrom(({ default: unset, name, since }) => {
+    const isKept =
+      since === undefined || NEVER_DROPPED.has(since) || clusterVersion >= SINCE_VERSION[since];
+    return isKept ? settings[name] : unset;
+  });
 }
 
 /**
@@ -87,13 +95,5 @@ export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> 
  * version would drop that setting.
  */
 export function requireFeaturesOf(context: FeatureContext, settings: Partial<LogSettings>): void {
-  const { keyIndex, localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
-  if (keyIndex === true) requireFeature(context, "keyIndex");
-  if (settings.retentionKeepUnprocessed === true) requireFeature(context, "keepUnprocessed");
-  if (settings.maxCompactionLagMs !== undefined) requireFeature(context, "purges");
-  if (settings.compactionKeepLastRecord === true) requireFeature(context, "keepLastRecord");
-  if (settings.messageTimestampType === "CreateTime") requireFeature(context, "createTime");
-  if (settings.maxMessageBytes !== undefined) requireFeature(context, "topicSettings");
-  if (remoteStorageEnable === true || (localRetentionBytes ?? localRetentionMs) !== undefined)
-    requireFeature(context, "remoteStorage");
+  for (const [feature] of featuresOf(settings)) requireFeature(context, feature);
 }

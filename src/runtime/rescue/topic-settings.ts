@@ -2,6 +2,7 @@
 // are the newest. An outdated limit would spread from partition 0, and delete rescued records.
 import { withLogFlag } from "../../common/log-hints.ts";
 import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
+import type { DeletingSetting } from "../../common/log-settings.ts";
 import type { Control } from "../../statemachine/control.ts";
 import {
   areSameSettings,
@@ -81,8 +82,7 @@ function candidates(logName: string, kept: readonly Partition[]): readonly Parti
 /** Returns `own`, changed so that it deletes no record that `other` keeps. */
 export function widestRetention(own: LogSettings, other: LogSettings): LogSettings {
   const compacting = deletes(own) && deletes(other) ? "compact,delete" : "compact";
-  return {
-    ...own,
+  const keeping: Pick<LogSettings, DeletingSetting> = {
     cleanupPolicy: compacts(own) && compacts(other) ? compacting : "delete",
     retentionMs: largerLimit(own.retentionMs, other.retentionMs),
     retentionBytes: largerLimit(own.retentionBytes, other.retentionBytes),
@@ -92,6 +92,7 @@ export function widestRetention(own: LogSettings, other: LogSettings): LogSettin
     maxCompactionLagMs: largerLimit(own.maxCompactionLagMs, other.maxCompactionLagMs),
     compactionKeepLastRecord: own.compactionKeepLastRecord || other.compactionKeepLastRecord,
   };
+  return { ...own, ...keeping };
 }
 
 function largerLimit(one: number | undefined, other: number | undefined): number | undefined {

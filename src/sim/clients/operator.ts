@@ -1,5 +1,5 @@
 import type { Admin } from "../../client/admin/admin.ts";
-import type { LogSettings } from "../../client/admin/settings.ts";
+import type { LogSettings } from "../../common/log-settings.ts";
 import { LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { ClientEvent } from "../rare-states/list.ts";

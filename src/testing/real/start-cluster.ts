@@ -1,7 +1,7 @@
 import { Socket } from "node:net";
 import { resolve } from "node:path";
 import { MessageChannel } from "node:worker_threads";
-import type { LogSettings } from "../../client/admin/settings.ts";
+import type { LogSettings } from "../../common/log-settings.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
 import { type Names, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid } from "../../common/errors.ts";

@@ -7,7 +7,7 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
 import type { Cancel, Random } from "../../common/ports.ts";
-import type { LogSettings } from "../../client/admin/settings.ts";
+import type { LogSettings } from "../../common/log-settings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";

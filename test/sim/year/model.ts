@@ -1,5 +1,5 @@
 // What clients and the operator were told, and what follows from it. Nothing here asks a node.
-import type { LogSettings } from "../../../src/client/admin/settings.ts";
+import type { LogSettings } from "../../../src/common/log-settings.ts";
 
 /** A promise of the product that was not kept. */
 export class Violation extends Error {}

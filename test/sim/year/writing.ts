@@ -1,5 +1,5 @@
 // The steps that change logs. Each tells the model what its command has answered.
-import type { LogSettings } from "../../../src/client/admin/settings.ts";
+import type { LogSettings } from "../../../src/common/log-settings.ts";
 import { DEFAULT_LOG_NAME } from "../../../src/common/log-id.ts";
 import { partitionName, partitionOf } from "../../../src/common/partition-name.ts";
 import {

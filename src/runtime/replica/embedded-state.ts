@@ -12,6 +12,48 @@ export interface EmbeddedState {
   savedTo: number;
   /** True if records that the state needs are deleted and no state snapshot covers them. */
   isLost: boolean;
+  /** The size of the newest state snapshot. The pin of a larger state may keep more records. */
+  savedBytes?: number;
+  /** The state includes the records before this offset. The node derives the lag from it. */
+  appliedTo?: number;
+  /**
+   * The pin. This node keeps its segments from this offset on for `ReadApi.readPinned`, even after
+   * a trim, unless they take too much room.
+   */
+  pinnedFrom?: number | undefined;
+  /** Says what the state waits for, as in "apply has not returned for offset 7". */
+  whyBehind?: () => string | undefined;
+  /** Why the state applies nothing until its program is replaced. */
+  whyPaused?: string | undefined;
+  /** Why this node could not save the state. It is cleared when any node has saved it. */
+  saveFailure?: string | undefined;
+  /** The newest comparison of digests, also if they were equal. */
+  comparison?: DigestComparison | undefined;
+  /**
+   * Saves the state on this node, which is the leader. Resolves after the trim.
+   * @throws LogError
+   */
+  save?: () => Promise<SavedState>;
+  /** Writes a warning to the node's output. The node sets this field when it starts. */
+  warn?: (message: string) => void;
+}
+
+/** A state snapshot in the log. */
+export interface SavedState {
+  /** The snapshot covers the records before this offset. */
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+/** The digest of this node's state, and the one that a snapshot of the same offset carries. */
+export interface DigestComparison {
+  readonly offset: number;
+  readonly digest: string;
+  readonly savedDigest: string;
+  /** The node that saved the snapshot. That node compares with itself. */
+  readonly savedBy: string;
+  /** True if this node's state was just restored from that snapshot. */
+  readonly isRestored: boolean;
 }
 
 const KEEPS_ALL = {

@@ -167,15 +167,24 @@ export class LogReader {
     options: ReadOptions = {},
   ): Promise<Required<ReadAnswer>> {
     await this.#pass(consistency, options);
+    return this.#read(from, maxBytes, false);
+  }
+
+  async readPinned(from: Offset, maxBytes: number): Promise<Required<ReadAnswer>> {
+    await this.#pass("local", {});
+    return this.#read(from, maxBytes, true);
+  }
+
+  #read(from: Offset, maxBytes: number, isPinned: boolean): Promise<Required<ReadAnswer>> {
     return this.#retried(async () => {
       const { highWatermark, appliedIndex } = this.#context.state;
-      this.#checkRange(from);
+      this.#checkRange(from, isPinned);
       const found: SourcedRun =
         from === highWatermark
           ? { run: this.#emptyRun(appliedIndex), nextOffset: from }
           : await this.#readUnlessTrimmed(from, maxBytes, appliedIndex);
       // A trim may meanwhile have deleted records before those that were read.
-      this.#checkRange(from);
+      this.#checkRange(from, isPinned);
       const { compactedTo } = this.#source;
       const { logStartOffset } = this;
       const { compacted, encryption, state } = this.#context;
@@ -253,10 +262,11 @@ export class LogReader {
       }
   }
 
-  #checkRange(from: Offset): void {
+  #checkRange(from: Offset, isPinned = false): void {
     const { logStartOffset } = this;
     const { highWatermark } = this.#context.state;
-    if (from < logStartOffset)
+    const isKept = isPinned && from >= this.#context.log.logStartOffset;
+    if (from < logStartOffset && !isKept)
       throw new LogError(
         "OFFSET_TRIMMED",
         `offset ${from} is gone; the log starts at ${logStartOffset}`,

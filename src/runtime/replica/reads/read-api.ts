@@ -26,6 +26,13 @@ export interface ReadApi {
     options?: ReadOptions,
   ): Promise<ReadAnswer>;
   /**
+   * Like a local `read`, but also returns trimmed records that this node's segments still hold. It
+   * is only for the embedded state (`EmbeddedState.pinnedFrom`). The answer and the error name the
+   * ordinary log start, which may be above `from`.
+   * @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE
+   */
+  readPinned(from: Offset, maxBytes: number): Promise<ReadAnswer>;
+  /**
    * Returns where this node stores the committed record at `offset`.
    * @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE
    */

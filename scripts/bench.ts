@@ -21,6 +21,7 @@ import { measureKafkaPort } from "./bench/kafka-port/measure-kafka-port.ts";
 import { measureKeys } from "./bench/keys.ts";
 import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
+import { buildLibraries } from "./bench/machines/libraries.ts";
 import { measureLogsGrowth } from "./bench/many-logs/measure-growth.ts";
 import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
 import { measureLogsStart } from "./bench/many-logs/measure-start.ts";
@@ -33,6 +34,7 @@ import { withRunFolder } from "./bench/run-folder.ts";
 import { installedSystems } from "./bench/peers/subjects.ts";
 import { measureScale } from "./bench/scale/measure-scale.ts";
 import { measureEncryption, measureTls } from "./bench/security.ts";
+import { comparesLibraries } from "./bench/slices/contests.ts";
 import { headlineTable } from "./bench/slices/headlines.ts";
 import { measureContests } from "./bench/slices/measure-contests.ts";
 import { ProcessCluster } from "#dist/chaos/process-cluster.js";
@@ -92,12 +94,14 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   if (machine.fileSystem === "tmpfs")
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
   // This comes first, so that a missing system is reported before minutes have passed.
-  const others = options.peers ? installedSystems() : [];
+  const compared = options.peers ? [...names] : [];
+  const others = compared.every(comparesLibraries) ? [] : installedSystems();
+  const libraries = compared.some(comparesLibraries) ? buildLibraries(directory) : [];
   const profiled = { ...options, nodeFlags: (name: string) => profileFlags(profile, name) };
   const recovery = await measureRecovery(others, options);
   const lacksKafka = options.peers && !others.some(({ name }) => name.startsWith("Kafka"));
   const kafkaPort = lacksKafka ? [] : await measureKafkaPort(profiled);
-  const contests = await measureContests(others, profiled);
+  const contests = await measureContests({ servers: others, libraries }, profiled);
   const manyLogs = await measureManyLogs(others, profiled);
   const logsGrowth = await measureLogsGrowth(profiled);
   const logsStart = await measureLogsStart(others, profiled);

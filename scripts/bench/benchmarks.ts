@@ -143,6 +143,9 @@ export const BENCHMARKS = [
     id: "P47",
     sentence: "Time to create 100 logs, and time and CPU time to restart all nodes with them.",
   },
+  { name: "machine-rate", id: "P48", sentence: "1024 commands in flight to a state machine." },
+  { name: "machine-command", id: "P49", sentence: "One command at a time, until it is applied." },
+  { name: "machine-read", id: "P50", sentence: "A linearizable read of a state machine." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -20,8 +20,8 @@ transport and the same syncs that decides nothing.
   --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, growth and
                     …-growth run only when named, and kafka-…, which need a JDK and Maven, when
                     named or with --peers
-  --peers           etcd, NATS and Kafka beside Balsa, where they are installed; without --only, the
-                    benchmarks from cold-append on
+  --peers           etcd, NATS, Kafka and hashicorp/raft beside Balsa, where they are installed;
+                    without --only, the benchmarks from cold-append on
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)

@@ -47,7 +47,7 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
   };
 }
 
-async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
+export async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
   const ports = await freePorts(6);
   return [1, 2, 3].map((id) => ({
     id,

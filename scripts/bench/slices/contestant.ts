@@ -27,6 +27,17 @@ export interface ContestantOptions {
   readonly nodeFlags: (name: string) => readonly string[];
 }
 
+/** Runs a load, and adds what it has cost the nodes with these process ids. */
+export async function measureSlice(
+  pids: readonly number[],
+  load: () => Promise<Timing>,
+): Promise<Slice> {
+  const beforeUs = cpuTimesUs(pids);
+  const timing = await load();
+  const cpuUs = (cpuTimesUs(pids) - beforeUs) / timing.operations;
+  return { ...timing, cpuUs, peakMib: Math.max(...pids.map((pid) => memoryOf(pid).peakMib)) };
+}
+
 /** Starts a cluster and a client in its own process. Resolves when a slice can begin. */
 export async function startContestant(
   subject: Subject,
@@ -50,10 +61,7 @@ export async function startContestant(
   };
   const run = async (seconds: number): Promise<Slice> => {
     await ask("setUp", seconds);
-    const beforeUs = cpuTimesUs(pids);
-    const timing = (await ask("run", seconds)) as Timing;
-    const cpuUs = (cpuTimesUs(pids) - beforeUs) / timing.operations;
-    return { ...timing, cpuUs, peakMib: Math.max(...pids.map((pid) => memoryOf(pid).peakMib)) };
+    return measureSlice(pids, () => ask("run", seconds) as Promise<Timing>);
   };
   const remove = async (): Promise<void> => {
     if (client.connected) client.disconnect();

@@ -1,8 +1,10 @@
 import type { BenchmarkName } from "../benchmarks.ts";
 import type { Figure } from "../figure.ts";
 import { HISTORY_RECORDS } from "../jobs/histories.ts";
+import { LONE_CALLS_PER_SECOND, type MachineWorkload } from "../machines/machine-contestant.ts";
 import type { Role } from "../paths/path-client.ts";
 import type { Slice } from "./contestant.ts";
+import type { Lengths } from "./turns.ts";
 import {
   COLD_APPENDS,
   CONDITIONS_IN_FLIGHT,
@@ -10,13 +12,14 @@ import {
   type Workload,
 } from "./workloads.ts";
 
-export type Peer = "etcd" | "NATS";
+export type Peer = "etcd" | "NATS" | "hashicorp/raft";
 
 /** A comparison in which Balsa and other systems, or two workloads, are measured in short turns. */
 export interface Contest {
   readonly name: BenchmarkName;
   readonly what: string;
-  readonly workload: Workload;
+  readonly workload: Workload | MachineWorkload;
+  readonly lengths?: Lengths;
   /** The systems that get the same workload, if they are installed. */
   readonly peers: readonly Peer[];
   /** A second workload to compare with, which runs on a second Balsa cluster. */
@@ -37,6 +40,10 @@ export const READINGS = {
 export type Reading = keyof typeof READINGS;
 
 const ROLES: readonly Role[] = ["leader", "follower"];
+const LONE_CALLS: Lengths = {
+  warmUp: 3000 / LONE_CALLS_PER_SECOND,
+  slice: 1000 / LONE_CALLS_PER_SECOND,
+};
 
 export const CONTESTS: readonly Contest[] = [
   {
@@ -174,7 +181,39 @@ export const CONTESTS: readonly Contest[] = [
     readings: ["p50Ms", "cpuUs"],
     goals: { p50Ms: 1 },
   },
+  {
+    name: "machine-rate",
+    what: "commands, 1024 in flight",
+    workload: { kind: "machine", call: "command", inFlight: 1024 },
+    lengths: { warmUp: 4, slice: 4 },
+    peers: ["hashicorp/raft"],
+    readings: ["perSecond", "cpuUs", "peakMib"],
+    goals: { perSecond: 1.2 },
+  },
+  {
+    name: "machine-command",
+    what: "one command at a time",
+    workload: { kind: "machine", call: "command", inFlight: 1 },
+    lengths: LONE_CALLS,
+    peers: ["hashicorp/raft"],
+    readings: ["p50Ms", "cpuUs"],
+    goals: { p50Ms: 1.6 },
+  },
+  {
+    name: "machine-read",
+    what: "a linearizable read of the state",
+    workload: { kind: "machine", call: "read", inFlight: 1 },
+    lengths: LONE_CALLS,
+    peers: ["hashicorp/raft"],
+    readings: ["p50Ms", "cpuUs"],
+    goals: {},
+  },
 ];
+
+/** Whether the benchmark compares Raft libraries, and so needs no other server. */
+export function comparesLibraries(name: BenchmarkName): boolean {
+  return CONTESTS.some((contest) => contest.name === name && contest.workload.kind === "machine");
+}
 
 export function isContest(name: BenchmarkName): boolean {
   return CONTESTS.some((contest) => contest.name === name);

@@ -1,8 +1,15 @@
 import { join } from "node:path";
 import type { Figure } from "../figure.ts";
+import { BALSA_NODE, type Library } from "../machines/libraries.ts";
+import { startMachineContestant } from "../machines/machine-contestant.ts";
 import type { BenchOptions } from "../options.ts";
 import { BALSA, type Subject } from "../peers/subjects.ts";
-import { type ContestantOptions, type Slice, startContestant } from "./contestant.ts";
+import {
+  type Contestant,
+  type ContestantOptions,
+  type Slice,
+  startContestant,
+} from "./contestant.ts";
 import { type Contest, CONTESTS, type Peer, READINGS } from "./contests.ts";
 import { takeTurns } from "./turns.ts";
 
@@ -16,9 +23,36 @@ export interface Rival {
   readonly slices: readonly Slice[];
 }
 
+/** What is installed besides Balsa. */
+interface Others {
+  readonly servers: readonly Subject[];
+  readonly libraries: readonly Library[];
+}
+
+interface Side {
+  readonly name: string;
+  readonly start: (options: ContestantOptions) => Promise<Contestant>;
+}
+
+/** Returns Balsa, and then the others that are of the right kind for the workload. */
+function sidesOf(workload: Contest["workload"], others: Others): readonly [Side, ...Side[]] {
+  if (workload.kind === "machine") {
+    const sideOf = (library: Library): Side => ({
+      name: library.name,
+      start: (options) => startMachineContestant(library, workload, options),
+    });
+    return [sideOf(BALSA_NODE), ...others.libraries.map(sideOf)];
+  }
+  const sideOf = (subject: Subject): Side => ({
+    name: subject.name,
+    start: (options) => startContestant(subject, workload, options),
+  });
+  return [sideOf(BALSA), ...others.servers.map(sideOf)];
+}
+
 /** Measures the named contests. */
 export async function measureContests(
-  others: readonly Subject[],
+  others: Others,
   options: Options,
 ): Promise<readonly Figure[]> {
   const figures: Figure[] = [];
@@ -29,26 +63,26 @@ export async function measureContests(
 
 async function measureContest(
   contest: Contest,
-  others: readonly Subject[],
+  others: Others,
   options: Options,
 ): Promise<readonly Figure[]> {
   const { workload, baseline } = contest;
+  const [balsa, ...installed] = sidesOf(workload, others);
   const peers = contest.peers.flatMap((peer) =>
-    others
-      .filter(({ name }) => name.startsWith(peer))
-      .map((subject) => ({ name: subject.name, peer, subject, workload })),
+    installed.filter(({ name }) => name.startsWith(peer)).map((side) => ({ ...side, peer })),
   );
-  const rivals = [...peers, ...(baseline === undefined ? [] : [{ ...baseline, subject: BALSA }])];
-  const sides = [{ name: BALSA.name, subject: BALSA, workload }, ...rivals];
+  const second = baseline && { ...sidesOf(baseline.workload, others)[0], name: baseline.name };
+  const rivals = [...peers, ...(second === undefined ? [] : [second])];
+  const sides = [balsa, ...rivals];
   const starts = sides.map(
     (side, at) => () =>
-      startContestant(side.subject, side.workload, {
+      side.start({
         directory: join(options.directory, `contestant-${at}`),
         nodeFlags: (name) => options.nodeFlags(at === 0 ? name : `baseline-${name}`),
       }),
   );
   const isCold = workload.kind === "cold";
-  const measured = await takeTurns(starts, { slices: options.slices, isCold });
+  const measured = await takeTurns(starts, { slices: options.slices, isCold }, contest.lengths);
   for (const [at, { name }] of sides.entries())
     console.error(`${contest.what}, ${name}: ${JSON.stringify(measured[at])}`);
   const withSlices = rivals.map((rival, at) => ({ ...rival, slices: measured[at + 1] ?? [] }));

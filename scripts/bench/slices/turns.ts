@@ -6,6 +6,14 @@ const WARM_UP_SECONDS = 5;
 /** Unmeasured load runs this long before each slice, so that no slice measures an idle cluster. */
 const LEAD_IN_SECONDS = 0.5;
 
+/** The lengths of the first unmeasured load and of each slice, in seconds. */
+export interface Lengths {
+  readonly warmUp: number;
+  readonly slice: number;
+}
+
+const USUAL_LENGTHS: Lengths = { warmUp: WARM_UP_SECONDS, slice: SLICE_SECONDS };
+
 type Start = () => Promise<Contestant>;
 
 /**
@@ -16,6 +24,7 @@ type Start = () => Promise<Contestant>;
 export async function takeTurns(
   starts: readonly Start[],
   { slices, isCold }: { readonly slices: number; readonly isCold: boolean },
+  { warmUp, slice }: Lengths = USUAL_LENGTHS,
 ): Promise<readonly (readonly Slice[])[]> {
   const measured = starts.map((): Slice[] => []);
   const inOrder = (turn: number): readonly number[] =>
@@ -24,8 +33,8 @@ export async function takeTurns(
     for (const at of inOrder(turn)) {
       const contestant = contestants[at];
       if (contestant === undefined) continue;
-      if (!isCold) await contestant.run(turn === 0 ? WARM_UP_SECONDS : LEAD_IN_SECONDS);
-      measured[at]?.push(await contestant.run(SLICE_SECONDS));
+      if (!isCold) await contestant.run(turn === 0 ? warmUp : LEAD_IN_SECONDS);
+      measured[at]?.push(await contestant.run(slice));
     }
   };
   const turns = Array.from({ length: slices }, (_, turn) => turn);

@@ -67,6 +67,9 @@ describe("other systems beside Balsa", () => {
         "quiet-tails",
         "warm-append",
         "append-rate",
+        "machine-rate",
+        "machine-command",
+        "machine-read",
       ]),
     );
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(

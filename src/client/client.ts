@@ -6,7 +6,7 @@ import {
   systemRandom,
   systemScheduler,
 } from "../common/system-ports.ts";
-import { accessOf, type Identity } from "../wire/tls/identity.ts";
+import { type Access, accessOf, type Identity } from "../wire/tls/identity.ts";
 import { ClientConnections } from "../wire/grpc/client-connections.ts";
 import { logService } from "../wire/protos.ts";
 import { startAppend } from "../wire/tracing.ts";
@@ -34,7 +34,16 @@ const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...
  * @throws LogError UNAVAILABLE if no endpoint answers, INVALID_ARGUMENT if an endpoint is malformed
  *   or a TLS file is unusable, CLUSTER_MISMATCH if only a cluster other than `clusterId` answers
  */
-export async function connect(
+export function connect(
+  options: ClientOptions | ClientOptions["endpoints"],
+  call: CallOptions = {},
+): Promise<Client> {
+  return connectThrough((access) => new ClientConnections(access), options, call);
+}
+
+/** Does what {@link connect} does, with the caller's own kind of connections. */
+export async function connectThrough(
+  openNetwork: (access: Access) => ClientPorts["network"],
   options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
 ): Promise<Client> {
@@ -64,7 +73,7 @@ export async function connect(
     background: backgroundScheduler,
     endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
     random: systemRandom,
-    network: new ClientConnections(await accessOf({ tls, token: checkedToken(token) })),
+    network: openNetwork(await accessOf({ tls, token: checkedToken(token) })),
     startSpan: startAppend,
     mistakes: usageWarnings,
     processName: `${hostname()}:${process.pid}`,

@@ -3,9 +3,10 @@ import "../common/dispose-symbols.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { checkIsGiven, kindOf } from "../client/producer/append-arguments.ts";
-import { type ClientOptions, connect } from "../client/client.ts";
+import { type ClientOptions, connectThrough } from "../client/client.ts";
 import { usageWarnings } from "../client/client-warnings.ts";
 import type { Names } from "../client/usage-warnings.ts";
+import { InProcessConnections } from "../server/in-process-channel.ts";
 import { loadConfig } from "../server/node-config.ts";
 import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
@@ -118,11 +119,14 @@ export async function createNode<Result>(
   const { node, config } = running;
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
   try {
-    const client = await connect({
-      endpoints: endpoint,
-      tls: tls && { ca: tls.ca },
-      ...options.client,
-    });
+    const client = await connectThrough(
+      (access) => new InProcessConnections(access, running.service),
+      {
+        endpoints: endpoint,
+        tls: tls && { ca: tls.ca },
+        ...options.client,
+      },
+    );
     const state = new ReplicatedState<Result>({
       node,
       embedded,

@@ -40,6 +40,7 @@ interface ProcessOptions {
 /** A node of this process that serves clients. */
 interface RunningNode {
   readonly node: LogNode;
+  readonly service: Service["nodeService"];
   /** The configuration, with the client port that was really chosen. */
   readonly config: NodeConfig;
   /** Hands over the leadership, and closes everything. */
@@ -121,7 +122,7 @@ export async function runNode(
       ports[name] = port;
       open.push(port);
     }
-    return { node, config, close };
+    return { node, service: service.nodeService, config, close };
   } catch (thrown) {
     await close();
     throw thrown;

@@ -163,6 +163,9 @@ export const EVENT_TEXTS: EventTexts = {
       ? `compacted entries 1 to ${text(upTo)}: ${text(recordsDropped)} records superseded`
       : "does not compact yet: less of the log is new than min.cleanable.dirty.ratio requires",
   "segment.sealed": ({ file }) => `sealed segment ${text(file)}`,
+  "state.saved": ({ bytes, logStartOffset }) =>
+    `has saved the state of its program (${sizeText(Number(bytes))}), ` +
+    `which replaces the records before offset ${text(logStartOffset)}`,
   "snapshot.taken": ({ upTo }) => `has a snapshot that covers entries 1 to ${text(upTo)}`,
   "snapshot.sending": ({ to, lastIndex, totalBytes }) =>
     `sends ${text(to)} the snapshot that replaces entries 1 to ${text(lastIndex)} ` +

@@ -11,7 +11,7 @@ export const UNFIT_CAUSES = {
   corruption: { bit: 8, text: "has corruption that is not repaired" },
   keyIndex: { bit: 16, text: "has not indexed all keys" },
   source: { bit: 32, text: "cannot read a log on which this one depends" },
-  lostState: { bit: 64, text: "cannot rebuild the state of its program" },
+  staleState: { bit: 64, text: "has not kept the state of its program up to date" },
   lowDisk: { bit: 128, text: "has a nearly full disk" },
   stopping: { bit: 256, text: "is stopping" },
 } as const;

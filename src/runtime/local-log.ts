@@ -145,7 +145,7 @@ export class LocalLog implements LogApi {
   }
 
   get behind(): string | undefined {
-    return this.#replica?.behind;
+    return this.#replica?.behind ?? this.#replica?.fitness.state?.behind;
   }
 
   get lagMs(): number | undefined {

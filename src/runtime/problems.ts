@@ -108,6 +108,26 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "remove that cause: until then this node leaves the leadership of this log to the others",
   },
+  stateBehind: {
+    severity: "warning",
+    fix:
+      "wait if it is restoring or saving; otherwise make apply() faster, or append less; " +
+      "restart the program if apply() hangs, and never await an append inside it",
+  },
+  stateDiverged: {
+    severity: "critical",
+    fix:
+      "make apply() deterministic and snapshot() complete; let a node with the right state " +
+      "lead, run `balsa snapshot trigger`, and then restart the wrong ones with an empty state",
+  },
+  statePaused: {
+    severity: "warning",
+    fix: "start this node with the newer version of the program",
+  },
+  stateUnsaved: {
+    severity: "warning",
+    fix: "remove that cause, and run `balsa snapshot trigger`: the log grows until the state is saved",
+  },
   tooManyKeys: {
     severity: "warning",
     fix:

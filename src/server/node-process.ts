@@ -91,8 +91,8 @@ export async function runNode(
     embedded,
     atMoment: failpointHook(ports),
   });
-  const logSettings = () => node.defaultLog.recoveredReplica?.settings.current();
-  if (embedded !== undefined) addEmbeddedGauges(metrics, embedded, logSettings);
+  if (embedded !== undefined)
+    addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];
   const close = async () => {

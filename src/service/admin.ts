@@ -52,8 +52,8 @@ export async function triggerSnapshot(
   const report = await log
     .replica()
     .maintenance.snapshotAndClean(Math.min(waitMs, MAX_CLEANUP_WAIT_MS));
-  const { index, offset, snapshot, cleanup } = report;
-  return { index, offset, cleanup: { nodeId: log.nodeId, snapshot, ...cleanup } };
+  const { snapshot, cleanup, ...covered } = report;
+  return { ...covered, cleanup: { nodeId: log.nodeId, snapshot, ...cleanup } };
 }
 
 export async function roll(

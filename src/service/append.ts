@@ -53,11 +53,12 @@ export async function delayLimit({ log }: ServiceContext): Promise<DelayLimitRes
   return { keptMs, nowMs: proposals.logTimeMs() };
 }
 
-/** Appends the batch. If the replica is not ready, `settle` receives the error like any other. */
+/** Appends a client's batch. `settle` receives every error, also if the replica is not ready. */
 export function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: AppendCallback): void {
   let replica: ReplicaApi;
   try {
     replica = log.replica();
+    replica.proposals.checkHeaders(batch.payload);
   } catch (thrown) {
     return settle(LogError.from(thrown));
   }
@@ -250,11 +251,14 @@ class AppendStream {
       if (this.#ending !== undefined) this.#fail(sequence, this.#ending);
       return;
     }
+    const { continueSpan, log } = this.#context;
+    const { proposals } = log.replica();
     let recordCount: number;
     let expect: Expectation | undefined;
     try {
       expect = expectationOf(append);
       recordCount = checkBatch(batch, claimed, sequence);
+      proposals.checkHeaders(batch);
     } catch (thrown) {
       if (!isOwnError(thrown)) throw thrown;
       // An invalid batch will never be written, so the stream can continue with later appends.
@@ -262,8 +266,6 @@ class AppendStream {
       return;
     }
     const { producerId, producerEpoch } = this.#opened;
-    const { continueSpan, log } = this.#context;
-    const { proposals } = log.replica();
     const producer = { id: producerId, epoch: producerEpoch, sequence };
     const span = continueSpan?.(traceparent, log.name);
     const release = this.#pending.reserve(batch, this.#share);

@@ -168,6 +168,7 @@ class WorkStream implements WorkerStream {
       });
     const { name } = this.#context.log;
     if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
+    this.#context.log.recoveredReplica?.proposals.checkHeaders(outcome.results.payload);
     return outcome;
   }
 

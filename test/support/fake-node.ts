@@ -52,6 +52,7 @@ export class FakeNode implements NodeApi, LogApi {
   limits = NODE_LIMITS;
   processor = { delayMs: 0, isShort: false, after: systemScheduler.after.bind(systemScheduler) };
   problemsOfPeer = () => [];
+  checkHeaders = () => undefined;
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;
   readonly name = DEFAULT_LOG.name;

@@ -88,7 +88,7 @@ export const restore = defineCommand({
       dryRun,
       wallMs: Date.now(),
     });
-    const { clusterId, leftOut, logs, notes } = restored;
+    const { clusterId, leftOut, logs, lostState, notes } = restored;
     const paths = directories.map(({ path }) => path);
     const [defaultLog, ...named] = logs.map(summaryOf);
     const used = new Set(logs.flatMap((own) => own.backups.map((one) => one.id)));
@@ -103,7 +103,8 @@ export const restore = defineCommand({
     };
     const outcome = dryRun
       ? ["nothing was written; to do it, leave out --dry-run"]
-      : [`new cluster ${clusterId}: ${paths.join(", ")}`, "next: start the nodes"];
+      : [`new cluster ${clusterId}: ${paths.join(", ")}`];
+    if (!dryRun && lostState?.isCertain !== true) outcome.push("next: start the nodes");
     await printObject(writeOut, made, [...planLines(restored), ...outcome].join("\n"));
     for (const note of notes) say(note);
     if (to !== undefined && "offset" in to) warnOfOffset(restored, to.offset, log);
@@ -112,7 +113,14 @@ export const restore = defineCommand({
     const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
     const isShort = leftOut.length > 0 || logs.some(({ missing }) => missing.length > 0);
     const unread = unreadable.filter((path) => isShort || (wantsNewest && path > newest));
+    if (lostState !== undefined) say(`warning: ${lostState.what}`);
     reportShortfall(restored, id === undefined ? unread : []);
+    if (lostState?.isCertain === true)
+      throw invalidValue(
+        "--to",
+        "cuts off the only snapshot of the program's state",
+        lostState.fix,
+      );
   },
 });
 

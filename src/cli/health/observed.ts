@@ -8,6 +8,7 @@ import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { type MetricsPage, parseMetrics } from "./metrics-page.ts";
 import { askQueueFacts, type QueueFacts } from "./observed-queues.ts";
+import { withOddStates } from "./odd-states.ts";
 
 /** The state of the cluster that the checks examine. */
 export interface ClusterObservation {
@@ -122,7 +123,7 @@ async function observeLogs(
     named.push(...(await Promise.all(logs.slice(at, at + LOGS_AT_ONCE).map(observeLog))).flat());
   const queueFacts = await askQueueFacts({ nodes, metrics }, undefined, args);
   const held = await withBlockingConsumer(withLogNames(nodes, logs), undefined, args);
-  return { nodes: held, ...ofDefault, metrics, queueFacts, named, unseen };
+  return { nodes: withOddStates(held, metrics), ...ofDefault, metrics, queueFacts, named, unseen };
 }
 
 /**

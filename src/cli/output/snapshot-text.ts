@@ -7,9 +7,24 @@ import { pluralize } from "./numbers.ts";
 /** Describes what `snapshot trigger` did, and how much disk space the snapshot freed. */
 export function triggeredText(snapshot: TriggeredSnapshot): string {
   const { index, cleanup } = snapshot;
-  if (index === 0) return "took no snapshot and freed nothing: the log holds no record";
+  const ofState = stateLines(snapshot);
+  if (index === 0)
+    return ofState[0] ?? "took no snapshot and freed nothing: the log holds no record";
   const lines = cleanup === null ? [NOT_REPORTED] : cleanupLines(cleanup);
-  return [headline(snapshot), ...lines].join("\n");
+  return [...ofState, headline(snapshot), ...lines].join("\n");
+}
+
+function stateLines({ cleanup, state }: TriggeredSnapshot): readonly string[] {
+  if (state !== undefined)
+    return [
+      `saved the program's state (${sizeText(state.bytes)}), ` +
+        `and trimmed the records before offset ${state.offset}`,
+    ];
+  if (cleanup?.reason !== "embedded state") return [];
+  return [
+    `did NOT save the program's state: the leader ${cleanup.nodeId} runs an older Balsa, ` +
+      "or its program is still starting",
+  ];
 }
 
 const NOT_REPORTED =

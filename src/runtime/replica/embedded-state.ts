@@ -1,5 +1,7 @@
+import { crc32 } from "node:zlib";
 import { LogError } from "../../common/errors.ts";
 import { compacts, type LogSettings } from "../../statemachine/settings.ts";
+import { stateHeadersIn } from "../../wire/records/state-pieces.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 
 /**
@@ -25,6 +27,8 @@ export interface EmbeddedState {
   whyBehind?: () => string | undefined;
   /** Why the state applies nothing until its program is replaced. */
   whyPaused?: string | undefined;
+  /** True while this node saves the state. A change of leader would waste that work. */
+  isSaving?: boolean;
   /** Why this node could not save the state. It is cleared when any node has saved it. */
   saveFailure?: string | undefined;
   /** The newest comparison of digests, also if they were equal. */
@@ -86,6 +90,18 @@ export function settingsRefusal(changes: Partial<LogSettings>): LogError | undef
   );
 }
 
+/** Returns an error if a client's batch has a record that could pass for a state snapshot. */
+export function batchRefusal(batch: Uint8Array): LogError | undefined {
+  const [header] = stateHeadersIn(batch);
+  if (header === undefined) return undefined;
+  return new LogError(
+    "INVALID_ARGUMENT",
+    `the header ${JSON.stringify(header.name)} is reserved in the default log, where it marks ` +
+      "the saved state of a program",
+    { hint: "leave such records out, or append them to a named log" },
+  );
+}
+
 /** Returns an error if taking a snapshot would compact records that the state needs. */
 export function snapshotRefusal(settings: LogSettings): LogError | undefined {
   if (!compacts(settings)) return undefined;
@@ -109,12 +125,26 @@ export function trimRefusal(
   );
 }
 
+interface StateOfReplica {
+  readonly settings: { current(): LogSettings | undefined };
+  readonly fitness: { readonly state?: StateLag | undefined };
+}
+
+/** How far the state is behind the records that this node knows to be committed. */
+export interface StateLag {
+  readonly lagRecords: number;
+  readonly lagMs: number;
+}
+
 /** Adds the gauges that `balsa check` needs to judge the embedded state. */
 export function addEmbeddedGauges(
   metrics: NodeMetrics,
   state: EmbeddedState,
-  settings: () => LogSettings | undefined,
+  replica: () => StateOfReplica | undefined,
 ): void {
+  // A restore that differs from its snapshot says nothing about which node is the odd one.
+  const compared = (): DigestComparison | undefined =>
+    state.comparison?.isRestored === false ? state.comparison : undefined;
   metrics.gauge(
     "balsa_embedded_state_lost",
     "1 if the state of this node's program cannot be rebuilt from the log.",
@@ -123,6 +153,29 @@ export function addEmbeddedGauges(
   metrics.gauge(
     "balsa_embedded_state_endangered",
     "1 if the log's settings ask for retention or compaction, which would destroy the state.",
-    () => Number(deletesRecords(settings() ?? {})),
+    () => Number(deletesRecords(replica()?.settings.current() ?? {})),
+  );
+  metrics.gauge(
+    "balsa_embedded_state_lag_records",
+    "Committed records that the state has not applied.",
+    () => replica()?.fitness.state?.lagRecords ?? 0,
+  );
+  metrics.gauge(
+    "balsa_embedded_state_lag_seconds",
+    "How long the oldest of the unapplied records has waited on this node.",
+    () => (replica()?.fitness.state?.lagMs ?? 0) / 1000,
+  );
+  metrics.gauge(
+    "balsa_embedded_state_saved_offset",
+    "The newest saved state covers the records before this offset.",
+    () => state.savedTo,
+  );
+  metrics.gauge(
+    "balsa_embedded_state_digest_offset",
+    "The offset at which the state's digest was last compared, or -1.",
+    () => compared()?.offset ?? -1,
+  );
+  metrics.gauge("balsa_embedded_state_digest", "A checksum of the digest at that offset.", () =>
+    crc32(compared()?.digest ?? ""),
   );
 }

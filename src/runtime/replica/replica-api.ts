@@ -10,6 +10,7 @@ import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
 import type { QueuesApi } from "./queues/queues-api.ts";
 import type { KeyIndexApi, CompactedKeysApi, ReadApi } from "./reads/read-api.ts";
+import type { StateLag } from "./embedded-state.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
 export interface ReplicaApi {
@@ -47,6 +48,8 @@ export interface SettingsApi {
 
 /** Tells this node which other logs it must be able to read in order to lead this log. */
 export interface FitnessApi {
+  /** Undefined unless a program builds its state from this log. */
+  readonly state?: StateLag | undefined;
   /**
    * Notes that a client's request to this log needs to read the log `id`. While this node cannot
    * read that log, it should not lead this one.

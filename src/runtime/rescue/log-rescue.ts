@@ -6,6 +6,7 @@ import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
 import type { Voter } from "../../storage/types.ts";
 import { finishCut } from "./cut.ts";
 import { hasOtherHistory, isMembersDisk } from "./evidence.ts";
+import { lostStateWarnings } from "./lost-state.ts";
 import {
   cutWarnings,
   type RescuedRecords,
@@ -118,6 +119,7 @@ export class LogRescue {
         ),
         ...(holdings.lacksCheckpoint ? [NO_CHECKPOINT] : []),
         ...cutWarnings(repaired, trials),
+        ...(await lostStateWarnings(ports, opened, repaired)),
       ];
       const choice = { survivors, best, why, log: repaired.result, majority, losses, ...holdings };
       return new LogRescue(ports, choice, [place, ...others], repaired);

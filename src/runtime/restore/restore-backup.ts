@@ -20,6 +20,7 @@ import {
   retentionWarnings,
   settingsWarnings,
 } from "./added-entries.ts";
+import { type LostState, lostStateOf } from "./lost-state.ts";
 import {
   clusterVersionOf,
   type PlannedLog,
@@ -45,6 +46,7 @@ export interface Restored extends RestorePlan {
   readonly clusterId: string | undefined;
   /** Warnings for the operator in addition to the plan, one sentence each. */
   readonly notes: readonly string[];
+  readonly lostState: LostState | undefined;
 }
 
 /**
@@ -68,7 +70,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     ...settingsWarnings(plan),
     ...readerWarnings(plan),
   ];
-  return { ...plan, notes, clusterId: dryRun ? undefined : await writeCluster(options, plan) };
+  const lostState = options.to && (await lostStateOf(options, plan.logs[0]));
+  const clusterId = dryRun ? undefined : await writeCluster(options, plan);
+  return { ...plan, notes, lostState, clusterId };
 }
 
 /** Writes the directories of all nodes, and returns the id of the new cluster. */

@@ -125,16 +125,25 @@ async function* framesIn(stored: File, footer: FooterSummary): AsyncIterable<Fou
 }
 
 /** Yields the restored entries that change the state of the log, in order. */
-export async function* changesIn(
+export function changesIn(
+  place: BackupPlace,
+  contents: Pick<LogContents, "segments" | "end">,
+): AsyncIterable<Frame> {
+  return entriesIn(place, contents, "changes");
+}
+
+/** Yields restored entries, in order. */
+export async function* entriesIn(
   { fileSystem, folder }: BackupPlace,
   { segments, end }: Pick<LogContents, "segments" | "end">,
+  which: "all" | "changes",
 ): AsyncIterable<Frame> {
   for (const { file, footer } of segments) {
     const stored = await fileSystem.open(storedPath(folder, file), "read");
     try {
       for await (const { frames } of framesIn(stored, footer)) {
         for (let at = 0; at < frames.count && frames.index(at) <= end.index; at++)
-          if (frames.changesState(at)) yield frames.frame(at);
+          if (which === "all" || frames.changesState(at)) yield frames.frame(at);
       }
     } finally {
       await stored.close();

@@ -116,6 +116,15 @@ export interface TriggerSnapshotResponse {
    * does not report this.
    */
   readonly cleanup: WireSnapshotCleanup | null;
+  /** Set if the leader runs inside a program, and has saved that program's state for this call. */
+  readonly state?: WireSavedState | undefined;
+}
+
+/** The state of a program, saved as records in the log. */
+export interface WireSavedState {
+  /** The state covers the records before this offset, which are trimmed. */
+  readonly offset: number;
+  readonly bytes: number;
 }
 
 /** What a triggered snapshot has freed on the leader's disk. */

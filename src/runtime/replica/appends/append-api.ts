@@ -12,6 +12,11 @@ export interface AppendApi {
    * whose outcome is `failed` or `unknown`.
    */
   append(batch: AppendBatch, settle: AppendCallback): void;
+  /**
+   * Checks a well-formed batch of a client before it is appended.
+   * @throws LogError INVALID_ARGUMENT if it has a header that is reserved in this log
+   */
+  checkHeaders(batch: Uint8Array): void;
   /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
   /**

@@ -20,6 +20,7 @@ import { encodeMembers } from "../../../statemachine/members.ts";
 import { isQueueControl, type QueueControl } from "../../../statemachine/queue-controls.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
+import { batchRefusal } from "../embedded-state.ts";
 import { keyNamedIn } from "../encryption.ts";
 import { requireFeature } from "../features.ts";
 import { withLongerSegments } from "../checkpoints/large-state.ts";
@@ -130,6 +131,11 @@ export class ProposalQueue {
     const fenced = this.#fences.check(batch.producer);
     if (fenced !== undefined) return settle(fenced);
     if (!this.#gather(newEntry("data", batch, settle))) settle(leader.refusal("backpressure"));
+  }
+
+  checkHeaders(batch: Uint8Array): void {
+    const refusal = this.#context.embedded && batchRefusal(batch);
+    if (refusal !== undefined) throw refusal;
   }
 
   /** @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED */

@@ -20,6 +20,7 @@ import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
 import { hasStalled, KeyIndexMonitor, SlowDiskDetector } from "./detectors.ts";
+import { StateMonitor } from "./state-monitor.ts";
 
 /**
  * A fault makes the replica unfit to lead only after this many checks in a row have found it. The
@@ -54,6 +55,7 @@ interface Parts extends KeyIndexes {
  * progress, it also makes the readers move to another node.
  */
 export class Fitness implements FitnessApi {
+  readonly state: StateMonitor | undefined;
   readonly #context: ReplicaContext;
   readonly #parts: Parts;
   readonly #tier: RemoteTier;
@@ -80,12 +82,16 @@ export class Fitness implements FitnessApi {
     this.#context = context;
     this.#parts = parts;
     this.#tier = tier;
+    this.state = context.embedded && new StateMonitor(context.embedded);
     context.leader.onChange(() => this.#disk.reset());
   }
 
   /** Checks whether this replica is fit to lead, and returns whether the next check is urgent. */
   check(): boolean {
     if (this.#isStopped) return false;
+    const { clock, leader, state } = this.#context;
+    const isLeader = leader.role === "leader";
+    this.state?.observe({ nowMs: clock.nowMs(), highWatermark: state.highWatermark, isLeader });
     this.#judge();
     this.#watchLink();
     this.#considerHandOver();
@@ -93,8 +99,9 @@ export class Fitness implements FitnessApi {
     if (standstill !== undefined) reader.leftBehind(standstill);
     // If the log has job queues, always ask for the next check soon. A queue may read its jobs from
     // another log, and only these checks notice when that other log fails.
-    const hasQueues = this.#context.state.queues.all().length > 0;
-    return this.#checksByCause.size > 0 || this.#hadSuccessor || hasQueues;
+    const hasQueues = state.queues.all().length > 0;
+    const isApplying = (this.state?.lagRecords ?? 0) > 0;
+    return this.#checksByCause.size > 0 || this.#hadSuccessor || hasQueues || isApplying;
   }
 
   stop(): void {
@@ -136,10 +143,11 @@ export class Fitness implements FitnessApi {
   /** The faults that make this replica unfit to lead, except those that other classes report. */
   get problems(): readonly Problem[] {
     const slow = "its disk was much slower than those of the others within the last ten minutes";
-    return problemsOf({
+    const own = problemsOf({
       diskSlow: this.#isDiskSlow ? slow : undefined,
       sourceUnreadable: this.#lasts("source") ? this.#sourceFault() : undefined,
     });
+    return [...own, ...(this.state?.problems ?? [])];
   }
 
   get #isDiskSlow(): boolean {
@@ -151,7 +159,7 @@ export class Fitness implements FitnessApi {
    * knows of.
    */
   #causes(): readonly UnfitCause[] {
-    const { embedded, state, unrepaired, validation } = this.#context;
+    const { state, unrepaired, validation } = this.#context;
     const { compactedKeys, fileRepair, keyIndex } = this.#parts;
     const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
     const causes: UnfitCause[] = [];
@@ -160,8 +168,11 @@ export class Fitness implements FitnessApi {
     if (this.#tier.isUnusable) causes.push("remoteStore");
     if ((unrepaired.status() ?? fileRepair.awaited) !== undefined) causes.push("corruption");
     if (!this.#index.keepsUp(index?.position, state.highWatermark)) causes.push("keyIndex");
-    if (this.#sourceFault() !== undefined) causes.push("source");
-    if (embedded?.isLost === true) causes.push("lostState");
+    const ofState = this.state?.fitness ?? "fit";
+    // A stopped state must rank below a slow one. The protocol has no free bit at that rank, so a
+    // stopped state sets the next lower bit too.
+    if (this.#sourceFault() !== undefined || ofState === "stopped") causes.push("source");
+    if (ofState !== "fit") causes.push("staleState");
     return causes;
   }
 

@@ -13,6 +13,7 @@ import { Compressor } from "./compressor.ts";
 import type { CleanupReason } from "./maintenance-api.ts";
 import type { RemoteTier } from "./remote-tier.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
+import { pinnedByState } from "./state-pin.ts";
 import type { TransferPins } from "./transfer-pins.ts";
 import { countCovered } from "./deletable-segments.ts";
 
@@ -206,14 +207,16 @@ export class Cleaner {
 
   /**
    * Returns the oldest segments that the snapshot covers and that are below the log start,
-   * compacted or in the remote store.
+   * compacted or in the remote store. It leaves out those that an embedded state still reads.
    */
   #deletable(): readonly SegmentStatus[] {
     const { log, state } = this.#context;
     const segments = log.segments(state.snapshotMark.index);
     const covered = countCovered(segments, state.snapshotMark.index, state.appliedIndex);
     const going: SegmentStatus[] = [];
+    const pinned = pinnedByState(this.#context);
     for (const segment of segments.slice(0, covered)) {
+      if (segment.firstIndex === pinned) break;
       if (!this.#isObsolete(segment) && !this.#tier.covers(segment)) break;
       going.push(segment);
     }

@@ -37,6 +37,7 @@ import {
 } from "./retention.ts";
 import type { Rolls } from "./rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
+import { pinnedByState } from "./state-pin.ts";
 
 /**
  * A retention or compaction rule whose time limit is at least this long may be checked a few
@@ -269,12 +270,14 @@ export class LogMaintenance implements MaintenanceApi {
   }
 
   async trim(beforeOffset: Offset): Promise<Offset> {
-    const { embedded, state } = this.#context;
+    const { embedded, state, tracer } = this.#context;
     this.#needLeader();
     const logStartOffset = Offset(Math.min(beforeOffset, state.highWatermark));
     if (logStartOffset > state.logStartOffset) {
       const refusal = embedded && trimRefusal(embedded, logStartOffset);
       if (refusal !== undefined) throw refusal;
+      if (logStartOffset === embedded?.savedTo)
+        tracer.trace("state.saved", { logStartOffset, bytes: embedded.savedBytes ?? 0 });
       await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
     }
     this.checkRetention();
@@ -318,6 +321,8 @@ export class LogMaintenance implements MaintenanceApi {
     // were deleted meanwhile come from `atCall`.
     const gone = atCall.segments.filter(({ firstIndex }) => firstIndex <= log.start.last.index);
     const before = { ...atCall, segments: [...gone, ...sealed] };
+    // The state is saved after the roll, so that its trim frees all the sealed segments.
+    const saved = embedded?.save && { state: await embedded.save() };
     for (;;) {
       const cleanup = cleanupOf(index, before, {
         ...this.#retentionInput(),
@@ -325,7 +330,7 @@ export class LogMaintenance implements MaintenanceApi {
         isEmbedded: embedded !== undefined,
         isPurged: (state.purge?.index ?? 0) >= index,
       });
-      const report: SnapshotReport = { index, offset, snapshot, cleanup };
+      const report: SnapshotReport = { index, offset, snapshot, cleanup, ...saved };
       const isDeleting = cleanup.deletedSegments > 0 && this.#cleaner.isDeleting;
       const hasEnded = cleanup.reason !== "in progress" && !isDeleting;
       if (hasEnded || clock.nowMs() >= untilMs) return report;
@@ -440,6 +445,7 @@ export class LogMaintenance implements MaintenanceApi {
       unprocessed: () => this.#watch.unprocessed(),
       recordBytes: (segment) => this.#recordBytes(segment),
       pinnedFrom: this.#cleaner.pins.pinnedFrom,
+      pinnedByState: pinnedByState(this.#context),
     };
   }
 

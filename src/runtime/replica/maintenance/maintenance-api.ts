@@ -2,6 +2,7 @@ import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
 import type { CompactedCorruption } from "../../../storage/compaction/types.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { WireSnapshotCleanup } from "../../../wire/messages/admin-messages.ts";
+import type { SavedState } from "../embedded-state.ts";
 import type { VisibilityCheck } from "../holds/consumers.ts";
 
 /**
@@ -49,6 +50,8 @@ export interface SnapshotReport {
   readonly offset: Offset;
   readonly snapshot: "taken" | "unchanged" | "none";
   readonly cleanup: SnapshotCleanup;
+  /** Set if a program builds its state from the log, and has saved it for this call. */
+  readonly state?: SavedState;
 }
 
 export type SnapshotCleanup = Omit<WireSnapshotCleanup, "nodeId" | "snapshot"> & CleanupReason;

@@ -21,6 +21,7 @@ import {
 export interface RetentionStatusInput extends RetentionInput {
   /** The first index that running transfers still need. */
   readonly pinnedFrom: LogIndex | undefined;
+  readonly pinnedByState?: LogIndex | undefined;
 }
 
 type Why = readonly [SegmentReason, string];
@@ -109,6 +110,8 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   if (!compacted && lastIndex <= snapshotMark.index && (behindStart || lastIndex <= compactedTo)) {
     if (pinnedFrom !== undefined && lastIndex >= pinnedFrom)
       return ["pinned by a transfer", "a follower needs it after its snapshot"];
+    if (lastIndex >= (input.pinnedByState ?? Number.POSITIVE_INFINITY))
+      return ["unprocessed", "the state of this node's program has not applied it yet"];
     return ["goes next", behindStart ? "it is below the log start" : "it is compacted"];
   }
   const { decision, expiredAt } = survey;

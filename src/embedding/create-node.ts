@@ -14,19 +14,25 @@ import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
 import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
-import { ReplicatedState, type StateMachine, type StateNode } from "./replicated-state.ts";
+import { checkMachine } from "./machine-check.ts";
+import { ReplicatedState } from "./replicated-state.ts";
+import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
+export { NotAppliedError } from "./not-applied-error.ts";
 export type {
+  Leadership,
+  Saved,
+  SavedState,
   StateAppendOptions,
   StateCallOptions,
   StateMachine,
   StateNode,
-} from "./replicated-state.ts";
+} from "./state-machine.ts";
 
-export interface NodeOptions<Result> {
-  readonly stateMachine: StateMachine<Result>;
+export interface NodeOptions<Result, Snapshot extends Saved = Uint8Array> {
+  readonly stateMachine: StateMachine<Result, Snapshot>;
   /** The YAML file of the node, as for `balsa start --config`. */
   readonly config?: string | undefined;
   /**
@@ -84,7 +90,7 @@ const PIECE_BYTES = 512 << 10;
  * @throws LogError, or an error that names an invalid setting
  */
 export async function createNode<Result>(
-  options: NodeOptions<Result>,
+  options: NodeOptions<Result, Saved>,
 ): Promise<EmbeddedNode<Result>> {
   checkArgument(options);
   usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
@@ -109,6 +115,7 @@ export async function createNode<Result>(
     throw new LogError("INVALID_ARGUMENT", "the cluster uses TLS, and nodes may not append", {
       hint: "the option client names the files of a client: `balsa certs create --client NAME`",
     });
+  checkMachine(stateMachine);
   const embedded: EmbeddedState = { savedTo: 0, isLost: false };
   const running = await runNode(resolved, {
     limits: portLimits(openFileLimit()),
@@ -132,6 +139,7 @@ export async function createNode<Result>(
       embedded,
       machine: stateMachine,
       producer: client.producer(),
+      triggerSnapshot: (call) => client.admin.triggerSnapshot(call),
       clock: systemClock,
       scheduler: systemScheduler,
       random: systemRandom,
@@ -140,7 +148,7 @@ export async function createNode<Result>(
       fail: onFatal,
     });
     const close = async () => {
-      state.stop();
+      await state.close();
       await client.close();
       await running.close();
     };
@@ -149,6 +157,8 @@ export async function createNode<Result>(
       endpoint,
       append: (input, call) => state.append(input, call),
       readable: (call) => state.readable(call),
+      snapshot: (call) => state.snapshot(call),
+      leadership: () => state.leadership(),
       close,
       [Symbol.asyncDispose]: close,
     };
@@ -165,7 +175,7 @@ function throwUncaught(error: Error): void {
 }
 
 /** @throws LogError INVALID_ARGUMENT if the options are missing, or `config` is not a string */
-function checkArgument(options: NodeOptions<unknown>): void {
+function checkArgument(options: NodeOptions<unknown, Saved>): void {
   const hint = 'write createNode({ stateMachine, config: "n1.yaml" })';
   checkIsGiven("the argument of createNode()", options, hint);
   if (options.config !== undefined && typeof options.config !== "string")

@@ -1,16 +1,58 @@
 import type { LogRecord } from "../client/record.ts";
-import { decodeRecordBatch } from "../wire/records/record-batch.ts";
+import { decodeRecordBatch, type RecordHeader } from "../wire/records/record-batch.ts";
+import { NEEDS_HEADER, versionNeededBy } from "./state-versions.ts";
 
-/** Marks the records that are parts of a snapshot: `<covered offset> <id> <piece>/<pieces>`. */
+/**
+ * Marks the records that are parts of a snapshot: `<covered offset> <id> <piece>/<pieces>`. Only
+ * the last piece needs the true offset and count. This grammar must never change, because earlier
+ * releases would pass such pieces to `apply`.
+ */
 const SNAPSHOT_HEADER = "balsa.state";
-const SNAPSHOT_PLACE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;
+const PIECE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;
+/** In the last piece: `<state version> <node> <digest>`. */
+const DIGEST_HEADER = "balsa.state.digest";
+const DIGEST = /^(\d+) (\S+) (.*)$/;
+/** In the last piece: the place of the saved state, as state-positions.ts writes it. */
+const PLACE_HEADER = "balsa.state.place";
 
-export interface StateSnapshot {
+export interface Piece {
+  readonly covered: number;
+  readonly id: string;
+  readonly number: number;
+  /** The number of pieces, or 0 if the writer did not know it yet. */
+  readonly count: number;
+}
+
+/** What the last piece says about its snapshot. */
+export interface SnapshotFacts {
   /** The snapshot is the state after all records before this offset. */
   readonly covered: number;
+  /** The highest `stateVersion` that one of those records needed, or 0. */
+  readonly needs: number;
+  readonly place: string | undefined;
+  readonly digest: SavedDigest | undefined;
+}
+
+interface SavedDigest {
+  readonly version: number;
+  readonly nodeId: string;
+  readonly text: string;
+}
+
+/** A complete snapshot in the log. */
+export interface StateSnapshot extends SnapshotFacts {
+  readonly id: string;
   readonly bytes: number;
-  readonly content: readonly Uint8Array[];
-  readonly isComplete: boolean;
+  readonly firstOffset: number;
+  /** The last piece. */
+  readonly last: LogRecord;
+}
+
+/** Returns which piece of a snapshot the record is, or undefined for an ordinary record. */
+export function pieceIn({ headers }: LogRecord): Piece | undefined {
+  const [, covered, id, number, count] = PIECE.exec(headers.get(SNAPSHOT_HEADER) ?? "") ?? [];
+  if (id === undefined) return undefined;
+  return { covered: Number(covered), id, number: Number(number), count: Number(count) };
 }
 
 /**
@@ -19,32 +61,35 @@ export interface StateSnapshot {
  * snapshots, wherever they begin to read.
  */
 export class StateSnapshotReader {
-  #id: string | undefined;
-  #pieces = 0;
-  #bytes = 0;
-  #content: Uint8Array[] = [];
+  #begun: { id: string; firstOffset: number; pieces: number; bytes: number } | undefined;
 
-  /** Returns the snapshot that the record is a piece of, or undefined for an ordinary record. */
-  read(record: LogRecord, keepsContent: boolean): StateSnapshot | undefined {
-    const place = SNAPSHOT_PLACE.exec(record.headers.get(SNAPSHOT_HEADER) ?? "");
-    if (place === null) return undefined;
-    const [covered = 0, , piece = 0, pieces = 0] = place.slice(1).map(Number);
-    const value = record.value ?? new Uint8Array();
-    if (piece === 0) {
-      this.#id = place[2];
-      this.#pieces = 0;
-      this.#bytes = 0;
-      this.#content = [];
-    }
-    const isNext = place[2] === this.#id && piece === this.#pieces;
-    if (isNext) {
-      this.#pieces++;
-      this.#bytes += value.length;
-      if (keepsContent) this.#content.push(value);
-    }
-    const isComplete = isNext && this.#pieces === pieces && covered <= record.offset;
-    return { covered, bytes: this.#bytes, content: this.#content, isComplete };
+  /** Returns the snapshot that the record completes, if any. */
+  read(record: LogRecord): StateSnapshot | undefined {
+    const piece = pieceIn(record);
+    if (piece === undefined) return undefined;
+    const { count, covered, id, number } = piece;
+    if (number === 0) this.#begun = { id, firstOffset: record.offset, pieces: 0, bytes: 0 };
+    const begun = this.#begun;
+    if (begun?.id !== id || number !== begun.pieces) return undefined;
+    begun.pieces++;
+    begun.bytes += record.value?.length ?? 0;
+    if (begun.pieces !== count || covered > record.offset) return undefined;
+    return {
+      id,
+      covered,
+      bytes: begun.bytes,
+      firstOffset: begun.firstOffset,
+      last: record,
+      needs: versionNeededBy(record),
+      place: record.headers.get(PLACE_HEADER),
+      digest: digestIn(record),
+    };
   }
+}
+
+function digestIn({ headers }: LogRecord): SavedDigest | undefined {
+  const [, version, nodeId, text = ""] = DIGEST.exec(headers.get(DIGEST_HEADER) ?? "") ?? [];
+  return nodeId === undefined ? undefined : { version: Number(version), nodeId, text };
 }
 
 /**
@@ -56,12 +101,21 @@ export function isStateSnapshotPiece(batch: Uint8Array): boolean {
   return first?.headers.some(({ name }) => name === SNAPSHOT_HEADER) === true;
 }
 
-/** Returns the header that marks a record as piece number `piece` of the snapshot `id`. */
-export function stateSnapshotHeader(
-  covered: number,
-  id: string,
-  piece: number,
-  pieces: number,
-): { readonly name: string; readonly value: Uint8Array } {
-  return { name: SNAPSHOT_HEADER, value: Buffer.from(`${covered} ${id} ${piece}/${pieces}`) };
+/** Returns the headers of a piece that is not the last one. */
+export function pieceHeaders(covered: number, id: string, piece: number): RecordHeader[] {
+  return [header(SNAPSHOT_HEADER, `${covered} ${id} ${piece}/0`)];
+}
+
+export function lastPieceHeaders(facts: SnapshotFacts, id: string, piece: number): RecordHeader[] {
+  const { covered, digest, needs, place } = facts;
+  const headers = [header(SNAPSHOT_HEADER, `${covered} ${id} ${piece}/${piece + 1}`)];
+  if (needs > 0) headers.push(header(NEEDS_HEADER, String(needs)));
+  if (place !== undefined) headers.push(header(PLACE_HEADER, place));
+  if (digest !== undefined)
+    headers.push(header(DIGEST_HEADER, `${digest.version} ${digest.nodeId} ${digest.text}`));
+  return headers;
+}
+
+function header(name: string, text: string): RecordHeader {
+  return { name, value: Buffer.from(text) };
 }

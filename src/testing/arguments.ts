@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { shownOption } from "../client/producer/append-arguments.ts";
-import type { StateCallOptions } from "../embedding/replicated-state.ts";
+import type { StateCallOptions } from "../embedding/state-machine.ts";
 
 /**
  * This file has the argument checks that the simulated and the real test cluster share, so that the

@@ -1,7 +1,7 @@
 import type { MomentName } from "../common/moments.ts";
 import type { Client, ClientSettings } from "../client/log-client.ts";
 import type { Failpoint, FailpointOptions } from "./failpoints.ts";
-import type { StateCallOptions } from "../embedding/replicated-state.ts";
+import type { StateCallOptions } from "../embedding/state-machine.ts";
 import type { TestLogOptions } from "./arguments.ts";
 import type { TestFault } from "./simulated/random-faults.ts";
 import type {

@@ -19,7 +19,7 @@ import { failpointsOfProcesses, requireLog } from "./failpoints.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./random-faults.ts";
 import { RealLinks } from "./links.ts";
 import { recorderOfProcesses, withFailuresNoted } from "./run.ts";
-import type { StateCallOptions } from "../../embedding/replicated-state.ts";
+import type { StateCallOptions } from "../../embedding/state-machine.ts";
 import {
   checkFaultsStopped,
   checkCondition,

@@ -24,7 +24,7 @@ import {
   STATE_CALL_OPTIONS,
   type StateCallOptions,
   type StateMachine,
-} from "../../embedding/replicated-state.ts";
+} from "../../embedding/state-machine.ts";
 import {
   checkFaultsStopped,
   checkCondition,

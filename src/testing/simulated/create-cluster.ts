@@ -2,7 +2,7 @@ import { usageWarnings } from "../../client/client-warnings.ts";
 import type { Names } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
-import type { StateMachine } from "../../embedding/replicated-state.ts";
+import type { StateMachine } from "../../embedding/state-machine.ts";
 import { checkDuration, checkSize } from "../arguments.ts";
 import {
   type CrashCoverage,

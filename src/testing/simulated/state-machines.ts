@@ -3,11 +3,8 @@ import type { EmbeddedState } from "../../runtime/replica/embedded-state.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { SimHost } from "../../sim/cluster/host.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
-import {
-  ReplicatedState,
-  type StateMachine,
-  type StateNode,
-} from "../../embedding/replicated-state.ts";
+import { ReplicatedState } from "../../embedding/replicated-state.ts";
+import type { StateMachine, StateNode } from "../../embedding/state-machine.ts";
 import { connectWhenUp } from "./program.ts";
 import type { TestTime } from "./time.ts";
 
@@ -75,6 +72,7 @@ export class TestStateMachines<Machine extends StateMachine> {
       embedded,
       machine: machine as StateMachine<ResultOf<Machine>>,
       producer: client.producer(),
+      triggerSnapshot: (options) => client.admin.triggerSnapshot(options),
       clock: this.#simulation.time.clock(() => 0),
       scheduler: this.#simulation.time.schedulerOf(process),
       random: this.#simulation.fork(),
@@ -88,6 +86,8 @@ export class TestStateMachines<Machine extends StateMachine> {
       append: (input, options) =>
         this.#time.wait(`append() of ${nodeId}`, state.append(input, options)),
       readable: (options) => this.#time.wait(`readable() of ${nodeId}`, state.readable(options)),
+      snapshot: (options) => this.#time.wait(`snapshot() of ${nodeId}`, state.snapshot(options)),
+      leadership: () => this.#time.wait(`leadership() of ${nodeId}`, state.leadership()),
     });
     process.onEnd.add(() => {
       this.#states.delete(host);

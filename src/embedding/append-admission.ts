@@ -1,0 +1,110 @@
+import { LogError } from "../common/errors.ts";
+import type { StateContext } from "./state-context.ts";
+import { type Caller, WaitingCallers } from "./waiting-callers.ts";
+
+interface HeldAppend extends Caller {
+  write(): void;
+}
+
+/** This many appends may be under way before the first `apply` has shown its speed. */
+const UNMEASURED_APPENDS = 16;
+/** The backlog may take this share of an append's time. Other nodes fill the same log. */
+const BACKLOG_SHARE = 0.25;
+/** An append is held for this share of its time at most. It needs the rest to be committed. */
+const HOLDING_SHARE = 0.9;
+/** A smaller sample may show only a pause of the process, so it refuses nothing at once. */
+const RELIABLE = { records: 8, ms: 500 };
+/** Beyond this size the sample is halved, so that it follows a change of speed. */
+const RECENT = { records: 1024, ms: 4000 };
+
+/**
+ * Keeps appends out of the log that `apply` would not reach in time. They are held back in order
+ * until the backlog is short enough, and are refused if that takes too long.
+ */
+export class AppendAdmission {
+  readonly #context: StateContext;
+  readonly #backlog: () => number;
+  readonly #held: WaitingCallers<HeldAppend>;
+  readonly #sample = { records: 0, ms: 0 };
+
+  /** @param backlog returns how many records `apply` would get before a new one */
+  constructor(context: StateContext, backlog: () => number) {
+    this.#context = context;
+    this.#backlog = backlog;
+    this.#held = new WaitingCallers(context);
+  }
+
+  /** Notes how long one call of `apply` has taken. */
+  measure(tookMs: number): void {
+    const sample = this.#sample;
+    if (sample.records > RECENT.records || sample.ms > RECENT.ms) {
+      sample.records /= 2;
+      sample.ms /= 2;
+    }
+    sample.records++;
+    sample.ms += tookMs;
+  }
+
+  /** Whether an append may be written at once. */
+  admits(timeoutMs: number): boolean {
+    return this.#held.all.size === 0 && this.#hasRoom(timeoutMs);
+  }
+
+  /**
+   * Calls `write` when there is room.
+   * @throws LogError BACKPRESSURE if it was not called
+   */
+  hold<T>(timeoutMs: number, write: () => Promise<T>): Promise<T> {
+    const { calls, clock } = this.#context;
+    const { ms, records } = this.#sample;
+    const isReliable = records >= RELIABLE.records && ms >= RELIABLE.ms;
+    const ahead = this.#backlog() + this.#held.all.size;
+    if ((isReliable ? this.#timeFor(ahead) : calls.runningMs) > timeoutMs)
+      return Promise.reject(this.#refusal(timeoutMs));
+    return new Promise((resolve, reject) => {
+      this.#held.add({
+        endMs: clock.nowMs() + timeoutMs * HOLDING_SHARE,
+        late: () => this.#refusal(timeoutMs),
+        write: () => resolve(write()),
+        reject,
+      });
+    });
+  }
+
+  /** Writes the held appends for which there is room now. */
+  release(): void {
+    for (const append of this.#held.all) {
+      if (!this.#hasRoom(append.endMs - this.#context.clock.nowMs())) return;
+      this.#held.delete(append);
+      append.write();
+    }
+  }
+
+  refuse(error: LogError): void {
+    this.#held.rejectAll(error);
+  }
+
+  #hasRoom(leftMs: number): boolean {
+    const backlog = this.#backlog();
+    if (backlog === 0) return true;
+    if (this.#sample.records === 0 && backlog >= UNMEASURED_APPENDS) return false;
+    return this.#timeFor(backlog) <= leftMs * BACKLOG_SHARE;
+  }
+
+  /** A running method is expected to need as long again as it has taken so far. */
+  #timeFor(count: number): number {
+    const { ms, records } = this.#sample;
+    return this.#context.calls.runningMs + (records === 0 ? 0 : (count * ms) / records);
+  }
+
+  #refusal(timeoutMs: number): LogError {
+    const { calls, node } = this.#context;
+    const busy = calls.whyBusy === undefined ? "" : `, and ${calls.whyBusy}`;
+    return new LogError(
+      "BACKPRESSURE",
+      `the record is not written, because ${node.nodeId} would not apply it within ` +
+        `${timeoutMs} ms: its state has a backlog of ${this.#backlog()}${busy}`,
+      { hint: "append it again later; if this lasts, run `balsa check`" },
+    );
+  }
+}

@@ -1,0 +1,52 @@
+import { usageWarnings } from "../client/client-warnings.ts";
+import { kindOf } from "../client/producer/append-arguments.ts";
+import { invalid } from "../common/errors.ts";
+import { editDistance } from "../common/nearest.ts";
+import { checkStateVersion } from "./state-versions.ts";
+
+const REQUIRED = ["apply", "snapshot", "restore"];
+const METHODS = [...REQUIRED, "restoreChunks", "storedPosition", "stateDigest"];
+const MEMBERS = [...METHODS, "stateVersion"];
+
+/**
+ * Finds the mistakes in a state machine that a compiler would find. A missing method is only a
+ * warning, because a program works without it until the first snapshot.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function checkMachine(given: unknown): void {
+  const isClass = typeof given === "function" && !Object.hasOwn(given, "apply");
+  if (Object(given) !== given || isClass)
+    throw invalid(
+      `stateMachine is ${kindOf(given)}`,
+      "give an object with the methods apply, snapshot and restore",
+    );
+  const machine = given as Record<string, unknown>;
+  if (machine["stateVersion"] !== undefined)
+    checkStateVersion("stateVersion", machine["stateVersion"]);
+  for (const name of MEMBERS) {
+    const mistake = mistakeIn(machine, name);
+    if (mistake !== undefined) usageWarnings.report("the state machine", mistake, () => mistake);
+  }
+}
+
+function mistakeIn(machine: Record<string, unknown>, name: string): string | undefined {
+  const member = machine[name];
+  if (member !== undefined) {
+    if (typeof member === "function" || !METHODS.includes(name)) return undefined;
+    return `has ${kindOf(member)} as "${name}". Make it a method.`;
+  }
+  if (name === "restore" && machine["restoreChunks"] !== undefined) return undefined;
+  const similar = namesOf(machine).find(
+    (other) => editDistance(other.toLowerCase(), name.toLowerCase()) <= 1,
+  );
+  if (similar !== undefined) return `has "${similar}", which is ignored. Did you mean "${name}"?`;
+  if (!REQUIRED.includes(name)) return undefined;
+  return `has no method ${name}(). The node will stop when it needs that method.`;
+}
+
+/** Returns the names of an object's own members, and those of its classes. */
+function namesOf(object: object | null): string[] {
+  if (object === null) return [];
+  const inherited = namesOf(Object.getPrototypeOf(object) as object | null);
+  return [...Object.getOwnPropertyNames(object), ...inherited];
+}

@@ -1,0 +1,222 @@
+import { TimeSlice } from "../client/time-slice.ts";
+import { Offset } from "../common/brand.ts";
+import { LogError } from "../common/errors.ts";
+import { type Cancel, randomHex } from "../common/ports.ts";
+import { type Deferred, deferred } from "../common/promises.ts";
+import { within } from "../common/scope.ts";
+import type { LeaderTerms } from "./leader-terms.ts";
+import { MachineCalls, MachineError, type SnapshotChunks } from "./machine-calls.ts";
+import { PieceWriter } from "./piece-writer.ts";
+import type { ObservedSnapshot, StateContext } from "./state-context.ts";
+import type { SavedState } from "./state-machine.ts";
+import type { SnapshotFacts, StateSnapshot } from "./state-snapshots.ts";
+
+/** The pause after a snapshot could not be written. It doubles with each failure. */
+const SAVE_AGAIN_MS = { first: 2000, longest: 60_000 };
+
+/** One attempt to save the state, or only to trim the log. */
+interface Attempt {
+  readonly id: string;
+  readonly ending: AbortController;
+  /** Resolves when the state has reached the first piece, and the machine has frozen its view. */
+  readonly frozen: Deferred<{ readonly facts: SnapshotFacts; readonly chunks: SnapshotChunks }>;
+  chunks?: Promise<SnapshotChunks>;
+}
+
+/** On the leader, appends snapshots of the state, and trims the records that they cover. */
+export class StateSaver {
+  readonly #context: StateContext;
+  readonly #terms: LeaderTerms;
+  #newest: SavedState = { offset: 0, bytes: 0 };
+  #bytesSinceSnapshot = 0;
+  /** The end of the leader's log at the time when a snapshot became due. */
+  #due: { readonly term: number; readonly at: number } | undefined;
+  #attempt: Attempt | undefined;
+  #ended: Promise<void> = Promise.resolve();
+  /** The callers that wait for the next snapshot. One that has begun may lack their records. */
+  #request: Deferred<SavedState> | undefined;
+  #pauseMs = SAVE_AGAIN_MS.first;
+  #cancelPause: Cancel | undefined;
+
+  constructor(context: StateContext, terms: LeaderTerms) {
+    this.#context = context;
+    this.#terms = terms;
+  }
+
+  /** The newest complete snapshot that this node has read. */
+  get newest(): SavedState {
+    return this.#newest;
+  }
+
+  noteRead(bytes: number): void {
+    this.#bytesSinceSnapshot += bytes;
+  }
+
+  noteSnapshot({ bytes, covered }: StateSnapshot): void {
+    if (covered < this.#newest.offset) return;
+    const { embedded } = this.#context;
+    this.#newest = { offset: covered, bytes };
+    this.#bytesSinceSnapshot = 0;
+    this.#due = undefined;
+    this.#pauseMs = SAVE_AGAIN_MS.first;
+    embedded.savedTo = covered;
+    embedded.savedBytes = bytes;
+    embedded.saveFailure = undefined;
+  }
+
+  /** Saves the state now, and resolves after the trim. */
+  request(): Promise<SavedState> {
+    this.#request ??= deferred();
+    const { promise } = this.#request;
+    this.consider();
+    return promise;
+  }
+
+  /** Begins to save or to trim, if that is due and this node can do it. */
+  consider(): void {
+    const { log, node, progress, snapshotEveryBytes } = this.#context;
+    const leadership = this.#terms.current;
+    if (leadership === undefined || progress.refusal !== undefined) {
+      this.#request?.reject(progress.refusal ?? notLeader(node.nodeId));
+      this.#request = undefined;
+      this.#attempt?.ending.abort(progress.refusal ?? notLeader(node.nodeId));
+      return;
+    }
+    if (this.#attempt !== undefined || !progress.isReadable) return;
+    if (this.#request !== undefined) return this.#begin(true);
+    if (this.#cancelPause !== undefined) return;
+    const { bytes, offset } = this.#newest;
+    // A leader without a state machine may have deleted records that no snapshot covers.
+    const isMissing = offset < log.start;
+    if (isMissing || this.#bytesSinceSnapshot >= Math.max(snapshotEveryBytes, bytes)) {
+      // Catch up first: the unread part of the log may have a snapshot, for example after a start.
+      const { term } = leadership;
+      if (this.#due?.term !== term) this.#due = { term, at: node.defaultLog.status().nextOffset };
+      if (progress.hasReached(this.#due.at)) this.#begin(true);
+    } else if (offset > log.start) this.#begin(false);
+  }
+
+  /** Takes the snapshot, if the state is at the first piece of the one that this node writes. */
+  async freeze(id: string, facts: SnapshotFacts): Promise<void> {
+    const attempt = this.#attempt;
+    if (attempt?.id !== id || attempt.ending.signal.aborted) return;
+    attempt.chunks = this.#context.calls.snapshot();
+    attempt.frozen.resolve({ facts, chunks: await attempt.chunks });
+  }
+
+  /** Gives up a running snapshot, and resolves when the machine has released its view. */
+  cancel(reason: LogError): Promise<void> {
+    this.#endPause();
+    this.#attempt?.ending.abort(reason);
+    return this.#ended;
+  }
+
+  #begin(saves: boolean): void {
+    const id = randomHex(this.#context.random, 8);
+    const request = this.#request;
+    this.#request = undefined;
+    this.#endPause();
+    this.#attempt = { id, ending: new AbortController(), frozen: deferred() };
+    this.#ended = this.#run(this.#attempt, saves, request).then(() => {
+      this.#attempt = undefined;
+      this.consider();
+    });
+  }
+
+  async #run(attempt: Attempt, saves: boolean, request?: Deferred<SavedState>): Promise<void> {
+    const { embedded, node, progress } = this.#context;
+    const { signal } = attempt.ending;
+    try {
+      // Trim only after reading the snapshot back, which proves that it is complete for all nodes.
+      if (saves) await within(signal, progress.wait((await this.#write(attempt)) + 1));
+      const saved = this.#newest;
+      await within(signal, node.defaultLog.replica().maintenance.trim(Offset(saved.offset)));
+      embedded.saveFailure = undefined;
+      request?.resolve({ ...saved });
+    } catch (thrown) {
+      const error = thrown instanceof LogError ? thrown : chunksFailed(thrown);
+      request?.reject(error);
+      if (thrown instanceof MachineError) this.#context.fail(thrown);
+      else if (!signal.aborted) this.#pauseAfter(error);
+    }
+    await this.#release(attempt);
+  }
+
+  /** Appends a snapshot, and returns the offset of its last piece. */
+  async #write({ ending: { signal }, frozen, id }: Attempt): Promise<number> {
+    const { observer } = this.#context;
+    const writer = new PieceWriter(this.#context, id, signal);
+    await writer.begin();
+    const { chunks, facts } = await within(signal, frozen.promise);
+    const observed: Uint8Array[] = [];
+    const slice = new TimeSlice(this.#context);
+    const copyChunks = async () => {
+      while (!signal.aborted) {
+        const chunk = await chunks.next();
+        if (chunk === undefined) return;
+        if (observer?.saved !== undefined) observed.push(chunk.slice());
+        await writer.write(chunk);
+        if (slice.isOver) await slice.next();
+      }
+    };
+    await within(signal, copyChunks());
+    observer?.saved?.(this.#observed(facts, observed));
+    return writer.end(facts);
+  }
+
+  async #release({ chunks, ending }: Attempt): Promise<void> {
+    ending.abort();
+    try {
+      await (await chunks)?.close();
+    } catch (thrown) {
+      // A MachineError is from `snapshot()` itself, and has already stopped the node.
+      if (!(thrown instanceof MachineError)) this.#context.warn(chunksFailed(thrown).message);
+    }
+  }
+
+  #pauseAfter({ code, message }: LogError): void {
+    const { embedded, node, scheduler, warn } = this.#context;
+    this.#cancelPause = scheduler.after(this.#pauseMs, () => {
+      this.#endPause();
+      this.consider();
+    });
+    // A leader that is handing over refuses appends, which is no fault.
+    const isLeading = node.defaultLog.recoveredReplica?.proposals.open === true;
+    if (code === "NOT_LEADER" || (!isLeading && code !== "STORAGE_FULL")) return;
+    this.#pauseMs = Math.min(2 * this.#pauseMs, SAVE_AGAIN_MS.longest);
+    if (embedded.saveFailure !== message)
+      warn(`${node.nodeId} could not save its state, so the default log keeps growing: ${message}`);
+    embedded.saveFailure = message;
+  }
+
+  #endPause(): void {
+    this.#cancelPause?.();
+    this.#cancelPause = undefined;
+  }
+
+  #observed({ covered, digest, place }: SnapshotFacts, chunks: Uint8Array[]): ObservedSnapshot {
+    const { clock, warn } = this.#context;
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    return {
+      covered,
+      digest: digest?.text,
+      async restoreInto(machine) {
+        const calls = new MachineCalls(machine, clock, warn);
+        const position = calls.isStored ? `trial ${place}` : undefined;
+        await calls.restore({ covered, bytes }, chunks, position);
+        return calls.digest();
+      },
+    };
+  }
+}
+
+function notLeader(nodeId: string): LogError {
+  return new LogError("NOT_LEADER", `${nodeId} does not lead the default log, and cannot save`, {
+    hint: "ask for the snapshot again",
+  });
+}
+
+function chunksFailed(cause: unknown): LogError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return new LogError("ABORTED", `the chunks of snapshot() failed: ${reason}`, { cause });
+}

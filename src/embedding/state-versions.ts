@@ -1,0 +1,52 @@
+import { kindOf } from "../client/producer/append-arguments.ts";
+import type { AppendInput, LogRecord } from "../client/record.ts";
+import { invalid } from "../common/errors.ts";
+
+/** The version of a state machine that declares none. */
+export const FIRST_STATE_VERSION = 1;
+
+/** The lowest `stateVersion` that understands a record or a snapshot. */
+export const NEEDS_HEADER = "balsa.needs-state";
+
+/** Returns the `stateVersion` that a record needs, or 0 if any will do. */
+export function versionNeededBy({ headers }: LogRecord): number {
+  const text = headers.get(NEEDS_HEADER);
+  return text !== undefined && /^\d{1,16}$/.test(text) ? Number(text) : 0;
+}
+
+/** @throws LogError INVALID_ARGUMENT */
+export function checkStateVersion(name: string, version: unknown): void {
+  if (Number.isSafeInteger(version) && (version as number) >= 0) return;
+  const shown = typeof version === "number" ? version : kindOf(version);
+  throw invalid(`${name} is ${shown}`, "give a whole number, such as 2");
+}
+
+/**
+ * Marks a record as one that only machines from version `needed` on understand.
+ * @throws LogError INVALID_ARGUMENT if it would pause the very machine that appends it
+ */
+export function needingVersion(input: AppendInput, needed: number, own: number): AppendInput {
+  checkStateVersion("needsState", needed);
+  if (needed > own)
+    throw invalid(
+      `needsState is ${needed}, but the stateVersion of this state machine is ${own}`,
+      `give it stateVersion = ${needed} if it understands the record`,
+    );
+  const isValue = typeof input === "string" || input instanceof Uint8Array;
+  const record: AppendInput = isValue ? { value: input } : { ...input };
+  const given = record.headers ?? {};
+  const headers = new Map<string, string>(given instanceof Map ? given : Object.entries(given));
+  return { ...record, headers: headers.set(NEEDS_HEADER, String(needed)) };
+}
+
+/** Ends the applying of records, while the node goes on replicating and voting. */
+export class OutdatedMachine extends Error {
+  readonly needed: number;
+
+  constructor(offset: number, needed: number, own: number) {
+    super(
+      `the record at offset ${offset} needs stateVersion ${needed}, and this program has ${own}`,
+    );
+    this.needed = needed;
+  }
+}

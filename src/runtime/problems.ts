@@ -126,7 +126,7 @@ export const PROBLEM_KINDS = {
   },
   stateUnsaved: {
     severity: "warning",
-    fix: "remove that cause, and run `balsa snapshot trigger`: the log grows until the state is saved",
+    fix: "remove that cause, and run `balsa snapshot trigger`: the log grows meanwhile",
   },
   tooManyKeys: {
     severity: "warning",

@@ -53,7 +53,7 @@ export async function runNode(
   { embedded, halt, limits: shares, logger }: ProcessOptions,
 ): Promise<RunningNode> {
   for (const notice of notices) logger.warn(notice);
-  if (embedded !== undefined) embedded.warn = (message) => logger.warn(message);
+  if (embedded !== undefined) embedded.warn = (aboutState) => logger.warn(aboutState);
   const { listenClient } = configured;
   using held = portOf(listenClient) === 0 ? await holdFreePort(hostOf(listenClient)) : undefined;
   const config = held === undefined ? configured : withClientPort(configured, held.port);

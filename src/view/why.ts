@@ -276,7 +276,7 @@ const SEGMENT_TEXTS: Readonly<Record<string, string>> = {
   "not sealed yet": "It is full, and its last entries are not committed yet.",
   "no snapshot covers it": "No snapshot covers its entries yet, so a new node would need them.",
   retained: "The settings for retention keep it.",
-  unprocessed: "Retention waits until the queues and groups have processed its records.",
+  unprocessed: "Retention waits until queues, groups or a program have processed its records.",
   "held back for a follower": "A follower that is behind still needs its entries.",
   "pinned by a transfer": "A snapshot that is being sent needs it.",
   "waits for compaction": "It is compacted next.",

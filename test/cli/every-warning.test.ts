@@ -26,7 +26,7 @@ const EVENTS: Decisions = {
     segment.compressed segment.uploaded segment.rebuilt snapshot.taken period.started
     compaction.started compaction.finished entry.repaired entry.discarded scrub.passed
     snapshot.sent snapshot.received snapshot.installed snapshot.mended
-    replica.unfit replica.fit leader.unfit`,
+    replica.unfit replica.fit leader.unfit state.saved`,
   "leader: balsa_raft_has_leader": "election.lost leader.steppedDown",
   "members: balsa_node_waiting": "cluster.waiting",
   "members: balsa_peer_reachable": "node.stopped node.halted node.unreached peer.refused",
@@ -95,6 +95,8 @@ const WARNINGS: Decisions = {
   "needs nobody": "notice",
   // This warning shows as the problem `accessFile` or `certificateFiles`.
   accessFile: "what",
+  // The other lasting warnings about a state show as `statePaused` or `stateDiverged`.
+  stateUnsaved: "aboutState",
   // A stranger at the peer port needs no operator, but a member that is refused there does.
   "members: balsa_peer_reachable": "message",
   "certificates: balsa_certificate_expiry_seconds": "file",

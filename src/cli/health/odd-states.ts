@@ -30,7 +30,7 @@ export function withOddStates(
   // The odd node may be down. The reports must stay then, because its snapshot is in the log.
   if (compared.length === majority.length) return nodes;
   const names = joinNames(majority.map(({ nodeId }) => nodeId).toSorted());
-  const stateDiverged = `the state of its program differs at offset ${offset}, where ${names} agree`;
+  const stateDiverged = `the state of its program differs at offset ${offset}; ${names} agree`;
   return nodes.map((node) => {
     const own = compared.find(({ nodeId }) => nodeId === node.nodeId);
     if (own === undefined) return node;

@@ -95,4 +95,11 @@ describe("the report of a triggered snapshot", () => {
   it("claims nothing for an older leader", () => {
     expect(triggeredText({ index: 5, offset: 3, cleanup: null })).toContain("does not report");
   });
+
+  it("says if a leader inside a program has not saved the state", () => {
+    const deleted = { deletedSegments: 0, deletedBytes: 0, compactedBytes: 0, freedBytes: 0 };
+    const kept = { keptSegments: 1, keptBytes: 9, reason: "embedded state", explanation: "" };
+    const cleanup = { nodeId: "n1", snapshot: "taken", ...deleted, ...kept };
+    expect(triggeredText({ index: 5, offset: 3, cleanup })).toContain("did NOT save");
+  });
 });

@@ -52,7 +52,7 @@ export class AppendAdmission {
 
   /**
    * Calls `write` when there is room.
-   * @throws LogError BACKPRESSURE if it was not called
+   * @throws LogError BACKPRESSURE or TIMEOUT if it was not called
    */
   hold<T>(timeoutMs: number, write: () => Promise<T>): Promise<T> {
     const { calls, clock } = this.#context;
@@ -98,7 +98,14 @@ export class AppendAdmission {
   }
 
   #refusal(timeoutMs: number): LogError {
-    const { calls, node } = this.#context;
+    const { calls, log, node, progress } = this.#context;
+    if (progress.hasReached(log.highWatermark) || !node.defaultLog.healthy)
+      return new LogError(
+        "TIMEOUT",
+        `the record is not written, because the earlier appends of ${node.nodeId} are still ` +
+          "waiting for a leader of the default log",
+        { hint: "a majority of the nodes must be up; run `balsa check`" },
+      );
     const busy = calls.whyBusy === undefined ? "" : `, and ${calls.whyBusy}`;
     return new LogError(
       "BACKPRESSURE",

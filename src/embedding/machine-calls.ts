@@ -81,7 +81,8 @@ export class MachineCalls<Result> {
     return this.#call("snapshot()", SNAPSHOT, async () => {
       const iterator = iteratorOf(await this.#timed("snapshot()", () => this.#machine.snapshot()));
       // The first chunk may be the live state, which changes while it is written.
-      const pulled = [this.#pull(iterator).then((chunk) => chunk?.slice())];
+      const copy = (chunk?: Uint8Array) => this.#timed("snapshot()", () => chunk?.slice());
+      const pulled = [this.#pull(iterator).then(copy)];
       await Promise.allSettled(pulled);
       return {
         next: () => pulled.pop() ?? this.#pull(iterator),

@@ -37,7 +37,7 @@ function mistakeIn(machine: Record<string, unknown>, name: string): string | und
   }
   if (name === "restore" && machine["restoreChunks"] !== undefined) return undefined;
   const similar = namesOf(machine).find(
-    (other) => editDistance(other.toLowerCase(), name.toLowerCase()) <= 1,
+    (other) => other !== name && editDistance(other.toLowerCase(), name.toLowerCase()) <= 1,
   );
   if (similar !== undefined) return `has "${similar}", which is ignored. Did you mean "${name}"?`;
   if (!REQUIRED.includes(name)) return undefined;

@@ -26,6 +26,7 @@ import {
 } from "./state-machine.ts";
 import { StateProgress } from "./state-progress.ts";
 import { StateSaver } from "./state-saver.ts";
+import { withTimeLimit } from "./time-limit.ts";
 
 const SNAPSHOT_TIMEOUT_MS = 600_000;
 /** How long `close` waits for a running method, which may itself be waiting for `close`. */
@@ -175,12 +176,10 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   }
 
   #limited<T>(work: Promise<T>, timeoutMs: number, what: string): Promise<T> {
-    const ending = new AbortController();
-    const cancel = this.#context.scheduler.after(timeoutMs, () => {
+    return withTimeLimit(this.#context.scheduler, timeoutMs, work, () => {
       const why = this.#applier.whyBehind;
       const late = `${what} after ${timeoutMs} ms`;
-      ending.abort(new LogError("TIMEOUT", why === undefined ? late : `${late}: ${why}`));
+      return why === undefined ? late : `${late}: ${why}`;
     });
-    return within(ending.signal, work).finally(cancel);
   }
 }

@@ -2,6 +2,7 @@ import type { LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";
+import type { StatePiece } from "../wire/records/state-pieces.ts";
 import type { LeaderTerms } from "./leader-terms.ts";
 import { MachineError } from "./machine-calls.ts";
 import type { StateAppends } from "./state-appends.ts";
@@ -10,7 +11,7 @@ import { StateDigests } from "./state-digests.ts";
 import { placeOf, StatePositions } from "./state-positions.ts";
 import { StateRestorer } from "./state-restorer.ts";
 import type { StateSaver } from "./state-saver.ts";
-import { type Piece, pieceIn, StateSnapshotReader } from "./state-snapshots.ts";
+import { pieceIn, StateSnapshotReader } from "./state-snapshots.ts";
 import { OutdatedMachine, versionNeededBy } from "./state-versions.ts";
 
 /** The parts that act when the state has advanced. */
@@ -185,7 +186,7 @@ export class StateApplier<Result> {
     return this.#positions.checkFirstApply();
   }
 
-  async #takePiece(record: LogRecord, piece: Piece): Promise<void> {
+  async #takePiece(record: LogRecord, { id, piece, pieces }: StatePiece): Promise<void> {
     const { calls, node } = this.#context;
     const { saver } = this.#parts;
     const snapshot = this.#snapshots.read(record);
@@ -194,10 +195,11 @@ export class StateApplier<Result> {
       this.#digests.compare(snapshot);
     }
     // An earlier release writes the count into every piece, and has its snapshot by the first one.
-    if (piece.number > 0 || piece.count > 0 || record.offset < this.#storedTo) return;
+    if (piece > 0 || pieces > 0 || record.offset < this.#storedTo) return;
     this.#announce();
+    saver.noteFirstPiece(id);
     const text = await this.#digests.compute(record.offset);
-    await saver.freeze(piece.id, {
+    await saver.freeze(id, {
       covered: record.offset,
       needs: this.#needs,
       place: this.#place,

@@ -72,8 +72,8 @@ export class StateRestorer {
         throw new LogError("OFFSET_TRIMMED", "the snapshot was deleted while it was restored");
       for (const record of batch.records) {
         next = record.offset + 1;
-        const piece = pieceIn(record);
-        if (piece?.id !== id || piece.number !== number || record.offset > last.offset) continue;
+        const found = pieceIn(record);
+        if (found?.id !== id || found.piece !== number || record.offset > last.offset) continue;
         number++;
         stopping.throwIfAborted();
         if (record.value !== null) yield record.value;

@@ -3,16 +3,24 @@ import { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Cancel, randomHex } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import { within } from "../common/scope.ts";
+import { sleep, within } from "../common/scope.ts";
 import type { LeaderTerms } from "./leader-terms.ts";
 import { MachineCalls, MachineError, type SnapshotChunks } from "./machine-calls.ts";
 import { PieceWriter } from "./piece-writer.ts";
 import type { ObservedSnapshot, StateContext } from "./state-context.ts";
 import type { SavedState } from "./state-machine.ts";
 import type { SnapshotFacts, StateSnapshot } from "./state-snapshots.ts";
+import { withTimeLimit } from "./time-limit.ts";
 
-/** The pause after a snapshot could not be written. It doubles with each failure. */
-const SAVE_AGAIN_MS = { first: 2000, longest: 60_000 };
+/**
+ * The pause after a snapshot could not be written. It keeps doubling, because each failure leaves
+ * its pieces in the log.
+ */
+const SAVE_AGAIN_MS = { first: 2000, longest: 86_400_000 };
+/** A snapshot fails if its iterator has given no chunk between two checks this far apart. */
+const STALL_MS = 60_000;
+/** An iterator's `return` queues behind its `next`, so it never ends if that hangs. */
+const RELEASE_MS = 5000;
 
 /** One attempt to save the state, or only to trim the log. */
 interface Attempt {
@@ -59,6 +67,7 @@ export class StateSaver {
     this.#bytesSinceSnapshot = 0;
     this.#due = undefined;
     this.#pauseMs = SAVE_AGAIN_MS.first;
+    this.#endPause();
     embedded.savedTo = covered;
     embedded.savedBytes = bytes;
     embedded.saveFailure = undefined;
@@ -96,10 +105,15 @@ export class StateSaver {
     } else if (offset > log.start) this.#begin(false);
   }
 
+  /** Keeps this node from handing over for the lag that its own snapshot causes. */
+  noteFirstPiece(id: string): void {
+    if (this.#isWriting(id)) this.#context.embedded.isSaving = true;
+  }
+
   /** Takes the snapshot, if the state is at the first piece of the one that this node writes. */
   async freeze(id: string, facts: SnapshotFacts): Promise<void> {
     const attempt = this.#attempt;
-    if (attempt?.id !== id || attempt.ending.signal.aborted) return;
+    if (attempt === undefined || !this.#isWriting(id)) return;
     attempt.chunks = this.#context.calls.snapshot();
     attempt.frozen.resolve({ facts, chunks: await attempt.chunks });
   }
@@ -109,6 +123,10 @@ export class StateSaver {
     this.#endPause();
     this.#attempt?.ending.abort(reason);
     return this.#ended;
+  }
+
+  #isWriting(id: string): boolean {
+    return this.#attempt?.id === id && !this.#attempt.ending.signal.aborted;
   }
 
   #begin(saves: boolean): void {
@@ -149,28 +167,58 @@ export class StateSaver {
     await writer.begin();
     const { chunks, facts } = await within(signal, frozen.promise);
     const observed: Uint8Array[] = [];
+    await this.#forEachChunk(chunks, signal, (chunk) => {
+      if (observer?.saved !== undefined) observed.push(chunk.slice());
+      return writer.write(chunk);
+    });
+    observer?.saved?.(this.#observed(facts, observed));
+    const lastOffset = await writer.end(facts);
+    // The snapshot is complete, so any leader can trim the log.
+    this.#context.embedded.isSaving = false;
+    return lastOffset;
+  }
+
+  async #forEachChunk(
+    chunks: SnapshotChunks,
+    signal: AbortSignal,
+    write: (chunk: Uint8Array) => Promise<void>,
+  ): Promise<void> {
+    const { scheduler } = this.#context;
     const slice = new TimeSlice(this.#context);
-    const copyChunks = async () => {
+    let awaited: Promise<Uint8Array | undefined> | undefined;
+    const copy = async () => {
       while (!signal.aborted) {
-        const chunk = await chunks.next();
+        awaited = chunks.next();
+        const chunk = await awaited;
+        awaited = undefined;
         if (chunk === undefined) return;
-        if (observer?.saved !== undefined) observed.push(chunk.slice());
-        await writer.write(chunk);
+        await write(chunk);
         if (slice.isOver) await slice.next();
       }
     };
-    await within(signal, copyChunks());
-    observer?.saved?.(this.#observed(facts, observed));
-    return writer.end(facts);
+    // One timer watches all chunks, because there may be millions. It ends with the attempt.
+    const watch = async () => {
+      for (;;) {
+        const before = awaited;
+        await sleep(scheduler, STALL_MS, signal);
+        if (before !== undefined && before === awaited)
+          throw new Error(`the next one has not come for ${STALL_MS / 1000} s`);
+      }
+    };
+    await Promise.race([copy(), watch()]);
   }
 
   async #release({ chunks, ending }: Attempt): Promise<void> {
+    const { embedded, scheduler, warn } = this.#context;
     ending.abort();
+    embedded.isSaving = false;
+    if (chunks === undefined) return;
     try {
-      await (await chunks)?.close();
+      const closed = (await chunks).close();
+      await withTimeLimit(scheduler, RELEASE_MS, closed, () => "their iterator does not end");
     } catch (thrown) {
       // A MachineError is from `snapshot()` itself, and has already stopped the node.
-      if (!(thrown instanceof MachineError)) this.#context.warn(chunksFailed(thrown).message);
+      if (!(thrown instanceof MachineError)) warn(chunksFailed(thrown).message);
     }
   }
 

@@ -1,27 +1,13 @@
 import type { LogRecord } from "../client/record.ts";
 import { decodeRecordBatch, type RecordHeader } from "../wire/records/record-batch.ts";
+import { parseStatePiece, STATE_HEADER, type StatePiece } from "../wire/records/state-pieces.ts";
 import { NEEDS_HEADER, versionNeededBy } from "./state-versions.ts";
 
-/**
- * Marks the records that are parts of a snapshot: `<covered offset> <id> <piece>/<pieces>`. Only
- * the last piece needs the true offset and count. This grammar must never change, because earlier
- * releases would pass such pieces to `apply`.
- */
-const SNAPSHOT_HEADER = "balsa.state";
-const PIECE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;
 /** In the last piece: `<state version> <node> <digest>`. */
 const DIGEST_HEADER = "balsa.state.digest";
 const DIGEST = /^(\d+) (\S+) (.*)$/;
 /** In the last piece: the place of the saved state, as state-positions.ts writes it. */
 const PLACE_HEADER = "balsa.state.place";
-
-export interface Piece {
-  readonly covered: number;
-  readonly id: string;
-  readonly number: number;
-  /** The number of pieces, or 0 if the writer did not know it yet. */
-  readonly count: number;
-}
 
 /** What the last piece says about its snapshot. */
 export interface SnapshotFacts {
@@ -49,10 +35,8 @@ export interface StateSnapshot extends SnapshotFacts {
 }
 
 /** Returns which piece of a snapshot the record is, or undefined for an ordinary record. */
-export function pieceIn({ headers }: LogRecord): Piece | undefined {
-  const [, covered, id, number, count] = PIECE.exec(headers.get(SNAPSHOT_HEADER) ?? "") ?? [];
-  if (id === undefined) return undefined;
-  return { covered: Number(covered), id, number: Number(number), count: Number(count) };
+export function pieceIn({ headers }: LogRecord): StatePiece | undefined {
+  return parseStatePiece(headers.get(STATE_HEADER) ?? "");
 }
 
 /**
@@ -65,15 +49,15 @@ export class StateSnapshotReader {
 
   /** Returns the snapshot that the record completes, if any. */
   read(record: LogRecord): StateSnapshot | undefined {
-    const piece = pieceIn(record);
-    if (piece === undefined) return undefined;
-    const { count, covered, id, number } = piece;
-    if (number === 0) this.#begun = { id, firstOffset: record.offset, pieces: 0, bytes: 0 };
+    const found = pieceIn(record);
+    if (found === undefined) return undefined;
+    const { covered, id, piece, pieces } = found;
+    if (piece === 0) this.#begun = { id, firstOffset: record.offset, pieces: 0, bytes: 0 };
     const begun = this.#begun;
-    if (begun?.id !== id || number !== begun.pieces) return undefined;
+    if (begun?.id !== id || piece !== begun.pieces) return undefined;
     begun.pieces++;
     begun.bytes += record.value?.length ?? 0;
-    if (begun.pieces !== count || covered > record.offset) return undefined;
+    if (begun.pieces !== pieces || covered > record.offset) return undefined;
     return {
       id,
       covered,
@@ -98,17 +82,17 @@ function digestIn({ headers }: LogRecord): SavedDigest | undefined {
  */
 export function isStateSnapshotPiece(batch: Uint8Array): boolean {
   const [first] = decodeRecordBatch(batch);
-  return first?.headers.some(({ name }) => name === SNAPSHOT_HEADER) === true;
+  return first?.headers.some(({ name }) => name === STATE_HEADER) === true;
 }
 
 /** Returns the headers of a piece that is not the last one. */
 export function pieceHeaders(covered: number, id: string, piece: number): RecordHeader[] {
-  return [header(SNAPSHOT_HEADER, `${covered} ${id} ${piece}/0`)];
+  return [header(STATE_HEADER, `${covered} ${id} ${piece}/0`)];
 }
 
 export function lastPieceHeaders(facts: SnapshotFacts, id: string, piece: number): RecordHeader[] {
   const { covered, digest, needs, place } = facts;
-  const headers = [header(SNAPSHOT_HEADER, `${covered} ${id} ${piece}/${piece + 1}`)];
+  const headers = [header(STATE_HEADER, `${covered} ${id} ${piece}/${piece + 1}`)];
   if (needs > 0) headers.push(header(NEEDS_HEADER, String(needs)));
   if (place !== undefined) headers.push(header(PLACE_HEADER, place));
   if (digest !== undefined)

@@ -132,50 +132,6 @@ describe("A replicated state machine", () => {
     expect(restored).toBeGreaterThan(0);
   });
 
-  it("does not treat a snapshot as complete if another one interrupts it", async () => {
-    const cluster = await journals(6);
-    const [one, two] = ["1".repeat(16), "2".repeat(16)];
-    for (const value of ["a", "b", "c"]) await cluster.append({ value });
-    // Two leaders that take the leadership from each other write the pieces in this order.
-    for (const [place, value] of [
-      [`3 ${one} 0/2`, '["from'],
-      [`3 ${two} 0/2`, '["x","y"'],
-      [`3 ${one} 1/2`, ' the first"]'],
-      [`3 ${two} 1/2`, ',"z"]'],
-    ] as const)
-      await cluster.append({ value, headers: { "balsa.state": place } });
-    await cluster.append({ value: "d" });
-    await cluster.sleep(1000);
-    const leader = await cluster.leader();
-    const lost = cluster.nodes.find((node) => node !== leader) as string;
-    cluster.kill(lost);
-    cluster.wipe(lost);
-    await cluster.restart(lost);
-    await cluster.node(lost).readable();
-    expect(cluster.node(lost).stateMachine.values).toEqual(["x", "y", "z", "d"]);
-  });
-
-  it("does not use a snapshot that needs trimmed records", async () => {
-    const cluster = await journals(7);
-    for (const value of ["a", "b", "c"]) await cluster.append({ value });
-    // The second one was made by a node that had applied less than was in the log.
-    for (const [covered, value] of [
-      [1, '["a"]'],
-      [3, '["a","b","c"]'],
-    ] as const) {
-      const place = `${covered} ${String(covered).repeat(16)} 0/1`;
-      await cluster.append({ value, headers: { "balsa.state": place } });
-    }
-    const leader = await cluster.leader();
-    const lost = cluster.nodes.find((node) => node !== leader) as string;
-    cluster.kill(lost);
-    cluster.wipe(lost);
-    await cluster.sleep(1000);
-    await cluster.restart(lost);
-    await cluster.node(lost).readable();
-    expect(cluster.node(lost).stateMachine).toEqual({ values: ["a", "b", "c"], restored: 1 });
-  });
-
   it("is not readable on a node that is cut off; its calls end with the node", async () => {
     const cluster = await journals(2);
     await cluster.node("n1").append({ value: "a" });

@@ -1,0 +1,63 @@
+import { describe, expect, it, vi } from "vitest";
+import { usageWarnings } from "../../src/client/client-warnings.ts";
+import { MachineCalls } from "../../src/embedding/machine-calls.ts";
+import { checkMachine } from "../../src/embedding/machine-check.ts";
+
+const METHODS = { apply: () => 0, snapshot: () => Buffer.from("a"), restore: () => undefined };
+const SNAPSHOT = { covered: 7, bytes: 1 };
+
+function callsOf(changes: object, nowMs = () => 0, warn = (_: string): unknown => undefined) {
+  return new MachineCalls({ ...METHODS, ...changes }, { nowMs, wallMs: nowMs }, warn);
+}
+
+describe("A state machine in plain JavaScript", () => {
+  it.each([
+    [{ restore: undefined }, "has no method restore()"],
+    [{ snapshot: undefined, snapShot: () => 0 }, 'Did you mean "snapshot"?'],
+    [{ storedPositon: () => "" }, 'Did you mean "storedPosition"?'],
+    [{ stateDigest: "a" }, "Make it a method"],
+  ])("is warned of %o at the start", (changes, text) => {
+    using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
+    checkMachine({ ...METHODS, ...changes });
+    expect(report.mock.calls.map((call) => call[2]())).toEqual([expect.stringContaining(text)]);
+  });
+
+  it("is refused if it is a class, or its version is no number", () => {
+    expect(() => checkMachine(Map)).toThrow("give an object");
+    expect(() => checkMachine({ ...METHODS, stateVersion: "2" })).toThrow("a whole number");
+  });
+
+  it("learns what its methods must return", async () => {
+    const calls = callsOf({ snapshot: () => ["a"], stateDigest: () => 1, storedPosition: () => 1 });
+    await expect((await calls.snapshot()).next()).rejects.toThrow("yield a Uint8Array");
+    await expect(calls.digest()).rejects.toThrow("return a string");
+    await expect(calls.storedPosition()).rejects.toThrow("the string that apply() got");
+  });
+
+  it("cannot end a restore early, or hide that its chunks have failed", async () => {
+    const early = callsOf({ restoreChunks: () => undefined });
+    await expect(early.restore(SNAPSHOT, [Buffer.from("a")], undefined)).rejects.toThrow(
+      "after 0 of 1 bytes",
+    );
+    const gone = new Error("gone");
+    const pieces = { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(gone) }) };
+    const hiding = callsOf({
+      restoreChunks: (chunks: AsyncGenerator) => chunks.next().catch(() => 0),
+    });
+    await expect(hiding.restore(SNAPSHOT, pieces, undefined)).rejects.toBe(gone);
+  });
+
+  it("is warned once if snapshot() blocks the thread", async () => {
+    let nowMs = 0;
+    const warnings: string[] = [];
+    const snapshot = () => Buffer.from(String((nowMs += 300)));
+    const calls = callsOf(
+      { snapshot },
+      () => nowMs,
+      (text) => warnings.push(text),
+    );
+    await calls.snapshot();
+    await calls.snapshot();
+    expect(warnings).toEqual([expect.stringMatching(/for 300 ms.*Return small chunks/)]);
+  });
+});

@@ -1,0 +1,122 @@
+import { describe, expect, it } from "vitest";
+import { deferred } from "../../src/common/promises.ts";
+import { journal, stateCluster } from "../support/state-cluster.ts";
+
+const LONG = "x".repeat(3000);
+
+describe("A snapshot in chunks", () => {
+  it("is exact although apply continues, and the machine reuses its buffer", async () => {
+    const { cluster, logOf, run, start } = await stateCluster();
+    const gate = deferred<void>();
+    let isFrozen = false;
+    const state = await start(
+      journal({
+        async *snapshot() {
+          const frozen = Buffer.from(JSON.stringify(this.values));
+          const chunk = Buffer.alloc(700);
+          isFrozen = true;
+          for (let at = 0; at < frozen.length; at += chunk.length) {
+            yield chunk.subarray(0, frozen.copy(chunk, 0, at));
+            await gate.promise;
+          }
+        },
+      }),
+    );
+    await run(state.append({ value: LONG }));
+    const saved = state.snapshot();
+    await cluster.until("the view is frozen", () => isFrozen);
+    expect(await run(state.append({ value: "b" }))).toBe(2);
+    gate.resolve();
+    expect(await run(saved)).toEqual({ offset: 1, bytes: 3004 });
+    expect(logOf().status().logStartOffset).toBe(1);
+    const next = journal();
+    await run((await start(next)).readable());
+    expect(next).toMatchObject({ values: [LONG, "b"], restored: 1, position: undefined });
+  });
+
+  it.each([
+    ["throws", () => Promise.reject(new Error("no file")), "no file"],
+    ["hangs", () => deferred<void>().promise, "has not come for 60 s"],
+  ])("is reported if its iterator %s, until one succeeds", async (_, fault, why) => {
+    const { cluster, failures, logOf, reports, run, start, warnings } = await stateCluster();
+    const faults = [fault];
+    const state = await start(
+      journal({
+        async *snapshot() {
+          yield Buffer.from("[]");
+          await faults.pop()?.();
+        },
+      }),
+    );
+    const failed = state.snapshot().catch((thrown: Error) => thrown.message);
+    await cluster.until("it is logged", () => warnings.length > 0, 130_000);
+    expect(await failed).toContain(why);
+    await reports(why);
+    await run(state.snapshot());
+    expect([logOf().problems(), failures]).toEqual([[], []]);
+  });
+
+  it.each(["NOT_LEADER", "CLOSED"])("is released when it ends with %s", async (code) => {
+    const { cluster, follower, logOf, run, sleep, start, warnings } = await stateCluster(2);
+    let views = 0;
+    const state = await start(
+      journal({
+        async *snapshot() {
+          views++;
+          try {
+            for (;;) yield await sleep(50).then(() => Buffer.from("x"));
+          } finally {
+            views--;
+          }
+        },
+      }),
+    );
+    const failed = state.snapshot().catch((thrown: unknown) => thrown);
+    await cluster.until("the view is frozen", () => views === 1);
+    if (code === "CLOSED") await run(state.close());
+    else {
+      await run(logOf().replica().transfer.request(follower));
+      await cluster.until("the view is released", () => views === 0);
+    }
+    expect(await failed).toMatchObject({ code });
+    expect([views, warnings]).toEqual([0, []]);
+  });
+});
+
+describe("snapshot() on a follower", () => {
+  it("says so if the leader has saved nothing", async () => {
+    const { follower, run, start } = await stateCluster(2);
+    const state = await start(journal(), follower);
+    await run(state.append({ value: "a" }));
+    await expect(run(state.snapshot())).rejects.toThrow("has saved no state");
+  });
+});
+
+describe("Digests", () => {
+  it("name a node that differs, but only between equal versions", async () => {
+    const { follower, reports, run, start, warnings } = await stateCluster(2);
+    const first = await start(journal({ stateDigest: () => "a", stateVersion: 2 }));
+    const other = await start(journal({ stateDigest: () => "b" }), follower);
+    await run(first.snapshot().then(() => other.readable()));
+    expect(warnings).toEqual([]);
+    const second = await start(journal({ stateDigest: () => "a" }));
+    await run(second.snapshot());
+    await reports("stateDiverged", follower);
+    expect(warnings).toEqual([expect.stringContaining(`the state of ${follower} differs`)]);
+  });
+
+  it("show after a restore that the snapshot has omitted something", async () => {
+    const { run, start, warnings } = await stateCluster();
+    const forgetful = () =>
+      journal({
+        snapshot: () => Buffer.from("[]"),
+        stateDigest() {
+          return this.values.join();
+        },
+      });
+    const state = await start(forgetful());
+    await run(state.append({ value: LONG }).then(() => state.snapshot()));
+    await run((await start(forgetful())).readable());
+    expect(warnings).toEqual([expect.stringContaining("It was just restored")]);
+  });
+});

@@ -59,9 +59,10 @@ describe("a node inside a program", () => {
     const producer = new kafkajs.Kafka({ brokers: [kafka], logLevel: 0 }).producer();
     await producer.connect();
     const sent = producer.send({ topic: "default", messages: [piece] });
-    await expect(sent.finally(() => producer.disconnect())).rejects.toMatchObject({
+    await expect(sent).rejects.toMatchObject({
       type: "INVALID_REQUEST",
     });
+    await producer.disconnect();
 
     const copy = await client.logs.create("copy");
     await copy.producer().append(piece);

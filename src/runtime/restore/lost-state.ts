@@ -1,3 +1,4 @@
+import { timeText } from "../../common/event-text.ts";
 import type { Frame } from "../../common/frame.ts";
 import { logOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf, readStoredLog } from "../../storage/backup/check-backup.ts";
@@ -30,7 +31,7 @@ export async function lostStateOf(
   const later =
     lastPiece === undefined
       ? "a later point"
-      : `--to ${lastPiece.offset + 1} (@${new Date(lastPiece.timestamp).toISOString()}) or later`;
+      : `--to ${lastPiece.offset + 1} (${timeText(lastPiece.timestamp)}) or later`;
   return { what, fix: `choose ${later}, or an older --backup`, isCertain: hasPieces };
 }
 

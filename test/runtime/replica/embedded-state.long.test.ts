@@ -25,7 +25,7 @@ async function embedded() {
     term: () => leader.defaultLog.status().raft?.currentTerm ?? 0,
     kinds: () => leader.defaultLog.problems().map(({ kind }) => kind),
     /** Appends a record each second, and keeps each state `lagOf` records behind. */
-    async load(seconds: number, lagOf: (isLeader: boolean) => number) {
+    load: async (seconds: number, lagOf: (isLeader: boolean) => number) => {
       for (let second = 0; second < seconds; second++) {
         const { offset } = await cluster.append("k", "v");
         const leading = await cluster.leader();

@@ -236,7 +236,7 @@ export class StateApplier<Result> {
 }
 
 /** Copies a record's bytes, because the state machine may keep and change them. */
-function withOwnBytes(record: LogRecord): LogRecord {
+export function withOwnBytes(record: LogRecord): LogRecord {
   const { key, value } = record;
   const ownKey = key instanceof Uint8Array ? Buffer.from(key) : key;
   return { ...record, key: ownKey, value: value && Buffer.from(value) };

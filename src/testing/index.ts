@@ -5,7 +5,14 @@ export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
 export type { FailpointAction, MomentName } from "../common/moments.ts";
 export type { Failpoint, FailpointOptions, Reached } from "./failpoints.ts";
-export type { StateMachine, StateNode } from "../embedding/state-machine.ts";
+export { NotAppliedError } from "../embedding/not-applied-error.ts";
+export type {
+  Leadership,
+  Saved,
+  SavedState,
+  StateMachine,
+  StateNode,
+} from "../embedding/state-machine.ts";
 export type { NodeAddresses, RealCluster, RealDiskFault } from "./real/cluster.ts";
 export type { RealFault } from "./real/random-faults.ts";
 export { type RealClusterOptions, startCluster } from "./real/start-cluster.ts";

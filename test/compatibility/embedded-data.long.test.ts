@@ -1,3 +1,4 @@
+import { buffer } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
@@ -8,6 +9,7 @@ import { PreviousRelease } from "../support/previous-release.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const RELEASE = "50c5a4a1";
+const PADDING_BYTES = (1 << 20) - 3;
 const CALL = { timeoutMs: LONG_RETRY.maxElapsedMs };
 
 /** Keeps all words in their order, so a record that is lost or applied twice shows. */
@@ -29,8 +31,27 @@ class Words implements present.StateMachine<number> {
 
   restore(snapshot: Uint8Array): void {
     this.wasRestored = true;
-    this.words = Buffer.from(snapshot).toString().split(",");
+    this.words = Buffer.from(snapshot).toString().trim().split(",");
   }
+}
+
+/** The same state with the newer methods. Spaces make its snapshot three pieces long. */
+function streaming(state: Words): present.StateMachine<number, present.Saved> {
+  return {
+    apply: (record) => state.apply(record),
+    snapshot: () => [Buffer.alloc(PADDING_BYTES, " "), state.snapshot()],
+    restore: () => expect.unreachable("restoreChunks is called in its place"),
+    restoreChunks: async (chunks) => state.restore(await buffer(chunks)),
+    stateDigest: () => state.words.join(),
+  };
+}
+
+function padded(state: Words): present.StateMachine<number> {
+  return {
+    apply: (record) => state.apply(record),
+    snapshot: () => Buffer.concat([Buffer.alloc(PADDING_BYTES, " "), state.snapshot()]),
+    restore: (bytes) => state.restore(bytes),
+  };
 }
 
 describe(`an embedded state of release ${RELEASE}`, () => {
@@ -82,5 +103,53 @@ describe(`an embedded state of release ${RELEASE}`, () => {
     await restart("n1", present);
     await closeAll();
     await verifyData(cluster);
+  });
+
+  it("exchanges snapshots of several pieces with a streaming machine, both ways", async () => {
+    const old = await new PreviousRelease(RELEASE).embedding();
+    const cluster = await ProcessCluster.create({ segmentBytes: "1MiB" });
+    const nodes = new Map<string, present.EmbeddedNode<number>>();
+    const closeAll = () => Promise.all([...nodes.values()].map((node) => node.close()));
+    onTestFinished(() => closeAll().then(() => cluster.remove()));
+    const at = (nodeId: string) => nodes.get(nodeId) as present.EmbeddedNode<number>;
+    const start = async (nodeId: string, release: typeof present) => {
+      await nodes.get(nodeId)?.close();
+      const state = new Words();
+      const stateMachine = release === old ? padded(state) : streaming(state);
+      const options = { config: cluster.node(nodeId).configPath, snapshotEveryBytes: 1 << 20 };
+      nodes.set(nodeId, await release.createNode({ ...options, stateMachine }));
+      return state;
+    };
+    for (const nodeId of cluster.nodeIds) await start(nodeId, old);
+    await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
+    const words: string[] = [];
+    const append = async (nodeId: string, bytes = 0) => {
+      const word = `word${words.length}`;
+      expect(await at(nodeId).append({ value: word.padEnd(bytes) }, CALL)).toBe(words.push(word));
+    };
+    const restores = async (nodeId: string, release: typeof present) => {
+      const state = await start(nodeId, release);
+      await at(nodeId).readable(CALL);
+      expect(state).toEqual({ words, wasRestored: true });
+    };
+
+    await eventually("a snapshot of the release", async () => {
+      await append("n1", 400_000);
+      return (await client.offsets()).logStartOffset > 0;
+    });
+    await restores("n2", present);
+
+    await eventually("a snapshot of the new node", async () => {
+      await client.admin.transferLeadership("n2");
+      await append("n2");
+      const { highWatermark } = await client.offsets();
+      return (await at("n2").snapshot()).offset >= highWatermark;
+    });
+    // The result shows that an old follower has passed no piece to `apply`.
+    await append("n1");
+    await restores("n3", old);
+
+    await client.admin.transferLeadership("n3");
+    await expect(at("n2").snapshot()).rejects.toThrow(/sav/);
   });
 });

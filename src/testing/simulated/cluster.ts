@@ -21,6 +21,7 @@ import {
   guardMissingAwait,
 } from "../failpoints.ts";
 import {
+  type AnyStateMachine,
   STATE_CALL_OPTIONS,
   type StateCallOptions,
   type StateMachine,
@@ -60,7 +61,7 @@ export interface AppendAck {
   readonly term: number;
 }
 
-export interface TestClusterOptions<Machine extends StateMachine = StateMachine>
+export interface TestClusterOptions<Machine extends AnyStateMachine = StateMachine>
   extends StateMachineOptions<Machine> {
   /** The seed of all randomness. The same seed and the same calls always produce the same run. */
   readonly seed: number;
@@ -116,7 +117,7 @@ const SIZES = {
  * A simulated cluster. Time passes only while the test awaits a call of this object, or of a client
  * from `connect`. Between such calls, the cluster and its programs do not run.
  */
-export class TestCluster<Machine extends StateMachine = StateMachine> implements Cluster {
+export class TestCluster<Machine extends AnyStateMachine = StateMachine> implements Cluster {
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #recorder: TestRecorder;
@@ -407,6 +408,7 @@ export class TestCluster<Machine extends StateMachine = StateMachine> implements
   async restart(node: string): Promise<void> {
     const host = this.#nodes.host(node);
     const isNewCluster = this.#empty.size === this.nodes.length;
+    if (isNewCluster) this.#machines.checks?.forgetLog();
     this.#nodes.start(host);
     // This method also does the first start of each node, before there is a client. That start is
     // left out of the test's timeline.

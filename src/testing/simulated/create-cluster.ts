@@ -2,7 +2,7 @@ import { usageWarnings } from "../../client/client-warnings.ts";
 import type { Names } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
-import type { StateMachine } from "../../embedding/state-machine.ts";
+import type { AnyStateMachine, StateMachine } from "../../embedding/state-machine.ts";
 import { checkDuration, checkSize } from "../arguments.ts";
 import {
   type CrashCoverage,
@@ -25,7 +25,7 @@ const CLUSTER_OPTIONS: Names<TestClusterOptions> = {
  * has a leader.
  * @throws LogError INVALID_ARGUMENT
  */
-export async function createTestCluster<Machine extends StateMachine>(
+export async function createTestCluster<Machine extends AnyStateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
@@ -36,7 +36,7 @@ export async function createTestCluster<Machine extends StateMachine>(
 /**
  * The options of `exploreCrashes`, including those for the cluster that it creates for each run.
  */
-export interface ExploreOptions<Machine extends StateMachine = StateMachine>
+export interface ExploreOptions<Machine extends AnyStateMachine = StateMachine>
   extends CrashOptions,
     Omit<TestClusterOptions<Machine>, "seed"> {}
 
@@ -46,7 +46,7 @@ export interface ExploreOptions<Machine extends StateMachine = StateMachine>
  * the start and end of each client call in the test's programs. A crashed process is restarted.
  * Rejects at the first failure, with an error that says how to repeat that run.
  */
-export function exploreCrashes<Machine extends StateMachine>(
+export function exploreCrashes<Machine extends AnyStateMachine>(
   options: ExploreOptions<Machine>,
   test: (cluster: TestCluster<Machine>) => unknown,
 ): Promise<CrashCoverage> {
@@ -58,7 +58,7 @@ export function exploreCrashes<Machine extends StateMachine>(
   });
 }
 
-async function startTestCluster<Machine extends StateMachine>(
+async function startTestCluster<Machine extends AnyStateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
   crashesAt?: CrashesAt,

@@ -40,6 +40,7 @@ export class StateApplier<Result> {
   /** The highest `stateVersion` that any record so far has needed. */
   #needs = 0;
   #checksFirstApply: boolean;
+  #willAnnounce = false;
 
   constructor(context: StateContext<Result>, parts: Dependents<Result>) {
     this.#context = context;
@@ -148,7 +149,10 @@ export class StateApplier<Result> {
       }
       if (stopping.aborted) return;
       const pending = this.#take(record);
-      if (pending !== undefined) await pending;
+      if (pending !== undefined) {
+        this.#announceSoon();
+        await pending;
+      }
       embedded.appliedTo = this.#next = record.offset + 1;
     }
     this.#announce();
@@ -196,7 +200,6 @@ export class StateApplier<Result> {
     }
     // An earlier release writes the count into every piece, and has its snapshot by the first one.
     if (piece > 0 || pieces > 0 || record.offset < this.#storedTo) return;
-    this.#announce();
     saver.noteFirstPiece(id);
     const text = await this.#digests.compute(record.offset);
     await saver.freeze(id, {
@@ -214,6 +217,17 @@ export class StateApplier<Result> {
     progress.advance(this.#next);
     this.#parts.appends.advance(this.#next);
     this.#parts.terms.wake();
+  }
+
+  /** Keeps a slow method from delaying the callers of earlier records. Fast ones share one call. */
+  #announceSoon(): void {
+    if (this.#willAnnounce) return;
+    const { progress, scheduler } = this.#context;
+    this.#willAnnounce = true;
+    scheduler.defer(() => {
+      this.#willAnnounce = false;
+      if (this.#phase === "applying" && progress.refusal === undefined) this.#announce();
+    });
   }
 
   /** @throws OutdatedMachine */

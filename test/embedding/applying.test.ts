@@ -17,6 +17,15 @@ describe("A slow apply", () => {
     expect(await run(append())).toBe(written);
   });
 
+  it("does not delay the answer for the record before it", async () => {
+    const { run, sleep, start } = await stateCluster();
+    const never = deferred<number>().promise;
+    const state = await start(journal({ apply: ({ offset }) => (offset < 2 ? offset : never) }));
+    await run(state.readable());
+    const [, before] = ["a", "b", "c"].map((value) => state.append({ value }));
+    expect(await run(Promise.race([before, sleep(1000)]))).toBe(1);
+  });
+
   it("is named if it awaits an append, and later appends are not written", async () => {
     const { logOf, reports, run, start } = await stateCluster();
     const state: StateNode<number> = await start(

@@ -187,7 +187,7 @@ describe("a log that was changed by a node without the program", () => {
     expect((await run(node, found.fix.replaceAll(/`|balsa /g, ""))).code).toBe(0);
     expect(await stateCheck(node)).toMatchObject({ level: "ok" });
     const { cleanup } = await client.admin.triggerSnapshot();
-    expect(cleanup).toMatchObject({ reason: "embedded state", freedBytes: 0 });
+    expect(cleanup).toMatchObject({ reason: "deleted" });
   });
 });
 

@@ -1,4 +1,5 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { journal, stateCluster } from "../support/state-cluster.ts";
 
@@ -39,6 +40,22 @@ describe("A restore", () => {
     const machine = journal();
     await run((await start(machine)).readable());
     expect(machine).toMatchObject({ values: ["x", "y", "z", "d"], restored: 1 });
+  });
+
+  it("tells an append that its result is lost", async () => {
+    const { cluster, follower, logOf, run, start } = await stateCluster(2);
+    const leading = await start(journal());
+    const state = await start(journal(), follower);
+    await run(state.readable());
+    const { reader } = logOf(follower).replica();
+    const read = vi
+      .spyOn(reader, "readPinned")
+      .mockRejectedValue(new LogError("OFFSET_TRIMMED", "gone"));
+    const failed = state.append({ value: "a" }).catch((thrown: unknown) => thrown);
+    await run(leading.snapshot());
+    await cluster.until("it searches", () => read.mock.calls.some(([from]) => from > 0));
+    read.mockRestore();
+    expect(await run(failed)).toMatchObject({ reason: "resultLost", offset: 0 });
   });
 
   it("finishes although newer snapshots trim the log, and is unreadable meanwhile", async () => {

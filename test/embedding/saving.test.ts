@@ -1,4 +1,5 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { LogError } from "../../src/common/errors.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { journal, stateCluster } from "../support/state-cluster.ts";
 
@@ -32,6 +33,21 @@ describe("A snapshot in chunks", () => {
     const next = journal();
     await run((await start(next)).readable());
     expect(next).toMatchObject({ values: [LONG, "b"], restored: 1, position: undefined });
+  });
+
+  it("is complete although a busy leader refuses one piece, and accepts the next", async () => {
+    const { logOf, run, start } = await stateCluster();
+    const state = await start(journal());
+    await run(state.append({ value: LONG }));
+    const { proposals } = logOf().replica();
+    const append = proposals.append.bind(proposals);
+    vi.spyOn(proposals, "append")
+      .mockImplementationOnce(append)
+      .mockImplementationOnce((_, settle) => settle(new LogError("BACKPRESSURE", "busy")));
+    await run(state.snapshot());
+    const next = journal();
+    await run((await start(next)).readable());
+    expect(next).toMatchObject({ values: [LONG], restored: 1 });
   });
 
   it.each([

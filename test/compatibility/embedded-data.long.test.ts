@@ -150,6 +150,6 @@ describe(`an embedded state of release ${RELEASE}`, () => {
     await restores("n3", old);
 
     await client.admin.transferLeadership("n3");
-    await expect(at("n2").snapshot()).rejects.toThrow(/sav/);
+    await expect(at("n2").snapshot()).rejects.toThrow("has saved no state");
   });
 });

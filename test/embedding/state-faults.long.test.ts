@@ -206,9 +206,10 @@ class Run {
     maxPauseMs: number,
     call: (node: TestNode<Streaming>, round: number) => Promise<unknown>,
   ): Promise<void> {
-    for (let round = 0; this.#isBreaking; round++) {
+    let round = 0;
+    while (this.#isBreaking) {
       try {
-        await call(this.#cluster.node(this.#anyNode()), round);
+        await call(this.#cluster.node(this.#anyNode()), round++);
       } catch (thrown) {
         if (!(thrown instanceof LogError)) throw thrown;
         // A trim may hide the outcome of an append, but the state must never be lost.

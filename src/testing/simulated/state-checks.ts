@@ -101,7 +101,7 @@ export class StateChecks {
     });
   }
 
-  /** Runs one trial after the other, as a program, so that a slow one does not keep time running. */
+  /** Runs the trials in order, as a program, so that a slow one does not keep time running. */
   #try(what: string, version: number, run: (trial: StateTrial) => Promise<void>): void {
     const process = (this.#process ??= new ClientProcess(
       this.#simulation,

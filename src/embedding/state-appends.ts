@@ -84,13 +84,14 @@ export class StateAppends<Result> {
     expect: ConditionOptions["expect"],
     timeoutMs: number,
   ): Promise<Result> {
-    const { clock, producer, progress, stopping } = this.#context;
+    const { clock, log, producer, progress, stopping } = this.#context;
     const endMs = clock.nowMs() + timeoutMs;
     const append = { from: this.#next };
     let offset: number | undefined;
     this.#pending.add(append);
     this.#unacknowledged++;
     try {
+      log.setAwaitsCommit(true);
       ({ offset } = await producer.append(record, { expect, timeoutMs, signal: stopping }));
       this.#unacknowledged--;
       this.#acknowledgedTo = Math.max(this.#acknowledgedTo, offset + 1);
@@ -104,6 +105,7 @@ export class StateAppends<Result> {
         throw new NotAppliedError("notAppliedYet", offset, LogError.from(thrown));
     } finally {
       this.#pending.delete(append);
+      if (this.#pending.size === 0) log.setAwaitsCommit(false);
       this.#admission.release();
     }
     const result = this.#results.get(offset) as Result;

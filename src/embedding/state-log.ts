@@ -73,7 +73,13 @@ export class StateLog {
   /** Resolves when the record at `offset` is committed. Rejects if `interrupt` is called first. */
   waitFor(offset: number): Promise<void> {
     this.#stopping.throwIfAborted();
-    return this.#log.replica().reader.waitBeyond(Offset(offset), { signal: this.#waiting.signal });
+    const options = { isPatient: true, signal: this.#waiting.signal };
+    return this.#log.replica().reader.waitBeyond(Offset(offset), options);
+  }
+
+  /** Says whether the program waits for a record of its own, so that no commit may be late. */
+  setAwaitsCommit(awaits: boolean): void {
+    this.#log.recoveredReplica?.reader.setAwaitsCommit(awaits);
   }
 
   interrupt(): void {

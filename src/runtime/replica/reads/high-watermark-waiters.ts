@@ -1,10 +1,11 @@
 import { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Scheduler } from "../../../common/ports.ts";
-import type { CallOptions, ReadOptions } from "./read-api.ts";
+import type { ReadOptions, WaitOptions } from "./read-api.ts";
 
 interface Waiter {
   readonly beyond: Offset;
+  readonly isPatient: boolean;
   resolve(): void;
   reject(error: LogError): void;
 }
@@ -19,8 +20,9 @@ export class HighWatermarkWaiters {
     this.#highWatermark = highWatermark;
   }
 
-  get isEmpty(): boolean {
-    return this.#waiters.size === 0;
+  get areAllPatient(): boolean {
+    for (const { isPatient } of this.#waiters) if (!isPatient) return false;
+    return true;
   }
 
   /** Whether a wait for this high watermark would succeed at once. */
@@ -28,10 +30,10 @@ export class HighWatermarkWaiters {
     return !this.#closed && this.#highWatermark >= highWatermark;
   }
 
-  wait(beyond: Offset, options: CallOptions = {}): Promise<void> {
+  wait(beyond: Offset, options: WaitOptions = {}): Promise<void> {
     if (this.#closed) return Promise.reject(closing());
     if (this.#highWatermark > beyond) return Promise.resolve();
-    const { signal } = options;
+    const { isPatient = false, signal } = options;
     if (signal?.aborted === true) return Promise.reject(LogError.from(signal.reason));
     return new Promise((resolve, reject) => {
       const onAbort = () => waiter.reject(LogError.from(signal?.reason));
@@ -41,6 +43,7 @@ export class HighWatermarkWaiters {
       };
       const waiter: Waiter = {
         beyond,
+        isPatient,
         resolve: () => {
           end();
           resolve();

@@ -8,7 +8,6 @@ import { MAX_SKEW_MS } from "../log-time.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, awaitHighWatermark } from "./high-watermark-waiters.ts";
 import type {
-  CallOptions,
   Consistency,
   ExplainedLookup,
   LogOffsets,
@@ -16,6 +15,7 @@ import type {
   ReadAnswer,
   ReadOptions,
   StoredEntry,
+  WaitOptions,
 } from "./read-api.ts";
 import { ReadGate } from "./read-gate.ts";
 import { RecordSource, type SourcedRun } from "./record-source.ts";
@@ -40,6 +40,7 @@ export class LogReader {
   #readable = false;
   /** The last report to the core: whether a reader has waited for or since the last commit. */
   #readersWait = false;
+  #awaitsCommit = false;
 
   constructor(context: ReplicaContext) {
     const { core, scheduler, state } = context;
@@ -60,7 +61,7 @@ export class LogReader {
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
     // A reader that is woken now will most likely wait again.
-    if (this.#waiters.isEmpty) this.#reportReaders(false);
+    if (this.#waiters.areAllPatient && !this.#awaitsCommit) this.#reportReaders(false);
     const { highWatermark, logStartOffset } = this.#context.state;
     this.#waiters.advance(highWatermark);
     if (logStartOffset === this.#trimmedTo) return;
@@ -213,12 +214,17 @@ export class LogReader {
   }
 
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
-  waitBeyond(offset: Offset, options: CallOptions = {}): Promise<void> {
+  waitBeyond(offset: Offset, options: WaitOptions = {}): Promise<void> {
     if (offset >= this.#context.state.highWatermark) {
       if (this.gate.refusal !== undefined) return Promise.reject(this.gate.refusal);
-      this.#reportReaders(true);
+      if (options.isPatient !== true) this.#reportReaders(true);
     }
     return this.#waiters.wait(offset, options);
+  }
+
+  setAwaitsCommit(awaits: boolean): void {
+    this.#awaitsCommit = awaits;
+    if (awaits) this.#reportReaders(true);
   }
 
   /**

@@ -48,7 +48,9 @@ export interface ReadApi {
    */
   entry(index: LogIndex): Promise<StoredEntry>;
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
-  waitBeyond(offset: Offset, options?: CallOptions): Promise<void>;
+  waitBeyond(offset: Offset, options?: WaitOptions): Promise<void>;
+  /** While this is set, a follower asks to hear of commits at once, as for a waiting reader. */
+  setAwaitsCommit(awaits: boolean): void;
   /**
    * Calls `listener` whenever this node has applied a trim, which deletes the log's oldest records.
    * Returns a function that removes the listener.
@@ -178,4 +180,9 @@ export interface NewestRecord {
   readonly offset: Offset;
   /** True if the record deletes the key. */
   readonly isTombstone: boolean;
+}
+
+export interface WaitOptions extends CallOptions {
+  /** If true, the leader need not send a follower a message of its own for each commit. */
+  readonly isPatient?: boolean;
 }

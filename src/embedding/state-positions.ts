@@ -96,7 +96,8 @@ export class StatePositions {
   #foreign(why: string): MachineError {
     return new MachineError(
       `the stored state of ${this.#context.node.nodeId} does not belong to its default log: ` +
-        `${why}. Remove the state's files and start again; the node then rebuilds it from the log`,
+        `${why}. Check the data directory. If it is the right one, move the state's files away ` +
+        "and start again; the node then has only what this log holds",
     );
   }
 }

@@ -21,6 +21,8 @@ const SAVE_AGAIN_MS = { first: 2000, longest: 86_400_000 };
 const STALL_MS = 60_000;
 /** An iterator's `return` queues behind its `next`, so it never ends if that hangs. */
 const RELEASE_MS = 5000;
+/** After the last piece, the leader may lag this much longer. Then another one can trim the log. */
+const CATCH_UP_MS = 10_000;
 
 /** One attempt to save the state, or only to trim the log. */
 interface Attempt {
@@ -162,7 +164,7 @@ export class StateSaver {
 
   /** Appends a snapshot, and returns the offset of its last piece. */
   async #write({ ending: { signal }, frozen, id }: Attempt): Promise<number> {
-    const { observer } = this.#context;
+    const { embedded, observer, scheduler } = this.#context;
     const writer = new PieceWriter(this.#context, id, signal);
     await writer.begin();
     const { chunks, facts } = await within(signal, frozen.promise);
@@ -173,8 +175,10 @@ export class StateSaver {
     });
     observer?.saved?.(this.#observed(facts, observed));
     const lastOffset = await writer.end(facts);
-    // The snapshot is complete, so any leader can trim the log.
-    this.#context.embedded.isSaving = false;
+    void sleep(scheduler, CATCH_UP_MS, signal).then(
+      () => (embedded.isSaving = false),
+      () => undefined,
+    );
     return lastOffset;
   }
 

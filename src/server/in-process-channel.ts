@@ -57,8 +57,7 @@ export function inProcessChannel(port: Channel, own: OwnNode): Channel {
     ...port,
     duplex(name, listener, mayHaveEffect) {
       if (name !== "AppendStream") return port.duplex(name, listener, mayHaveEffect);
-      const stream = new SwitchingStream(port, own, listener as ClientListener<Response>);
-      return stream as ClientStream<RequestOf<typeof name>>;
+      return new SwitchingStream(port, own, listener as ClientListener<Response>);
     },
   };
 }

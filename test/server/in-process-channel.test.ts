@@ -9,14 +9,18 @@ import {
 } from "../../src/wire/call-network.ts";
 import { turns } from "../support/until.ts";
 
+type Listener = ClientListener<ResponseOf<"AppendStream">>;
+
 const ANSWER = { opened: null, acks: null, failures: [] };
 
 /** Begins an append stream in the process of n1. The test plays the port and the node. */
 function begin() {
-  const atPort = { write: vi.fn(() => true), end: vi.fn(), cancel: vi.fn() };
-  const duplex = vi.fn(
-    (_name: string, _listener: ClientListener<ResponseOf<"AppendStream">>) => atPort,
-  );
+  const atPort = {
+    write: vi.fn<() => boolean>(() => true),
+    end: vi.fn<() => void>(),
+    cancel: vi.fn<() => void>(),
+  };
+  const duplex = vi.fn<(name: string, listener: Listener) => object>(() => atPort);
   const taken: (number | "end")[] = [];
   const serve = vi.fn<OwnNode["serve"]>((call) =>
     call.listen({
@@ -25,7 +29,11 @@ function begin() {
       drain: () => undefined,
     }),
   );
-  const client = { message: vi.fn(), drain: vi.fn(), end: vi.fn() };
+  const client = {
+    message: vi.fn<() => void>(),
+    drain: vi.fn<() => void>(),
+    end: vi.fn<() => void>(),
+  };
   const own: OwnNode = { nodeId: "n1", admit: (request) => request, serve };
   const stream = inProcessChannel({ duplex } as unknown as Channel, own).duplex(
     "AppendStream",
@@ -102,7 +110,7 @@ describe("An append stream in the process of a node", () => {
 
   it("drops unread appends and closes both calls when it is cancelled", async () => {
     const { append, atPort, openBy, stream, taken } = begin();
-    const closed = vi.fn();
+    const closed = vi.fn<() => void>();
     openBy("n1")!.onClose(closed);
     append(0);
     stream.cancel();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Backlog } from "../../src/client/producer/backlog.ts";
-import { type Place, ReadWindow } from "../../src/client/reading/read-window.ts";
+import { type ReadSlot, ReadWindow } from "../../src/client/reading/read-window.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { turns } from "../support/until.ts";
 import { ManualScheduler } from "../transport/manual-scheduler.ts";
@@ -87,7 +87,7 @@ describe("Backlog", () => {
 describe("ReadWindow", () => {
   async function windowWith(reads: number) {
     const window = new ReadWindow(new ManualScheduler());
-    const places: Place[] = [];
+    const places: ReadSlot[] = [];
     const enter = async (count: number, signal?: AbortSignal): Promise<void> => {
       const limit = { timeoutMs: LIMIT_MS, hasSignal: false };
       for (let i = 0; i < count; i++)

@@ -330,7 +330,7 @@ export const BACKUP_BUGS: readonly Mutant[] = [
   },
   {
     source: SOURCE,
-    name: "restore-trusts-backup-clock",
+    name: "restore-ignores-cluster-time",
     title: "a restore to a time during a backup trusts the clock that made the backup",
     breaks: "Missing records are not named.",
     edits: [

@@ -96,6 +96,9 @@ class Members {
     const checker = this.#checker;
     if (type.isUnionType()) return type.getTypes().map((one) => ({ step: "", type: one }));
     if (type.isStringLiteralType()) return [{ step: `"${type.value}"`, type: undefined }];
+    // A fixed type may become a parameter whose constraint still allows that type.
+    if (type.isTypeParameter())
+      return [{ step: "", type: checker.getConstraintOfTypeParameter(type) }];
     if (!type.isObjectType() && !type.isIntersectionType()) return [];
     const symbol = type.getSymbol();
     // In a promise, a list or an iterable, only the content is a type of Balsa.

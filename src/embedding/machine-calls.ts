@@ -20,7 +20,6 @@ export interface SnapshotChunks {
 const BLOCKING_MS = 100;
 /** A longer digest is hashed, because it must fit into a header and a message. */
 const MAX_DIGEST_LENGTH = 64;
-const SNAPSHOT = "make a snapshot";
 const BYTES_HINT = "a Uint8Array, for a text Buffer.from(text)";
 const REMEDIES = {
   "snapshot()": "Return small chunks of a frozen view of the state, for example from a generator.",
@@ -78,7 +77,7 @@ export class MachineCalls<Result> {
    * An error of the iterator ends only this snapshot, so the returned `next` throws it.
    */
   snapshot(): Promise<SnapshotChunks> {
-    return this.#call("snapshot()", SNAPSHOT, async () => {
+    return this.#call("snapshot()", "make a snapshot", async () => {
       const iterator = iteratorOf(await this.#timed("snapshot()", () => this.#machine.snapshot()));
       // The first chunk may be the live state, which changes while it is written.
       const copy = (chunk?: Uint8Array) => this.#timed("snapshot()", () => chunk?.slice());
@@ -163,7 +162,7 @@ export class MachineCalls<Result> {
     if (step.done === true) return undefined;
     const chunk = step.value;
     if (!ArrayBuffer.isView(chunk))
-      throw failure(SNAPSHOT, `a chunk is ${kindOf(chunk)}: yield ${BYTES_HINT}`);
+      throw new Error(`a chunk is ${kindOf(chunk)}: yield ${BYTES_HINT}`);
     return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength);
   }
 

@@ -156,8 +156,7 @@ export class StateSaver {
     } catch (thrown) {
       const error = thrown instanceof LogError ? thrown : chunksFailed(thrown);
       request?.reject(error);
-      if (thrown instanceof MachineError) this.#context.fail(thrown);
-      else if (!signal.aborted) this.#pauseAfter(error);
+      if (!signal.aborted) this.#pauseAfter(error);
     }
     await this.#release(attempt);
   }

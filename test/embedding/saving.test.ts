@@ -52,6 +52,7 @@ describe("A snapshot in chunks", () => {
 
   it.each([
     ["throws", () => Promise.reject(new Error("no file")), "no file"],
+    ["yields a text", () => Promise.resolve("text"), "yield a Uint8Array"],
     ["hangs", () => deferred<void>().promise, "has not come for 60 s"],
   ])("is reported if its iterator %s, until one succeeds", async (_, fault, why) => {
     const { cluster, failures, logOf, reports, run, start, warnings } = await stateCluster();
@@ -60,7 +61,7 @@ describe("A snapshot in chunks", () => {
       journal({
         async *snapshot() {
           yield Buffer.from("[]");
-          await faults.pop()?.();
+          for (const next of faults.splice(0)) yield (await next()) as never;
         },
       }),
     );

@@ -132,6 +132,12 @@ describe(`an embedded state of release ${RELEASE}`, () => {
       await at(nodeId).readable(CALL);
       expect(state).toEqual({ words, wasRestored: true });
     };
+    /** Returns the text of a failure, because an election may disturb either call. */
+    const saveOn = (leader: string) =>
+      client.admin
+        .transferLeadership(leader)
+        .then(() => at("n2").snapshot())
+        .then(() => "saved", String);
 
     await eventually("a snapshot of the release", async () => {
       await append("n1", 400_000);
@@ -139,17 +145,16 @@ describe(`an embedded state of release ${RELEASE}`, () => {
     });
     await restores("n2", present);
 
-    await eventually("a snapshot of the new node", async () => {
-      await client.admin.transferLeadership("n2");
-      await append("n2");
-      const { highWatermark } = await client.offsets();
-      return (await at("n2").snapshot()).offset >= highWatermark;
-    });
+    await append("n2");
+    const { highWatermark } = await client.offsets();
+    await eventually("a snapshot of the new node", async () => (await saveOn("n2")) === "saved");
+    expect((await client.offsets()).logStartOffset).toBeGreaterThanOrEqual(highWatermark);
     // The result shows that an old follower has passed no piece to `apply`.
     await append("n1");
     await restores("n3", old);
 
-    await client.admin.transferLeadership("n3");
-    await expect(at("n2").snapshot()).rejects.toThrow("has saved no state");
+    await eventually("the error that an old leader saves nothing", async () =>
+      (await saveOn("n3")).includes("has saved no state"),
+    );
   });
 });

@@ -251,8 +251,13 @@ describe("A cluster of streaming machines and machines on disk, under faults,", 
     ]);
     const nodes = cluster.nodes.map((name) => cluster.node(name));
     for (const node of nodes) await node.readable();
-    for (const node of nodes)
+    for (const node of nodes) {
+      // The first append may still go to a dead leader, and a trim may then hide its outcome.
+      await node.append({ value: `first ${node.nodeId}` }).catch(({ code, outcome }: LogError) => {
+        expect([code, outcome]).toEqual(["OFFSET_TRIMMED", "unknown"]);
+      });
       run.results.set(node.nodeId, await node.append({ value: node.nodeId }));
+    }
     for (const node of nodes) await node.readable();
     const { values } = cluster.node("n1").stateMachine;
     for (const { stateMachine } of nodes) expect(stateMachine.values).toEqual(values);

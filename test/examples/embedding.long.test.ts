@@ -1,43 +1,15 @@
-import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { once } from "node:events";
-import { createInterface } from "node:readline";
+import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect } from "../../src/index.ts";
+import { Dialogue } from "../support/dialogue.ts";
 import { eventually } from "../support/until.ts";
 
 const run = promisify(execFile);
 const PROGRAMS = "dist/examples/embedding";
 const cwd = fileURLToPath(new URL("../..", import.meta.url));
-
-/** A process that answers each line with a line. */
-class Dialogue {
-  readonly process: ChildProcess;
-  readonly #answers: AsyncIterator<string>;
-
-  constructor(...args: readonly string[]) {
-    const child = spawn(process.execPath, args, { cwd, stdio: ["pipe", "pipe", "inherit"] });
-    this.process = child;
-    this.#answers = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  }
-
-  async ask(line: string): Promise<string | undefined> {
-    this.process.stdin?.write(`${line}\n`);
-    const { value } = (await this.#answers.next()) as { readonly value: string | undefined };
-    return value;
-  }
-
-  async end(signal?: NodeJS.Signals): Promise<void> {
-    const { exitCode, signalCode } = this.process;
-    if (exitCode !== null || signalCode !== null) return;
-    const exit = once(this.process, "exit");
-    if (signal === undefined) this.process.stdin?.end();
-    else this.process.kill(signal);
-    await exit;
-  }
-}
 
 /** The examples are compiled against the built package and run as processes, as a reader would. */
 describe("The examples of nodes inside a program", () => {
@@ -62,7 +34,7 @@ describe("The examples of nodes inside a program", () => {
   it("keep balances on three nodes, also when the leader is killed", async () => {
     const cluster = await ProcessCluster.create();
     const start = (id: string) =>
-      new Dialogue(`${PROGRAMS}/8-state-machine.js`, cluster.node(id).configPath);
+      new Dialogue([`${PROGRAMS}/8-state-machine.js`, cluster.node(id).configPath]);
     const nodes = new Map(cluster.nodes.map(({ nodeId }) => [nodeId, start(nodeId)]));
     try {
       let balance = 0;
@@ -82,6 +54,44 @@ describe("The examples of nodes inside a program", () => {
       expect([...nodes.values()].map(({ process: { exitCode } }) => exitCode)).toEqual([0, 0, 0]);
     } finally {
       await Promise.all([...nodes.values()].map((node) => node.end("SIGKILL")));
+      await cluster.remove();
+    }
+  });
+
+  it("run jobs when they are due, and on another node after the leader is killed", async () => {
+    const cluster = await ProcessCluster.create();
+    const nodes = cluster.nodes.map(
+      ({ configPath }) => new Dialogue([`${PROGRAMS}/13-scheduler.js`, configPath], / runs /),
+    );
+    const runsOf = (job: string) =>
+      nodes.flatMap((node) => node.remarks.filter((line) => line.endsWith(job)).map(() => node));
+    const isDone = (job: string, node?: Dialogue) =>
+      eventually(
+        `${job} is done`,
+        async () => (await node?.ask(job)) === "done" && runsOf(job).length > 0,
+      );
+    try {
+      expect(await nodes[0]?.ask("tomorrow 86400")).toBe("added");
+      expect(await nodes[1]?.ask("tomorrow 0")).toBe("refused");
+      expect(await nodes[2]?.ask("first 0")).toBe("added");
+      await isDone("first", nodes[0]);
+      const firstRuns = runsOf("first");
+      const [leader] = firstRuns;
+      const others = nodes.filter((node) => node !== leader);
+      await leader?.end("SIGKILL");
+      expect(await others[0]?.ask("second 0")).toBe("added");
+      await isDone("second", others[1]);
+      expect(await others[1]?.ask("tomorrow")).toBe("waiting");
+      expect(runsOf("first")).toHaveLength(firstRuns.length);
+
+      // Only an election can repeat a job.
+      await using client = await connect({ endpoints: cluster.endpoints });
+      const { term } = await client.producer().append({ value: "no command" });
+      expect(firstRuns.length + runsOf("second").length).toBeLessThanOrEqual(term);
+      await Promise.all(others.map((node) => node.end()));
+      expect(others.map(({ process: { exitCode } }) => exitCode)).toEqual([0, 0]);
+    } finally {
+      await Promise.all(nodes.map((node) => node.end("SIGKILL")));
       await cluster.remove();
     }
   });

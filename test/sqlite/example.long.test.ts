@@ -1,0 +1,66 @@
+// This file is outside test/examples, because `.ci/run` gives that folder Node 20.
+import { spawnSync } from "node:child_process";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
+import { connect } from "../../src/index.ts";
+import { Dialogue } from "../support/dialogue.ts";
+
+const PROGRAM = join(import.meta.dirname, "../../docs/examples/12-sqlite.mjs");
+const hasSqlite =
+  spawnSync(process.execPath, ["-e", "require('node:sqlite').backup.name"]).status === 0;
+
+describe("The example of a SQLite database", () => {
+  // In CI, a Node without SQLite fails the real test, so that the test cannot drop out unnoticed.
+  // oxlint-disable-next-line vitest/no-conditional-tests -- Each version of Node gets one test.
+  if (!hasSqlite && process.env["CI"] !== "true") {
+    it("says that it needs a newer Node", () => {
+      console.warn(
+        "This Node cannot replicate SQLite: run `.ci/with-node 24 npx vitest run test/sqlite`",
+      );
+      const { stderr } = spawnSync(process.execPath, [PROGRAM], { encoding: "utf8" });
+      expect(stderr).toContain(`this program needs Node 24, not ${process.version}`);
+    });
+    return;
+  }
+
+  it("applies no record twice after a kill, and restores an old or lost database", async () => {
+    const cluster = await ProcessCluster.create();
+    const folderOf = (id: string) => `${cluster.node(id).configPath}.notes`;
+    const start = (id: string) =>
+      new Dialogue([PROGRAM, cluster.node(id).configPath, folderOf(id)]);
+    const n1 = start("n1");
+    let n2 = start("n2");
+    let n3 = start("n3");
+    const bodies = (node: Dialogue) => node.ask("select body from notes order by title");
+    try {
+      // If this record were applied again, it would change the note that is added next.
+      expect(await n1.ask("edit milk applied twice")).toBe("changed 0");
+      expect(await n2.ask("add milk two bottles")).toBe("changed 1");
+      expect(await n3.ask("add milk again")).toMatch(/^refused: UNIQUE/);
+      expect(await n3.ask("drink milk")).toBe("refused: unknown command");
+      await n3.end("SIGKILL");
+      n3 = start("n3");
+      expect(await bodies(n3)).toBe('[{"body":"two bottles"}]');
+
+      await n3.end("SIGKILL");
+      expect(await n1.ask("add tea green")).toBe("changed 1");
+      await using client = await connect({ endpoints: cluster.endpoints });
+      await client.admin.triggerSnapshot();
+      expect((await client.offsets()).logStartOffset).toBeGreaterThan(4);
+      expect(await n1.ask("remove milk")).toBe("changed 1");
+      n3 = start("n3");
+      await n2.end("SIGKILL");
+      await rm(folderOf("n2"), { recursive: true });
+      n2 = start("n2");
+      const nodes = [n1, n2, n3];
+      for (const node of nodes) expect(await bodies(node)).toBe('[{"body":"green"}]');
+      await Promise.all(nodes.map((node) => node.end()));
+      expect(nodes.map(({ process: { exitCode } }) => exitCode)).toEqual([0, 0, 0]);
+    } finally {
+      await Promise.all([n1, n2, n3].map((node) => node.end("SIGKILL")));
+      await cluster.remove();
+    }
+  });
+});

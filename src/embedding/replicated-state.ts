@@ -4,6 +4,7 @@ import type { AppendInput } from "../client/record.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep, within } from "../common/scope.ts";
+import { STILL_SAVING } from "../runtime/replica/embedded-state.ts";
 import { LeaderTerms } from "./leader-terms.ts";
 import { MachineCalls } from "./machine-calls.ts";
 import { checkMachine } from "./machine-check.ts";
@@ -29,6 +30,7 @@ import { StateSaver } from "./state-saver.ts";
 import { withTimeLimit } from "./time-limit.ts";
 
 const SNAPSHOT_TIMEOUT_MS = 600_000;
+const TRIM_POLL_MS = 500;
 /** How long `close` waits for a running method, which may itself be waiting for `close`. */
 const CLOSE_TIMEOUT_MS = 5000;
 
@@ -144,13 +146,19 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   }
 
   async #saveOnLeader(timeoutMs: number): Promise<SavedState> {
-    const { stopping, triggerSnapshot } = this.#context;
+    const { clock, node, scheduler, stopping, triggerSnapshot } = this.#context;
+    const endMs = clock.nowMs() + timeoutMs;
     const end = await this.#committedEnd(timeoutMs);
     if (end === Number.POSITIVE_INFINITY)
       throw new LogError("TIMEOUT", "the state is not saved: the default log has no leader");
     if (this.#terms.current !== undefined || triggerSnapshot === undefined)
       return this.#saver.request();
-    await triggerSnapshot({ timeoutMs, signal: stopping });
+    const { cleanup } = await triggerSnapshot({ timeoutMs, signal: stopping });
+    const logStart = (): number => node.defaultLog.status().logStartOffset;
+    // The leader answers early if its state is large.
+    if (cleanup?.reason === STILL_SAVING.reason)
+      while (logStart() < end && clock.nowMs() <= endMs)
+        await sleep(scheduler, TRIM_POLL_MS, stopping);
     await this.readable({ timeoutMs });
     const { newest } = this.#saver;
     if (newest.offset >= end) return { ...newest };

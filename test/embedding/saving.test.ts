@@ -101,6 +101,24 @@ describe("A snapshot in chunks", () => {
 });
 
 describe("snapshot() on a follower", () => {
+  it("waits for a leader that has answered while it was still saving", async () => {
+    const { follower, logOf, run, sleep, start } = await stateCluster(2);
+    await start(
+      journal({
+        async *snapshot() {
+          yield Buffer.from(JSON.stringify(this.values));
+          await sleep(3000);
+        },
+      }),
+    );
+    const state = await start(journal(), follower);
+    await run(state.append({ value: "a" }));
+    expect(await run(state.snapshot())).toEqual({ offset: 1, bytes: 5 });
+    expect(logOf().status().logStartOffset).toBe(1);
+    const { cleanup } = await run(logOf().replica().maintenance.snapshotAndClean(1000));
+    expect(cleanup.reason).toBe("saving state");
+  });
+
   it("says so if the leader has saved nothing", async () => {
     const { follower, run, start } = await stateCluster(2);
     const state = await start(journal(), follower);

@@ -88,7 +88,7 @@ export async function stateCluster(nodes = 1, seed = 1) {
       embedded: Object.assign(embedded.get(nodeId) as EmbeddedState, { whyPaused: undefined }),
       machine,
       producer: { append: write },
-      triggerSnapshot: () => nodeOf(leader).defaultLog.replica().maintenance.triggerSnapshot(),
+      triggerSnapshot: () => nodeOf(leader).defaultLog.replica().maintenance.snapshotAndClean(1000),
       clock: simulation.time.clock(() => 0),
       scheduler: schedulerOf(nodeId),
       random: simulation.fork(),

@@ -60,6 +60,14 @@ export interface DigestComparison {
   readonly isRestored: boolean;
 }
 
+/** Why a requested snapshot has freed nothing yet. */
+export const STILL_SAVING = {
+  reason: "saving state",
+  explanation:
+    "the leader is still saving the program's state, and trims the log afterwards; " +
+    "`balsa check` shows if that fails",
+} as const;
+
 const KEEPS_ALL = {
   cleanupPolicy: "delete",
   retentionBytes: undefined,

@@ -251,8 +251,10 @@ export class Fitness implements FitnessApi {
   /** Returns the follower that should lead instead of this node, and why. */
   #successor({ fitter, unfitness, role }: RaftStatus): { to: NodeId; reason: string } | undefined {
     if (fitter !== undefined) return { to: fitter, reason: unfitnessText(unfitness) };
-    const { budgets, members, random } = this.#context;
+    const { budgets, embedded, members, random } = this.#context;
     if (role !== "leader" || !budgets.processor.isShort) return undefined;
+    // Saving a state needs the processor, and the next leader would have to begin again.
+    if (embedded?.isSaving === true) return undefined;
     const relievers = budgets.peerDelays.relievers(members.voters);
     const to = relievers[randomInteger(random, 0, relievers.length - 1)];
     return to === undefined ? undefined : { to, reason: "is short of processor time" };

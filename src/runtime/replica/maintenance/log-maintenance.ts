@@ -7,7 +7,13 @@ import { bytesText } from "../../config/quantity.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import type { RestoredState } from "../checkpoints/checkpoints.ts";
 import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
-import { snapshotRefusal, trimRefusal, withoutDeletion } from "../embedded-state.ts";
+import {
+  type SavedState,
+  snapshotRefusal,
+  STILL_SAVING,
+  trimRefusal,
+  withoutDeletion,
+} from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
 import { ConsumerMonitor } from "../holds/consumer-monitor.ts";
 import type { VisibilityCheck } from "../holds/consumers.ts";
@@ -322,7 +328,7 @@ export class LogMaintenance implements MaintenanceApi {
     const gone = atCall.segments.filter(({ firstIndex }) => firstIndex <= log.start.last.index);
     const before = { ...atCall, segments: [...gone, ...sealed] };
     // The state is saved after the roll, so that its trim frees all the sealed segments.
-    const saved = embedded?.save && { state: await embedded.save() };
+    const saved = embedded?.save && (await this.#savedWithin(waitMs, embedded.save()));
     for (;;) {
       const cleanup = cleanupOf(index, before, {
         ...this.#retentionInput(),
@@ -330,7 +336,15 @@ export class LogMaintenance implements MaintenanceApi {
         isEmbedded: embedded !== undefined,
         isPurged: (state.purge?.index ?? 0) >= index,
       });
-      const report: SnapshotReport = { index, offset, snapshot, cleanup, ...saved };
+      if (saved === "late")
+        return { index, offset, snapshot, cleanup: { ...cleanup, ...STILL_SAVING } };
+      const report: SnapshotReport = {
+        index,
+        offset,
+        snapshot,
+        cleanup,
+        ...(saved && { state: saved }),
+      };
       const isDeleting = cleanup.deletedSegments > 0 && this.#cleaner.isDeleting;
       const hasEnded = cleanup.reason !== "in progress" && !isDeleting;
       if (hasEnded || clock.nowMs() >= untilMs) return report;
@@ -338,6 +352,15 @@ export class LogMaintenance implements MaintenanceApi {
       // The snapshot is committed, so the call has succeeded even if the node stops or steps down.
       if (this.#stopped || !this.#proposals.open) return report;
     }
+  }
+
+  /** A large state takes longer than a caller waits. A caller without a limit gives 0. */
+  #savedWithin(waitMs: number, saving: Promise<SavedState>): Promise<SavedState | "late"> {
+    if (waitMs === 0) return saving;
+    return new Promise((resolve, reject) => {
+      const cancel = this.#context.scheduler.after(waitMs, () => resolve("late"));
+      void saving.then(resolve, reject).finally(cancel);
+    });
   }
 
   retentionStatus(

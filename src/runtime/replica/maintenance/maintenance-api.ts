@@ -65,6 +65,7 @@ export interface CleanupReason {
     | "retained"
     | "remote storage"
     | "embedded state"
+    | "saving state"
     | "dirty ratio"
     | "follower"
     | "delayed"

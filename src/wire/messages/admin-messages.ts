@@ -117,7 +117,7 @@ export interface TriggerSnapshotResponse {
    */
   readonly cleanup: WireSnapshotCleanup | null;
   /** Set if the leader runs inside a program, and has saved that program's state for this call. */
-  readonly state?: WireSavedState | undefined;
+  readonly state?: WireSavedState | null | undefined;
 }
 
 /** The state of a program, saved as records in the log. */

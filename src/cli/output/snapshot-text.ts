@@ -15,7 +15,7 @@ export function triggeredText(snapshot: TriggeredSnapshot): string {
 }
 
 function stateLines({ cleanup, state }: TriggeredSnapshot): readonly string[] {
-  if (state !== undefined)
+  if (state !== undefined && state !== null)
     return [
       `saved the program's state (${sizeText(state.bytes)}), ` +
         `and trimmed the records before offset ${state.offset}`,

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import type { ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
@@ -119,15 +119,31 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
 }
 
 function writeHead(response: ServerResponse, type: string): void {
-  response.writeHead(200, { ...SAFE_HEADERS, "content-type": `${type}; charset=utf-8` });
+  if (isFromOldProxy(response.req)) response.setHeader("transfer-encoding", "chunked");
+  response.writeHead(200, {
+    ...SAFE_HEADERS,
+    "content-type": `${type}; charset=utf-8`,
+    // Without this header, nginx holds records back until its buffer is full.
+    "x-accel-buffering": "no",
+  });
+}
+
+/**
+ * Whether a request in HTTP/1.0 comes from a proxy that understands chunks, as nginx does. Without
+ * chunks, the death of this node would look like the end of the records. A client that knows only
+ * HTTP/1.0 has no use for `Connection: close`, and must get no chunks.
+ */
+function isFromOldProxy({ httpVersion, headers }: IncomingMessage): boolean {
+  return httpVersion === "1.0" && (headers.connection === "close" || "x-forwarded-for" in headers);
 }
 
 /**
  * Aborts a response so that the reader sees an error. It sends an invalid chunk, because Node's
  * `fetch` would take a closed connection for the normal end of the response.
  */
-export function abortResponse({ chunkedEncoding, socket }: ServerResponse): void {
-  if (chunkedEncoding) socket?.write("!CORRUPT\r\n");
+export function abortResponse({ chunkedEncoding, req, socket }: ServerResponse): void {
+  // A proxy would drop the records that arrive together with the invalid chunk.
+  if (chunkedEncoding && !isFromOldProxy(req)) socket?.write("!CORRUPT\r\n");
   socket?.destroySoon();
 }
 

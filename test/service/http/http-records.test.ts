@@ -744,6 +744,19 @@ describe("records over HTTP", () => {
     expect(await ask("http://other.example/records")).toMatch(/^HTTP\/1.1 403 /);
   });
 
+  it("mark the end of a read for nginx, but send no chunks to a client of HTTP/1.0", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    await post(url, "a");
+    const ask = async (headers: string) =>
+      (await raw(url, `GET /records HTTP/1.0\r\n${headers}\r\n\r\n`).toArray()).join("");
+    const proxied = await ask("host: localhost\r\nconnection: close");
+    expect(proxied).toContain("transfer-encoding: chunked\r\n");
+    expect(proxied).toContain("x-accel-buffering: no\r\n");
+    expect(proxied).toMatch(/\}\n\r\n0\r\n\r\n$/);
+    expect(await ask("host: localhost")).toMatch(/\r\n\r\n\{.*\}\n$/);
+  });
+
   it("send no 100 to a client of HTTP/1.0", async () => {
     await using served = await serve();
     const headers = "host: localhost\r\nexpect: 100-continue\r\ncontent-length: 1";

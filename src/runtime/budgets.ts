@@ -8,6 +8,7 @@ import { StorageBudgets } from "../storage/budgets.ts";
 import type { FileSystem } from "../storage/disk/file-system.ts";
 import { DEFAULT_SPACE_MARKS, type SpaceMarks } from "../storage/disk/reserve.ts";
 import { type SharedDisk, sharedDisk } from "../storage/disk/shared-disk.ts";
+import { CleaningQueue } from "./cleaning-queue.ts";
 import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { BusyLogs } from "./busy-logs.ts";
 import { InflightWindows } from "./inflight-windows.ts";
@@ -79,8 +80,7 @@ export class NodeBudgets {
   readonly tick: SharedTick;
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
-  /** Allows one log at a time to compact or compress, at the node's full rate. */
-  readonly cleaning = new Semaphore(1);
+  readonly cleaning = new CleaningQueue();
   readonly #snapshots = new Map<NodeId, Semaphore>();
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {

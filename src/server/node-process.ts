@@ -1,6 +1,7 @@
 import { hostOf, portOf } from "../common/address.ts";
 import type { FatalError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
+import { MAX_OVERTAKING_JOBS } from "../runtime/cleaning-queue.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
 import type { NodePorts } from "../runtime/context.ts";
@@ -72,7 +73,10 @@ export async function runNode(
   });
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
   const { cleanerThreads = 1 } = config.node;
-  const compactionWorkers = new SystemCompactionWorkers(cleanerThreads, encryption?.keys);
+  const compactionWorkers = new SystemCompactionWorkers(
+    cleanerThreads + MAX_OVERTAKING_JOBS,
+    encryption?.keys,
+  );
   const version = packageVersion();
   const metrics = processMetrics(version, access);
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };

@@ -36,7 +36,7 @@ export class SystemCompactionWorkers implements CompactionWorkers {
   readonly #keys: readonly Uint8Array[];
 
   /**
-   * @param threads `log.cleaner.threads`
+   * @param threads the most that may run at once
    * @param keys that the records of this node may be encrypted with
    */
   constructor(threads: number, keys: readonly Uint8Array[] = []) {

@@ -38,6 +38,7 @@ export interface SimulationOptions {
   readonly journalBytes?: number;
   /** The speed of the scrubbers. If omitted, they do not run. */
   readonly scrubBytesPerSecond?: number;
+  readonly cleanerBytesPerSecond?: number | undefined;
   /** Settings of the log that differ from the defaults. */
   readonly settings?: Partial<LogSettings>;
   /** If true, segments are deleted and compacted, and an operator runs admin commands. */
@@ -278,6 +279,7 @@ export function nodeOptions(
     maxInflightBytes: options.limits?.inflightBytes ?? 1 << 20,
     remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
+    cleanerBytesPerSecond: options.cleanerBytesPerSecond,
     // The limit is so low that files are closed and reopened all the time.
     namedLogFiles: 3,
     journalBytes: journalBytes(options),

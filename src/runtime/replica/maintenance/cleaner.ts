@@ -6,6 +6,7 @@ import type { CompactionRequest } from "../../../storage/compaction/index.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { BackgroundTask } from "../../background-task.ts";
+import type { CleaningJob } from "../../cleaning-queue.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Checkpointer, deriveImage, originOf, termAt } from "../checkpoints/checkpoints.ts";
@@ -25,6 +26,8 @@ const PASS_AT_REST_EVERY_MS = 9500;
 const COMPACTION_WINDOW_MS = 86_400_000;
 /** A compaction that did not fit is tried again when the free space has grown by this factor. */
 const MORE_ROOM = 1.1;
+/** A compaction without a deadline lets others go first for this long, so it does not starve. */
+const DUE_AFTER_MS = 600_000;
 
 /**
  * Deletes and compacts this node's files as far as the committed log allows. It compacts up to the
@@ -331,7 +334,8 @@ export class Cleaner {
     this.#compaction = new AbortController();
     const { signal } = this.#compaction;
     const { cleaning } = this.#context.budgets;
-    const isPermitted = cleaning.tryAcquire() || (await cleaning.acquireUnless(signal));
+    const job = this.#jobOf(order, segments);
+    const isPermitted = cleaning.tryBegin(job) || (await cleaning.begin(job, signal));
     const before = compacted.counters;
     let spareBytes = 0;
     try {
@@ -358,9 +362,19 @@ export class Cleaner {
         this.#tooLarge = { upTo: snapshotMark.index, spareBytes };
       throw thrown;
     } finally {
-      if (isPermitted) cleaning.release();
+      if (isPermitted) cleaning.end(job);
       this.#compaction = undefined;
     }
+  }
+
+  /** A purge has a deadline: the leader orders it when half of the log's maximum lag is left. */
+  #jobOf({ isPurge }: CompactionRequest, segments: readonly SegmentStatus[]): CleaningJob {
+    const { clock, compacted, directory, state } = this.#context;
+    const bytes = bytesOf([...compacted.segments(), ...segments]);
+    if (isPurge !== true) return { bytes, dueMs: clock.nowMs() + DUE_AFTER_MS };
+    const lagMs = Math.min(state.settings?.maxCompactionLagMs ?? DUE_AFTER_MS, DUE_AFTER_MS);
+    const overtakesWithin = (): number => directory.space.spareBytes;
+    return { bytes, dueMs: clock.nowMs() + lagMs / 2, overtakesWithin };
   }
 
   /** Compresses only a few files per pass, so that deletions need not wait long. */
@@ -368,14 +382,15 @@ export class Cleaner {
     const { settings, snapshotMark } = this.#context.state;
     if (settings === undefined || this.#stopped || this.#suspended) return;
     const { cleaning } = this.#context.budgets;
+    const job = { bytes: segmentLimit(settings), dueMs: Number.POSITIVE_INFINITY };
     // Another log is compacting or compressing. The next wake tries again.
-    if (!cleaning.tryAcquire()) return;
+    if (!cleaning.tryBegin(job)) return;
     const leaving = { upTo: snapshotMark.index, all: compacts(settings) };
     this.#compression = new AbortController();
     try {
       if (await compressor.run(leaving, this.#compression.signal)) this.#task.wake();
     } finally {
-      cleaning.release();
+      cleaning.end(job);
       this.#compression = undefined;
     }
   }

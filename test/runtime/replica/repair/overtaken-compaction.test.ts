@@ -13,7 +13,8 @@ describe("a compaction that waits for that of another log", () => {
     const host = await cluster.follower();
     const log = host.node?.defaultLog as LocalLog;
     const { cleaning } = log.context.budgets;
-    expect(cleaning.tryAcquire()).toBe(true);
+    const other = { bytes: 0, dueMs: 0 };
+    expect(cleaning.tryBegin(other)).toBe(true);
     await cluster.fill(30);
     await simulation.runFor(3000);
 
@@ -23,7 +24,7 @@ describe("a compaction that waits for that of another log", () => {
     await cluster.until("it is repaired", () =>
       simulation.trace.some(({ event }) => event === "snapshot.mended"),
     );
-    cleaning.release();
+    cleaning.end(other);
     await simulation.runFor(3000);
     expect(host.halted).toBeUndefined();
     expect(await cluster.recordsIn(log)).toEqual(await cluster.records(await cluster.leader()));

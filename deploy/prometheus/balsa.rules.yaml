@@ -393,7 +393,7 @@ groups:
         expr: >-
           (histogram_quantile(0.99, rate(balsa_wal_fsync_duration_seconds_bucket[5m])) > 0.5
           or on(instance) rate(balsa_wal_journal_full_total[5m]) > 0)
-          unless on(instance) balsa_problem{kind=~"diskSlow|diskStalled"}
+          unless on(instance) balsa_problem{kind=~"diskSlow|diskStalled|syncsSlow"}
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -407,7 +407,7 @@ groups:
       - alert: BalsaCommitsSlow
         expr: >-
           count(balsa:commits_slow) unless on() ALERTS{alertname="BalsaSyncsSlow"}
-          unless on() balsa_problem{kind=~"diskSlow|diskStalled"}
+          unless on() balsa_problem{kind=~"diskSlow|diskStalled|syncsSlow"}
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -4,6 +4,7 @@ import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
 import { type Candidate, isUpToDate, whyNoVote } from "./rules/vote.ts";
+import { recordLateVote } from "./slow-disks.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";
 import {
   becomeCandidate,
@@ -12,6 +13,7 @@ import {
   becomePreCandidate,
   castVote,
   observeTerm,
+  randomElectionDeadlineMs,
 } from "./transitions.ts";
 
 /**
@@ -45,6 +47,15 @@ export function startElection(state: RaftState, transfer = false): void {
     facts: { term, transfer: transfer || undefined },
   });
   requestVotes(state, term, false, transfer);
+}
+
+/** Waits for another election timeout. A candidate asks again, in case a message was lost. */
+export function prolongElection(state: RaftState): void {
+  const { hardState, outbox, role } = state;
+  assert(role.role !== "leader", "a leader waits for no votes");
+  role.electionDeadlineMs = randomElectionDeadlineMs(state);
+  if (role.role === "candidate" && outbox.isDurable(hardState))
+    requestVotes(state, hardState.currentTerm, false);
 }
 
 function requestVotes(state: RaftState, term: Term, preVote: boolean, transfer = false): void {
@@ -83,6 +94,8 @@ export function recvRequestVoteResult(
   if (preVote && role.role === "preCandidate") role.yielding.delete(from);
   if (!voteGranted) return observeTerm(state, term);
   if (peers.get(from)?.admitted !== true) return;
+  if (!preVote && role.role !== "candidate" && term === hardState.currentTerm)
+    recordLateVote(state);
   const wanted = preVote ? "preCandidate" : "candidate";
   const askedFor = preVote ? hardState.currentTerm + 1 : hardState.currentTerm;
   if (role.role === wanted && term === askedFor) countVote(state, from);

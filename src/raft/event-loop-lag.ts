@@ -28,7 +28,10 @@ export function extendTimeouts(state: RaftState, ms: number): void {
  * them.
  */
 function extendLeaderTimeouts(leader: LeaderState, ms: number): void {
-  for (const follower of leader.followers.values()) follower.silentSinceMs += ms;
+  for (const follower of leader.followers.values()) {
+    follower.silentSinceMs += ms;
+    follower.writes.exclude(ms);
+  }
   leader.faultySinceMs += ms;
   const { transfer } = leader;
   if (transfer !== undefined) leader.transfer = { ...transfer, untilMs: transfer.untilMs + ms };

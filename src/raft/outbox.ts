@@ -4,6 +4,7 @@ import type { Effect } from "./effects.ts";
 import { type RaftLog, ZERO_INDEX } from "./log.ts";
 import type { Message } from "./messages.ts";
 import type { HardState } from "./types.ts";
+import { WriteTimer } from "./write-timer.ts";
 
 /** A message that waits until the term and vote under which it was made are durable. */
 interface HeldMessage {
@@ -101,24 +102,23 @@ export class DiskMonitor {
   full = false;
   #synced = ZERO_INDEX;
   #durable: HardState | undefined;
-  /** The times since which writes of the log, and of the hard state, have made no progress. */
-  #logSinceMs: number | undefined;
-  #hardStateSinceMs: number | undefined;
+  readonly entries = new WriteTimer();
+  readonly hardState = new WriteTimer();
+  /** When the disk was last seen to finish the writes of other logs. */
+  #busyMs = Number.NEGATIVE_INFINITY;
 
   observe({ nowMs, log, outbox, hardState }: Watched): void {
-    if (log.syncedIndex > this.#synced) this.#logSinceMs = undefined;
+    if (log.syncedIndex > this.#synced) this.entries.finished(nowMs);
     this.#synced = log.syncedIndex;
-    this.#logSinceMs = log.syncedIndex < log.lastIndex ? (this.#logSinceMs ?? nowMs) : undefined;
-    if (outbox.durable !== this.#durable) this.#hardStateSinceMs = undefined;
+    this.entries.observe(nowMs, log.syncedIndex < log.lastIndex);
+    if (outbox.durable !== this.#durable) this.hardState.finished(nowMs);
     this.#durable = outbox.durable;
-    const durable = outbox.isDurable(hardState);
-    this.#hardStateSinceMs = durable ? undefined : (this.#hardStateSinceMs ?? nowMs);
+    this.hardState.observe(nowMs, !outbox.isDurable(hardState));
   }
 
   /** Restarts the measurement of the time without progress. */
-  progressed(): void {
-    this.#logSinceMs = undefined;
-    this.#hardStateSinceMs = undefined;
+  progressed(nowMs: number): void {
+    this.#busyMs = nowMs;
   }
 
   /**
@@ -126,13 +126,14 @@ export class DiskMonitor {
    * was paused or short of CPU time.
    */
   extendTimeout(ms: number): void {
-    if (this.#logSinceMs !== undefined) this.#logSinceMs += ms;
-    if (this.#hardStateSinceMs !== undefined) this.#hardStateSinceMs += ms;
+    this.entries.exclude(ms);
+    this.hardState.exclude(ms);
+    this.#busyMs += ms;
   }
 
   /** Whether a write has made no progress for longer than `limitMs`. */
   stalled(nowMs: number, limitMs: number): boolean {
-    const sinceMs = Math.min(this.#logSinceMs ?? nowMs, this.#hardStateSinceMs ?? nowMs);
-    return nowMs - sinceMs > limitMs;
+    const waitedMs = Math.max(this.entries.waitedMs(nowMs), this.hardState.waitedMs(nowMs));
+    return Math.min(waitedMs, nowMs - this.#busyMs) > limitMs;
   }
 }

@@ -4,6 +4,7 @@ import { FIT, hasCause, withLowDisk } from "./fitness.ts";
 import { larger, next, ZERO_INDEX } from "./log.ts";
 import type { AppendEntriesResult } from "./messages.ts";
 import type { RaftConfig } from "./types.ts";
+import { WriteTimer } from "./write-timer.ts";
 
 /** A leader's view of one follower. */
 export interface PeerProgressStatus {
@@ -51,6 +52,9 @@ export class Progress {
   silentSinceMs = Number.NEGATIVE_INFINITY;
   /** The time of the last answer. Moving data also counts as contact, but not as an answer. */
   answeredMs = Number.NEGATIVE_INFINITY;
+  /** Times how long the follower takes to acknowledge entries. */
+  readonly writes = new WriteTimer();
+  #timedIndex = ZERO_INDEX;
   /** The highest ReadIndex round that the follower has echoed. */
   readRound = 0;
   /** The highest commitIndex that the leader has sent to the follower. */
@@ -139,6 +143,12 @@ export class Progress {
   heard(atMs: number, lagMs = 0): void {
     this.lastContactMs = Math.max(this.lastContactMs, atMs);
     this.silentSinceMs = Math.max(this.silentSinceMs, atMs + lagMs);
+  }
+
+  observeWrites(nowMs: number): void {
+    if (this.matchIndex > this.#timedIndex) this.writes.finished(nowMs);
+    this.#timedIndex = this.matchIndex;
+    this.writes.observe(nowMs, this.#inflight.length > 0);
   }
 
   /** Records what every answer contains, whether the logs match or not. */

@@ -17,7 +17,13 @@ import {
   sendCommitNotices,
 } from "./commit.ts";
 import type { Effect } from "./effects.ts";
-import { countOwnVote, recvRequestVote, recvRequestVoteResult, startPreVote } from "./election.ts";
+import {
+  countOwnVote,
+  prolongElection,
+  recvRequestVote,
+  recvRequestVoteResult,
+  startPreVote,
+} from "./election.ts";
 import type { Proposal, RaftEvent } from "./events.ts";
 import { FIT, hasCause } from "./fitness.ts";
 import { larger, RaftLog, ZERO_INDEX } from "./log.ts";
@@ -30,6 +36,12 @@ import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
 import { firstProbe, isStorageFull, recordSent, sendHeartbeats } from "./replication.ts";
 import { heardAtRest, leaderRests, restIfIdle, wake } from "./rest.ts";
+import {
+  allowForVotes,
+  awaitsVotes,
+  observeFollowers,
+  shouldYieldToFasterDisks,
+} from "./slow-disks.ts";
 import {
   discard,
   prefixTruncated,
@@ -90,6 +102,7 @@ export class Raft {
     finishChange(state);
     continueTransfer(state);
     state.disk.observe(state);
+    observeFollowers(state);
     armDeadline(state);
     return state.outbox.take(state.hardState);
   }
@@ -101,6 +114,11 @@ export class Raft {
   /** Whether a write has made no progress for longer than `limitMs`. */
   isDiskStalled(nowMs: number, limitMs: number): boolean {
     return this.#state.installing === undefined && this.#state.disk.stalled(nowMs, limitMs);
+  }
+
+  /** How long the last write of entries took to become durable. */
+  get lastWriteMs(): number {
+    return this.#state.disk.entries.lastMs;
   }
 
   /** Whether a leader with this log could cut off the entry, if these nodes do not have it. */
@@ -137,6 +155,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       return entriesPersisted(state, event.last);
     case "hardStatePersisted":
       state.outbox.hardStatePersisted(event.hardState);
+      allowForVotes(state);
       return countOwnVote(state);
     case "sent":
       return recordSent(state, event);
@@ -162,7 +181,7 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "woken":
       return;
     case "diskBusy":
-      return state.disk.progressed();
+      return state.disk.progressed(state.nowMs);
     case "peerAdmitted":
       return peerAdmitted(state, event.peer, event.admitted);
     case "votingRevoked":
@@ -235,6 +254,8 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     appliedIndex: commitIndex,
     settledIndex: larger(commitIndex, settled),
     installing: undefined,
+    votesRequestedMs: undefined,
+    lateVoteMs: 0,
     armedMs: undefined,
   };
 }
@@ -473,10 +494,11 @@ function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): 
 }
 
 /**
- * Starts a pre-vote, unless this node is stopping, its disk hangs, or a snapshot is replacing its
- * log.
+ * Starts a pre-vote, unless votes are still being saved, this node is stopping, its disk hangs, or
+ * a snapshot is replacing its log.
  */
 function campaign(state: RaftState): void {
+  if (awaitsVotes(state)) return prolongElection(state);
   const isAble = !diskStalled(state) && !hasCause(state.unfitness, "stopping");
   if (isAble && state.installing === undefined) return startPreVote(state);
   if (state.role.role !== "follower") stepDown(state);
@@ -491,7 +513,7 @@ function stepDown(state: RaftState): void {
 /** CheckQuorum: a leader that no majority answers steps down (thesis 6.2). */
 function leaderTimedOut(state: RaftState, leader: LeaderState): void {
   if (!hearsFromQuorum(state, leader) || repairsTooLong(state, leader)) return stepDown(state);
-  if (diskStalled(state)) {
+  if (shouldYieldToFasterDisks(state, leader)) {
     const { syncedIndex, lastIndex } = state.log;
     state.outbox.push({ type: "trace", event: "disk.stalled", facts: { syncedIndex, lastIndex } });
     return stepDown(state);

@@ -45,6 +45,8 @@ export interface FollowerState {
    * win.
    */
   hasHeldBack?: true;
+  /** Until this time the election in which this node voted may still succeed (`slow-disks.ts`). */
+  votesDueMs?: number;
 }
 
 export interface PreCandidateState {
@@ -58,6 +60,8 @@ export interface PreCandidateState {
 export interface CandidateState {
   readonly role: "candidate";
   readonly votes: Set<NodeId>;
+  /** Until this time the voters may still be saving their votes (`slow-disks.ts`). */
+  votesDueMs?: number;
   electionDeadlineMs: number;
 }
 
@@ -98,6 +102,8 @@ export interface LeaderState {
 export interface Transfer {
   readonly to: NodeId;
   readonly untilMs: number;
+  /** The extra time that the transfer has because the disks are all slow. */
+  readonly allowanceMs: number;
   /** True once the follower has the whole log and the leader has asked it to campaign. */
   readonly requested: boolean;
 }
@@ -150,6 +156,10 @@ export interface RaftState {
   readonly settledIndex: LogIndex;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
+  /** When this node last began to wait for votes. Undefined once it knows a leader. */
+  votesRequestedMs: number | undefined;
+  /** How long the last vote took that came too late. Zero once this node knows a leader. */
+  lateVoteMs: number;
   /** The deadline last requested from the runner, until it has passed. */
   armedMs: number | undefined;
 }

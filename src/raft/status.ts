@@ -39,6 +39,8 @@ export interface RaftStatus {
   readonly repairing: boolean;
   /** The follower that this leader hands its leadership to. */
   readonly transferTo: NodeId | undefined;
+  /** The extra time that this transfer has because the disks are all slow. */
+  readonly transferAllowanceMs?: number | undefined;
   /** The problems that make this node a poor leader, as bits (`fitness.ts`). */
   readonly unfitness: number;
   /** A follower that would be a better leader than this node (`fitness.ts`), and can take over. */
@@ -97,6 +99,7 @@ export function statusOf(state: RaftState): RaftStatus {
     ready: leader?.ready ?? false,
     repairing: leader?.repair !== undefined,
     transferTo: leader?.transfer?.to,
+    transferAllowanceMs: leader?.transfer?.allowanceMs,
     unfitness: unfitnessOf(state),
     fitter: leader && fitterFollower(state, leader),
     awaitedRound: leader?.reads.underWay === true ? leader.reads.started : undefined,

@@ -3,6 +3,7 @@ import { startElection } from "./election.ts";
 import { FIT, unfitnessText, hasCause, mayTakeOver } from "./fitness.ts";
 import type { TimeoutNow } from "./messages.ts";
 import type { Progress } from "./progress.ts";
+import { transferAllowanceMs } from "./slow-disks.ts";
 import {
   countsForQuorum,
   diskStalled,
@@ -25,7 +26,9 @@ export function requestTransfer(state: RaftState, wanted: NodeId | undefined): v
   if (!role.ready) return fail(state, `${config.nodeId} is not ready yet`);
   const to = wanted ?? bestSuccessor(state, role)?.peer;
   if (to === undefined) return fail(state, "no follower can take over");
-  role.transfer = { to, untilMs: nowMs + config.electionTimeoutMsMax, requested: false };
+  const allowanceMs = transferAllowanceMs(state, role);
+  const untilMs = nowMs + config.electionTimeoutMsMax + allowanceMs;
+  role.transfer = { to, untilMs, allowanceMs, requested: false };
   state.outbox.push({ type: "trace", event: "transfer.started", facts: { to } });
 }
 
@@ -92,12 +95,13 @@ function obstacle(
   state: RaftState,
   peer: NodeId,
   follower: Progress | undefined,
+  allowanceMs = 0,
 ): string | undefined {
   if (follower === undefined) return `${peer} is not another voter`;
   if (!membershipOf(state).voters.includes(peer) || !countsForQuorum(state, peer))
     return `${peer} does not vote`;
   const silentMs = state.nowMs - follower.silentSinceMs;
-  if (silentMs > state.config.electionTimeoutMsMin) return `${peer} does not answer`;
+  if (silentMs > state.config.electionTimeoutMsMin + allowanceMs) return `${peer} does not answer`;
   if (follower.state !== "replicate") return `${peer} is not up to date`;
   if (follower.firstFaulty !== undefined) return `${peer} repairs its log`;
   if (mayTakeOver(follower.unfitness, unfitnessOf(state))) return undefined;
@@ -112,17 +116,18 @@ function obstacle(
 export function continueTransfer(state: RaftState): void {
   const { appliedIndex, hardState, log, nowMs, outbox, role } = state;
   if (role.role !== "leader" || role.transfer === undefined) return;
-  const { to, untilMs, requested } = role.transfer;
+  const { to, untilMs, allowanceMs, requested } = role.transfer;
   const follower = role.followers.get(to);
   const tooLate = nowMs < untilMs ? undefined : `${to} did not take over in time`;
-  const reason = obstacle(state, to, follower) ?? tooLate;
+  // A follower that campaigns is silent until it has saved its vote.
+  const reason = obstacle(state, to, follower, requested ? allowanceMs : 0) ?? tooLate;
   if (reason !== undefined) {
     role.transfer = undefined;
     return fail(state, reason);
   }
   const isEqual = follower?.matchIndex === log.lastIndex && appliedIndex === log.lastIndex;
   if (requested || !isEqual) return;
-  role.transfer = { to, untilMs, requested: true };
+  role.transfer = { to, untilMs, allowanceMs, requested: true };
   outbox.send(to, { type: "TimeoutNow", term: hardState.currentTerm }, hardState);
 }
 

@@ -172,6 +172,10 @@ function enter(state: RaftState, role: RoleState, hardState: HardState): void {
   writable.hardState = hardState;
   const { currentTerm: term } = hardState;
   const leaderId = leaderIdOf(state);
+  if (leaderId !== undefined) {
+    state.votesRequestedMs = undefined;
+    state.lateVoteMs = 0;
+  }
   if (left.role !== role.role || before.term !== term || before.leaderId !== leaderId)
     state.outbox.push({ type: "stateChanged", role: role.role, term, leaderId });
   if (left.role === "leader")

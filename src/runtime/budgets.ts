@@ -21,6 +21,7 @@ import { JobBudget } from "./replica/queues/job-budget.ts";
 import { type KeyBudgets, keyBudgets } from "./replica/reads/key-budgets.ts";
 import { Scrubber } from "./scrubber.ts";
 import { SharedTick } from "./shared-tick.ts";
+import { SyncMonitor } from "./sync-monitor.ts";
 
 /** The options of a node that apply to all its logs together. */
 export interface BudgetOptions {
@@ -75,6 +76,7 @@ export class NodeBudgets {
   readonly inflight: InflightWindows;
   readonly lowDisk: LowDisk;
   readonly processor: EventLoopMonitor;
+  readonly syncs: SyncMonitor;
   readonly peerDelays: PeerDelays;
   readonly checks: PeriodicChecks;
   readonly tick: SharedTick;
@@ -96,6 +98,7 @@ export class NodeBudgets {
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
     this.processor = new EventLoopMonitor(clock, scheduler, options.heartbeatIntervalMs);
+    this.syncs = new SyncMonitor(clock);
     this.peerDelays = new PeerDelays(clock);
     this.checks = new PeriodicChecks(scheduler);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);

@@ -331,6 +331,7 @@ export class LogNode implements NodeApi {
     const own = problemsOf({
       conflict: this.#named.conflict,
       processorShort: isShort ? lateText(lostShare) : undefined,
+      syncsSlow: this.#context.budgets.syncs.problem,
       linkSlow: this.#default.validation.link.isSlow ? slow : undefined,
       remoteDelayed: this.#eraser.delay,
       unknownDirectory: unknown === "" ? undefined : `no list of its logs has ${unknown}`,

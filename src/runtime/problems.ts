@@ -128,6 +128,10 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "remove that cause, and run `balsa snapshot trigger`: the log grows meanwhile",
   },
+  syncsSlow: {
+    severity: "warning",
+    fix: "see what else uses this disk, and whether a cloud volume has used up its I/O credits",
+  },
   tooManyKeys: {
     severity: "warning",
     fix:

@@ -23,12 +23,22 @@ describe("a disk that hangs", () => {
     expect(solo.status.role).toBe("preCandidate");
   });
 
-  it("ends a candidacy whose own vote is not on disk", () => {
+  it("keeps a candidate silent and in its term while its own vote is not on disk", () => {
     const solo = new Solo();
     solo.timeOut();
     solo.receive("n2", vote(1, { preVote: true }));
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 1 });
     passTime(solo, 5_000);
+    expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 1 });
+    expect(solo.sent()).toEqual([]);
+  });
+
+  it("deposes the only voter after half a minute", () => {
+    const solo = new Solo({ voters: ["n1"] });
+    solo.node.syncHardState();
+    passTime(solo, 29_000);
+    expect(solo.status.role).toBe("leader");
+    passTime(solo, 2_000);
     expect(solo.status).toMatchObject({ role: "follower", currentTerm: 1 });
   });
 
@@ -57,6 +67,18 @@ describe("a disk that hangs", () => {
 });
 
 describe("a disk that stores terms and votes slowly", () => {
+  it("gets more time from a fast candidate after its vote came too late", () => {
+    const solo = new Solo();
+    solo.timeOut();
+    for (const term of [1, 2]) {
+      solo.receive("n2", vote(term, { preVote: true }));
+      solo.sync();
+      passTime(solo, 2_000);
+      solo.receive("n2", vote(term));
+    }
+    expect(solo.status).toMatchObject({ role: "leader", currentTerm: 2 });
+  });
+
   it("does not hang as long as it makes progress", () => {
     const solo = new Solo({ log: [1] });
     for (let term = 2; term < 12; term++) {

@@ -90,14 +90,18 @@ describe("a voter", () => {
 });
 
 describe("a candidate", () => {
-  it("does not win a later campaign when its earlier vote reaches the disk", () => {
+  it("does not count its vote when an earlier term reaches the disk", () => {
     const solo = new Solo({ voters: ["n1"] });
+    solo.node.syncHardState();
+    solo.node.syncLog();
+    // A removed leader brings a newer term, which is still being saved at the next campaign.
+    solo.receive("n2", append(2, "n2", { prev: [1, 1] }));
     solo.timeOut();
-    expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2 });
+    expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 3 });
     solo.node.syncHardState();
     expect(solo.status.role).toBe("candidate");
     solo.node.syncHardState();
-    expect(solo.status).toMatchObject({ role: "leader", currentTerm: 2 });
+    expect(solo.status).toMatchObject({ role: "leader", currentTerm: 3 });
   });
 
   it("does not campaign again before its deadline", () => {

@@ -438,8 +438,8 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/raft.ts",
-        find: "  if (diskStalled(state)) {",
-        replace: "  if (diskStalled(state) && state.nowMs < 0) {",
+        find: "  if (shouldYieldToFasterDisks(state, leader)) {",
+        replace: "  if (shouldYieldToFasterDisks(state, leader) && state.nowMs < 0) {",
       },
     ],
     simulation: { faults: "lasting-stuck-disk" },

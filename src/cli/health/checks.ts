@@ -90,7 +90,9 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   disk(cluster) {
-    return ofMetrics(cluster, "every node has room on its disk", diskFindings);
+    const space = ofMetrics(cluster, "every node has room on its disk", diskFindings);
+    const slow = problemFindings(cluster.nodes, (kind) => kind === "syncsSlow");
+    return slow.length > 0 ? [...findingsIn(space), ...slow] : space;
   },
 
   corruption(cluster) {
@@ -112,12 +114,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   problems({ nodes }) {
-    const found = nodes.flatMap(({ nodeId, problems = [] }) =>
-      problems.map(({ fix, kind, severity, what }) => ({
-        ...(severity === "critical" ? critical : warning)(`${nodeId}: ${what}`, fix),
-        cause: `${nodeId} ${kind}`,
-      })),
-    );
+    const found = problemFindings(nodes, (kind) => kind !== "syncsSlow");
     return found.length > 0 ? found : "no node reports a problem";
   },
 
@@ -362,6 +359,20 @@ export function findingsOnNode(
   const own = ["disk", "problems", "state", "certificates"].flatMap((name) => look(cluster, name));
   const corrupt = logs.flatMap((log) => look(log, "corruption"));
   return [whyApart(node, leaderOf(cluster.nodes)?.nodeId) ?? [], own, corrupt].flat();
+}
+
+function problemFindings(
+  nodes: readonly WireNodeStatus[],
+  isWanted: (kind: string) => boolean,
+): readonly Finding[] {
+  return nodes.flatMap(({ nodeId, problems = [] }) =>
+    problems
+      .filter(({ kind }) => isWanted(kind))
+      .map(({ fix, kind, severity, what }) => ({
+        ...(severity === "critical" ? critical : warning)(`${nodeId}: ${what}`, fix),
+        cause: `${nodeId} ${kind}`,
+      })),
+  );
 }
 
 function findingsIn(result: ReturnType<Check>): readonly Finding[] {

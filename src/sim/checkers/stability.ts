@@ -20,6 +20,8 @@ const LASTING_TIMEOUTS = 20;
 const HEARD_TIMEOUTS = 3;
 /** During a lasting cut, the cluster may take this many election timeouts to elect a leader. */
 const SETTLE_TIMEOUTS = 10;
+/** A leader that every majority needs may wait this long for its disk. */
+const IRREPLACEABLE_MS = 60_000;
 /** A step of the past stops one node of a healthy cluster. */
 const ELECTIONS_PER_PAST_STEP = 2;
 
@@ -461,13 +463,14 @@ interface Stall {
 
 /**
  * Checks that no node leads for long while its disk hangs. Slow disks and paused processes are
- * exempt.
+ * exempt. A leader has more time if the others could not elect a leader without it.
  */
 function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings): void {
   const { faults = [], trace } = record;
   const endMs = endOfRun(record);
   const exemptions = stretches(faults, endMs);
   const led = leaderships(trace);
+  const voters = new VotersByTime(record);
   for (const { node, fromMs, untilMs } of stallsOf(trace, endMs)) {
     const exempt = exemptions.some(
       (stretch) =>
@@ -479,7 +482,9 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);
-      const dueMs = wasDelayed(node, faults, sinceMs) ? AFTER_DELAY.factor * usualMs : usualMs;
+      const isReplaceable = isMajority(voters.forNode(node, sinceMs), (voter) => voter !== node);
+      const limitMs = isReplaceable ? usualMs : IRREPLACEABLE_MS;
+      const dueMs = wasDelayed(node, faults, sinceMs) ? AFTER_DELAY.factor * limitMs : limitMs;
       if (Math.min(untilMs, leadership.untilMs) - sinceMs <= dueMs) continue;
       const { term } = leadership;
       found.add(

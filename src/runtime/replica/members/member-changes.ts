@@ -367,9 +367,9 @@ export class MemberChanges implements MembersApi {
 
   #preferLeader(preferred: readonly NodeId[], { commitIndex, unfitness, peers }: RaftStatus): void {
     const { budgets, clock, nodeId, options } = this.#context;
-    // A node whose event loop is delayed postpones the handover to the preferred leader. That
+    // A node whose event loop or disk is slow postpones the handover to the preferred leader. That
     // handover costs an election and is not urgent.
-    if (isEventLoopBusy(budgets.processor.lostShare)) return;
+    if (isEventLoopBusy(budgets.processor.lostShare) || budgets.syncs.isSlow) return;
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);
     const better = preferred.slice(0, own < 0 ? preferred.length : own);

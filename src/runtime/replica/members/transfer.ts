@@ -17,7 +17,7 @@ const SUCCESSOR_TIMEOUT_MS = 500;
 
 interface Running {
   readonly done: Deferred<NewLeader>;
-  readonly cancelTimer: Cancel;
+  cancelTimer: Cancel;
   /** The term in which this node was the leader when the transfer was requested. */
   readonly term: Term;
 }
@@ -38,7 +38,7 @@ export class LeadershipTransfer {
    * @throws LogError (rejects) NOT_LEADER | NO_QUORUM | INVALID_ARGUMENT | UNAVAILABLE | ABORTED
    */
   request(to: NodeId | undefined): Promise<NewLeader> {
-    const { budgets, core, leader, nodeId, options, members } = this.#context;
+    const { core, leader, nodeId, options, members } = this.#context;
     if (to !== undefined && !members.voters.includes(to))
       return Promise.reject(
         new LogError("INVALID_ARGUMENT", `there is no voter ${to}`, {
@@ -51,14 +51,24 @@ export class LeadershipTransfer {
       return Promise.reject(new LogError("INVALID_ARGUMENT", `${nodeId} is the only voter`));
     if (this.#running !== undefined) return Promise.reject(leader.refusal("transferring"));
     const done = deferred<NewLeader>();
-    // The core gives up before this timer fires, unless it has already voted for the next leader.
-    const cancelTimer = budgets.processor.after(2 * options.electionTimeoutMsMax, () =>
-      this.#end()?.reject(leader.refusal()),
-    );
-    this.#running = { done, cancelTimer, term: leader.term };
+    const cancelTimer = this.#expireAfter(2 * options.electionTimeoutMsMax);
+    const running = { done, cancelTimer, term: leader.term };
+    this.#running = running;
     this.#proposals.pause();
     core.post({ type: "transferRequested", to });
+    const { transferAllowanceMs = 0 } = core.status();
+    if (transferAllowanceMs > 0) {
+      cancelTimer();
+      const timeoutMs = options.electionTimeoutMsMax + transferAllowanceMs;
+      running.cancelTimer = this.#expireAfter(2 * timeoutMs);
+    }
     return done.promise;
+  }
+
+  /** The core gives up before this timer fires, unless it has already voted for the next leader. */
+  #expireAfter(delayMs: number): Cancel {
+    const { budgets, leader } = this.#context;
+    return budgets.processor.after(delayMs, () => this.#end()?.reject(leader.refusal()));
   }
 
   /**

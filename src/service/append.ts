@@ -47,10 +47,10 @@ export async function append(
  * Handles `DelayLimit`, which asks how long a job can be delayed before retention may delete its
  * record. Followers answer too.
  */
-export async function delayLimit({ log }: ServiceContext): Promise<DelayLimitResponse> {
+export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
   const { proposals } = log.replica();
   const keptMs = await proposals.delayLimitMs();
-  return { keptMs, nowMs: proposals.logTimeMs() };
+  return { keptMs, nowMs: proposals.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
 }
 
 /** Appends a client's batch. `settle` receives every error, also if the replica is not ready. */

@@ -126,6 +126,22 @@ describe("A delayed append", () => {
   });
 });
 
+describe("A producer on a laptop that has slept", () => {
+  it("is not warned while the log's time is behind all clocks", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const { simulation } = cluster;
+    const program = new ClientProcess(simulation, simulation.fork());
+    const warnings: string[] = [];
+    const mistakes = new UsageWarnings((text) => warnings.push(text));
+    const client = await cluster.result(program.connect({ mistakes }));
+    const earlierMs = program.clock.wallMs.bind(program.clock);
+    vi.spyOn(program.clock, "wallMs").mockImplementation(() => earlierMs() + DAY_MS);
+    simulation.shiftClocks(simulation.hosts, DAY_MS);
+    await cluster.result(client.producer().append("job", { delayMs: 1000 }));
+    expect(warnings).toEqual([]);
+  });
+});
+
 describe("A producer with a wrong clock", () => {
   it.each([
     ["five minutes behind", -300_000, 180_000, "5m0s behind"],

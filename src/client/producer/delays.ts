@@ -160,9 +160,12 @@ export class DelayLimit {
     return encodeRecordBatch(records.map((record) => withRunAt(record, runAtMs + behindMs)));
   }
 
-  #compareClocks(logMs: number, askedMs: number): void {
+  #compareClocks(logMs: number, nodeMs: number, askedMs: number): void {
     const { clock, mistakes } = this.#context;
     this.#originMs = logMs - clock.nowMs();
+    // After a sleep, it is the log that is late. It soon follows the nodes' clocks by itself.
+    const isNearNode = Math.abs(nodeMs - clock.wallMs()) < REPORTED_SKEW_MS;
+    if (isNearNode) return;
     const behindMs = logMs - clock.wallMs();
     // The node read its clock (`logMs`) up to one round trip ago, which makes the client's clock
     // seem further ahead than it is. The round-trip time is therefore subtracted.
@@ -181,9 +184,9 @@ export class DelayLimit {
     const options = { signal: this.#closing };
     const askedMs = this.#context.clock.nowMs();
     const answer = await callCluster(this.#context, "read", "DelayLimit", {}, options);
-    const { keptMs = Number.POSITIVE_INFINITY, nowMs } = answer;
+    const { keptMs = Number.POSITIVE_INFINITY, nowMs, wallMs } = answer;
     this.#originMs = undefined;
-    if (nowMs !== undefined) this.#compareClocks(nowMs, askedMs);
+    if (nowMs !== undefined) this.#compareClocks(nowMs, wallMs ?? nowMs, askedMs);
     this.#known = { keptMs, untilMs: this.#context.clock.nowMs() + CACHE_MS };
     return keptMs;
   }

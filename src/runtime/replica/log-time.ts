@@ -15,10 +15,12 @@ const STEADY_MS = 10_000;
 const COMPARE_EVERY_MS = 100;
 /**
  * How long a majority must show a different time before the log follows it. The wait doubles with
- * each new time period.
+ * each new time period, so that clocks which jump back and forth cause few periods.
  */
 const FIRST_WAIT_MS = 10_000;
 const MAX_WAIT_MS = 3_600_000;
+/** The wait is reset once no majority has shown a different time for this long. */
+const CALM_MS = 600_000;
 /** How often the leader asks voters that do not send their time, and how long it waits for each. */
 const ASK_EVERY_MS = 10_000;
 const ASK_TIMEOUT_MS = 1000;
@@ -57,6 +59,10 @@ export class LogTime {
   /** The origin that a majority shows, and since when, if it differs from the log's origin. */
   #other: { readonly originMs: number; readonly sinceMs: number } | undefined;
   readonly #wait = new DoublingDelay(FIRST_WAIT_MS, MAX_WAIT_MS);
+  /** The last time at which a majority showed a different time. */
+  #disputedMs = Number.NEGATIVE_INFINITY;
+  /** Whether the last period that this node started has moved the log time forward. */
+  #wentForward = false;
   /** The time since which a majority has confirmed the log time. Undefined while it does not. */
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
@@ -172,7 +178,9 @@ export class LogTime {
 
   /** Starts a time period and returns its first timestamp, the majority's time. */
   startPeriod(): number {
+    const beforeMs = this.#originMs ?? 0;
     this.follow();
+    this.#wentForward = (this.#originMs ?? 0) > beforeMs;
     this.#other = undefined;
     this.#wait.next();
     return Math.max(0, Math.round(this.#context.clock.nowMs() + (this.#originMs ?? 0)));
@@ -207,8 +215,13 @@ export class LogTime {
     else if (apartMs <= MAX_SKEW_MS) {
       this.#other = undefined;
       if (agreed === this.#ownMs()) originMs = agreed;
-    } else if (!isNear(agreed, this.#other?.originMs))
+    } else if (!isNear(agreed, this.#other?.originMs)) {
       this.#other = { originMs: agreed, sinceMs: nowMs };
+      // The clocks of a machine that sleeps jump forward again and again, and are right each time.
+      const isForwardAgain = this.#wentForward && agreed > originMs;
+      if (isForwardAgain || nowMs - this.#disputedMs >= CALM_MS) this.#wait.reset();
+    }
+    if (this.#other !== undefined) this.#disputedMs = nowMs;
     if (!isNear(originMs, agreed)) this.#confirmedSinceMs = undefined;
     else this.#confirmedSinceMs ??= nowMs;
     this.#originMs = originMs;

@@ -181,6 +181,10 @@ export interface DelayLimitResponse {
    * compare a job's balsa-run-at header with this clock. Unset if the node does not know the time.
    */
   readonly nowMs?: number | undefined;
+  /**
+   * The node's own wall clock. After a sleep of all nodes, now_ms takes some seconds to follow it.
+   */
+  readonly wallMs?: number | undefined;
 }
 
 export interface OpenNameRequest {

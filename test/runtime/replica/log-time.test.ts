@@ -211,6 +211,21 @@ describe("a time period", () => {
     expect(periods).toBe(2);
   });
 
+  const jumpTo = (skew: number): number => {
+    clocks.skews = { n1: skew, n2: skew, n3: skew };
+    return clocks.lead(11);
+  };
+
+  it("starts equally soon after each sleep of a laptop", () => {
+    clocks.run(3);
+    expect([1, 2, 3, 4].map((days) => jumpTo(days * DAY_MS))).toEqual([1, 1, 1, 1]);
+  });
+
+  it("starts soon again once the clocks have been steady for ten minutes", () => {
+    clocks.run(3);
+    expect([jumpTo(DAY_MS), jumpTo(0), clocks.lead(620), jumpTo(-DAY_MS)]).toEqual([1, 0, 1, 1]);
+  });
+
   it("starts for a lone node, whose clock is the majority", () => {
     clocks.started(["n1"]);
     clocks.run(3);

@@ -24,7 +24,7 @@ interface Setting {
 }
 
 const SETTINGS: readonly Setting[] = [
-  { name: "three nodes, default faults", share: 0.64, flags: [] },
+  { name: "three nodes, default faults", share: 0.62, flags: [] },
   { name: "five nodes, default faults", share: 0.02, flags: ["--nodes", "5"] },
   { name: "members change", share: 0.04, flags: ["--faults", "members"] },
   { name: "network only", share: 0.04, flags: ["--faults", "network"] },
@@ -35,6 +35,8 @@ const SETTINGS: readonly Setting[] = [
   { name: "forked histories", share: 0.02, flags: ["--faults", "forks"] },
   { name: "all features", share: 0.04, flags: ["--faults", "everything"] },
   { name: "one fault stays", share: 0.01, flags: ["--faults", "lasting"] },
+  { name: "shared faults", share: 0.01, flags: ["--faults", "shared"] },
+  { name: "repeated faults", share: 0.01, flags: ["--faults", "repeated"] },
   { name: "overload", share: 0.005, flags: ["--faults", "overload"] },
   { name: "aimed faults", share: 0.005, flags: ["--faults", "aimed", "--nodes", "5"] },
 ];

@@ -42,6 +42,7 @@ import {
   rejoinStranded,
   surviveLosses,
 } from "./refusals.ts";
+import { runRounds } from "./rounds.ts";
 import { searchAfterLag } from "./observations/purge-search.ts";
 import { RetentionObserver } from "./observations/retention-observer.ts";
 import {
@@ -129,7 +130,7 @@ export async function runSimulation(
   simulation.watchers.push(...(maintenance ? [retention] : []), stamps);
   const nemesis = await beginFaults(workload, options);
   rareStates.watchFaults(nemesis.faults);
-  const endured = await endureFaults(nemesis, workload, options);
+  const endured = await endureFaults(nemesis, workload, stamps, options);
   if (nemesis.faults.some(({ forks }) => forks === true))
     return resultOf(options, await recordFork(nemesis, workload, cutWatch), nemesis, rareStates);
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
@@ -193,12 +194,12 @@ export async function runSimulation(
 async function beginFaults(workload: Workload, options: RunOptions): Promise<Nemesis> {
   const { simulation } = workload.operations;
   const { seed } = options;
-  const { kinds } = parseMix(options.faults);
+  const { kinds, pattern } = parseMix(options.faults);
   const hasPast = simulation.options.past !== undefined;
   if (hasPast || !hasEarlyFaults(seed))
     await simulation.runUntil(() => simulation.isReady, FORMING_MS);
   const earlier = hasPast ? await playPast(workload) : [];
-  const nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set(options.skip) });
+  const nemesis = new Nemesis(simulation, { seed, kinds, pattern, skip: new Set(options.skip) });
   nemesis.faults.push(...earlier);
   repairClosedLogs(nemesis);
   return nemesis;
@@ -211,9 +212,12 @@ async function beginFaults(workload: Workload, options: RunOptions): Promise<Nem
 async function endureFaults(
   nemesis: Nemesis,
   workload: Workload,
+  stamps: TimestampObserver,
   { faults, faultsMs }: RunOptions,
-): Promise<Pick<RunRecord, "overload" | "progress">> {
-  const last = parseMix(faults).kinds.find(comesLast);
+): Promise<Pick<RunRecord, "overload" | "progress" | "rounds">> {
+  const { kinds, pattern } = parseMix(faults);
+  if (pattern !== undefined) return { rounds: await runRounds(pattern, nemesis, workload, stamps) };
+  const last = kinds.find(comesLast);
   await nemesis.simulation.runFor(last === undefined ? faultsMs : faultsMs * RANDOM_FAULTS_SHARE);
   nemesis.stop();
   if (last === undefined) return {};

@@ -27,6 +27,7 @@ import { catalogue, logMembers, ownLog, titleOf } from "./named-logs.ts";
 import { conditions, names } from "./cursors.ts";
 import { delivery, finishedWork, imports, rightCluster, unexpectedErrors } from "./programs.ts";
 import { attempts, keyOrder, noLostJob, oneResult } from "./queues.ts";
+import { repeatedFaults, sharedFaults } from "./rounds.ts";
 import { monotone, sessionOrder, staleBound } from "./sessions.ts";
 import { liveness, promptness, refusals, stability } from "./stability.ts";
 import { stamps } from "./stamps.ts";
@@ -120,6 +121,8 @@ export const ALL_CHECKS: readonly Check[] = [
   liveness,
   progress,
   overload,
+  sharedFaults,
+  repeatedFaults,
   notEmpty,
   bounds,
   stability,

@@ -68,8 +68,9 @@ interface FoundFile {
 }
 
 /** Picks a file that this simulation is allowed to corrupt. */
-function findFile({ simulation, random }: FaultInjection, which: RegExp): FoundFile | undefined {
-  const host = pick(random, simulation.members);
+function findFile(injection: FaultInjection, which: RegExp): FoundFile | undefined {
+  const { simulation, random } = injection;
+  const host = injection.oneOf(simulation.members);
   if (host === undefined) return undefined;
   const mayUse = (file: string) => which.test(file) && isRepairable(simulation, host, file);
   const path = pick(random, host.disk.files().filter(mayUse));
@@ -219,7 +220,7 @@ function findSnapshotFile(injection: FaultInjection, which: RegExp): FoundFile |
   // the others must be able to go on without it.
   const mayLose = (host: SimHost) =>
     !hasLostDisk(simulation) && mayHaltPermanently(simulation, host);
-  const host = pick(random, simulation.hosts.filter(mayLose));
+  const host = injection.oneOf(simulation.hosts.filter(mayLose));
   if (host === undefined) return undefined;
   const files = host.disk.files().filter((file) => which.test(file));
   const path = pick(random, files);

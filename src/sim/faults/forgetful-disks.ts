@@ -80,7 +80,7 @@ function runningVoters(injection: FaultInjection): readonly SimHost[] {
 /** Copies the disk of a voter now, or takes one of the `older` copies. */
 function drawCopy(injection: FaultInjection, older: readonly DiskCopy[]): DiskCopy | undefined {
   const { random, simulation } = injection;
-  const host = pick(random, runningVoters(injection));
+  const host = injection.oneOf(runningVoters(injection));
   if (older.length > 0 && random.next() < 0.5) return pick(random, older);
   return host && copyDisk(simulation, host);
 }
@@ -112,7 +112,7 @@ function restoreAnyCopy(injection: FaultInjection): void {
 function restoreOlderLog(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const log = pick(random, simulation.liveLogs);
-  const host = pick(random, runningVoters(injection));
+  const host = injection.oneOf(runningVoters(injection));
   if (log === undefined || host === undefined || !canLoseDisk(simulation)) return injection.skip();
   const copyAndRestore = () => restoreOlderStart(injection, copyDisk(simulation, host, log));
   if (random.next() < 0.5) return copyAndRestore();

@@ -11,7 +11,7 @@ import { JOURNAL_PATH, newestSlot, newestSlotIn } from "../cluster/journal-file.
 import type { SimLog } from "../cluster/sim-log.ts";
 import { extentOf } from "../disk/extents.ts";
 import { draw, hasLostDisk, mayHaltPermanently } from "./corruption-rules.ts";
-import { bothWays, type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
+import { bothWays, type FaultInjection, type FaultKind } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
 
 /** Faults that corrupt the journal. */
@@ -33,7 +33,7 @@ export const JOURNAL_FAULTS: readonly FaultKind[] = [
  */
 function corruptOneCopy(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.members);
+  const host = injection.oneOf(simulation.members);
   const newest = host && newestSlot(host.disk);
   if (host === undefined || newest === undefined) return injection.skip();
   const slot = randomInteger(random, 0, Math.min(newest.sequence, newest.slots - 1));

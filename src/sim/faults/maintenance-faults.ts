@@ -60,7 +60,7 @@ const INSTALL_PLACES: readonly RegExp[] = [
  */
 function wipe(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.members);
+  const host = injection.oneOf(simulation.members);
   if (host === undefined || host.halted !== undefined || !canLoseDisk(simulation))
     return injection.skip();
   if (host.process.alive) injection.endProcess(host, "kill");
@@ -102,7 +102,7 @@ export function isNothingChanging({
 /** Stops a node for so long that the others delete entries that it lacks. */
 function absence(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.running);
+  const host = injection.oneOf(simulation.running);
   if (host === undefined || simulation.members.some(({ process }) => !process.alive))
     return injection.skip();
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");

@@ -1,3 +1,5 @@
+import type { FaultName } from "../observations/fault-kinds.ts";
+import type { FaultPattern } from "../observations/round-record.ts";
 import { CLIENT_FAULTS } from "./client-faults.ts";
 import {
   CORRUPTION_FAULTS,
@@ -22,6 +24,7 @@ import { NETWORK_FAULTS } from "./network-faults.ts";
 import { OVERLOAD_TRIGGERS, THROTTLE } from "./overload-faults.ts";
 import { PERMANENT_FAULTS } from "./permanent-faults.ts";
 import { CLOCK_FAULTS, CRASH_POINT_FAULTS, PROCESS_FAULTS, TRANSFERS } from "./process-faults.ts";
+import { ROUND_FAULTS } from "./round-faults.ts";
 import { STALE_REPAIR_ANSWER } from "./stale-answer.ts";
 
 const PROCESSES = [...PROCESS_FAULTS, ...CRASH_POINT_FAULTS];
@@ -45,6 +48,32 @@ const EVERY_KIND = [
   ...KEY_INDEX_FAULTS,
   ...JOURNAL_FAULTS,
 ];
+
+/** The faults that all nodes can have at once without data loss (docs/internals/testing.md). */
+const SHAREABLE = [
+  ...ROUND_FAULTS,
+  ...without(SAME_DISKS, "restart", "crash-in-first-start", "lasting-cut", "lasting-stuck-disk"),
+  ...without(CLOCK_FAULTS, "clock-years-ahead"),
+  ...JOURNAL_FAULTS.filter((kind) => !JOURNAL_CORRUPTION.includes(kind)),
+  ...REMOTE_STORE_FAULTS,
+  ...KEY_INDEX_FAULTS,
+  LATE_SYNC,
+  THROTTLE,
+];
+const REPEATABLE = [
+  // Clocks that jump back and forth are meant to be followed later each time.
+  ...without([...SHAREABLE, ...CLOCK_FAULTS], "all-clocks-wrong"),
+  ...TRANSFERS,
+  ...without(MAINTENANCE_FAULTS, "wipe"),
+  ...CORRUPTION_FAULTS,
+  ...SNAPSHOT_CORRUPTION,
+  ...JOURNAL_CORRUPTION,
+];
+const ROUND_FEATURES = ["compaction", "remote storage", "logs", "key index"] as const;
+
+function without(kinds: readonly FaultKind[], ...names: FaultName[]): readonly FaultKind[] {
+  return kinds.filter(({ name }) => !names.includes(name));
+}
 
 /**
  * The features that a simulated cluster may use besides appends and reads. They are drawn in this
@@ -82,6 +111,8 @@ export interface Mix {
    * no checkpoint hides the old entries from a node that starts.
    */
   readonly isLight?: true;
+  /** If set, each run has one of the kinds in this pattern, and no random faults. */
+  readonly pattern?: FaultPattern;
 }
 
 /** The named mixes of faults. `--faults` takes one of these names, or a list of single kinds. */
@@ -184,6 +215,10 @@ export const FAULT_MIXES = {
    * Nodes with limited CPU serve a steady load on many logs, and must recover from one disturbance.
    */
   overload: { kinds: OVERLOAD_TRIGGERS, features: ["logs"] },
+  /** One fault hits all nodes at once. */
+  shared: { kinds: SHAREABLE, pattern: "shared", drawn: ROUND_FEATURES },
+  /** One fault hits the same node again and again, and the cluster recovers in between. */
+  repeated: { kinds: REPEATABLE, pattern: "repeated", drawn: ROUND_FEATURES },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, STALE_REPAIR_ANSWER, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },
 } as const satisfies Readonly<Record<string, Mix>>;
@@ -201,17 +236,21 @@ export const FAULT_KINDS: readonly FaultKind[] = [
 ];
 
 /**
- * Parses the name of a mix, or names of kinds separated by commas.
+ * Parses the name of a mix, or names of kinds separated by commas. The kinds may follow a pattern,
+ * as in `shared:pause,stall`.
  * @throws Error with all known names if one is unknown
  */
 export function parseMix(text: string): Mix {
   if (Object.hasOwn(FAULT_MIXES, text)) return FAULT_MIXES[text as FaultMix];
-  const kinds = text.split(",").map((name) => {
-    const kind = FAULT_KINDS.find((known) => known.name === name.trim());
+  const pattern = (["shared", "repeated"] as const).find((one) => text.startsWith(`${one}:`));
+  const allowed = pattern === undefined ? FAULT_KINDS : FAULT_MIXES[pattern].kinds;
+  const names = pattern === undefined ? text : text.slice(pattern.length + 1);
+  const kinds = names.split(",").map((name) => {
+    const kind = allowed.find((known) => known.name === name.trim());
     if (kind === undefined)
       throw new Error(
         `no fault or mix is called "${name}"; mixes: ${Object.keys(FAULT_MIXES).join(", ")}; ` +
-          `kinds: ${FAULT_KINDS.map((known) => known.name).join(", ")}`,
+          `kinds: ${allowed.map((known) => known.name).join(", ")}`,
       );
     return kind;
   });
@@ -222,5 +261,5 @@ export function parseMix(text: string): Mix {
   if (kinds.some(({ backlog }) => backlog === true)) features.push("queues");
   if (kinds.some(({ keyIndex }) => keyIndex === true)) features.push("key index");
   if (kinds.some(({ permanent }) => permanent === true)) features.push("small limits");
-  return { kinds, features };
+  return { kinds, features, ...(pattern && { pattern }) };
 }

@@ -9,6 +9,7 @@ import {
 } from "../disk/index.ts";
 import type { FaultName } from "../observations/fault-kinds.ts";
 import type { Fault, Link } from "../observations/history.ts";
+import type { FaultPattern } from "../observations/round-record.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation, Watcher } from "../cluster/simulation.ts";
@@ -61,6 +62,8 @@ export interface FaultKind {
 interface NemesisOptions {
   readonly seed: number;
   readonly kinds: readonly FaultKind[];
+  /** If set, no fault comes at random, but only through `injectRound`. */
+  readonly pattern?: FaultPattern | undefined;
   /**
    * The numbers of the injections, counted from 1, that are left out to make a failing run smaller.
    */
@@ -98,6 +101,8 @@ export class Nemesis {
   /** The number of injections so far, including those that were left out. */
   injections = 0;
   stopped = false;
+  /** The number of calls of `injectRound`. The timers of a fault do nothing in later rounds. */
+  round = 0;
   readonly #options: NemesisOptions;
   readonly #kinds: readonly FaultKind[];
   readonly #last: readonly FaultKind[];
@@ -138,6 +143,7 @@ export class Nemesis {
         this.endWithStart.delete(host);
       },
     });
+    if (options.pattern !== undefined) return;
     if (this.#kinds[0]?.lasting === true) this.#injectOnce();
     else this.#injectRepeatedly(options.kinds.find(({ first }) => first === true));
   }
@@ -169,6 +175,25 @@ export class Nemesis {
     // faults do nothing while `stopped` is true, so `stopped` is set to false.
     if (this.#last[0]?.trigger === true) this.stopped = false;
     return this.#inject(++this.injections, this.#last);
+  }
+
+  /**
+   * Gives a fault to each of the hosts, and returns its kind unless it is left out. All hosts and
+   * all rounds get the same random numbers, and so the same kind, strength and duration.
+   */
+  injectRound(hosts: readonly SimHost[]): FaultKind | undefined {
+    const number = (this.round = ++this.injections);
+    const kind = this.#draw(number, this.#kinds, this.#randomOf(0));
+    if (kind === undefined) return undefined;
+    this.stopped = false;
+    for (const host of hosts) {
+      const injection = new FaultInjection(this, kind.name, this.#randomOf(1), host);
+      if (host !== hosts[0]) this.#count(kind);
+      kind.inject(injection);
+      // A fault that chooses no host has hit the whole cluster.
+      if (!injection.hasChosenHost) break;
+    }
+    return kind;
   }
 
   /**
@@ -258,15 +283,29 @@ export class Nemesis {
   }
 
   #inject(number: number, kinds: readonly FaultKind[] = this.#kinds): FaultKind | undefined {
+    const random = this.#randomOf(number);
+    const kind = this.#draw(number, kinds, random);
+    kind?.inject(new FaultInjection(this, kind.name, random));
+    return kind;
+  }
+
+  #randomOf(number: number): Random {
+    return seededRandom(Math.imul(this.#options.seed, 0x9e37_79b1) ^ (number * 7919));
+  }
+
+  /** Draws and records the kind of an injection, unless the injection is left out. */
+  #draw(number: number, kinds: readonly FaultKind[], random: Random): FaultKind | undefined {
     if (this.#options.skip.has(number)) return undefined;
-    const random = seededRandom(Math.imul(this.#options.seed, 0x9e37_79b1) ^ (number * 7919));
     let draw = random.next() * kinds.reduce((sum, { weight }) => sum + weight, 0);
     const kind = kinds.find(({ weight }) => (draw -= weight) < 0) ?? kinds[0];
     if (kind === undefined) return undefined;
     this.simulation.record(`fault ${kind.name}`, undefined, { number });
-    this.counts[kind.name] = (this.counts[kind.name] ?? 0) + 1;
-    kind.inject(new FaultInjection(this, kind.name, random));
+    this.#count(kind);
     return kind;
+  }
+
+  #count({ name }: FaultKind): void {
+    this.counts[name] = (this.counts[name] ?? 0) + 1;
   }
 }
 
@@ -277,11 +316,15 @@ export type FaultFacts = Omit<Fault, "kind" | "atMs" | "untilMs">;
 export class FaultInjection {
   readonly simulation: Simulation;
   readonly random: Random;
+  hasChosenHost = false;
   readonly #kind: FaultName;
   readonly #nemesis: Nemesis;
+  readonly #target: SimHost | undefined;
   #hasStruck = false;
 
-  constructor(nemesis: Nemesis, kind: FaultName, random: Random) {
+  /** @param target the host that the fault must choose, instead of a random one */
+  constructor(nemesis: Nemesis, kind: FaultName, random: Random, target?: SimHost) {
+    this.#target = target;
     this.simulation = nemesis.simulation;
     this.random = random;
     this.#kind = kind;
@@ -328,8 +371,9 @@ export class FaultInjection {
 
   /** Calls `run` later, unless all faults have ended by then. */
   after(delayMs: number, run: () => void): void {
+    const { round } = this.#nemesis;
     this.simulation.time.plan(delayMs, () => {
-      if (!this.#nemesis.stopped) run();
+      if (!this.#nemesis.stopped && this.#nemesis.round === round) run();
     });
   }
 
@@ -371,8 +415,16 @@ export class FaultInjection {
   /** Picks a running host. Half the time it picks the leader, which has the most to lose. */
   victim(): SimHost | undefined {
     const running = this.victims();
+    if (this.#target !== undefined) return this.oneOf(running);
     const leader = running.find(isLeader);
     return leader !== undefined && this.random.next() < 0.5 ? leader : pick(this.random, running);
+  }
+
+  /** Picks the host that the fault hits. */
+  oneOf(hosts: readonly SimHost[]): SimHost | undefined {
+    this.hasChosenHost = true;
+    if (this.#target === undefined) return pick(this.random, hosts);
+    return hosts.find((host) => host === this.#target);
   }
 
   /** Picks the default log or a named log. Without named logs, no random number is drawn. */

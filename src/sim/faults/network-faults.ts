@@ -128,8 +128,8 @@ function flap(injection: FaultInjection): void {
 
 /** Closes all connections of one node. */
 function breakStreams(injection: FaultInjection): void {
-  const { simulation, random } = injection;
-  const nodeId = pick(random, simulation.members)?.nodeId;
+  const { simulation } = injection;
+  const nodeId = injection.oneOf(simulation.members)?.nodeId;
   simulation.network.closeStreams((leader, follower) => leader === nodeId || follower === nodeId);
   injection.begin({})();
   injection.struck();

@@ -73,7 +73,7 @@ export function pauseFor(injection: FaultInjection, ms: number): void {
 
 function jumpClock(injection: FaultInjection): void {
   const { simulation, random } = injection;
-  const host = pick(random, simulation.members);
+  const host = injection.oneOf(simulation.members);
   if (host === undefined) return injection.skip();
   const reach = pick(random, [1000, 60_000, 3_600_000]) ?? 1000;
   simulation.shiftClocks([host], randomInteger(random, -reach, reach));

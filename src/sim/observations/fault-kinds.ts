@@ -44,6 +44,7 @@ export const EXEMPTIONS = {
   "clock-jump": [],
   "clock-years-ahead": [],
   "all-clocks-wrong": [],
+  sleep: [],
   // The network.
   isolate: [],
   "one-way-in": [],
@@ -61,6 +62,7 @@ export const EXEMPTIONS = {
   "lasting-cut": [],
   // Disks that keep what was synced.
   "slow-disk": [],
+  "slow-sync": [],
   "slow-move": [],
   "late-sync": [],
   "short-write": [],
@@ -162,7 +164,6 @@ export const EXEMPTIONS = {
   reset: [],
   "no-space": ["ENOSPC halt"],
   hang: [],
-  "slow-sync": [],
   "low-space": [],
   // Only the clusters of `balsa/testing` have these.
   network: [],

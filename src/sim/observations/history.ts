@@ -5,6 +5,7 @@ import type { TraceEvent } from "../../common/trace.ts";
 import type { Backlog, MisdirectedCall, ProgramsRecord } from "./programs-record.ts";
 import type { DisksRecord } from "./disks-record.ts";
 import type { OverloadKind, OverloadRecord } from "./overload-record.ts";
+import type { Round } from "./round-record.ts";
 import type { ProgressRecord, QueueTrouble, StreamPause } from "./progress-record.ts";
 import type { QueuesRecord } from "./queues-record.ts";
 import type { CursorKind } from "../../statemachine/cursors.ts";
@@ -380,6 +381,7 @@ export interface RunRecord {
   /** The progress of the clients during a permanent fault. Undefined if the run had none. */
   readonly progress?: ProgressRecord | undefined;
   readonly overload?: OverloadRecord | undefined;
+  readonly rounds?: readonly Round[] | undefined;
   readonly delays?: Delays | undefined;
   readonly bounds?:
     | {

@@ -58,26 +58,29 @@ export class TimestampObserver implements Watcher {
    */
   async settle(): Promise<number | undefined> {
     const simulation = this.#simulation;
-    const apart = () => {
-      const nowMs = simulation.time.clock(() => 0).wallMs();
-      const now = this.#majoritySkews(
-        simulation.running.map((host) => ({ host, skewMs: host.wallSkewMs })),
-        [simulation.membership.voters],
-      );
-      const last = this.stamps.at(-1);
-      if (now.length === 0 || last === undefined) return undefined;
-      const lastMs = last.timestamp + simulation.time.nowMs - last.timeMs;
-      return Math.min(...now.map((skewMs) => Math.abs(lastMs - nowMs - skewMs)));
-    };
     for (let waitedMs = 0; waitedMs < SETTLE_MS; waitedMs += CHECK_EVERY_MS) {
       // Appends an entry without records, because the history of the run is complete.
       const leader = simulation.running.find(isLeader)?.node;
       leader?.defaultLog.recoveredReplica?.settings.change({}).catch(() => undefined);
       await simulation.runFor(CHECK_EVERY_MS);
-      const apartMs = apart();
+      const apartMs = this.apartMs();
       if (apartMs === undefined || apartMs <= MAX_SKEW_MS) return apartMs;
     }
-    return apart();
+    return this.apartMs();
+  }
+
+  /** How far the last timestamp is from the clocks of a majority, if a majority agrees. */
+  apartMs(): number | undefined {
+    const simulation = this.#simulation;
+    const nowMs = simulation.time.clock(() => 0).wallMs();
+    const now = this.#majoritySkews(
+      simulation.running.map((host) => ({ host, skewMs: host.wallSkewMs })),
+      [simulation.membership.voters],
+    );
+    const last = this.stamps.at(-1);
+    if (now.length === 0 || last === undefined) return undefined;
+    const lastMs = last.timestamp + simulation.time.nowMs - last.timeMs;
+    return Math.min(...now.map((skewMs) => Math.abs(lastMs - nowMs - skewMs)));
   }
 
   #votersSeen(names: string): void {

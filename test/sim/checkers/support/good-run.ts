@@ -107,6 +107,7 @@ export function goodRun(): BreakableRun {
     programs: PROGRAMS,
     progress: PROGRESS,
     overload: OVERLOAD,
+    rounds: [ROUND, ROUND],
     disks: { unnoticed: [], cuts: [] },
     misdirected: [],
     names: NODES.map((nodeId) => ({ nodeId, appliedIndex: 6, names: NAMES })),
@@ -252,3 +253,13 @@ function trace(): TraceEvent[] {
   return trace.replicate(2100, 2, 5, ["n2", "n1", "n3"]).replicate(4500, 2, 6, ["n2", "n1", "n3"])
     .events;
 }
+
+export const ROUND = {
+  pattern: "shared",
+  kind: "slow-sync",
+  fromMs: 0,
+  untilMs: 45_000,
+  terms: 0,
+  stalledMs: 3000,
+  recoveryMs: 500,
+} as const;

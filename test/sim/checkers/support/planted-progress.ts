@@ -1,4 +1,4 @@
-import { goodRun, OVERLOAD, PROGRESS } from "./good-run.ts";
+import { goodRun, OVERLOAD, PROGRESS, ROUND } from "./good-run.ts";
 
 const withClient = (changes: object) => () => ({
   ...goodRun(),
@@ -10,11 +10,40 @@ const withOverload = (changes: object) => () => ({
   overload: { ...OVERLOAD, ...changes },
 });
 
+const withRound = (changes: object) => () => ({
+  ...goodRun(),
+  rounds: [ROUND, { ...ROUND, ...changes }],
+});
+
 const failing = (...seconds: number[]) =>
   OVERLOAD.calls.map((call, at) => (seconds.includes(at) ? { dueMs: call.dueMs } : call));
 
 /** One faulty run for each way in which a permanent fault can stop healthy nodes or clients. */
 export const PLANTED_PROGRESS = [
+  {
+    check: "shared-faults",
+    title: "slow disks cause one election after another",
+    plant: withRound({ terms: 13 }),
+    message: "raises the term by 13",
+  },
+  {
+    check: "shared-faults",
+    title: "slow disks stop the appends",
+    plant: withRound({ stalledMs: 45_000 }),
+    message: "stops the appends for 45000 ms",
+  },
+  {
+    check: "repeated-faults",
+    title: "the second recovery is slower",
+    plant: withRound({ recoveryMs: 20_000 }),
+    message: "takes 20000 ms, and the first took 500 ms",
+  },
+  {
+    check: "repeated-faults",
+    title: "a recovery does not end",
+    plant: withRound({ recoveryMs: undefined }),
+    message: "recovery 2 from slow-sync does not end",
+  },
   {
     check: "overload",
     title: "the load is not served before the trigger",

@@ -17,6 +17,7 @@ import {
 } from "./kafka-clients/edges.ts";
 import { members, partitions, staticMember, transfer } from "./kafka-clients/groups.ts";
 import { kills } from "./kafka-clients/kills.ts";
+import { mirror } from "./kafka-clients/mirror.ts";
 import { streams } from "./kafka-clients/streams.ts";
 import { tools } from "./kafka-clients/tools.ts";
 import { type Finding, newDirectory, type Probe, Trial } from "./kafka-clients/trial.ts";
@@ -34,7 +35,7 @@ const OF_ALL = {
   refusals,
   kills,
 };
-const OF_JAVA = { transfer, static: staticMember, tools, streams, connect };
+const OF_JAVA = { transfer, static: staticMember, tools, streams, connect, mirror };
 const PROBES = { ...OF_ALL, ...OF_JAVA };
 
 const USAGE = `usage: npm run tool -- kafka-clients [options]

@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, delimiter, join } from "node:path";
 import { repositoryPath } from "../support/repository-path.ts";
+import { SHORT_RUN_FLAGS } from "../real-kafka/broker.ts";
 import { CONNECT_POM, kafkaClassPath, kafkaHome, kafkaVersion } from "../real-kafka/jars.ts";
 import type { Command } from "./program.ts";
 
@@ -104,15 +105,12 @@ function python(name: string, file: string): Client {
   return library(version, [join(CACHE, "python/bin/python"), "-u", join(PROGRAMS, file)]);
 }
 
-/** These flags save processor time in a short run. */
-const JAVA_FLAGS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-
 function java(): Client {
   const home = kafkaHome();
   const classPath = `${kafkaClassPath(home)}${delimiter}${join(CACHE, "java")}`;
   const compile = [
     "javac",
-    ...JAVA_FLAGS.map((flag) => `-J${flag}`),
+    ...SHORT_RUN_FLAGS.map((flag) => `-J${flag}`),
     "-cp",
     classPath,
     "-d",
@@ -122,19 +120,22 @@ function java(): Client {
     const source = join(PROGRAMS, `${name}.java`);
     whenChanged(source, () => run("a JDK", [...compile, source]));
   }
-  const start = ["java", ...JAVA_FLAGS, "-cp", classPath];
+  const start = ["java", ...SHORT_RUN_FLAGS, "-cp", classPath];
   return {
     ...library(kafkaVersion(home), [...start, "Probe"]),
     java: (...words) => ({ words: [...start, ...words] }),
   };
 }
 
-/** Installs Kafka Connect if necessary, and returns the command of a worker in distributed mode. */
-export function connectWorker(configPath: string): Command {
+/** Installs Kafka Connect if necessary, and returns the command of one of its workers. */
+export function connectWorker(
+  kind: "cli.ConnectDistributed" | "mirror.MirrorMaker",
+  configPath: string,
+): Command {
   const classPath = kafkaClassPath(kafkaHome(process.env, CONNECT_POM));
-  const mainClass = "org.apache.kafka.connect.cli.ConnectDistributed";
+  const mainClass = `org.apache.kafka.connect.${kind}`;
   return {
-    words: ["java", ...JAVA_FLAGS, "-cp", classPath, mainClass, configPath],
+    words: ["java", ...SHORT_RUN_FLAGS, "-cp", classPath, mainClass, configPath],
     needsSignal: true,
   };
 }

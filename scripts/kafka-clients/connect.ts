@@ -44,7 +44,7 @@ async function addConnector(worker: Program, url: string, kind: string, settings
 export async function connect(trial: Trial): Promise<readonly Finding[]> {
   if (trial.client.java === undefined) return [];
   const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-  const command = connectWorker(writeWorkerConfig(trial, url));
+  const command = connectWorker("cli.ConnectDistributed", writeWorkerConfig(trial, url));
   const [source, sink] = [join(trial.directory, "source"), join(trial.directory, "sink")];
   const copied = (): string[] => readFileSync(sink, "utf8").trim().split("\n");
   const copy = async (worker: Program, ...lines: readonly string[]): Promise<void> => {

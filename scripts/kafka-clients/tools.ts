@@ -46,7 +46,7 @@ const WITHOUT_A_BROKER: readonly Step[] = [
   ["read after deletion", `${READ} --max-messages 3`, /c d e/],
   ["get-offsets", "get-offsets --topic menu", /menu:0:5 menu:1:0/],
   ["get-offsets --time", "get-offsets --topic menu --time earliest", /menu:0:2 menu:1:0/],
-  ["configs --describe", "configs --describe --topic menu", /are: retention.ms=86400000/],
+  ["configs --describe", "configs --describe --topic menu", /retention.ms=86400000/],
   ["groups --describe", `${GROUP} --describe`, /cooks menu 0 5 5 0/],
   [
     "--reset-offsets",

@@ -35,13 +35,27 @@ export function brokerConfig(
   ];
 }
 
-/** This starts Kafka as its own scripts do. The data directory must be formatted first. */
-const START = `
-  java -cp "$0" kafka.tools.StorageTool format --ignore-formatted \\
-    -t 4L6g3nShT-eMCtK--X86sw -c "$1" &&
-  exec java -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 \\
-    -XX:InitiatingHeapOccupancyPercent=35 -cp "$0" kafka.Kafka "$1"`;
+/** These flags of Java save processor time in a short run. */
+export const SHORT_RUN_FLAGS: readonly string[] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
-export function brokerCommand(home: string, configPath: string): readonly string[] {
-  return ["sh", "-c", START, kafkaClassPath(home), configPath];
+/** Kafka's own scripts start a broker with these flags. */
+const SERVER_FLAGS: readonly string[] = [
+  "-Xms1g",
+  "-Xmx1g",
+  "-XX:+UseG1GC",
+  "-XX:MaxGCPauseMillis=20",
+  "-XX:InitiatingHeapOccupancyPercent=35",
+];
+
+/** Returns a command that formats the data directory if necessary, and starts the broker. */
+export function brokerCommand(
+  home: string,
+  configPath: string,
+  javaFlags = SERVER_FLAGS,
+): readonly string[] {
+  const start = `
+    java ${SHORT_RUN_FLAGS.join(" ")} -cp "$0" kafka.tools.StorageTool format --ignore-formatted \\
+      -t 4L6g3nShT-eMCtK--X86sw -c "$1" &&
+    exec java ${javaFlags.join(" ")} -cp "$0" kafka.Kafka "$1"`;
+  return ["sh", "-c", start, kafkaClassPath(home), configPath];
 }

@@ -20,6 +20,11 @@
       <artifactId>connect-file</artifactId>
       <version>${kafka.version}</version>
     </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-mirror</artifactId>
+      <version>${kafka.version}</version>
+    </dependency>
     <!-- Without this jar, a worker that fails does not say why. -->
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>

@@ -15,6 +15,8 @@ export interface KafkaClusterOptions {
   readonly size?: 1 | 3;
   /** Further lines of the config files, such as `auto.create.topics.enable=false`. */
   readonly settings?: readonly string[];
+  /** The default is the flags of Kafka's own scripts. */
+  readonly javaFlags?: readonly string[];
 }
 
 /** This is enough for three JVMs to start on a busy machine. */
@@ -41,12 +43,18 @@ export class KafkaCluster {
   readonly brokers: readonly Broker[];
   readonly #home = kafkaHome();
   readonly #directory: string;
+  readonly #javaFlags: readonly string[] | undefined;
   readonly #processes = new Map<number, ChildProcess>();
   readonly #killAll = (): void => this.#processes.forEach((child) => void child.kill("SIGKILL"));
 
-  private constructor(directory: string, brokers: readonly Broker[]) {
+  private constructor(
+    directory: string,
+    brokers: readonly Broker[],
+    javaFlags?: readonly string[],
+  ) {
     this.version = kafkaVersion(this.#home);
     this.#directory = directory;
+    this.#javaFlags = javaFlags;
     this.brokers = brokers;
     process.once("exit", this.#killAll);
   }
@@ -56,6 +64,7 @@ export class KafkaCluster {
     directory,
     size = 3,
     settings,
+    javaFlags,
   }: KafkaClusterOptions): Promise<KafkaCluster> {
     const ports = await freePorts(2 * size);
     const brokers = Array.from({ length: size }, (_, at) => ({
@@ -64,7 +73,7 @@ export class KafkaCluster {
       client: `127.0.0.1:${ports[at]}`,
       peer: `127.0.0.1:${ports[size + at]}`,
     }));
-    const cluster = new KafkaCluster(directory, brokers);
+    const cluster = new KafkaCluster(directory, brokers, javaFlags);
     mkdirSync(directory, { recursive: true });
     for (const broker of brokers) {
       const lines = brokerConfig(broker, brokers, settings);
@@ -93,7 +102,11 @@ export class KafkaCluster {
   async start(id: number): Promise<void> {
     const broker = this.brokers[id - 1];
     if (broker === undefined) throw new Error(`there is no broker ${id}`);
-    const [program = "", ...words] = brokerCommand(this.#home, `${broker.directory}.conf`);
+    const [program = "", ...words] = brokerCommand(
+      this.#home,
+      `${broker.directory}.conf`,
+      this.#javaFlags,
+    );
     const output = openSync(`${broker.directory}.out`, "a");
     const child = spawn(program, words, { stdio: ["ignore", output, output] });
     closeSync(output);

@@ -28,7 +28,6 @@ export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context,
       const asked = all.filter((one) => !keys?.length || keys.includes(one.name));
       const settings = asked.map((one) => ({
         ...one,
-        isReadOnly: type === RESOURCE.broker,
         isDefault:
           type === RESOURCE.topic ? one.source !== SOURCE.topic : one.source === SOURCE.default,
         synonyms: request.asksSynonyms ? one.synonyms : [],

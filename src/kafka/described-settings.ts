@@ -5,7 +5,7 @@ import {
   type SettingName,
   settingByName,
 } from "../common/log-settings.ts";
-import type { LogSettings } from "../runtime/settings-api.ts";
+import { type LogSettings, MIN_FITTED_SEGMENT_BYTES } from "../runtime/settings-api.ts";
 import { votersOf } from "./admin-requests.ts";
 import type { KafkaContext } from "./context.ts";
 import { fixedSettings, LONG_MAX } from "./fixed-settings.ts";
@@ -20,6 +20,8 @@ interface SourcedValue {
 
 export interface DescribedSetting extends SourcedValue {
   readonly synonyms: readonly SourcedValue[];
+  /** MirrorMaker neither copies such a setting nor removes it from the copy. */
+  readonly isReadOnly: boolean;
   readonly valueType: number;
   readonly documentation: string | null;
 }
@@ -45,26 +47,43 @@ const ALSO_BROKER_SETTINGS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Describes the settings of a log, with values that CreateTopics would accept. A log does not store
- * which settings were set explicitly, so a setting counts as a topic override if it differs from
- * this node's default.
+ * A copy of a topic that lacks one of these gets the default of its own cluster, which may delete
+ * the records. Kafka's default keeps them for seven days.
+ */
+const ALWAYS_OVERRIDES: ReadonlySet<SettingName> = new Set([
+  "cleanupPolicy",
+  "retentionMs",
+  "retentionBytes",
+]);
+
+/**
+ * Describes the settings of a log, with values that CreateTopics would accept. Tools such as
+ * MirrorMaker copy only a topic's overrides, and lose all of them if Kafka refuses one. So a value
+ * is an override if Kafka accepts it, and if a copy could not do without it.
  */
 export function describeLog({ node }: KafkaContext, settings: LogSettings): DescribedSetting[] {
   const defaults = node.catalogue.defaultSettings();
   const stored = [...SETTING_NAMES].map(([key, name]) => {
-    // This setting exists only in Balsa. It is reported as a default and never as an override,
-    // because tools copy a topic's overrides to Kafka clusters, which do not know it.
-    if (name === "compactionKeepLastRecord")
+    if (!isValidInKafka(settings, name))
       return {
         ...described(key, textOf(settings, name)),
         documentation: settingByName(name).describe,
       };
-    const inherited = describeDefault(defaults, name, BROKER_KEYS.get(name) ?? key);
-    if (settings[name] === defaults[name]) return { ...inherited, name: key };
+    const inherited = {
+      ...describeDefault(defaults, name, BROKER_KEYS.get(name) ?? key),
+      isReadOnly: false,
+    };
+    const isDefault = settings[name] === defaults[name] && isDefaultSetting(settings, name);
+    if (isDefault && !ALWAYS_OVERRIDES.has(name)) return { ...inherited, name: key };
     const own = { name: key, value: textOf(settings, name), source: SOURCE.topic };
     return { ...inherited, ...own, synonyms: [own, ...inherited.synonyms] };
   });
   return [...stored, ...describeFixed(votersOf(node.defaultLog))];
+}
+
+function isValidInKafka(settings: LogSettings, name: SettingName): boolean {
+  if (name === "segmentBytes") return settings.segmentBytes >= MIN_FITTED_SEGMENT_BYTES;
+  return BROKER_KEYS.has(name);
 }
 
 /** Describes the settings of a broker, from which clients learn the defaults for new topics. */
@@ -103,7 +122,13 @@ function describeFixed(voters: readonly string[]): DescribedSetting[] {
 
 function described(name: string, value: string, source: number = SOURCE.default): DescribedSetting {
   const own = { name, value, source };
-  return { ...own, synonyms: [own], valueType: typeOf(value), documentation: null };
+  return {
+    ...own,
+    synonyms: [own],
+    isReadOnly: true,
+    valueType: typeOf(value),
+    documentation: null,
+  };
 }
 
 function typeOf(value: string): number {

@@ -26,16 +26,6 @@ const CODECS = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 const ANY_TEXT: FixedSetting = { check: () => undefined };
 const ANY_SWITCH: FixedSetting = { check: parseSwitch };
 const ANY_NUMBER = requiring((text) => /^-?\d+$/.test(text), "give a whole number");
-const NO_TIME_LIMIT = requiring(
-  // A JavaScript client sends `LONG_MAX` rounded, so any number this large means "no limit".
-  (text) => Number(text) >= Number.MAX_SAFE_INTEGER,
-  "Balsa refuses no record because of its time; leave it out",
-);
-const NO_LOWER_LIMIT = requiring(
-  (text) => parseInteger(text) >= MAX_RECORD_BYTES,
-  `it is always ${MAX_RECORD_BYTES} in Balsa; leave it out, or set max.message.bytes`,
-);
-const OFF = requiring((text) => !parseSwitch(text), "it is always false in Balsa; leave it out");
 
 function requiring(isMet: (text: string) => boolean, otherwise: string): FixedSetting {
   return {
@@ -63,18 +53,18 @@ export function fixedSettings(voters: readonly string[]): ReadonlyMap<string, Fi
     ["follower.replication.throttled.replicas", ANY_TEXT],
     ["index.interval.bytes", ANY_NUMBER],
     ["leader.replication.throttled.replicas", ANY_TEXT],
-    ["max.decompressed.message.bytes", { ...NO_LOWER_LIMIT, value: String(MAX_RECORD_BYTES) }],
+    ["max.decompressed.message.bytes", { ...ANY_NUMBER, value: String(MAX_RECORD_BYTES) }],
     ["message.downconversion.enable", ANY_SWITCH],
     ["message.format.version", ANY_TEXT],
-    ["message.timestamp.after.max.ms", { ...NO_TIME_LIMIT, value: LONG_MAX }],
-    ["message.timestamp.before.max.ms", { ...NO_TIME_LIMIT, value: LONG_MAX }],
-    ["message.timestamp.difference.max.ms", NO_TIME_LIMIT],
+    ["message.timestamp.after.max.ms", { ...ANY_NUMBER, value: LONG_MAX }],
+    ["message.timestamp.before.max.ms", { ...ANY_NUMBER, value: LONG_MAX }],
+    ["message.timestamp.difference.max.ms", ANY_NUMBER],
     ["min.insync.replicas", { ...upToMajority, value: String(majority) }],
     ["preallocate", ANY_SWITCH],
     ["remote.copy.lag.bytes", ANY_NUMBER],
     ["remote.copy.lag.ms", ANY_NUMBER],
-    ["remote.log.copy.disable", OFF],
-    ["remote.log.delete.on.disable", OFF],
+    ["remote.log.copy.disable", ANY_SWITCH],
+    ["remote.log.delete.on.disable", ANY_SWITCH],
     ["segment.index.bytes", ANY_NUMBER],
     ["segment.jitter.ms", ANY_NUMBER],
     // Balsa never elects an out-of-date leader, so it reports `false`. It still accepts `true`,

@@ -1,6 +1,8 @@
 /**
  * Translates the topic settings of Kafka clients into the settings of a log. Kafka and Balsa use
  * the same names for the settings that they share, but Kafka allows more values and combinations.
+ * These are fitted and not refused, because after a refusal MirrorMaker lets its producer create
+ * the topic without any settings.
  */
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { nearest } from "../common/nearest.ts";
@@ -44,11 +46,21 @@ export const BROKER_KEYS: ReadonlyMap<SettingName, string> = new Map(
 /** An error message quotes at most this many characters of a setting's name. */
 const MAX_SHOWN_KEY = 100;
 
+/** Kafka allowed segments from this size on before its version 4. */
+const MIN_KAFKA_3_SEGMENT_BYTES = 14;
+
 /**
- * This value of `max.message.bytes` means "no limit beyond Balsa's own", because release 0.2.0
- * accepted only this value, with that meaning.
+ * The key index and remote storage conflict with compaction. The node may enable them by default,
+ * and a Kafka program would not know to disable them.
  */
-const LEGACY_NO_LIMIT_BYTES = 4_194_304;
+const COMPACTED_DEFAULTS: Changes = { keyIndex: false, remoteStorageEnable: false };
+
+/** An empty `cleanup.policy` makes Kafka keep all records, whatever the topic's retention says. */
+const KEEP_ALL: Changes = {
+  cleanupPolicy: "delete",
+  retentionMs: undefined,
+  retentionBytes: undefined,
+};
 
 /**
  * Returns the settings of the log for a new topic.
@@ -64,10 +76,10 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
   const isOld = version < SINCE_VERSION.topicSettings;
   if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
     changes.maxMessageBytes = undefined;
-  // The key index and remote storage conflict with compaction. The node may enable them by default,
-  // and a Kafka program would not know to disable them. So a compacted topic starts with both off.
-  const isCompacted = compacts({ ...defaults, ...changes });
-  return { ...(isCompacted && { keyIndex: false, remoteStorageEnable: false }), ...changes };
+  // Without a remote store, the copy of a tiered topic keeps all its records on the nodes.
+  if (changes.remoteStorageEnable === true && !node.catalogue.hasRemoteStore())
+    changes.remoteStorageEnable = false;
+  return { ...(compacts({ ...defaults, ...changes }) && COMPACTED_DEFAULTS), ...changes };
 }
 
 function topicDefaults(node: NodeApi): LogSettings {
@@ -98,22 +110,25 @@ export function changesOf(
   node: NodeApi,
 ): Partial<LogSettings> {
   const fixed = fixedSettings(votersOf(node.defaultLog));
-  const defaults = topicDefaults(node);
+  const defaults = { ...topicDefaults(node), ...(compacts(current) && COMPACTED_DEFAULTS) };
   const changes: Record<string, unknown> = {};
   for (const setting of given) {
     const { name: key, operation } = setting;
     const name = SETTING_NAMES.get(key);
     const isReset = operation === OPERATION.delete;
+    // MirrorMaker resets every setting that its source leaves at the default, also unknown ones.
+    if (isReset && name === undefined) continue;
     try {
       if (name !== undefined)
         changes[name] = isReset ? defaults[name] : valueOf(name, textAfter(setting, current));
-      else if (!fixed.has(key)) throw unknownSetting(key, [...fixed.keys()]);
-      else if (!isReset) fixed.get(key)?.check(textAfter(setting, current));
+      else if (fixed.has(key)) fixed.get(key)?.check(textAfter(setting, current));
+      else throw unknownSetting(key, [...fixed.keys()]);
     } catch (thrown) {
       if (!(thrown instanceof InvalidValue)) throw thrown;
       throw new KafkaError("INVALID_CONFIG", `${key.slice(0, MAX_SHOWN_KEY)}: ${thrown.message}`);
     }
   }
+  if (changes["cleanupPolicy"] === "") Object.assign(changes, KEEP_ALL);
   return { ...changes, ...impliedBy({ ...current, ...changes }, knownClusterVersion(node)) };
 }
 
@@ -138,24 +153,19 @@ function textAfter(
   return (operation === OPERATION.append ? [...others, ...named] : others).join(",");
 }
 
-function valueOf(name: SettingName, text: string): LogSettings[SettingName] {
-  if (name === "maxMessageBytes" && Number(text) === LEGACY_NO_LIMIT_BYTES) return undefined;
+function valueOf(name: SettingName, text: string): LogSettings[SettingName] | "" {
   const setting = settingByName(name);
-  // Kafka allows wider ranges, so a number is fitted to Balsa's. A batch size that is too large is
-  // refused instead, because the client would rely on it.
-  const isFitted = setting.kafka !== undefined && name !== "maxMessageBytes";
-  if (isFitted && "range" in setting && /^\d+$/.test(text.trim())) {
-    const [, max] = setting.range;
-    if (setting.default !== undefined) return Math.min(Number(text), max);
-    return Number(text) > max ? undefined : Math.max(Number(text), 1);
+  if (setting.kafka !== undefined && "range" in setting && /^\d+$/.test(text.trim())) {
+    const [min, max] = setting.range;
+    const value = Number(text);
+    if (value > max) return setting.default === undefined ? undefined : max;
+    const isInvalidInKafka = name === "segmentBytes" && value < MIN_KAFKA_3_SEGMENT_BYTES;
+    return isInvalidInKafka ? value : Math.max(value, min);
   }
+  if (name === "retentionBytes" && Number(text) < 0) return undefined;
   // Java writes a small ratio as 1.0E-4.
   if (name === "minCleanableDirtyRatio" && /^\d(\.\d+)?e-\d+$/i.test(text)) return Number(text);
-  if (name === "cleanupPolicy" && text.trim() === "")
-    throw new InvalidValue(
-      "it cannot be empty; a topic keeps all records with cleanup.policy=delete, retention.ms=-1 " +
-        "and retention.bytes=-1 together",
-    );
+  if (name === "cleanupPolicy" && text.trim() === "") return "";
   return settingValueOf(name, text);
 }
 
@@ -175,6 +185,12 @@ function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
     implied.retentionBytes = Math.min(bytes, settings.segmentBytes);
     if (clusterVersion < SINCE_VERSION.fittedSegments)
       implied.segmentBytes = implied.retentionBytes;
+  }
+  // Kafka compares the local limits with the others only if the topic has remote storage.
+  if (!settings.remoteStorageEnable) {
+    const { localRetentionBytes = 0, localRetentionMs = 0, retentionMs = Infinity } = settings;
+    if (localRetentionBytes > retentionBytes) implied.localRetentionBytes = undefined;
+    if (localRetentionMs > retentionMs) implied.localRetentionMs = undefined;
   }
   if (maxCompactionLagMs === undefined) return implied;
   const leastLagMs = minCompactionLagMs + MIN_PURGE_MS;

@@ -155,6 +155,7 @@ export interface CatalogueApi {
   create(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<NamedLog>;
   /** Returns the settings that this node gives a new log by default. */
   defaultSettings(): LogSettings;
+  hasRemoteStore(): boolean;
   deletions(): KnownDeletions;
   /** A dry run of {@link create}: throws the same errors, or returns the new log's settings. */
   check(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<LogSettings>;

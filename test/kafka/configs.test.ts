@@ -29,6 +29,10 @@ function settingsOf(text: string, operation: number = OPERATION.set) {
   });
 }
 
+function textOf(settings: readonly { name: string; value: string | null }[]): string {
+  return settings.map(({ name, value }) => `${name}=${value}`).join(" ");
+}
+
 /** The calls of an admin client about one topic, at one node. */
 function adminOf(cluster: KafkaCluster, nodeId: string, name = "t", rights = ALL_RIGHTS) {
   const caller = cluster.connect(nodeId, () => ({ identity: "a", rights }));
@@ -39,12 +43,19 @@ function adminOf(cluster: KafkaCluster, nodeId: string, name = "t", rights = ALL
     const answer = await cluster.result(caller.call(DESCRIBE_CONFIGS, request));
     return new Map(answer.resources[0]?.settings.map((one) => [one.name, one]));
   };
+  const overrides = async () =>
+    [...(await described()).values()].filter(({ source }) => source === SOURCE.topic);
   return {
     described,
-    /** Returns the values that differ from the defaults, as Kafka's tools show them. */
+    /** Returns the values that MirrorMaker copies. */
+    copied: async () => textOf((await overrides()).filter(({ isReadOnly }) => !isReadOnly)),
+    /** Returns the overrides, without those for retention that every topic of this node has. */
     async own() {
-      const own = [...(await described()).values()].filter(({ source }) => source === SOURCE.topic);
-      return own.map((one) => `${one.name}=${one.value}`).join(" ");
+      const own = (await overrides()).filter(
+        (one) =>
+          !/^(retention|cleanup|segment)\./.test(one.name) || one.value !== one.synonyms[1]?.value,
+      );
+      return textOf(own);
     },
     async create(text: string) {
       const topic = { name, partitions: 1, replicationFactor: -1, assignments: [] };
@@ -120,6 +131,67 @@ describe("the settings of a new topic", () => {
   });
 });
 
+describe("a topic that MirrorMaker copies", () => {
+  const UNLIMITED = "retention.ms=-1 retention.bytes=-1";
+
+  it("gives Kafka its retention and policy, and nothing that Kafka refuses", async () => {
+    const cluster = await KafkaCluster.start();
+    const admin = adminOf(cluster, await cluster.leaderOf());
+    const foreign =
+      "segment.bytes=1048575 key.index=true retention.keep.unprocessed=true " +
+      "compaction.strategy=merge compaction.keep.last.record=true " +
+      "snapshot.max.interval=5000 snapshot.max.record.bytes.between=5000";
+    expect(await admin.create(foreign)).toBe("NONE");
+    expect(await admin.copied()).toContain(`${UNLIMITED} cleanup.policy=delete`);
+    const described = await admin.described();
+    for (const { name, value } of settingsOf(`${foreign} remote.storage.enable=false flush.ms=0`))
+      expect(described.get(name)).toMatchObject({
+        value,
+        source: SOURCE.default,
+        isReadOnly: true,
+      });
+  });
+
+  it("gives Kafka what it has from the configuration of the nodes", async () => {
+    const cluster = await KafkaCluster.start({
+      cleanupPolicy: "compact,delete",
+      retentionMs: 9_000_000,
+      minCompactionLagMs: 5000,
+    });
+    expect(await adminOf(cluster, "n1", "default").copied()).toContain(
+      "retention.ms=9000000 retention.bytes=-1 cleanup.policy=compact,delete " +
+        "min.compaction.lag.ms=5000",
+    );
+  });
+
+  it("keeps its retention and policy beside values that only Kafka has", async () => {
+    const cluster = await KafkaCluster.start();
+    const limited = "retention.ms=5000 retention.bytes=2000000";
+    const cases = [
+      ["max.message.bytes=2097164 max.decompressed.message.bytes=9", "cleanup.policy=compact"],
+      ["message.timestamp.after.max.ms=1 message.timestamp.before.max.ms=1", limited],
+      ["remote.storage.enable=true remote.log.copy.disable=true", limited],
+      ["local.retention.ms=6000 local.retention.bytes=3000000 segment.bytes=14", limited],
+      ["retention.bytes=-2 remote.log.delete.on.disable=true", "retention.ms=5000"],
+      [`cleanup.policy= ${limited}`, ""],
+    ] as const;
+    for (const [at, [foreign, shared]] of cases.entries()) {
+      const admin = adminOf(cluster, await cluster.leaderOf(), `t${at}`);
+      expect(await admin.create(`${foreign} ${shared}`), foreign).toBe("NONE");
+      expect(await admin.own(), foreign).toBe(shared);
+    }
+  });
+
+  it("takes a reset of settings that are unknown, or whose default it cannot have", async () => {
+    const cluster = await KafkaCluster.start({ keyIndex: true });
+    const admin = adminOf(cluster, await cluster.leaderOf());
+    await admin.create("cleanup.policy=compact delete.retention.ms=5");
+    const names = "vendor.tier.enable key.index delete.retention.ms";
+    expect(await admin.alter(names, OPERATION.delete)).toBe("NONE");
+    expect(await admin.own()).toBe("cleanup.policy=compact");
+  });
+});
+
 describe("a change of settings", () => {
   it("leaves segment.bytes as it was when retention.bytes comes and goes", async () => {
     const { admin } = await started();
@@ -157,17 +229,17 @@ describe("a change of settings", () => {
     const { admin } = await started();
     await admin.alter("retention.keep.unprocessed=true max.message.bytes=100");
     expect(await admin.replace("retention.ms=5000")).toBe("NONE");
-    expect(await admin.own()).toBe("retention.ms=5000 retention.keep.unprocessed=true");
+    expect(await admin.own()).toBe("retention.ms=5000");
+    expect((await admin.described()).get("retention.keep.unprocessed")?.value).toBe("true");
   });
 
   it("changes nothing if it is refused or only validated", async () => {
     const { admin, cluster, other } = await started();
     const cases = [
-      ["max.message.bytes=2000000", /^INVALID_CONFIG.*at most 1048588/],
-      ["message.timestamp.after.max.ms=1", /^INVALID_CONFIG.*because of its time/],
+      ["max.message.bytes=large", /^INVALID_CONFIG.*"large"/],
+      ["message.timestamp.after.max.ms=soon", /^INVALID_CONFIG.*whole number/],
       ["compression.type=zip", /^INVALID_CONFIG.*none of/],
       ["remote.storage.enable=true", /^INVALID_CONFIG.*no remote storage/],
-      ["cleanup.policy=", /^INVALID_CONFIG.*cannot be empty/],
       ["retention.ms=6", /^INVALID_REQUEST.*twice/],
     ] as const;
     for (const validateOnly of [true, false])

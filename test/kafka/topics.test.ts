@@ -62,7 +62,7 @@ describe("CreateTopics", () => {
     ]);
     expect((await follower.describe("orders", Object.keys(settings)))?.settings).toMatchObject([
       { name: "retention.ms", value: "86400000", source: SOURCE.topic },
-      { name: "retention.bytes", value: "-1", source: SOURCE.default },
+      { name: "retention.bytes", value: "-1", source: SOURCE.topic },
       { name: "cleanup.policy", value: "compact,delete", source: SOURCE.topic },
       { name: "min.insync.replicas", value: "2", source: SOURCE.default },
     ]);
@@ -115,7 +115,6 @@ describe("CreateTopics", () => {
       [topicOf("a", { "segment.bytes": "1" }), "INVALID_CONFIG", "cannot be 1"],
       [topicOf("a", { "min.insync.replicas": "3" }), "INVALID_CONFIG", "always 2"],
       [topicOf("a", { "message.timestamp.type": "Now" }), "INVALID_CONFIG", "LogAppendTime"],
-      [topicOf("a", { "max.message.bytes": "2000000" }), "INVALID_CONFIG", "at most 1048588"],
     ];
     const topics = cases.map(([topic]) => topic);
     for (const validateOnly of [true, false])

@@ -73,7 +73,7 @@ export const CREATE_TOPICS = {
             struct({
               name: string,
               value: nullableString,
-              isReadOnly: fixed(boolean, false),
+              isReadOnly: boolean,
               source: int8,
               isSensitive: fixed(boolean, false),
             }),

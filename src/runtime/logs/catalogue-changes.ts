@@ -69,6 +69,10 @@ export class CatalogueChanges implements CatalogueApi {
     return done.promise;
   }
 
+  hasRemoteStore(): boolean {
+    return this.#defaultLog.context.remoteStore !== undefined;
+  }
+
   defaultSettings(): LogSettings {
     const { clusterVersion } = this.#defaultLog.replica().state;
     return configuredSettings(this.#defaultLog.context.options.settings, clusterVersion);
@@ -246,10 +250,9 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   #settingsWith(changes: Partial<LogSettings>, clusterVersion: number): LogSettings {
-    const { remoteStore } = this.#defaultLog.context;
     const settings = { ...this.defaultSettings(), ...changes };
     const problem =
-      settings.remoteStorageEnable && remoteStore === undefined
+      settings.remoteStorageEnable && !this.hasRemoteStore()
         ? "this node has no remote storage: set remote.storage.location on every node first"
         : settingsProblem(settings, clusterVersion);
     if (problem === undefined) return settings;

@@ -109,12 +109,19 @@ export interface TcpHandle {
 }
 
 /**
- * Returns the socket's handle, or undefined once it is closed. The socket's public counters miss
- * what HTTP/2 and TLS write, and cannot show a write that is partly done.
+ * Returns the current state of the socket's handle, or undefined once it is closed. The socket's
+ * public counters miss what HTTP/2 and TLS write, and cannot show a partly done write.
  */
 export function handleOf(tcp: Socket): TcpHandle | undefined {
-  const { _handle: handle } = tcp as unknown as { _handle: TcpHandle | null };
-  return handle ?? undefined;
+  const { _handle: handle } = tcp as unknown as { _handle?: Partial<TcpHandle> | null };
+  if (handle === null || handle === undefined) return undefined;
+  return {
+    // Deno's handle has no counters.
+    bytesWritten: handle.bytesWritten ?? tcp.bytesWritten,
+    writeQueueSize: handle.writeQueueSize ?? tcp.writableLength,
+    // Bun's handle has no `hasRef`, so its idle connections are tested too.
+    hasRef: () => handle.hasRef?.() ?? true,
+  };
 }
 
 /**

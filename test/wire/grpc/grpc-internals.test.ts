@@ -121,6 +121,12 @@ describe("the private parts of a grpc-js client", () => {
 });
 
 describe("Node's handle of a socket", () => {
+  it("is completed where Bun or Deno lacks a part of it", () => {
+    const socket = { _handle: {}, bytesWritten: 42, writableLength: 2 } as unknown as Socket;
+    expect(handleOf(socket)).toMatchObject({ bytesWritten: 42, writeQueueSize: 2 });
+    expect(handleOf(socket)?.hasRef()).toBe(true);
+  });
+
   it("counts the part of a write that the system has not taken", async () => {
     const socket = connect(await listen((accepted) => accepted.pause()), "127.0.0.1");
     await once(socket, "connect");

@@ -7,6 +7,7 @@ import { readTextFileSync } from "../common/system-text-file.ts";
 import { nearest } from "../common/nearest.ts";
 import { InvalidValue, parseDurationMs, quoted } from "../runtime/config/quantity.ts";
 import { parseYamlAs } from "../runtime/config/yaml-file.ts";
+import { withoutIgnored } from "../storage/disk/ignored-files.ts";
 
 /** What the driver must control for a fault to be possible. */
 type FaultNeed = "processes" | "processors" | "links" | "disks";
@@ -159,7 +160,7 @@ const FOLDER = fileURLToPath(new URL("../../cluster/chaos/", import.meta.url));
 
 /** Returns all scenarios that come with Balsa, sorted by name. */
 export function listScenarios(): readonly Scenario[] {
-  return readdirSync(FOLDER)
+  return withoutIgnored(readdirSync(FOLDER))
     .filter((file) => file.endsWith(EXTENSION))
     .sort()
     .map((file) => read(join(FOLDER, file)));

@@ -16,6 +16,7 @@ import {
 import { JOURNAL_FILE } from "./disk/layout.ts";
 import { diskSizeOf } from "./node-disk-space.ts";
 import { lockDirectory } from "./node-lock.ts";
+import { withoutIgnored } from "./disk/ignored-files.ts";
 
 /** The operations on file descriptors. Each runs in the thread pool. */
 const descriptors = {
@@ -80,7 +81,7 @@ const bareFileSystem: FileSystem = {
 
   async list(directory) {
     try {
-      return (await readDirectory(directory)).sort();
+      return withoutIgnored(await readDirectory(directory)).sort();
     } catch (error) {
       if (codeOf(error) === "ENOENT") return undefined;
       return failing("list", directory, Promise.reject(error));

@@ -13,6 +13,7 @@ import { printRows, write } from "../output/output.ts";
 import { replaceFile } from "../replace-file.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
+import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
@@ -248,7 +249,9 @@ interface Found {
 }
 
 function certificatesIn(dir: string): readonly Found[] {
-  const files = existsSync(dir) ? readdirSync(dir).filter((name) => name.endsWith(".crt")) : [];
+  const files = existsSync(dir)
+    ? withoutIgnored(readdirSync(dir)).filter((name) => name.endsWith(".crt"))
+    : [];
   if (files.length === 0)
     throw invalidValue("--dir", `there are no certificates in ${dir}`, "`balsa certs create`");
   return files.map((name) => ({

@@ -14,13 +14,17 @@ import { askTable, changeSize, findRecord } from "../../wire/answers/scene-calls
 import type { LiveCluster, LiveNode } from "../../view/live-cluster.ts";
 
 import { type Action, RequestError, SceneStream, type ViewSource } from "../../view/server.ts";
+import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 const PAGE_FOLDER = packagePath("dist/page/");
 
 /** The files of the page. @throws Error when `npm run build` did not make them */
 export function readPageFiles(): ReadonlyMap<string, Uint8Array> {
   return new Map(
-    readdirSync(PAGE_FOLDER).map((name) => [name, readFileSync(join(PAGE_FOLDER, name))]),
+    withoutIgnored(readdirSync(PAGE_FOLDER)).map((name) => [
+      name,
+      readFileSync(join(PAGE_FOLDER, name)),
+    ]),
   );
 }
 

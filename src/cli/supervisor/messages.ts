@@ -7,6 +7,7 @@ import { clockTime, type LogLine, describeLine } from "../../server/log-line.ts"
 import { pathCommand, shellWord } from "../output/shell-path.ts";
 import { paint, wantsColor } from "../output/terminal.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
+import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 const COLORS = ["cyan", "yellow", "magenta", "green", "blue"] as const;
 
@@ -105,7 +106,7 @@ export function clientOf([first]: LocalCluster["processes"]): NodeProcess["tls"]
  * directory.
  */
 function clientIn(directory: string): string | undefined {
-  const names = readdirSync(directory).filter((name) => name.endsWith(".crt"));
+  const names = withoutIgnored(readdirSync(directory)).filter((name) => name.endsWith(".crt"));
   const paths = names.toSorted().map((name) => join(directory, name.slice(0, -4)));
   return paths.find((path) => {
     if (!existsSync(`${path}.key`)) return false;

@@ -3,6 +3,7 @@ import { type FileHandle, mkdir, open, readdir, rename } from "node:fs/promises"
 import { join } from "node:path";
 import { IDENTITY_FILE, isBalsaFile, pairOf } from "../../storage/disk/layout.ts";
 import type { WriteErrorReporter } from "./messages.ts";
+import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 /**
  * Nodes log only changes of state, so this size holds a year of a quiet cluster or a day of chaos.
@@ -99,7 +100,7 @@ export class NodeLog {
 }
 
 async function isForeign(directory: string): Promise<boolean> {
-  const names = await readdir(directory).catch((): string[] => []);
+  const names = withoutIgnored(await readdir(directory).catch((): string[] => []));
   return !names.every(isBalsaFile) && !pairOf(IDENTITY_FILE).some((name) => names.includes(name));
 }
 

@@ -92,7 +92,7 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
     try {
       rmdirSync(directory);
     } catch {
-      // A symbolic link or a mount point cannot be removed, and stays empty.
+      // A symbolic link, a mount point and a folder with a file such as `.gitkeep` stay.
     }
   return present;
 }

@@ -13,7 +13,10 @@ export interface FileSystem {
    *   takes many writes and one sync.
    */
   open(path: string, mode: "create" | "write" | "read", writes?: "synced"): Promise<File>;
-  /** Returns the sorted names in a directory, or undefined if the directory does not exist. */
+  /**
+   * Returns the sorted names in a directory, or undefined if the directory does not exist. The
+   * files of file managers, editors and git are left out.
+   */
   list(path: string): Promise<readonly string[] | undefined>;
   /** Creates the directory and its parents, and syncs each parent that got a new name. */
   makeDirectory(path: string): Promise<void>;

@@ -7,6 +7,7 @@ import { TEST_RECORDING_FILE } from "../../common/scene/test-recording.ts";
 import { parseObject } from "../../sim/campaign/trace-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
 import { lockDirectory } from "../../storage/node-lock.ts";
+import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 /** The file that marks a directory as created by `startCluster`. It stores the number of nodes. */
 const MARKER = "balsa-cluster.json";
@@ -23,7 +24,7 @@ export async function claimDirectory(directory: string, nodes: number): Promise<
   let lock: DirectoryLock | undefined;
   try {
     await mkdir(directory, { recursive: true });
-    const present = await readdir(directory);
+    const present = withoutIgnored(await readdir(directory));
     if (present.length > 0 && !present.includes(MARKER))
       throw invalid(
         `${directory} is not empty, and startCluster() has not marked it as its own`,

@@ -1,5 +1,5 @@
 import { createServer } from "node:net";
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
 import type { RunningBalsa } from "./run-balsa.ts";
@@ -150,6 +150,24 @@ describe("a detached local cluster", () => {
     expect(existsSync(cluster.path("data", "n1"))).toBe(true);
     expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
     expect(readdirSync(cluster.path("data"))).toEqual([]);
+  });
+
+  it("fails with the reason of a node that it needs, and ignores the files of git", async () => {
+    await using cluster = await TemporaryCluster.create();
+    const photo = cluster.path("data", "n1", "holiday.jpg");
+    mkdirSync(cluster.path("data", "n1"), { recursive: true });
+    writeFileSync(photo, "");
+    const failed = await cluster.balsa(["cluster", "up", "--detach"]);
+    expect(failed.code).toBe(3);
+    expect(failed.stderr).toMatch(/n1 is down.*holiday.jpg is not Balsa's/);
+    renameSync(photo, cluster.path("data", "n1", ".gitkeep"));
+    expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });
+    // A supervisor without a terminal survives this signal, as it must under `nohup`.
+    process.kill(cluster.file().supervisor.pid, "SIGHUP");
+    await appends(cluster, "a");
+    expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
+    expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
+    expect(readdirSync(cluster.path("data", "n1"))).toEqual([".gitkeep"]);
   });
 
   it("reports why it did not start, with the exit code of the node", async () => {

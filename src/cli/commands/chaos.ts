@@ -14,6 +14,7 @@ import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";
 import { type ProgramOptions, programPath, TestedProgram } from "../tested-program.ts";
+import { onHangup } from "../hangup.ts";
 
 /** Segments are small, so that a run seals many of them. */
 const SEGMENT_BYTES = "256KiB";
@@ -89,7 +90,8 @@ export const run = defineCommand({
       interrupted.abort(new Failure(exitCode, "ABORTED", "the run was interrupted: not judged"));
     };
     const [onInt, onTerm] = [() => stop(EXIT.interrupted), () => stop(EXIT.terminated)];
-    process.on("SIGINT", onInt).on("SIGTERM", onTerm).on("SIGHUP", onTerm);
+    process.on("SIGINT", onInt).on("SIGTERM", onTerm);
+    using _hangup = onHangup(onTerm);
     const log = (line: string) => say(`${clockTime(Date.now())} ${line}`);
     const options = { scenario, seed, durationMs, signal: interrupted.signal, log };
     const redirectsStdout = writeOut === "json" || writeOut === "ndjson";
@@ -107,7 +109,7 @@ export const run = defineCommand({
       await printObject(writeOut, report, reportText(report));
       requirePassed(report);
     } finally {
-      process.off("SIGINT", onInt).off("SIGTERM", onTerm).off("SIGHUP", onTerm);
+      process.off("SIGINT", onInt).off("SIGTERM", onTerm);
     }
   },
 });

@@ -35,6 +35,8 @@ import {
 } from "../supervisor/remove-data.ts";
 import { Supervisor } from "../supervisor/supervisor.ts";
 import { confirm, say, sayWhileWaiting } from "../output/terminal.ts";
+import { onHangup } from "../hangup.ts";
+import { downLines } from "../supervisor/failed-start.ts";
 
 export const up = defineCommand({
   details:
@@ -92,7 +94,7 @@ export const up = defineCommand({
     });
     process.on("SIGINT", () => supervisor.stop(EXIT.interrupted));
     process.on("SIGTERM", () => supervisor.stop(EXIT.terminated));
-    process.on("SIGHUP", () => supervisor.stop(EXIT.terminated));
+    onHangup(() => supervisor.stop(EXIT.terminated));
     // Remove the file after an unexpected exit too. The nodes notice the exit when their stdin
     // closes.
     process.on("exit", () => removeClusterFile(clusterFilePath(cluster.directory)));
@@ -154,11 +156,19 @@ async function startDetached(
   const ended = once(child, "exit").then(([code]) => code as number | null);
   const leader = await Promise.race([awaitLeader(directory, giveUp.signal), ended]);
   giveUp.abort();
+  if (leader instanceof Failure) {
+    // The other nodes are stopped, so that the command can simply be repeated.
+    child.ref();
+    child.kill("SIGTERM");
+    await ended;
+    throw leader;
+  }
   if (typeof leader !== "string")
     throw new Failure(leader ?? EXIT.error, "IO", reasonIn(readFileSync(path, "utf8")));
   const file = readClusterFile(clusterFilePath(directory));
   const endpoints = file?.endpoints ?? [];
   const asked = file && (await askSupervisor(file, { verb: "page", nodes: [] }));
+  for (const line of downLines(asked?.nodes ?? [])) say(`balsa: warning: ${line}`);
   const page = asked?.page?.address;
   const setup = setupCommands(processes);
   const kafka = processes.flatMap(({ kafkaAddress }) => kafkaAddress ?? []);
@@ -181,8 +191,14 @@ function reasonIn(log: string): string {
 
 const LEADER_TIMEOUT_MS = 60_000;
 
-/** @throws Failure if no leader is elected within a minute. The cluster keeps running. */
-async function awaitLeader(directory: string, signal: AbortSignal): Promise<string | null> {
+/**
+ * Resolves with a line about the leader, or with the failure of the nodes that an election needs.
+ * @throws Failure if no leader is elected within a minute. The cluster keeps running.
+ */
+async function awaitLeader(
+  directory: string,
+  signal: AbortSignal,
+): Promise<string | Failure | null> {
   const endMs = performance.now() + LEADER_TIMEOUT_MS;
   while (!signal.aborted) {
     const file = readClusterFile(clusterFilePath(directory));
@@ -190,6 +206,7 @@ async function awaitLeader(directory: string, signal: AbortSignal): Promise<stri
       const answer = file && (await askSupervisor(file, { verb: "awaitLeader", nodes: [] }));
       if (answer?.lines[0] !== undefined) return answer.lines[0];
     } catch (thrown) {
+      if (thrown instanceof Failure && thrown.code === "IO") return thrown;
       // The supervisor waits only briefly for a leader, and nodes start slowly on a busy machine.
       if (performance.now() > endMs) throw thrown;
     }

@@ -426,13 +426,15 @@ export class NodeActions {
 
   /**
    * Returns the leader of `log`, or of the default log. It waits a while if an election is running.
+   * @param checkWait throws to end that wait
    */
-  async leader(log?: string): Promise<Leader> {
+  async leader(log?: string, checkWait?: () => Promise<void>): Promise<Leader> {
     const logId = log === undefined ? undefined : (await this.resolve(log)).id;
     const deadline = Date.now() + LEADER_TIMEOUT_MS;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
       const leader = await (logId === undefined ? this.#defaultLeader() : this.#askLeader(logId));
       if (leader !== undefined) return leader;
+      await checkWait?.();
       await sleep(POLL_MS);
     }
     const isolated = this.#isolated().map(({ name }) => name);

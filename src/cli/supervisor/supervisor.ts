@@ -28,6 +28,7 @@ import { type FaultTools, ManagedNode } from "./managed-node.ts";
 import { clientOf, StatePrinter, WriteErrorReporter } from "./messages.ts";
 import { writeLastRun } from "./remove-data.ts";
 import { NodeActions, POLL_TIMEOUT_MS } from "./node-actions.ts";
+import { requireEnoughNodes } from "./failed-start.ts";
 
 const PUBLISH_RETRY_MS = 1_000;
 
@@ -208,7 +209,8 @@ export class Supervisor {
       return this.#answer([`stopping ${gone.join(", ")}`]);
     }
     if (verb === "awaitLeader") {
-      const { name, term } = await this.#actions.leader();
+      const checkWait = () => requireEnoughNodes(this.#nodes);
+      const { name, term } = await this.#actions.leader(undefined, checkWait);
       return this.#answer([`${name} leads term ${term}`]);
     }
     if (request.at !== undefined)

@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
+import { ignoreHangupWithoutTerminal } from "../hangup.ts";
 
 /**
  * Every core has a worker, so threads for garbage collection and compilation would only compete
@@ -102,6 +103,7 @@ export function serveRequests<Q, A>(answerTo: (question: Q) => Promise<A>): void
   process.on("disconnect", () => process.exit());
   // Ctrl-C reaches all processes of a terminal. The parent decides what it means.
   process.on("SIGINT", () => undefined);
+  ignoreHangupWithoutTerminal();
   // Simulated nodes create many errors whose stack traces are never read.
   Error.stackTraceLimit = 0;
   const reply = async (question: Q): Promise<void> => {

@@ -127,7 +127,7 @@ describe("A delayed append", () => {
 });
 
 describe("A producer on a laptop that has slept", () => {
-  it("is not warned while the log's time is behind all clocks", async () => {
+  it("is not warned, and its delayed jobs run equally soon each time", async () => {
     const cluster = await SmallCluster.started(1, {});
     const { simulation } = cluster;
     const program = new ClientProcess(simulation, simulation.fork());
@@ -135,9 +135,16 @@ describe("A producer on a laptop that has slept", () => {
     const mistakes = new UsageWarnings((text) => warnings.push(text));
     const client = await cluster.result(program.connect({ mistakes }));
     const earlierMs = program.clock.wallMs.bind(program.clock);
-    vi.spyOn(program.clock, "wallMs").mockImplementation(() => earlierMs() + DAY_MS);
-    simulation.shiftClocks(simulation.hosts, DAY_MS);
-    await cluster.result(client.producer().append("job", { delayMs: 1000 }));
+    const wallMs = vi.spyOn(program.clock, "wallMs");
+    const handler = vi.fn<() => undefined>();
+    void client.queue("jobs").work(handler);
+    for (const days of [1, 2, 3]) {
+      wallMs.mockImplementation(() => earlierMs() + days * DAY_MS);
+      simulation.shiftClocks(simulation.hosts, DAY_MS);
+      await cluster.result(client.producer().append("job", { delayMs: 1000 }));
+      await simulation.runFor(12_000);
+      expect(handler).toHaveBeenCalledTimes(days);
+    }
     expect(warnings).toEqual([]);
   });
 });

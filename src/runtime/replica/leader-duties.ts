@@ -11,10 +11,13 @@ import type { ReplicaContext } from "./replica-context.ts";
 export class LeaderDuties {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
+  readonly #timeJumped: () => void;
 
-  constructor(context: ReplicaContext, proposals: ProposalQueue) {
+  /** @param timeJumped is called when a new time period has been applied */
+  constructor(context: ReplicaContext, proposals: ProposalQueue, timeJumped: () => void) {
     this.#context = context;
     this.#proposals = proposals;
+    this.#timeJumped = timeJumped;
   }
 
   /**
@@ -62,7 +65,7 @@ export class LeaderDuties {
     const controls: MaintenanceEntry[] = [{ control: "time" }];
     if (state.clusterVersion >= SINCE_VERSION.delayedJobs && state.queues.all().length > 0)
       controls.push({ control: "shiftQueues", fromMs: time.nowMs(log.tail.timestamp) });
-    this.#append(controls);
+    this.#append(controls, this.#timeJumped);
   }
 
   /** Switches to a new encryption key once every member has it. */
@@ -83,7 +86,7 @@ export class LeaderDuties {
   }
 
   /** Appends the entries. If they are refused or lost, the next check appends them again. */
-  #append(entries: readonly MaintenanceEntry[]): void {
-    this.#proposals.appendMaintenance(entries).catch(exceptLogErrors(this.#context.fail));
+  #append(entries: readonly MaintenanceEntry[], applied?: () => void): void {
+    this.#proposals.appendMaintenance(entries).then(applied, exceptLogErrors(this.#context.fail));
   }
 }

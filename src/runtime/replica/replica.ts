@@ -150,7 +150,7 @@ export class Replica implements ReplicaApi {
     });
     this.settings = new Settings(context, this.proposals);
     this.#keyRetirement = new KeyRetirement(context, this.proposals);
-    this.duties = new LeaderDuties(context, this.proposals);
+    this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
     this.purges = new Purges(context, this.proposals, this.rolls);
     const tier = new RemoteTier(context, this, () => this.#cleaner.wake());

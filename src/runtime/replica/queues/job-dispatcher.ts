@@ -116,6 +116,11 @@ export class JobDispatcher {
     if (isOwnLog && this.#records?.offer(frames) === true) this.#wake();
   }
 
+  /** Called when a new time period has begun, in which delayed jobs may be due. */
+  timeJumped(): void {
+    this.#wake();
+  }
+
   keyOf(job: OpenJob): Uint8Array | undefined {
     return this.#schedule.keys.bytesOf(job);
   }

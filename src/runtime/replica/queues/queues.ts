@@ -117,6 +117,10 @@ export class Queues implements QueuesApi {
     for (const dispatcher of this.#dispatchers.values()) dispatcher.stamped(frames);
   }
 
+  timeJumped(): void {
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.timeJumped();
+  }
+
   /** Called at every change of role, term, leader or readiness. */
   leaderChanged(): void {
     if (!this.#leads) {

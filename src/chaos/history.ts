@@ -216,6 +216,7 @@ export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
     misdirected,
     progress: record.progress,
     overload: record.overload,
+    rounds: record.rounds,
     disks: record.disks,
     unpurged: record.unpurged,
   };

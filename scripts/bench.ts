@@ -22,6 +22,7 @@ import { measureKeys } from "./bench/keys.ts";
 import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { buildLibraries } from "./bench/machines/libraries.ts";
+import { measureBesideImport } from "./bench/many-logs/measure-beside-import.ts";
 import { measureLogsGrowth } from "./bench/many-logs/measure-growth.ts";
 import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
 import { measureLogsStart } from "./bench/many-logs/measure-start.ts";
@@ -106,6 +107,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const logsGrowth = await measureLogsGrowth(profiled);
   const logsStart = await measureLogsStart(others, profiled);
   const logsInTurn = await measureLogsInTurn(others, profiled);
+  const besideImport = await measureBesideImport(others, profiled);
   const jobs = await measureJobs(profiled);
   const cases = await measureCases(options);
   // Each of these runs on its own cluster, with nothing else beside it.
@@ -143,6 +145,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       ...manyLogs,
       ...logsStart,
       ...logsInTurn,
+      ...besideImport,
       ...logsGrowth,
       ...recovery,
       ...jobs,

@@ -146,6 +146,7 @@ export const BENCHMARKS = [
   { name: "machine-rate", id: "P48", sentence: "1024 commands in flight to a state machine." },
   { name: "machine-command", id: "P49", sentence: "One command at a time, until it is applied." },
   { name: "machine-read", id: "P50", sentence: "A linearizable read of a state machine." },
+  { name: "logs-import", id: "P51", sentence: "Delivery in a quiet log beside a bulk import." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

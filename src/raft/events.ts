@@ -70,6 +70,8 @@ type PaperEvent =
       readonly term: Term;
       readonly last: LogIndex;
       readonly bytes: number;
+      /** Whether other logs use the connection too. If omitted, the last report still holds. */
+      readonly sharesLink?: boolean;
     }
   /** Entries up to `index` are applied. A leader accepts appends once its no-op is applied. */
   | { readonly type: "applied"; readonly index: LogIndex }

@@ -1,5 +1,6 @@
 import { assert } from "../common/assert.ts";
 import type { LogIndex, NodeId } from "../common/brand.ts";
+import { CongestionWindow, type Departure } from "./congestion-window.ts";
 import { FIT, hasCause, withLowDisk } from "./fitness.ts";
 import { larger, next, ZERO_INDEX } from "./log.ts";
 import type { AppendEntriesResult } from "./messages.ts";
@@ -23,9 +24,8 @@ export interface PeerProgressStatus {
 }
 
 /** An AppendEntries whose frames were sent. It is removed when the follower has stored `last`. */
-interface Inflight {
+interface Inflight extends Departure {
   readonly last: LogIndex;
-  readonly bytes: number;
   /** True if the message was sent before the follower had answered, so it may never arrive. */
   readonly isProbe: boolean;
 }
@@ -67,6 +67,9 @@ export class Progress {
    * The problems that would make the follower a poor leader (`fitness.ts`), as of its last answer.
    */
   unfitness = FIT;
+  /** Whether other logs use the connection too, so that the congestion window applies. */
+  sharesLink = false;
+  readonly #congestion = new CongestionWindow();
   #state: PeerProgressStatus["state"] = "probe";
   #matchIndex = ZERO_INDEX;
   /** The highest ReadIndex round that had begun when matchIndex was received. */
@@ -174,8 +177,10 @@ export class Progress {
     }
     if (this.#canReplicate(advances, matchIndex)) this.#startReplicating();
     this.#nextIndex = larger(this.#nextIndex, next(this.#matchIndex));
-    while (this.#inflight[0] !== undefined && this.#inflight[0].last <= this.#matchIndex)
+    while (this.#inflight[0] !== undefined && this.#inflight[0].last <= this.#matchIndex) {
+      if (this.sharesLink) this.#congestion.acknowledged(this.#inflight[0], this.answeredMs);
       this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
+    }
   }
 
   /** Whether the match shows where the logs agree, and the leader holds the entries after it. */
@@ -213,7 +218,8 @@ export class Progress {
     if (this.#inflight[0]?.isProbe === true) return 0;
     if (this.#inflight.length >= config.maxInflightMessages) return 0;
     const windowBytes = Math.max(0, config.maxInflightBytes - this.#inflightBytes);
-    return Math.min(config.maxAppendEntriesBytes, windowBytes);
+    const fairBytes = this.sharesLink ? this.#congestion.room(this.#inflightBytes) : windowBytes;
+    return Math.min(config.maxAppendEntriesBytes, windowBytes, fairBytes);
   }
 
   sendStarted(): void {
@@ -222,14 +228,15 @@ export class Progress {
   }
 
   /** Records that frames up to `last` were sent. If none were, the next heartbeat tries again. */
-  sent(last: LogIndex, bytes: number): void {
+  sent(last: LogIndex, bytes: number, sentMs: number): void {
     const from = this.#sendingFrom;
     this.#sendingFrom = undefined;
     if (this.#diskFull) this.#bytesSentWhileFull += bytes;
     if (from !== this.#nextIndex || this.#state === "snapshot") return;
     this.#paused = this.#state === "probe" || last < from;
     if (last < from) return;
-    this.#inflight.push({ last, bytes, isProbe: this.#state === "probe" });
+    const bytesAhead = this.#inflightBytes;
+    this.#inflight.push({ last, bytes, bytesAhead, sentMs, isProbe: this.#state === "probe" });
     this.#inflightBytes += bytes;
     if (this.#state === "replicate") this.#nextIndex = next(last);
   }

@@ -56,11 +56,12 @@ function entryBefore(state: RaftState, index: LogIndex): EntryId {
 type Sent = Extract<RaftEvent, { type: "sent" }>;
 
 /** Records which frames the runner has sent. A report from an earlier leadership is ignored. */
-export function recordSent(state: RaftState, { to, term, last, bytes }: Sent): void {
+export function recordSent(state: RaftState, { to, term, last, bytes, sharesLink }: Sent): void {
   const { role } = state;
   if (role.role !== "leader" || term !== state.hardState.currentTerm) return;
   const follower = role.followers.get(to);
-  (follower ?? role.removed.get(to))?.sent(last, bytes);
+  if (follower !== undefined && sharesLink !== undefined) follower.sharesLink = sharesLink;
+  (follower ?? role.removed.get(to))?.sent(last, bytes, state.nowMs);
   if (follower !== undefined) replicateTo(state, role, to, follower);
 }
 

@@ -4,6 +4,8 @@ import type { Clock } from "../common/ports.ts";
 const PERIOD_MS = 200;
 /** From this many busy logs on, their commit notices cost a node more than fresh followers gain. */
 const MANY = 3;
+/** A log counts as in use for this long after its last record. */
+const IN_USE_MS = 3_600_000;
 
 /** Counts the logs of a node that have appended entries in this period or in the one before. */
 export class BusyLogs {
@@ -11,6 +13,11 @@ export class BusyLogs {
   readonly #current = new Set<LogId>();
   #countBefore = 0;
   #periodEndMs = Number.NEGATIVE_INFINITY;
+  /** The log that got the newest record, and the time of that record. */
+  #newestLog: LogId | undefined;
+  #newestMs = Number.NEGATIVE_INFINITY;
+  /** The time of the newest record of all other logs. */
+  #otherMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -25,9 +32,19 @@ export class BusyLogs {
     return this.count >= MANY;
   }
 
-  appended(logId: LogId): void {
+  /** Whether any log except `logId` has had records lately, however few. */
+  isAnotherInUse(logId: LogId): boolean {
+    const lastMs = logId === this.#newestLog ? this.#otherMs : this.#newestMs;
+    return this.#clock.nowMs() - lastMs < IN_USE_MS;
+  }
+
+  appended(logId: LogId, records: number): void {
     this.#advance();
     this.#current.add(logId);
+    if (records === 0) return;
+    if (logId !== this.#newestLog) this.#otherMs = this.#newestMs;
+    this.#newestLog = logId;
+    this.#newestMs = this.#clock.nowMs();
   }
 
   #advance(): void {

@@ -18,7 +18,7 @@ function probing(): Progress {
 
 function send(follower: Progress, last: number, entries = 1): void {
   follower.sendStarted();
-  follower.sent(at(last), entries * ENTRY_BYTES);
+  follower.sent(at(last), entries * ENTRY_BYTES, 0);
 }
 
 function replicating(): Progress {
@@ -131,7 +131,7 @@ describe("a follower that replicates", () => {
   it("waits for a heartbeat when nothing could be sent", () => {
     const follower = replicating();
     follower.sendStarted();
-    follower.sent(at(10), 0);
+    follower.sent(at(10), 0, 0);
     expect(picture(follower)).toEqual(["replicate", 10, 11, 0]);
     expect(follower.room(CONFIG)).toBe(0);
     follower.resume();
@@ -158,7 +158,7 @@ describe("a follower that replicates", () => {
     const follower = replicating();
     send(follower, 11);
     follower.sendStarted();
-    follower.sent(at(11), 0);
+    follower.sent(at(11), 0, 0);
     expect(follower.room(CONFIG)).toBe(0);
     follower.resume();
     expect(follower.room(CONFIG)).toBeGreaterThan(0);
@@ -187,7 +187,7 @@ describe("a follower that replicates", () => {
     follower.matched(at(10), 0);
     follower.probeAt(at(11));
     follower.matched(at(12), 0);
-    follower.sent(at(15), ENTRY_BYTES);
+    follower.sent(at(15), ENTRY_BYTES, 0);
     expect(picture(follower)).toEqual(["replicate", 12, 13, 0]);
   });
 });
@@ -319,7 +319,7 @@ describe("a follower that lacks entries from before the log", () => {
     const follower = new Progress(at(21), 0, at(21));
     follower.sendStarted();
     follower.probeAt(at(6));
-    follower.sent(at(25), 100);
+    follower.sent(at(25), 100, 0);
     expect(picture(follower)).toEqual(["snapshot", 0, 21, 0]);
   });
 
@@ -365,7 +365,7 @@ describe("a follower that lacks entries from before the log", () => {
     follower.sendStarted();
     follower.logBegins(at(31));
     follower.logBegins(at(41));
-    follower.sent(at(25), 100);
+    follower.sent(at(25), 100, 0);
     expect(picture(follower)).toEqual(["snapshot", 0, 41, 0]);
   });
 });

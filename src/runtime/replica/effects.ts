@@ -206,7 +206,9 @@ export class Effects implements Sender {
     if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
     if (this.#context.tracer.detailed) this.#traceAppended(frames);
     this.#context.appendMoments?.appending(frames, effect.source !== "leader");
-    this.#context.budgets.busyLogs.appended(this.#context.logRef.id);
+    const last = frames.count - 1;
+    const records = frames.baseOffset(last) + frames.recordCount(last) - frames.baseOffset(0);
+    this.#context.budgets.busyLogs.appended(this.#context.logRef.id, records);
     this.#applier.appending(frames);
     this.#context.log.append(frames);
     if (effect.source === "proposals") this.#parts.queues.stamped(frames);
@@ -258,7 +260,7 @@ export class Effects implements Sender {
   }
 
   #sendRun(effect: EffectOf<"sendEntries">, run: FrameRun): void {
-    const { nodeId, core, leader } = this.#context;
+    const { budgets, nodeId, core, leader, logRef } = this.#context;
     const { to, term, prev, leaderCommit, readRound } = effect;
     // Entries sent after a step-down would open a stream that nobody closes. While other logs keep
     // the connection busy, the follower would mistake that stream for a live leader.
@@ -275,7 +277,8 @@ export class Effects implements Sender {
     };
     const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
     this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced });
-    core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength });
+    const sharesLink = budgets.busyLogs.isAnotherInUse(logRef.id);
+    core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
   }
 
   #stateChanged({ role, term, leaderId }: EffectOf<"stateChanged">): void {

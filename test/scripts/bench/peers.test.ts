@@ -59,6 +59,7 @@ describe("other systems beside Balsa", () => {
         "logs-idle-cpu",
         "logs-slow-syncs",
         "logs-start",
+        "logs-import",
         "kafka-append",
         "kafka-batches",
         "kafka-read",

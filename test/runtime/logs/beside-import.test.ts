@@ -1,0 +1,46 @@
+import { describe, expect, it } from "vitest";
+import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
+import { ManyLogsCluster } from "../rescue/many-logs-cluster.ts";
+
+const MIB = 1 << 20;
+const BATCHES = 16;
+const payload = encodeRecordBatch([
+  { key: undefined, value: Buffer.alloc(MIB / BATCHES), headers: [] },
+]);
+
+/** Appends a mebibyte at once, and returns the most bytes in flight before the first commit. */
+async function firstFlight(otherRecords: number): Promise<number> {
+  const options = {
+    segmentBytes: 4 * MIB,
+    maxAppendEntriesBytes: MIB,
+    maxUncommittedBytes: 4 * MIB,
+  };
+  const cluster = await new ManyLogsCluster(1, {}, options).start();
+  const other = cluster.on(await cluster.create("quiet"));
+  await other.fill(otherRecords);
+  await other.agreed();
+  await cluster.fill(1);
+  await cluster.agreed();
+  const log = await cluster.leadingLog();
+  const before = log.status().highWatermark;
+  for (let batch = 0; batch < BATCHES; batch++)
+    log.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, () => {});
+  let mostBytes = 0;
+  await cluster.until("all is committed", () => {
+    const { highWatermark, raft } = log.status();
+    if (highWatermark === before)
+      for (const peer of raft?.peers ?? []) mostBytes = Math.max(mostBytes, peer.inflightBytes);
+    return highWatermark === before + BATCHES;
+  });
+  return mostBytes;
+}
+
+describe("a bulk import", () => {
+  it("is not held back by a log without records", async () => {
+    expect(await firstFlight(0)).toBeGreaterThan(0.9 * MIB);
+  });
+
+  it("leaves the connection free for a log that is in use", async () => {
+    expect(await firstFlight(1)).toBeLessThan(0.6 * MIB);
+  });
+});

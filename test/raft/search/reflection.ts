@@ -33,6 +33,10 @@ const IGNORED = new Set([
   "armedMs",
   "$aheadMs",
   "$nextId",
+  // Only the congestion window reads these, and it does not apply to a single log.
+  "$congestion",
+  "bytesAhead",
+  "sentMs",
 ]);
 
 export function cloneNode(node: TestNode): TestNode {

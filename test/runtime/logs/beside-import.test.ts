@@ -26,12 +26,12 @@ async function firstFlight(otherRecords: number): Promise<number> {
   for (let batch = 0; batch < BATCHES; batch++)
     log.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, () => {});
   let mostBytes = 0;
-  await cluster.until("all is committed", () => {
-    const { highWatermark, raft } = log.status();
-    if (highWatermark === before)
-      for (const peer of raft?.peers ?? []) mostBytes = Math.max(mostBytes, peer.inflightBytes);
-    return highWatermark === before + BATCHES;
-  });
+  while (log.status().highWatermark === before) {
+    for (const { inflightBytes } of log.status().raft?.peers ?? [])
+      mostBytes = Math.max(mostBytes, inflightBytes);
+    await cluster.simulation.runFor(0.1);
+  }
+  await cluster.until("all is committed", () => log.status().highWatermark === before + BATCHES);
   return mostBytes;
 }
 

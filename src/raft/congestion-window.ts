@@ -1,5 +1,7 @@
-/** The smallest window, and the size of a message. */
-const MIN_WINDOW_BYTES = 256 << 10;
+/** The smallest window. A message may always be this large, because each may cost a disk read. */
+const MIN_WINDOW_BYTES = 512 << 10;
+/** The size of the message that measures the base. */
+const SAMPLE_BYTES = 256 << 10;
 /** Fewer bytes in flight than this do not count as a queue. */
 const QUEUE_BYTES = 64 << 10;
 /**
@@ -36,8 +38,9 @@ export class CongestionWindow {
 
   /** Returns how many bytes the next message may hold, or 0 if the leader must wait. */
   room(inflightBytes: number): number {
-    const limit = this.#drainingSinceMs === undefined ? this.#bytes : QUEUE_BYTES;
-    return inflightBytes < limit ? MIN_WINDOW_BYTES : 0;
+    if (this.#drainingSinceMs !== undefined) return inflightBytes < QUEUE_BYTES ? SAMPLE_BYTES : 0;
+    const freeBytes = Math.floor(this.#bytes - inflightBytes);
+    return freeBytes > 0 ? Math.max(MIN_WINDOW_BYTES, freeBytes) : 0;
   }
 
   acknowledged({ sentMs, bytes, bytesAhead }: Departure, nowMs: number): void {

@@ -8,7 +8,7 @@ const payload = encodeRecordBatch([
   { key: undefined, value: Buffer.alloc(MIB / BATCHES), headers: [] },
 ]);
 
-/** Appends a mebibyte at once, and returns the most bytes in flight before the first commit. */
+/** Appends a mebibyte at once, and returns the most bytes in flight before the first answer. */
 async function firstFlight(otherRecords: number): Promise<number> {
   const options = {
     segmentBytes: 4 * MIB,
@@ -23,12 +23,13 @@ async function firstFlight(otherRecords: number): Promise<number> {
   await cluster.agreed();
   const log = await cluster.leadingLog();
   const before = log.status().highWatermark;
+  const committed = log.status().raft?.commitIndex ?? 0;
+  const peers = () => log.status().raft?.peers ?? [];
   for (let batch = 0; batch < BATCHES; batch++)
     log.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, () => {});
   let mostBytes = 0;
-  while (log.status().highWatermark === before) {
-    for (const { inflightBytes } of log.status().raft?.peers ?? [])
-      mostBytes = Math.max(mostBytes, inflightBytes);
+  while (peers().every(({ matchIndex }) => matchIndex <= committed)) {
+    for (const { inflightBytes } of peers()) mostBytes = Math.max(mostBytes, inflightBytes);
     await cluster.simulation.runFor(0.1);
   }
   await cluster.until("all is committed", () => log.status().highWatermark === before + BATCHES);

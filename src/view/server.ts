@@ -286,6 +286,8 @@ export class ViewServer {
       const scene = await source.scene();
       response.writeHead(200, {
         "content-type": "application/x-ndjson; charset=utf-8",
+        // Without this header, nginx holds events back until its buffer is full.
+        "x-accel-buffering": "no",
         "cache-control": "no-store",
       });
       response.flushHeaders();

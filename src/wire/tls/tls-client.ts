@@ -32,7 +32,8 @@ export function secure(
       ...credentials.options,
       socket,
       host,
-      servername: isIP(host) > 0 ? "" : host,
+      // An IP address is no server name, and Deno fails if the name is empty.
+      ...(isIP(host) === 0 && { servername: host }),
       ALPNProtocols: ["h2"],
       minVersion: "TLSv1.3",
       checkServerIdentity: (name, certificate) => {

@@ -27,8 +27,8 @@ export class LogModel {
   logStartOffset = 0;
   snapshotIndex = 0;
   readonly #id: LogId;
-  /** For each object in the remote store, the offset after its last record. */
-  readonly #objects = new Map<string, number>();
+  /** The newest upload of each segment, by its first index. It replaces any earlier one. */
+  readonly #uploads = new Map<number, { object: string; nextOffset: number }>();
   readonly #groups = new Map<number, Group>();
   readonly #queues = new Map<number, Queue>();
   #lastQueueId = 0;
@@ -51,7 +51,8 @@ export class LogModel {
 
   /** Whether the object in the remote store holds records that are not trimmed. */
   needsObject(object: string): boolean {
-    return (this.#objects.get(object) ?? 0) > this.logStartOffset;
+    const upload = [...this.#uploads.values()].find((one) => one.object === object);
+    return (upload?.nextOffset ?? 0) > this.logStartOffset;
   }
 
   /** Returns the offsets of `source`, from `start` on, at which this log's consumers have work. */
@@ -70,7 +71,7 @@ export class LogModel {
     else if (control.control === "snapshot")
       this.snapshotIndex = Math.max(this.snapshotIndex, control.index);
     else if (control.control === "uploaded")
-      this.#objects.set(control.segment.object, control.segment.nextOffset);
+      this.#uploads.set(control.segment.firstIndex, control.segment);
   }
 
   #applyToGroups(control: Control): void {

@@ -12,6 +12,9 @@ import { join, resolve } from "node:path";
 const root = resolve(import.meta.dirname, "..");
 const has = (/** @type {string} */ path) => existsSync(join(root, path));
 
+// npm 11 hands this setting of the user down, and then refuses it in `npm ci`.
+delete process.env["npm_config_allow_scripts"];
+
 /** @param {string[]} words */
 function npm(...words) {
   // npm hands its own flags down. Stdout stays free for the name that `npm pack` prints.

@@ -144,7 +144,19 @@ describe("sizes", () => {
 });
 
 describe("words", () => {
-  it("do not occur if they are banned", () => expectNone(bannedWords(everything)));
+  it("do not occur if they are banned", () => {
+    const shipped = ["bin", "deploy", ".github"].flatMap((folder) => readTree(ROOT, folder));
+    expectNone(bannedWords([...everything, ...shipped]));
+  });
+
+  it.each(["npx balsa view", "`npx -y balsa@latest`", "pnpm dlx balsa", "npm install -g balsa"])(
+    "are caught when they ask a registry for Balsa: %s",
+    (line) =>
+      expectOne(
+        bannedWords([file("a.md", "npm install balsa-0.4.0.tgz", line)]),
+        "a.md:2 this can fetch a stranger's package named balsa; name the file or the program",
+      ),
+  );
 
   it.each([
     ["work that is left open belongs in an issue", "// TODO: later"],

@@ -9,6 +9,7 @@ import {
   TEST_RECORDING_FILE,
   type TestRecordingHead,
 } from "../common/scene/test-recording.ts";
+import { packagePath } from "../server/package-files.ts";
 import type { Fault } from "../sim/observations/history.ts";
 import { eventsOfFaults, type TestAction, type TimedAction } from "./actions.ts";
 import { secondsText, timelineOf } from "./timeline.ts";
@@ -148,7 +149,9 @@ export class TestRecorder {
       const directory = (this.#directory ??= mkdtempSync(join(tmpdir(), "balsa-replay-")));
       const lines = [this.#head(), ...events].map((line) => `${JSON.stringify(line)}\n`);
       writeFileSync(join(directory, TEST_RECORDING_FILE), lines.join(""));
-      const replay = `Replay it: npx balsa view --open ${shellWord(directory)}`;
+      // The full path works in every folder, whichever package manager has installed Balsa.
+      const program = `${shellWord(packagePath("bin"))}/balsa`;
+      const replay = `Replay it: ${program} view --open ${shellWord(directory)}`;
       if (cluster.output === undefined) return replay;
       if (cluster.keptDirectory === undefined)
         for (const node of cluster.nodes)

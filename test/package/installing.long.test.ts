@@ -24,7 +24,9 @@ import { readmeProgram } from "../support/readme-program.ts";
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
 const clone = join(folder, "clone");
-const INSTALL = ["install", "--prefer-offline", "--no-audit", "--no-fund"];
+const QUICKLY = ["--prefer-offline", "--no-audit", "--no-fund"];
+/** CI follows the README with the newest npm, and installs from git with the npm of Node 20. */
+const NPM = process.env["CI"] === "true" ? join(ROOT, ".ci/newest-npm") : "npm";
 const hasEngine = await engineAnswers();
 
 /** The PATH of a user's terminal, without the compiler that `npm test` adds to it. */
@@ -103,7 +105,8 @@ describe("a global install from a git URL", () => {
   it("runs a node, appends and tails", async () => {
     const prefix = newFolder("global");
     const global = ["--global", "--install-links", "--prefix", prefix];
-    await run(folder, "npm", ...INSTALL, ...global, `git+file://${clone}`);
+    const fromGit = ["--allow-git=all", `git+file://${clone}`];
+    await run(folder, "npm", "install", ...QUICKLY, ...global, ...fromGit);
     await using node = await startNode(join(prefix, "bin/balsa"));
     expect(await appendAndTail(node)).toBe("hello\n");
   });
@@ -115,10 +118,12 @@ describe("a project with the package of a checkout that was not built", () => {
 
   beforeAll(async () => {
     lendDependencies();
-    const tarball = (await run(clone, "npm", "pack", "--silent")).trim();
     project = newFolder("project");
     await writeFile(join(project, "package.json"), "{}");
-    await run(project, "npm", ...INSTALL, join(clone, tarball));
+    const tarball = (await run(project, NPM, "pack", "--silent", clone)).trim();
+    // Together, these two do the work of one install, and show that its lock file is usable.
+    await run(project, NPM, "install", ...QUICKLY, "--package-lock-only", `./${tarball}`);
+    await run(project, NPM, "ci", ...QUICKLY);
     node = await startNode(join(project, "node_modules/.bin/balsa"));
   });
 
@@ -138,6 +143,7 @@ describe("a project with the package of a checkout that was not built", () => {
     await writeFile(join(project, "kill.mjs"), text);
     const timeline = await run(project, "env", `TMPDIR=${project}`, "node", "kill.mjs");
     expect(timeline).toMatch(/is killed at append\.committed[^]*Replay it: /);
+    expect(timeline).toContain("/project/node_modules/balsa/bin/balsa view --open ");
   });
 
   it.each([

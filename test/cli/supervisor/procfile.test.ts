@@ -45,7 +45,7 @@ describe("the project's Procfile", () => {
     });
 
     it("may also start nodes, which then form the cluster", async () => {
-      write("web: npm start", "log: exec npx balsa start --data-dir d");
+      write("web: npm start", "log: exec npx ./bin/balsa start --data-dir d");
       const { processes, isProcfileForeign } = await readLocalCluster("Procfile");
       expect(isProcfileForeign).toBe(false);
       expect(processes.map(({ name }) => name)).toEqual(["log"]);

@@ -11,6 +11,11 @@ const BANNED: readonly { readonly pattern: RegExp; readonly sentence: string }[]
     pattern: /\b(registry\.npm|npmmirror|\.pkg\.dev)/,
     sentence: "a registry's host: where packages come from is the user's choice",
   },
+  {
+    pattern:
+      /\b(p?npx|bunx|npm (exec|x)|(p?npm|yarn|bun) (dlx|add|i|install))( -\S+)* balsa(?![\w/-])/,
+    sentence: "this can fetch a stranger's package named balsa; name the file or the program",
+  },
   { pattern: /[ \t]+$/, sentence: "white space at the end of the line" },
 ];
 

@@ -4,7 +4,7 @@ import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
 import { type Candidate, isUpToDate, whyNoVote } from "./rules/vote.ts";
-import { recordLateVote } from "./slow-disks.ts";
+import { recordGrant, recordRival } from "./slow-disks.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";
 import {
   becomeCandidate,
@@ -94,8 +94,7 @@ export function recvRequestVoteResult(
   if (preVote && role.role === "preCandidate") role.yielding.delete(from);
   if (!voteGranted) return observeTerm(state, term);
   if (peers.get(from)?.admitted !== true) return;
-  if (!preVote && role.role !== "candidate" && term === hardState.currentTerm)
-    recordLateVote(state);
+  if (term === hardState.currentTerm) recordGrant(state, from, preVote);
   const wanted = preVote ? "preCandidate" : "candidate";
   const askedFor = preVote ? hardState.currentTerm + 1 : hardState.currentTerm;
   if (role.role === wanted && term === askedFor) countVote(state, from);
@@ -141,6 +140,7 @@ export function recvRequestVote(state: RaftState, request: RequestVote): void {
   if (refusal === undefined && request.preVote) giveWay(state);
   else if (refusal === undefined) castVote(state, request.candidateId);
   answer(state, request, refusal);
+  recordRival(state, request);
 }
 
 /** Returns the reason why this node refuses its vote, or undefined if it grants the vote. */

@@ -3,6 +3,8 @@
  * keep a leader in that case, and give an election the time that its votes take. They only delay
  * elections, so no read and no commit relies on them (docs/internals/raft.md).
  */
+import type { NodeId } from "../common/brand.ts";
+import type { RequestVote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { diskStalled, hasQuorum, type LeaderState, type RaftState } from "./state.ts";
 
@@ -73,14 +75,27 @@ export function allowForVotes(state: RaftState): void {
   }
 }
 
-/** Records a vote that came after this node gave up, so that its next election waits longer. */
-export function recordLateVote(state: RaftState): void {
-  state.lateVoteMs = state.nowMs - (state.votesRequestedMs ?? state.nowMs);
+/**
+ * Records a vote or pre-vote for this term. If a vote comes after this node gave up, its next
+ * election waits longer.
+ */
+export function recordGrant(state: RaftState, voter: NodeId, preVote: boolean): void {
+  const { nowMs, role, votesRequestedMs = nowMs } = state;
+  if (role.role === "candidate") role.supporters.add(voter);
+  else if (!preVote) state.lateVoteMs = nowMs - votesRequestedMs;
+}
+
+/** A candidate does not wait for the vote of another candidate of its term. */
+export function recordRival({ hardState, role }: RaftState, request: RequestVote): void {
+  if (role.role === "candidate" && !request.preVote && request.term === hardState.currentTerm)
+    role.supporters.delete(request.candidateId);
 }
 
 /** Whether this node's vote, or the other votes of that election, may still be on their way. */
-export function awaitsVotes({ hardState, nowMs, outbox, role }: RaftState): boolean {
+export function awaitsVotes(state: RaftState): boolean {
+  const { hardState, nowMs, outbox, role } = state;
   if (hardState.votedFor !== undefined && !outbox.isDurable(hardState)) return true;
   if (role.role === "leader" || role.role === "preCandidate") return false;
-  return nowMs < (role.votesDueMs ?? nowMs);
+  if (nowMs >= (role.votesDueMs ?? nowMs)) return false;
+  return role.role === "follower" || hasQuorum(state, (voter) => role.supporters.has(voter));
 }

@@ -60,6 +60,8 @@ export interface PreCandidateState {
 export interface CandidateState {
   readonly role: "candidate";
   readonly votes: Set<NodeId>;
+  /** The voters whose votes may come: they granted the pre-vote, and do not campaign themselves. */
+  readonly supporters: Set<NodeId>;
   /** Until this time the voters may still be saving their votes (`slow-disks.ts`). */
   votesDueMs?: number;
   electionDeadlineMs: number;

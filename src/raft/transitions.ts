@@ -102,9 +102,13 @@ export function becomeCandidate(state: RaftState): void {
   const electionDeadlineMs = randomElectionDeadlineMs(state);
   const currentTerm = Term(state.hardState.currentTerm + 1);
   const votedFor = state.config.nodeId;
+  const { role: left } = state;
+  const supporters = new Set(
+    left.role === "preCandidate" ? left.votes : [votedFor, ...otherVoters(state)],
+  );
   enter(
     state,
-    { role: "candidate", votes: new Set(), electionDeadlineMs },
+    { role: "candidate", votes: new Set(), supporters, electionDeadlineMs },
     { currentTerm, votedFor },
   );
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex } from "../../src/common/brand.ts";
-import { append, appended, Solo, vote } from "./support/solo.ts";
+import { append, appended, requestVote, Solo, vote } from "./support/solo.ts";
 
 function passTime(solo: Solo, durationMs: number): void {
   const untilMs = solo.nowMs + durationMs;
@@ -67,6 +67,20 @@ describe("a disk that hangs", () => {
 });
 
 describe("a disk that stores terms and votes slowly", () => {
+  it.each([
+    [["n2"], "preCandidate"],
+    [["n2", "n3"], "candidate"],
+  ])("makes a node with the pre-votes %j a %s when n2 campaigns too", (voters, role) => {
+    const solo = new Solo();
+    solo.timeOut();
+    for (const voter of voters) solo.receive(voter, vote(1, { preVote: true }));
+    passTime(solo, 24_000);
+    solo.sync();
+    solo.receive("n2", requestVote(1, "n2"));
+    passTime(solo, 300);
+    expect(solo.status.role).toBe(role);
+  });
+
   it("gets more time from a fast candidate after its vote came too late", () => {
     const solo = new Solo();
     solo.timeOut();

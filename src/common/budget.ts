@@ -5,7 +5,7 @@ export interface Holder {
 }
 
 /** Tracks how much of one resource each party has. Parties that have nothing are not listed. */
-class Amounts<Party> {
+export class Amounts<Party> {
   /** The party whose amount changed longest ago comes first. */
   readonly byParty = new Map<Party, number>();
   total = 0;

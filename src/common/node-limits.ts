@@ -19,6 +19,13 @@ export const NODE_LIMITS = {
    * bounds the memory that a stalled client can take.
    */
   unsentBytes: 2 << 20,
+  /**
+   * The bytes of records on their way to the readers and workers of all ports. They take about
+   * twice as much memory, because a message is copied when it is encoded.
+   */
+  readerBytes: 64 << 20,
+  /** The concurrent log reads for those readers. A read in progress has no size to count yet. */
+  reads: 16,
 
   /**
    * The bytes of one worker's uncommitted job results. Above this, the leader stops reading that

@@ -3,6 +3,7 @@ import type { NodeLimits } from "../common/node-limits.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
+import type { ReaderBudget } from "../service/reader-budget.ts";
 import type { TimeIndex } from "./time-index.ts";
 import { TimeSlicer } from "./time-slicer.ts";
 
@@ -15,6 +16,8 @@ export class KafkaBudgets {
   readonly clock: Clock;
   /** When it is used up, the connections that have been still for the longest time are closed. */
   readonly memory: Budget;
+  /** The budget that fetches share with the readers of the other ports. */
+  readonly readers: ReaderBudget;
   readonly decompressions = new Semaphore(MAX_KAFKA_DECOMPRESSIONS);
   readonly reads: Semaphore;
   readonly lookups: Semaphore;
@@ -26,7 +29,8 @@ export class KafkaBudgets {
   readonly createTimes = new WeakMap<ReplicaApi, TimeIndex>();
   readonly appendTimes = new WeakMap<ReplicaApi, TimeIndex>();
 
-  constructor(limits: NodeLimits, clock: Clock, scheduler: Scheduler) {
+  constructor(limits: NodeLimits, clock: Clock, scheduler: Scheduler, readers: ReaderBudget) {
+    this.readers = readers;
     this.limits = limits;
     this.clock = clock;
     this.memory = new Budget(limits.kafkaMemoryBytes);

@@ -126,7 +126,7 @@ export class KafkaService {
     this.#context = {
       ...ports,
       brokers: new Brokers(context),
-      budgets: new KafkaBudgets(node.limits, clock, scheduler),
+      budgets: new KafkaBudgets(node.limits, clock, scheduler, context.readers),
       coordination: new Coordination(ports),
     };
   }

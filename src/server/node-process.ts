@@ -120,6 +120,7 @@ export async function runNode(
     open.push(service, { close: async () => stopWatching() });
     Object.assign(ports, { client: service.port, peer: transport.port });
     addPortMetrics(metrics, ports);
+    service.log.context.readers.addMetrics(metrics);
     logger.say(`serves clients at ${service.address}`);
     for await (const [name, port] of optionalPorts(config, service, access, { limits, logger })) {
       guarded.push(port);

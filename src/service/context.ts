@@ -9,6 +9,7 @@ import type { CallQueue } from "../wire/ports/call-queue.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { KeyDispatchers } from "./key-dispatcher.ts";
 import type { MemberStatusClient } from "./member-status.ts";
+import type { ReaderBudget } from "./reader-budget.ts";
 
 /** The state and services that the handlers of one log share. */
 export interface ServiceContext {
@@ -26,6 +27,7 @@ export interface ServiceContext {
   readonly calls: OpenCalls;
   /** Spreads the work of all clients over the turns of the event loop. */
   readonly queue: CallQueue;
+  readonly readers: ReaderBudget;
   readonly keyReads: KeyReads;
   readonly keyDispatchers: KeyDispatchers;
   readonly metrics: ServiceMetrics;
@@ -180,9 +182,14 @@ export class OpenCalls {
     return this.#needLeader.size > 0;
   }
 
+  /** Ends one call. */
+  abort(signal: AbortSignal, error: LogError): void {
+    this.#controllers.get(signal)?.abort(error);
+  }
+
   /** Ends the calls that need a leader. */
   leaderLost(error: LogError): void {
-    for (const signal of this.#needLeader) this.#controllers.get(signal)?.abort(error);
+    for (const signal of this.#needLeader) this.abort(signal, error);
     this.#needLeader.clear();
   }
 

@@ -2,7 +2,7 @@ import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type { GetRequest, GetResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import type { ServiceContext } from "./context.ts";
-import { getKey } from "./keys.ts";
+import { answerBytes, getKey } from "./keys.ts";
 
 /** Handles `GetStream`: serves `Get` requests one at a time. The first failure ends the stream. */
 export function getStream(
@@ -10,6 +10,7 @@ export function getStream(
   call: ServerDuplex<GetRequest, GetResponse>,
 ): void {
   const signal = context.calls.track(call);
+  const share = context.readers.shareOf(call);
   let isOver = false;
   let answered = Promise.resolve();
   const end = (thrown?: unknown): void => {
@@ -18,8 +19,11 @@ export function getStream(
   };
   const answer = async (request: Received<GetRequest>): Promise<void> => {
     const response = await getKey(context, accept(request), signal);
+    if (isOver) return;
+    const bytes = answerBytes(response);
+    share.queued(bytes);
     // The node reads no further request while the caller leaves answers unread.
-    if (!isOver && call.write(response)) call.resume();
+    if (call.write(response, () => share.sent(bytes))) call.resume();
   };
   call.listen({
     message: (request) => {

@@ -20,7 +20,7 @@ import { CLUSTER_ID_KEY } from "../wire/grpc/grpc-channel.ts";
 import { adminService, logService } from "../wire/protos.ts";
 import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
 import type { Method, Received } from "../wire/method.ts";
-import { isStreamClosed, onRequestPiece, readOneAhead } from "../wire/grpc/grpc-internals.ts";
+import { isStreamClosed, onRequestPiece, readOneAhead, resetStream } from "../wire/grpc/grpc-internals.ts";
 import { endStream, respond } from "../wire/status.ts";
 import type { NodeService } from "./handlers.ts";
 import { RIGHTS_KEY } from "./logs.ts";
@@ -128,6 +128,10 @@ class GrpcCall<Call extends CancellableCall> implements ServerCall {
   onClose(listener: () => void): void {
     // grpc-js emits "cancelled" at the end of every call, however it ended.
     this.call.on("cancelled", listener);
+  }
+
+  reset(): void {
+    resetStream(this.call);
   }
 }
 

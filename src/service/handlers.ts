@@ -23,13 +23,14 @@ import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
 import { getStream } from "./get-stream.ts";
 import { KeyDispatchers } from "./key-dispatcher.ts";
-import { getKey } from "./keys.ts";
+import { answerBytes, getKey } from "./keys.ts";
 import { addPartitions, createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
 import { PendingAppends } from "./pending-appends.ts";
 import { changeQueue, deleteQueue, dropJobs, queues, retryJobs } from "./queues.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
+import { ReaderBudget } from "./reader-budget.ts";
 import { ServedLogs } from "./served-logs.ts";
 import { status, trace, watch } from "./status.ts";
 import { tail } from "./tail.ts";
@@ -91,6 +92,7 @@ export class NodeService {
       network,
       members,
       queue: options.queue ?? new CallQueue(options.clock, options.scheduler),
+      readers: new ReaderBudget(node.limits, options.scheduler),
       keyReads,
       keyDispatchers,
       http: {},
@@ -127,12 +129,14 @@ function contextOf(logs: ServedLogs, call: ServerCall): Received<ServiceContext>
 
 function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
   const unary =
-    <Request, Response>(handler: UnaryHandler<Request, Response>) =>
+    <Request, Response>(handler: UnaryHandler<Request, Response>, bytesOf?: (response: Response) => number) =>
     async (received: Received<Request>, call: ServerCall): Promise<Response> => {
       const request = accept(received);
       const context = accept(contextOf(logs, call));
       try {
-        return await handler(context, request, context.calls.track(call), call);
+        const response = await handler(context, request, context.calls.track(call), call);
+        if (bytesOf !== undefined) context.readers.holdAnswer(call, bytesOf(response));
+        return response;
       } catch (thrown) {
         throw failure(context, thrown);
       }
@@ -167,14 +171,14 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     DeleteQueue: unary(deleteQueue),
     Read: unary(read),
     Tail: stream(tail),
-    Get: unary(getKey),
+    Get: unary(getKey, answerBytes),
     GetStream: duplex(getStream),
     DelayLimit: unary(delayLimit),
     FindAppends: unary(findAppends),
     Offsets: unary(offsets),
     Trace: unary(trace),
     Locate: unary(locate),
-    Entry: unary(entry),
+    Entry: unary(entry, ({ frame }) => frame.length),
     Status: unary(status),
     Watch: stream(watch),
     ResolveLog: unary(resolveLog),
@@ -191,8 +195,8 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     TransferLeadership: unary(admin.transferLeadership),
     Segments: unary(admin.segments),
     Snapshots: unary(admin.snapshots),
-    ReadFile: unary(admin.readFile),
-    Diagnostics: unary(admin.diagnostics),
+    ReadFile: unary(admin.readFile, ({ content }) => content.length),
+    Diagnostics: unary(admin.diagnostics, ({ metrics }) => metrics.length),
     CreateLog: unary(createLog),
     AddPartitions: unary(addPartitions),
     DeleteLog: unary(deleteLog),

@@ -7,7 +7,7 @@ import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
-import { frameBytes, offsetAfterFrames, readConsistency, type SelectedAnswer } from "./read.ts";
+import { frameBytes, offsetAfterFrames, readConsistency, type SelectedAnswer, typedSize } from "./read.ts";
 
 /** Handles `Get`: returns the newest record of a key. */
 export async function getKey(
@@ -29,6 +29,11 @@ export async function getKey(
   metrics.fetched(1, record?.value?.length ?? 0);
   const leader = consistency === "CONSISTENCY_LOCAL" ? undefined : leaderOf(log);
   return { record, highWatermark, leader };
+}
+
+/** Returns the size of the record in an answer to `Get`. */
+export function answerBytes({ record }: GetResponse): number {
+  return record === null ? 0 : typedSize(record);
 }
 
 /** Returns the leader's client address, "" if this node leads, or undefined if it is not known. */

@@ -2,6 +2,7 @@ import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { decodeHeader, FRAME_HEADER_BYTES } from "../common/frame.ts";
 import type { Consistency, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
+import type { ServerCall } from "../wire/call-network.ts";
 import { frameRecords, halvedAbove, iterateFrames } from "../wire/records/frame-records.ts";
 import type {
   EntryRequest,
@@ -37,16 +38,21 @@ export function readBytes(asked: number): number {
 
 /** Handles `Read`: returns committed records from an offset on, or none at the high watermark. */
 export async function read(
-  { log, metrics }: ServiceContext,
+  { log, metrics, readers }: ServiceContext,
   request: ReadRequest,
   signal: AbortSignal,
+  call: ServerCall,
 ): Promise<ReadResponse> {
   const consistency = readConsistency(request.consistency);
   const from = request.fromOffset as Offset;
-  const maxBytes = readBytes(request.maxBytes);
+  const maxBytes = readers.allowed(readBytes(request.maxBytes));
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
   const { reader } = log.replica();
-  const answer = await reader.read(from, maxBytes, consistency, { signal, minHighWatermark });
+  const share = readers.shareOf(call);
+  const options = { signal, minHighWatermark, takeTurn: () => readers.beginRead(share) };
+  const answer = await reader.read(from, maxBytes, consistency, options);
+  share.holdRead(answer.run.byteLength);
+  readers.endRead(share);
   const ends = endsOf(answer);
   if (answer.run.byteLength === 0)
     return { ...ends, records: [], frames: NO_FRAMES, nextOffset: answer.nextOffset ?? from };
@@ -61,6 +67,7 @@ export async function read(
   const page = pages.next().value;
   const last = pages.next().done === true;
   const next = last || page === undefined ? nextOffset : page.nextOffset;
+  share.queued(page?.bytes ?? 0);
   metrics.fetched(next - from, page?.bytes ?? 0);
   return { ...ends, records: page?.records ?? [], frames: NO_FRAMES, nextOffset: next };
 }
@@ -71,15 +78,19 @@ export async function read(
  * offset is committed. The call ends if this node loses contact with the leader.
  */
 export async function findAppends(
-  { log, calls }: ServiceContext,
+  { log, calls, readers }: ServiceContext,
   { fromOffset, producerId }: FindAppendsRequest,
   signal: AbortSignal,
+  call: ServerCall,
 ): Promise<FindAppendsResponse> {
   const from = fromOffset as Offset;
   calls.needLeader(signal);
   const { reader } = log.replica();
   await reader.waitBeyond(from, { signal });
-  const answer = await reader.read(from, MAX_READ_BYTES, "local", { signal });
+  const share = readers.shareOf(call);
+  const options = { signal, takeTurn: () => readers.beginRead(share) };
+  const answer = await reader.read(from, MAX_READ_BYTES, "local", options);
+  readers.endRead(share);
   const { compactedTo = 0, nextOffset = from } = answer;
   if (answer.run.byteLength === 0) return { appends: [], nextOffset, compactedTo };
   const frames = frameBytes(answer);
@@ -218,7 +229,7 @@ interface RecordPage {
 /** A generous estimate of the bytes for the numbers, tags and lengths of one typed record. */
 const RECORD_OVERHEAD_BYTES = 72;
 
-function typedSize({ key, value, headers, createTime }: LogRecord): number {
+export function typedSize({ key, value, headers, createTime }: LogRecord): number {
   let size = RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
   for (const header of headers) size += 16 + header.name.length * 3 + header.value.length;
   return createTime === undefined ? size : size + 9;

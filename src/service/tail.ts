@@ -18,6 +18,7 @@ import {
   readConsistency,
   recordPages,
 } from "./read.ts";
+import type { ReaderShare } from "./reader-budget.ts";
 
 type TailCall = ServerStream<TailResponse>;
 
@@ -46,9 +47,19 @@ async function pump(
   call: TailCall,
   signal: AbortSignal,
 ): Promise<void> {
-  const writer = new BoundedWriter(call, context.node.limits.unsentBytes, signal);
-  for await (const { message, bytes } of tailMessages(context, accept(request), signal))
-    await writer.write(message, bytes);
+  const share = context.readers.shareOf(call);
+  const writer = new BoundedWriter(context, call, share, signal);
+  const messages: AsyncGenerator<TailMessage> = tailMessages(context, accept(request), share, signal);
+  try {
+    // A `for await` loop would keep the last message in memory while it waits for the next.
+    for (;;) {
+      let next: TailMessage | undefined = (await messages.next()).value as TailMessage;
+      await writer.write(next.message, next.bytes);
+      next = undefined;
+    }
+  } finally {
+    await messages.return(undefined);
+  }
 }
 
 /** A message of a tail, and the size of its records. */
@@ -67,9 +78,10 @@ interface TailMessage {
 export async function* tailMessages(
   context: ServiceContext,
   request: TailRequest,
+  share: ReaderShare,
   signal: AbortSignal,
 ): AsyncGenerator<TailMessage, never> {
-  const { log } = context;
+  const { log, readers } = context;
   const consistency = readConsistency(request.consistency);
   if (consistency === "linearizable") context.calls.needLeader(signal);
   let position = request.fromOffset as Offset;
@@ -95,9 +107,9 @@ export async function* tailMessages(
   const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);
   const history = KeyHistoryTail.of(context, replica, request, signal);
   const askedBytes = readBytes(request.maxBytes);
-  const maxBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
+  const pageBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
-  const search = async (at: Offset): Promise<ReadAnswer> => {
+  const search = async (at: Offset, maxBytes: number): Promise<ReadAnswer> => {
     const from = selection?.skip(at) ?? at;
     const found = await replica.reader.read(from, maxBytes, "local", { signal });
     return selection === undefined ? found : selection.select(found, signal);
@@ -120,7 +132,12 @@ export async function* tailMessages(
         position = from;
         continue;
       }
-      const answer = (history && (await history.read(from, maxBytes))) ?? (await search(from));
+      const turn = readers.beginRead(share);
+      if (turn !== undefined) await turn;
+      const maxBytes = readers.allowed(pageBytes);
+      let answer: ReadAnswer | undefined = (history && (await history.read(from, maxBytes))) ?? (await search(from, maxBytes));
+      share.holdRead(answer.run.byteLength);
+      readers.endRead(share);
       // The tail has skipped the records from `position` to `from`, which have other keys. If
       // compaction may have dropped tombstones there, send the new position first. Otherwise the
       // client would conclude that it may have missed a deletion of its own key.
@@ -128,18 +145,23 @@ export async function* tailMessages(
         yield positionMessage(replica.reader, from);
         position = from;
       }
-      for (const next of messagesOf(answer, from, request.rawFrames, maxBytes)) {
+      let next: TailMessage | undefined;
+      for (next of messagesOf(answer, from, request.rawFrames, maxBytes)) {
         yield next;
         position = next.message.nextOffset as Offset;
       }
       if (answer.run.byteLength > 0)
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
+      // A waiting generator keeps all its variables, so every idle tail would keep its last read.
+      answer = next = undefined;
+      share.holdRead(0);
     }
   } catch (thrown) {
     if (subscription !== undefined && subscription.position > position)
       yield positionMessage(replica.reader, subscription.position);
     throw thrown;
   } finally {
+    readers.endRead(share);
     subscription?.[Symbol.dispose]();
   }
 }
@@ -191,37 +213,43 @@ function* messagesOf(
 }
 
 /**
- * Writes to a stream at the reader's pace: `write` waits while `maxPendingBytes` or more are
+ * Writes to a stream at the reader's pace: `write` waits while too many bytes are
  * unsent. The stream's own `drain` event does not help, because it counts messages and not bytes.
  */
 class BoundedWriter {
   readonly #call: TailCall;
-  readonly #maxPendingBytes: number;
+  readonly #context: ServiceContext;
+  readonly #share: ReaderShare;
   readonly #signal: AbortSignal;
-  #pendingBytes = 0;
   #room: Deferred<void> | undefined;
 
-  constructor(call: TailCall, maxPendingBytes: number, signal: AbortSignal) {
+  constructor(context: ServiceContext, call: TailCall, share: ReaderShare, signal: AbortSignal) {
     this.#call = call;
-    this.#maxPendingBytes = maxPendingBytes;
+    this.#context = context;
+    this.#share = share;
     this.#signal = signal;
     // A cancelled call never runs the `written` callback, so the abort must end the wait.
     signal.addEventListener("abort", () => this.#room?.reject(signal.reason), { once: true });
   }
 
+  get #hasRoom(): boolean {
+    const { node, readers } = this.#context;
+    return this.#share.unsentBytes < readers.allowed(node.limits.unsentBytes);
+  }
+
   /** Resolves when there is room for more. Rejects when the call has ended. */
   async write(message: TailResponse, bytes: number): Promise<void> {
     if (!this.#call.cancelled) {
-      this.#pendingBytes += bytes;
+      this.#share.queued(bytes);
       this.#call.write(message, () => {
-        this.#pendingBytes -= bytes;
-        if (this.#pendingBytes < this.#maxPendingBytes) this.#room?.resolve();
+        this.#share.sent(bytes);
+        if (this.#hasRoom) this.#room?.resolve();
       });
     }
     // The signal is checked only after the write, so that a tail which this node aborts can still
     // tell its client at which offset to resume.
     this.#signal.throwIfAborted();
-    if (this.#pendingBytes < this.#maxPendingBytes) return;
+    if (this.#hasRoom) return;
     this.#room = deferred();
     await this.#room.promise;
     this.#room = undefined;

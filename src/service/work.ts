@@ -16,6 +16,7 @@ import type { Received } from "../wire/method.ts";
 import { DEFAULT_READ_BYTES, type ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 import { readableSource } from "./queues.ts";
+import type { ReaderShare } from "./reader-budget.ts";
 import { checkedLogId, outcomeOf, workerOptionsOf } from "./work-options.ts";
 
 /** The memory counted for a message, and for each id in it. */
@@ -33,6 +34,8 @@ export function work(context: ServiceContext, call: Call): void {
 }
 
 class WorkStream implements WorkerStream {
+  isCongested = false;
+  readonly #share: ReaderShare;
   readonly #context: ServiceContext;
   readonly #call: Call;
   #session: WorkerSession | undefined;
@@ -41,13 +44,13 @@ class WorkStream implements WorkerStream {
   #hasSource = false;
   /** The next message, which is sent when the queue has said all that it has to say for now. */
   #next: { closed: JobId[]; taken: JobId[]; jobs: Job[]; bytes: number } | undefined;
-  #unsentBytes = 0;
   #spaceReason = "";
   #hasEnded = false;
 
   constructor(context: ServiceContext, call: Call) {
     this.#context = context;
     this.#call = call;
+    this.#share = context.readers.shareOf(call);
   }
 
   start(): void {
@@ -65,10 +68,6 @@ class WorkStream implements WorkerStream {
     };
     if (signal.aborted) stop();
     else signal.addEventListener("abort", stop, { once: true });
-  }
-
-  get isCongested(): boolean {
-    return this.#unsentBytes >= this.#context.node.limits.unsentBytes;
   }
 
   answer(closed: readonly JobId[], taken: readonly JobId[]): void {
@@ -149,7 +148,7 @@ class WorkStream implements WorkerStream {
   }
 
   #report(session: WorkerSession, { join, outcomes, stop }: WorkRequest): void {
-    if (this.#unsentBytes > MAX_UNREAD_BYTES)
+    if (this.#share.unsentBytes > MAX_UNREAD_BYTES)
       throw new LogError("BACKPRESSURE", "the worker does not read its stream");
     session.heard(
       outcomes.map((outcome) => this.#checked(outcome)),
@@ -177,8 +176,15 @@ class WorkStream implements WorkerStream {
     if (this.#next === undefined) void Promise.resolve().then(() => this.#flush());
     this.#next ??= { closed: [], taken: [], jobs: [], bytes: 0 };
     this.#next.bytes += bytes;
-    this.#unsentBytes += bytes;
+    this.#share.queued(bytes);
+    this.isCongested ||= this.#isFull;
     return this.#next;
+  }
+
+  /** Other readers can change this. `isCongested` lags behind it, so that no `drained` is missed. */
+  get #isFull(): boolean {
+    const { node, readers } = this.#context;
+    return this.#share.unsentBytes >= readers.allowed(node.limits.unsentBytes);
   }
 
   #flush(): void {
@@ -187,7 +193,8 @@ class WorkStream implements WorkerStream {
     this.#next = undefined;
     this.#call.write({ joined: null, ...message }, () => {
       const wasCongested = this.isCongested;
-      this.#unsentBytes -= bytes;
+      this.#share.sent(bytes);
+      this.isCongested = this.#isFull;
       if (wasCongested && !this.isCongested) this.#session?.drained();
     });
   }

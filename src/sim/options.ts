@@ -143,6 +143,9 @@ export function drawLimits(random: Random): DrawnLimits {
     pendingBytes: oneOf(2, 2, 6) * streamPendingBytes,
     streamPendingBytes,
     unsentBytes: oneOf(256, 2048, 16_384),
+    // Simulated readers hold too few bytes to be counted.
+    readerBytes: NODE_LIMITS.readerBytes,
+    reads: NODE_LIMITS.reads,
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),

@@ -94,6 +94,11 @@ export interface ServerCall {
   readonly cancelled: boolean;
   /** Calls `listener` at the end of the call, however it ended. */
   onClose(listener: () => void): void;
+  /**
+   * Ends the call at once with `BACKPRESSURE`, and drops its unsent messages. A network that keeps
+   * no messages in the node's memory needs no such method.
+   */
+  reset?(): void;
 }
 
 export interface ServerStream<Response> extends ServerCall {

@@ -1,8 +1,10 @@
 import { describe, expect, it } from "vitest";
+import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import { Offset } from "../../src/common/brand.ts";
 import { KeyReads } from "../../src/runtime/replica/key-index/read-newest.ts";
 import type { ServiceContext } from "../../src/service/context.ts";
 import { KeyDispatchers } from "../../src/service/key-dispatcher.ts";
+import { ReaderBudget, ReaderShare } from "../../src/service/reader-budget.ts";
 import { tailMessages } from "../../src/service/tail.ts";
 import type { TailRequest } from "../../src/wire/messages/log-messages.ts";
 import { IndexedCluster, put } from "../runtime/replica/key-index/indexed-cluster.ts";
@@ -13,7 +15,8 @@ async function tailOf(cluster: IndexedCluster, key: string, given: Partial<TailR
   const { scheduler } = cluster.host(nodeId).process;
   const context = {
     log,
-    keyReads: new KeyReads(scheduler),
+    readers: new ReaderBudget(NODE_LIMITS, scheduler),
+keyReads: new KeyReads(scheduler),
     keyDispatchers: new KeyDispatchers(scheduler),
     calls: { reader: () => ({}) },
     metrics: { fetched: () => undefined },
@@ -25,7 +28,8 @@ async function tailOf(cluster: IndexedCluster, key: string, given: Partial<TailR
     key: Buffer.from(key),
     ...given,
   } as TailRequest;
-  const messages = tailMessages(context, request, new AbortController().signal);
+  const share = new ReaderShare(context.readers, () => undefined);
+const messages = tailMessages(context, request, share, new AbortController().signal);
   const next = async () => (await cluster.result(messages.next())).value.message;
   const first = await next();
   /** Reads until the tail has reached `end`. */

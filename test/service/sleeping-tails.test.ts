@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
+import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
@@ -8,6 +9,7 @@ import { KeyReads } from "../../src/runtime/replica/key-index/read-newest.ts";
 import type { ServiceContext } from "../../src/service/context.ts";
 import { KeyDispatchers } from "../../src/service/key-dispatcher.ts";
 import { MAX_POSITION_DELAY_MS } from "../../src/service/position-pacer.ts";
+import { ReaderBudget, ReaderShare } from "../../src/service/reader-budget.ts";
 import { tailMessages } from "../../src/service/tail.ts";
 import type { TailRequest, TailResponse } from "../../src/wire/messages/log-messages.ts";
 import { IndexedCluster, put } from "../runtime/replica/key-index/indexed-cluster.ts";
@@ -30,7 +32,8 @@ class OpenTail {
   }
 
   async #follow(context: ServiceContext, request: TailRequest): Promise<void> {
-    for await (const { message } of tailMessages(context, request, this.call.signal)) {
+    const share = new ReaderShare(context.readers, () => undefined);
+for await (const { message } of tailMessages(context, request, share, this.call.signal)) {
       if (this.position !== undefined) this.messages.push(message);
       this.position = message.nextOffset;
     }
@@ -56,7 +59,8 @@ class Tails {
     this.reader = node.defaultLog.replica().reader as LogReader;
     this.#context = {
       log: node.defaultLog,
-      keyReads: new KeyReads(scheduler),
+      readers: new ReaderBudget(NODE_LIMITS, scheduler),
+keyReads: new KeyReads(scheduler),
       keyDispatchers: new KeyDispatchers(scheduler),
       calls: { reader: () => ({}) },
       metrics: { fetched: () => undefined },

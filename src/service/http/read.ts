@@ -7,11 +7,12 @@ import type { LogRecord, TailResponse } from "../../wire/messages/log-messages.t
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
 import type { ServiceContext } from "../context.ts";
 import { acceptsEvents, ignoredBody, meetsConditions } from "./headers.ts";
-import { RecordOutput, SAFE_HEADERS } from "./output.ts";
+import { abortResponse, RecordOutput, SAFE_HEADERS } from "./output.ts";
 import { type Query, queryOf } from "./query.ts";
 import { otherPartitions } from "./url.ts";
 import { getKey } from "../keys.ts";
 import { lastOfKey } from "../last-of-key.ts";
+import type { ReaderShare } from "../reader-budget.ts";
 import { tailMessages } from "../tail.ts";
 
 /** The bytes of records that are converted to text in one step. */
@@ -26,6 +27,8 @@ const LOCAL_TAIL = {
   rawFrames: false,
   maxBytes: PAGE_BYTES,
 } as const;
+
+const TOO_SLOW = new LogError("BACKPRESSURE", "the node needs the memory of this slow reader");
 
 /** Answers a `GET` or `HEAD` of records, with lines of JSON or with an event stream. */
 export function serveRead(
@@ -50,6 +53,7 @@ class HttpRead {
   readonly #query: Query;
   readonly #follows: boolean;
   readonly #signal: AbortSignal;
+  readonly #share: ReaderShare;
   readonly #output: RecordOutput;
   /** The offset at which the read ends (exclusive). It is infinite while no end is known. */
   #end = Number.POSITIVE_INFINITY;
@@ -72,12 +76,24 @@ class HttpRead {
     this.#query = queryOf(request);
     this.#follows = follows;
     this.#signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
+    const reset = () => context.calls.abort(this.#signal, TOO_SLOW);
+    this.#share = context.readers.shareOf({ ...cancellable(response), reset });
     this.#output = new RecordOutput(response, this.#signal, heartbeats, context.log.id);
     this.#startMs = this.#query.startMs;
     this.#left = this.#query.limit;
   }
 
   async serve(): Promise<void> {
+    try {
+      await this.#read();
+    } catch (thrown) {
+      if (this.#signal.reason !== TOO_SLOW || !this.#response.headersSent) throw thrown;
+      // The connection keeps its last page, because a plain close may look like the end of the log.
+      abortResponse(this.#response);
+    }
+  }
+
+  async #read(): Promise<void> {
     const { calls, clock, scheduler } = this.#context;
     const { consistency, isResumed, warning } = this.#query;
     const unread = await otherPartitions(this.#context, this.#request.url, "reads");
@@ -117,7 +133,7 @@ class HttpRead {
     const { from: wanted, key, to } = this.#query;
     const response = this.#response;
     const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key };
-    for await (const { message } of tailMessages(this.#context, tail, signal)) {
+    for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
       if (wanted === "start" && from > 0 && message.keyIndexed === true)
         throw lostBeginning(from, `from=${from}`);
       // The headers are not sent before the first record, so that an error can still set the

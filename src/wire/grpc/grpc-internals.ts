@@ -8,6 +8,7 @@
  */
 import {
   connect,
+  constants,
   type Http2Server,
   type Http2Session,
   type IncomingHttpHeaders,
@@ -208,8 +209,16 @@ export function isStreamClosed(call: Readable): boolean {
   return streamOf(call).closed;
 }
 
-function streamOf(call: Readable): ServerHttp2Stream {
-  return (call as unknown as { call: { stream: ServerHttp2Stream } }).call.stream;
+/**
+ * Resets the HTTP/2 stream of a server's call, which its client sees as RESOURCE_EXHAUSTED. The
+ * library ends a call only after all its messages, and a stalled client never takes them.
+ */
+export function resetStream(call: object): void {
+  streamOf(call).close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+}
+
+function streamOf(call: object): ServerHttp2Stream {
+  return (call as { call: { stream: ServerHttp2Stream } }).call.stream;
 }
 
 /**

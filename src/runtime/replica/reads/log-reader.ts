@@ -168,6 +168,8 @@ export class LogReader {
     options: ReadOptions = {},
   ): Promise<Required<ReadAnswer>> {
     await this.#pass(consistency, options);
+    const turn = options.takeTurn?.();
+    if (turn !== undefined) await turn;
     return this.#read(from, maxBytes, false);
   }
 

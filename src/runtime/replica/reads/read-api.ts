@@ -74,6 +74,8 @@ export interface ReadOptions extends CallOptions {
    * reached it.
    */
   readonly minHighWatermark?: Offset | undefined;
+  /** Called when `read` has nothing else to wait for. It loads no records until this resolves. */
+  readonly takeTurn?: () => Promise<void> | undefined;
 }
 
 /** A frame, and its place on the disk. */

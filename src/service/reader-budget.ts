@@ -1,0 +1,215 @@
+import { Amounts } from "../common/budget.ts";
+import { LogError } from "../common/errors.ts";
+import type { NodeLimits } from "../common/node-limits.ts";
+import type { Scheduler } from "../common/ports.ts";
+import { type Deferred, deferred } from "../common/promises.ts";
+import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import type { ServerCall } from "../wire/call-network.ts";
+
+/** While memory is scarce, a reader gets this much at a time, or one batch if that is larger. */
+const SCARCE_BYTES = 64 << 10;
+/** Up to this much of a reader is not counted, because ending it would free too little. */
+const FREE_BYTES = 4 << 10;
+/** Time is counted in ticks, so that a pause of the node is not blamed on its readers. */
+const TICK_MS = 100;
+/** A longer read gives up its turn, so that a slow remote store does not stop all readers. */
+const READ_TICKS = 2;
+/** When the budget is used up, a reader is ended if it has taken no message for this long. */
+const STALLED_TICKS = 10;
+/**
+ * The readers in the older half of the budget get this long. On a slow link, all readers would
+ * otherwise be ended again and again before their first message has arrived.
+ */
+const PATIENT_TICKS = 300;
+
+const READER_GONE = new LogError("ABORTED", "the reader went away");
+
+type Limits = Pick<NodeLimits, "readerBytes" | "reads">;
+
+/**
+ * Limits the memory for records on their way to the readers of all logs and ports
+ * (docs/internals/budgets.md). As it fills up, readers first get smaller messages, then wait for
+ * room, and at last the stalled ones are ended.
+ */
+export class ReaderBudget {
+  readonly #limits: Limits;
+  readonly #scheduler: Scheduler;
+  readonly #held = new Amounts<ReaderShare>();
+  /** The tick at which the amount of each reader last changed. */
+  readonly #changedAt = new WeakMap<ReaderShare, number>();
+  /** The tick at which each read in progress began. Its size is not known before it ends. */
+  readonly #reading = new Map<ReaderShare, number>();
+  readonly #waiting = new Map<ReaderShare, Deferred<void>>();
+  #evictions = 0;
+  #ticks = 0;
+  #isTicking = false;
+
+  constructor(limits: Limits, scheduler: Scheduler) {
+    this.#limits = limits;
+    this.#scheduler = scheduler;
+  }
+
+  get used(): number {
+    return this.#held.total;
+  }
+
+  addMetrics(metrics: NodeMetrics): void {
+    metrics.gauge("balsa_reader_bytes", "Bytes of records in memory that readers and workers have not taken yet.", () => this.used);
+    metrics.counted("balsa_reader_evictions_total", "Stalled readers and workers that this node ended because it needed their memory.", () => this.#evictions);
+  }
+
+  /** Returns how many of the `wanted` bytes one reader may read, or leave unsent, at present. */
+  allowed(wanted: number): number {
+    return this.#isScarce ? Math.min(wanted, SCARCE_BYTES) : wanted;
+  }
+
+  /** Returns a share that lasts as long as the call. */
+  shareOf(call: Pick<ServerCall, "cancelled" | "onClose" | "reset">): ReaderShare {
+    const share = new ReaderShare(this, () => call.reset?.());
+    if (call.cancelled) share.close();
+    else call.onClose(() => share.close());
+    return share;
+  }
+
+  /** Counts the only answer of a call until the caller has received it. */
+  holdAnswer(call: ServerCall, bytes: number): void {
+    if (bytes > FREE_BYTES) this.shareOf(call).queued(bytes);
+  }
+
+  /** Takes a turn to read, which `endRead` gives back. Returns a promise only if it must wait. */
+  beginRead(share: ReaderShare): Promise<void> | undefined {
+    if (share.isClosed) return Promise.reject(READER_GONE);
+    if (this.#hasRoom) return void this.#reading.set(share, this.#ticks);
+    const turn = deferred<void>();
+    this.#waiting.set(share, turn);
+    this.#keepTicking();
+    return turn.promise;
+  }
+
+  endRead(share: ReaderShare): void {
+    if (this.#reading.delete(share)) this.#proceed();
+  }
+
+  /** Records what a share holds now. */
+  report(share: ReaderShare, bytes: number): void {
+    const counted = bytes > FREE_BYTES ? bytes : 0;
+    if (counted === 0 && this.#held.amountOf(share) === 0) return;
+    this.#held.set(share, counted);
+    this.#changedAt.set(share, this.#ticks);
+    this.#proceed();
+  }
+
+  leave(share: ReaderShare): void {
+    this.#waiting.get(share)?.reject(READER_GONE);
+    this.#waiting.delete(share);
+    this.report(share, 0);
+    this.endRead(share);
+  }
+
+  get #isScarce(): boolean {
+    return this.used >= this.#limits.readerBytes / 4;
+  }
+
+  get #isFull(): boolean {
+    return this.used >= this.#limits.readerBytes;
+  }
+
+  get #hasRoom(): boolean {
+    return !this.#isFull && this.#reading.size < this.#limits.reads;
+  }
+
+  #proceed(): void {
+    for (let stalled = this.#nextToEvict(); stalled; stalled = this.#nextToEvict()) {
+      this.#evictions++;
+      this.#held.set(stalled, 0);
+      stalled.evict();
+    }
+    for (const [share, turn] of this.#waiting) {
+      if (!this.#hasRoom) break;
+      this.#waiting.delete(share);
+      this.#reading.set(share, this.#ticks);
+      turn.resolve();
+    }
+    this.#keepTicking();
+  }
+
+  #nextToEvict(): ReaderShare | undefined {
+    if (!this.#isFull) return undefined;
+    const { readerBytes } = this.#limits;
+    // Jobs and answers by key do not wait for room, so only this stops them.
+    const isOverdrawn = this.used > 2 * readerBytes;
+    let olderBytes = 0;
+    for (const [share, bytes] of this.#held.byParty) {
+      const ticks = this.#ticks - (this.#changedAt.get(share) ?? 0);
+      if (ticks <= STALLED_TICKS && !isOverdrawn) break;
+      if (ticks > PATIENT_TICKS || olderBytes >= readerBytes / 2) return share;
+      olderBytes += bytes;
+    }
+    return undefined;
+  }
+
+  #keepTicking(): void {
+    if (this.#isTicking || (!this.#isScarce && this.#waiting.size === 0)) return;
+    this.#isTicking = true;
+    this.#scheduler.after(TICK_MS, () => {
+      this.#isTicking = false;
+      this.#ticks++;
+      for (const [share, since] of this.#reading)
+        if (this.#ticks - since >= READ_TICKS) this.#reading.delete(share);
+      this.#proceed();
+    });
+  }
+}
+
+/** What one call or connection holds of a {@link ReaderBudget}. */
+export class ReaderShare {
+  readonly #budget: ReaderBudget;
+  readonly #reset: () => void;
+  #readBytes = 0;
+  #unsentBytes = 0;
+  #isClosed = false;
+
+  /** @param reset ends the call or connection at once, and drops what it has not sent */
+  constructor(budget: ReaderBudget, reset: () => void) {
+    this.#budget = budget;
+    this.#reset = reset;
+  }
+
+  get unsentBytes(): number {
+    return this.#unsentBytes;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Sets the size of the read from which messages are being cut. */
+  holdRead(bytes: number): void {
+    this.#readBytes = bytes;
+    this.#report();
+  }
+
+  queued(bytes: number): void {
+    this.#unsentBytes += bytes;
+    this.#report();
+  }
+
+  sent(bytes: number): void {
+    this.queued(-bytes);
+  }
+
+  evict(): void {
+    this.close();
+    this.#reset();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#budget.leave(this);
+  }
+
+  #report(): void {
+    // The two overlap, because messages are views of the read.
+    if (!this.#isClosed) this.#budget.report(this, Math.max(this.#readBytes, this.#unsentBytes));
+  }
+}

@@ -33,7 +33,7 @@ const ROWS: Readonly<Record<string, RegExp>> = {
   "Leader and commits": /^balsa_(raft|commit|apply|proposals)_/,
   Followers: /^balsa_(peer|snapshot_install)_/,
   Disks: /^balsa_(disk|wal)_/,
-  Clients: /^balsa_(append|fetch|group|kafka|client|connections|request|calls)/,
+  Clients: /^balsa_(append|fetch|group|kafka|client|connections|reader|request|calls)/,
   Queues: /^balsa_queue_/,
   Processes: /^(process|balsa_(event_loop|uptime|build|node|certificate))_/,
   "Segments, retention and compaction": /^balsa_/,
@@ -58,7 +58,7 @@ const RATE = "[$__rate_interval]";
 /** The metrics that concern a node as a whole. All others concern one log. */
 const OF_WHOLE_NODE = [
   /^(process|balsa_(build|node|uptime|event_loop|certificate|file|problem|unexpected|peer_reachable))/,
-  /^balsa_(connections|request|calls|disk|wal_(?!suffix))/,
+  /^balsa_(connections|reader|request|calls|disk|wal_(?!suffix))/,
 ];
 
 /** The series of the default log have no label `log`. This gives them one. */

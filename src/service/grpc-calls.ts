@@ -20,7 +20,12 @@ import { CLUSTER_ID_KEY } from "../wire/grpc/grpc-channel.ts";
 import { adminService, logService } from "../wire/protos.ts";
 import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
 import type { Method, Received } from "../wire/method.ts";
-import { isStreamClosed, onRequestPiece, readOneAhead, resetStream } from "../wire/grpc/grpc-internals.ts";
+import {
+  isStreamClosed,
+  onRequestPiece,
+  readOneAhead,
+  resetStream,
+} from "../wire/grpc/grpc-internals.ts";
 import { endStream, respond } from "../wire/status.ts";
 import type { NodeService } from "./handlers.ts";
 import { RIGHTS_KEY } from "./logs.ts";

@@ -129,7 +129,10 @@ function contextOf(logs: ServedLogs, call: ServerCall): Received<ServiceContext>
 
 function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
   const unary =
-    <Request, Response>(handler: UnaryHandler<Request, Response>, bytesOf?: (response: Response) => number) =>
+    <Request, Response>(
+      handler: UnaryHandler<Request, Response>,
+      bytesOf?: (response: Response) => number,
+    ) =>
     async (received: Received<Request>, call: ServerCall): Promise<Response> => {
       const request = accept(received);
       const context = accept(contextOf(logs, call));

@@ -7,7 +7,13 @@ import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
-import { frameBytes, offsetAfterFrames, readConsistency, type SelectedAnswer, typedSize } from "./read.ts";
+import {
+  frameBytes,
+  offsetAfterFrames,
+  readConsistency,
+  type SelectedAnswer,
+  typedSize,
+} from "./read.ts";
 
 /** Handles `Get`: returns the newest record of a key. */
 export async function getKey(

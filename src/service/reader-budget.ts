@@ -54,8 +54,16 @@ export class ReaderBudget {
   }
 
   addMetrics(metrics: NodeMetrics): void {
-    metrics.gauge("balsa_reader_bytes", "Bytes of records in memory that readers and workers have not taken yet.", () => this.used);
-    metrics.counted("balsa_reader_evictions_total", "Stalled readers and workers that this node ended because it needed their memory.", () => this.#evictions);
+    metrics.gauge(
+      "balsa_reader_bytes",
+      "Bytes of records in memory that readers and workers have not taken yet.",
+      () => this.used,
+    );
+    metrics.counted(
+      "balsa_reader_evictions_total",
+      "Stalled readers and workers that this node ended because it needed their memory.",
+      () => this.#evictions,
+    );
   }
 
   /** Returns how many of the `wanted` bytes one reader may read, or leave unsent, at present. */

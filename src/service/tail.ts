@@ -49,7 +49,12 @@ async function pump(
 ): Promise<void> {
   const share = context.readers.shareOf(call);
   const writer = new BoundedWriter(context, call, share, signal);
-  const messages: AsyncGenerator<TailMessage> = tailMessages(context, accept(request), share, signal);
+  const messages: AsyncGenerator<TailMessage> = tailMessages(
+    context,
+    accept(request),
+    share,
+    signal,
+  );
   try {
     // A `for await` loop would keep the last message in memory while it waits for the next.
     for (;;) {
@@ -135,7 +140,8 @@ export async function* tailMessages(
       const turn = readers.beginRead(share);
       if (turn !== undefined) await turn;
       const maxBytes = readers.allowed(pageBytes);
-      let answer: ReadAnswer | undefined = (history && (await history.read(from, maxBytes))) ?? (await search(from, maxBytes));
+      let answer: ReadAnswer | undefined =
+        (history && (await history.read(from, maxBytes))) ?? (await search(from, maxBytes));
       share.holdRead(answer.run.byteLength);
       readers.endRead(share);
       // The tail has skipped the records from `position` to `from`, which have other keys. If

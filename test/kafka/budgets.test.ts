@@ -40,7 +40,10 @@ class Port {
     { nowMs: () => this.nowMs, wallMs: () => 0 },
     { after: () => () => undefined, defer: (run) => void this.#deferred.push(run) },
     // This budget is so large that the port's own is reached first.
-    new ReaderBudget({ ...NODE_LIMITS, readerBytes: Infinity }, { after: () => () => undefined, defer: () => undefined }),
+    new ReaderBudget(
+      { ...NODE_LIMITS, readerBytes: Infinity },
+      { after: () => () => undefined, defer: () => undefined },
+    ),
   );
 
   connect(serve: Serve = async () => Buffer.alloc(8), rights = ["append"]) {

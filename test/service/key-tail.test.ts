@@ -16,7 +16,7 @@ async function tailOf(cluster: IndexedCluster, key: string, given: Partial<TailR
   const context = {
     log,
     readers: new ReaderBudget(NODE_LIMITS, scheduler),
-keyReads: new KeyReads(scheduler),
+    keyReads: new KeyReads(scheduler),
     keyDispatchers: new KeyDispatchers(scheduler),
     calls: { reader: () => ({}) },
     metrics: { fetched: () => undefined },
@@ -29,7 +29,7 @@ keyReads: new KeyReads(scheduler),
     ...given,
   } as TailRequest;
   const share = new ReaderShare(context.readers, () => undefined);
-const messages = tailMessages(context, request, share, new AbortController().signal);
+  const messages = tailMessages(context, request, share, new AbortController().signal);
   const next = async () => (await cluster.result(messages.next())).value.message;
   const first = await next();
   /** Reads until the tail has reached `end`. */

@@ -33,7 +33,7 @@ class OpenTail {
 
   async #follow(context: ServiceContext, request: TailRequest): Promise<void> {
     const share = new ReaderShare(context.readers, () => undefined);
-for await (const { message } of tailMessages(context, request, share, this.call.signal)) {
+    for await (const { message } of tailMessages(context, request, share, this.call.signal)) {
       if (this.position !== undefined) this.messages.push(message);
       this.position = message.nextOffset;
     }
@@ -60,7 +60,7 @@ class Tails {
     this.#context = {
       log: node.defaultLog,
       readers: new ReaderBudget(NODE_LIMITS, scheduler),
-keyReads: new KeyReads(scheduler),
+      keyReads: new KeyReads(scheduler),
       keyDispatchers: new KeyDispatchers(scheduler),
       calls: { reader: () => ({}) },
       metrics: { fetched: () => undefined },

@@ -141,7 +141,7 @@ export class JobDispatcher {
   end(reason: LogError): void {
     this.#hasEnded = true;
     this.#cancelTimer?.();
-    this.#records?.close();
+    this.#stopReading();
     this.pool.end(reason);
     for (const command of this.#commands.splice(0)) abandon(command, reason);
   }
@@ -292,10 +292,11 @@ export class JobDispatcher {
   #followSource(): void {
     if (this.#reader === undefined || this.pool.connected().length === 0)
       return this.#stopReading();
-    const { jobRecordBytes } = this.#context.budgets.limits;
+    const { jobs, limits } = this.#context.budgets;
+    jobs.caching.add(this);
     const records: JobRecords =
       this.#records ??
-      new JobRecords(this.#queue, this.#reader, jobRecordBytes, {
+      new JobRecords(this.#queue, this.#reader, jobs.cacheBytes(limits.jobRecordBytes), {
         scheduler: this.#context.scheduler,
         unexpected: this.#context.unexpected,
         ended: () => this.#wake(),
@@ -318,6 +319,7 @@ export class JobDispatcher {
   #stopReading(): void {
     this.#records?.close();
     this.#records = undefined;
+    this.#context.budgets.jobs.caching.delete(this);
   }
 }
 

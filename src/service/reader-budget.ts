@@ -9,7 +9,7 @@ import type { ServerCall } from "../wire/call-network.ts";
 /** While memory is scarce, a reader gets this much at a time, or one batch if that is larger. */
 const SCARCE_BYTES = 64 << 10;
 /** Up to this much of a reader is not counted, because ending it would free too little. */
-const FREE_BYTES = 4 << 10;
+const UNCOUNTED_BYTES = 4 << 10;
 /** Time is counted in ticks, so that a pause of the node is not blamed on its readers. */
 const TICK_MS = 100;
 /** A longer read gives up its turn, so that a slow remote store does not stop all readers. */
@@ -81,7 +81,7 @@ export class ReaderBudget {
 
   /** Counts the only answer of a call until the caller has received it. */
   holdAnswer(call: ServerCall, bytes: number): void {
-    if (bytes > FREE_BYTES) this.shareOf(call).queued(bytes);
+    if (bytes > UNCOUNTED_BYTES) this.shareOf(call).queued(bytes);
   }
 
   /** Takes a turn to read, which `endRead` gives back. Returns a promise only if it must wait. */
@@ -100,7 +100,7 @@ export class ReaderBudget {
 
   /** Records what a share holds now. */
   report(share: ReaderShare, bytes: number): void {
-    const counted = bytes > FREE_BYTES ? bytes : 0;
+    const counted = bytes > UNCOUNTED_BYTES ? bytes : 0;
     if (counted === 0 && this.#held.amountOf(share) === 0) return;
     this.#held.set(share, counted);
     this.#changedAt.set(share, this.#ticks);

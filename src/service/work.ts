@@ -181,7 +181,7 @@ class WorkStream implements WorkerStream {
     return this.#next;
   }
 
-  /** Other readers can change this. `isCongested` lags behind it, so that no `drained` is missed. */
+  /** Other readers can change this. `isCongested` lags behind, so that no `drained` is missed. */
   get #isFull(): boolean {
     const { node, readers } = this.#context;
     return this.#share.unsentBytes >= readers.allowed(node.limits.unsentBytes);

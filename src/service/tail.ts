@@ -1,7 +1,8 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import type { ReadAnswer, ReadApi } from "../runtime/replica/reads/read-api.ts";
+import type { LogOffsets, ReadAnswer, ReadApi } from "../runtime/replica/reads/read-api.ts";
+import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { accept, type ServerStream } from "../wire/call-network.ts";
 import type { TailRequest, TailResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
@@ -94,20 +95,8 @@ export async function* tailMessages(
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
   const replica = log.replica();
   const ends = await replica.reader.offsets(consistency, { signal, minHighWatermark });
-  const { highWatermark, logStartOffset } = ends;
-  if (position < logStartOffset)
-    throw new LogError("OFFSET_TRIMMED", `offset ${position} is gone`, {
-      logStartOffset,
-      hint: `the log now starts at ${logStartOffset}: tail from there`,
-    });
-  const keyIndexed = request.key === undefined ? undefined : replica.keyIndex.isOn;
-  yield withoutRecords({
-    highWatermark,
-    logStartOffset,
-    compactedTo: 0,
-    nextOffset: position,
-    keyIndexed,
-  });
+  const { highWatermark } = ends;
+  yield firstMessage(replica, request, ends);
 
   const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);
   const history = KeyHistoryTail.of(context, replica, request, signal);
@@ -170,6 +159,25 @@ export async function* tailMessages(
     readers.endRead(share);
     subscription?.[Symbol.dispose]();
   }
+}
+
+/** @throws LogError OFFSET_TRIMMED if the tail would begin before the start of the log */
+function firstMessage(replica: ReplicaApi, request: TailRequest, ends: LogOffsets): TailMessage {
+  const position = request.fromOffset;
+  const { highWatermark, logStartOffset } = ends;
+  if (position < logStartOffset)
+    throw new LogError("OFFSET_TRIMMED", `offset ${position} is gone`, {
+      logStartOffset,
+      hint: `the log now starts at ${logStartOffset}: tail from there`,
+    });
+  const keyIndexed = request.key === undefined ? undefined : replica.keyIndex.isOn;
+  return withoutRecords({
+    highWatermark,
+    logStartOffset,
+    compactedTo: 0,
+    nextOffset: position,
+    keyIndexed,
+  });
 }
 
 /**

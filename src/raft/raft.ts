@@ -154,9 +154,7 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "entriesPersisted":
       return entriesPersisted(state, event.last);
     case "hardStatePersisted":
-      state.outbox.hardStatePersisted(event.hardState);
-      allowForVotes(state);
-      return countOwnVote(state);
+      return hardStatePersisted(state, event.hardState);
     case "sent":
       return recordSent(state, event);
     case "prefixTruncated":
@@ -336,6 +334,12 @@ function dispatch(state: RaftState, from: NodeId, message: ReceivedMessage): voi
     default:
       return unreachable(message);
   }
+}
+
+function hardStatePersisted(state: RaftState, hardState: HardState): void {
+  state.outbox.hardStatePersisted(hardState);
+  allowForVotes(state);
+  countOwnVote(state);
 }
 
 /** Handles synced entries: a follower acknowledges them, and a leader counts its own copy. */

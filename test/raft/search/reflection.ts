@@ -37,6 +37,15 @@ const IGNORED = new Set([
   "$congestion",
   "bytesAhead",
   "sentMs",
+  // These only postpone timeouts on slow disks.
+  "writes",
+  "$timedIndex",
+  "lastMs",
+  "allowanceMs",
+  "supporters",
+  "votesDueMs",
+  "votesRequestedMs",
+  "lateVoteMs",
 ]);
 
 export function cloneNode(node: TestNode): TestNode {

@@ -164,7 +164,8 @@ export class TestNode {
 
   /** Moves only this node's clock, past all its timeouts. */
   expire(): void {
-    this.#aheadMs += 10 * this.config.electionTimeoutMsMax;
+    // The longest is the wait for votes on slow disks, of two minutes.
+    this.#aheadMs += 180_000;
     this.step({ type: "timedOut" });
   }
 

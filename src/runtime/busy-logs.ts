@@ -1,4 +1,5 @@
-import type { LogId } from "../common/log-id.ts";
+import type { LogId, LogRef } from "../common/log-id.ts";
+import { partitionOf } from "../common/partition-name.ts";
 import type { Clock } from "../common/ports.ts";
 
 const PERIOD_MS = 200;
@@ -13,10 +14,10 @@ export class BusyLogs {
   readonly #current = new Set<LogId>();
   #countBefore = 0;
   #periodEndMs = Number.NEGATIVE_INFINITY;
-  /** The log that got the newest record, and the time of that record. */
-  #newestLog: LogId | undefined;
+  /** The topic that got the newest record, and the time of that record. */
+  #newestTopic: string | undefined;
   #newestMs = Number.NEGATIVE_INFINITY;
-  /** The time of the newest record of all other logs. */
+  /** The time of the newest record of all other topics. */
   #otherMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
@@ -32,18 +33,22 @@ export class BusyLogs {
     return this.count >= MANY;
   }
 
-  /** Whether any log except `logId` has had records lately, however few. */
-  isAnotherInUse(logId: LogId): boolean {
-    const lastMs = logId === this.#newestLog ? this.#otherMs : this.#newestMs;
+  /**
+   * Whether another log has had records lately, however few. The partitions of a topic count as one
+   * log, because an import fills them together, and holding them back would help nobody.
+   */
+  isAnotherInUse({ name }: LogRef): boolean {
+    const lastMs = partitionOf(name).topic === this.#newestTopic ? this.#otherMs : this.#newestMs;
     return this.#clock.nowMs() - lastMs < IN_USE_MS;
   }
 
-  appended(logId: LogId, records: number): void {
+  appended({ id, name }: LogRef, records: number): void {
     this.#advance();
-    this.#current.add(logId);
+    this.#current.add(id);
     if (records === 0) return;
-    if (logId !== this.#newestLog) this.#otherMs = this.#newestMs;
-    this.#newestLog = logId;
+    const { topic } = partitionOf(name);
+    if (topic !== this.#newestTopic) this.#otherMs = this.#newestMs;
+    this.#newestTopic = topic;
     this.#newestMs = this.#clock.nowMs();
   }
 

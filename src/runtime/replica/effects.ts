@@ -208,7 +208,7 @@ export class Effects implements Sender {
     this.#context.appendMoments?.appending(frames, effect.source !== "leader");
     const last = frames.count - 1;
     const records = frames.baseOffset(last) + frames.recordCount(last) - frames.baseOffset(0);
-    this.#context.budgets.busyLogs.appended(this.#context.logRef.id, records);
+    this.#context.budgets.busyLogs.appended(this.#context.logRef, records);
     this.#applier.appending(frames);
     this.#context.log.append(frames);
     if (effect.source === "proposals") this.#parts.queues.stamped(frames);
@@ -277,7 +277,7 @@ export class Effects implements Sender {
     };
     const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
     this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced });
-    const sharesLink = budgets.busyLogs.isAnotherInUse(logRef.id);
+    const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
     core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
   }
 

@@ -72,11 +72,7 @@ export async function runNode(
     ...time,
   });
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
-  const { cleanerThreads = 1 } = config.node;
-  const compactionWorkers = new SystemCompactionWorkers(
-    cleanerThreads + MAX_OVERTAKING_JOBS,
-    encryption?.keys,
-  );
+  const compactionWorkers = new SystemCompactionWorkers(cleaningThreads(config), encryption?.keys);
   const version = packageVersion();
   const metrics = processMetrics(version, access);
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
@@ -192,4 +188,9 @@ function withClientPort(config: NodeConfig, port: number): NodeConfig {
   const clientAddresses = new Map(config.node.clientAddresses);
   if (portOf(clientAddresses.get(nodeId) ?? ":0") === 0) clientAddresses.set(nodeId, listenClient);
   return { ...config, listenClient, node: { ...config.node, clientAddresses } };
+}
+
+/** A purge that overtakes other work must not wait for that work's thread. */
+function cleaningThreads({ node }: ResolvedConfig["config"]): number {
+  return (node.cleanerThreads ?? 1) + MAX_OVERTAKING_JOBS;
 }

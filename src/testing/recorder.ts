@@ -12,6 +12,7 @@ import {
 import { packagePath } from "../server/package-files.ts";
 import type { Fault } from "../sim/observations/history.ts";
 import { eventsOfFaults, type TestAction, type TimedAction } from "./actions.ts";
+import { ProgramRecorder } from "./program-recorder.ts";
 import { secondsText, timelineOf } from "./timeline.ts";
 
 /** What the recorder needs to know about a simulated or a real cluster. */
@@ -36,6 +37,8 @@ export interface RecordedCluster {
  * limit, a program that retries in a loop could fill the memory.
  */
 const MAX_FAILURES = 10_000;
+/** The same kind of limit for the deliveries and calls of the test's programs. */
+const MAX_WORK = 20_000;
 
 /**
  * Notes what a test does to its cluster and which calls fail, and explains the run on request. It
@@ -48,6 +51,8 @@ export class TestRecorder {
   readonly #randomFaults: (readonly Fault[])[] = [];
   readonly #failures: RunEvent[] = [];
   readonly #moments: RunEvent[] = [];
+  #ofPrograms: RunEvent[] = [];
+  #workCount = 0;
   #endMs: number | undefined;
   #directory: string | undefined;
 
@@ -80,6 +85,26 @@ export class TestRecorder {
    */
   watchFaults(faults: readonly Fault[]): void {
     this.#randomFaults.push(faults);
+  }
+
+  /** Returns the recorder for one of the test's programs. */
+  program(name: string): ProgramRecorder {
+    return new ProgramRecorder(name, (event, facts) => {
+      if (this.#endMs !== undefined) return;
+      this.#ofPrograms.push({ timeMs: this.#cluster.nowMs(), event, facts });
+      if (event === "test.work" && ++this.#workCount > MAX_WORK) this.#dropOldWork();
+    });
+  }
+
+  /** Replaces the older half of the deliveries and calls with a note. Starts and crashes stay. */
+  #dropOldWork(): void {
+    const old = this.#ofPrograms.slice(0, -MAX_WORK / 2);
+    const recent = this.#ofPrograms.slice(old.length);
+    const text = "The programs' deliveries and calls up to here were too many to keep";
+    const note = { timeMs: old.at(-1)?.timeMs ?? 0, event: "test.step", facts: { text } };
+    const states = old.filter(({ facts }) => facts["state"] !== undefined);
+    this.#ofPrograms = [...states, note, ...recent];
+    this.#workCount = recent.length;
   }
 
   /** Notes that a call of a client or of the cluster has thrown. */
@@ -137,7 +162,8 @@ export class TestRecorder {
     const faults = eventsOfFaults(this.#actions, this.#randomFaults.flat(), nodes);
     // The faults are listed last, so that they sort after other events of the same time. A fault at
     // the same time as an event is usually a reaction to that event.
-    return [...this.#cluster.events(), ...this.#moments, ...this.#failures, ...faults]
+    return [this.#cluster.events(), this.#moments, this.#failures, this.#ofPrograms, faults]
+      .flat()
       .map((event) => ({ ...event, timeMs: Math.max(0, event.timeMs - this.#startMs) }))
       .sort((a, b) => a.timeMs - b.timeMs);
   }

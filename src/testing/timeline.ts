@@ -2,7 +2,7 @@ import { eventText, joinNames } from "../common/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { offsetsText } from "../common/moment-text.ts";
 import { printable } from "../common/printable.ts";
-import { isOfTest, type RunEvent } from "../common/scene/test-recording.ts";
+import { isOfTest, type RunEvent, testEventText } from "../common/scene/test-recording.ts";
 
 /** Events that become one line, because they are alike and no fault lies between them. */
 type Line = [first: RunEvent, ...others: RunEvent[]];
@@ -40,6 +40,8 @@ const LAST_LINES = 20;
 const MAX_IMPORTANT = 3;
 const LINES_AFTER_IMPORTANT = 4;
 const MAX_LINES = 40;
+/** A long timeline keeps this many deliveries and calls on each side of a crash or other action. */
+const WORK_AROUND_ACTION = 4;
 const IMPORTANT: ReadonlySet<string> = new Set([
   "test.failpoint",
   "node.halted",
@@ -56,7 +58,9 @@ export function timelineOf(events: readonly RunEvent[]): readonly string[] {
   // Similar events of many logs are merged into one line. The logs in which a failpoint has fired
   // are exempt, and always get lines of their own.
   const aimedAt = new Set(shown.filter(({ event }) => event === "test.failpoint").map(logOf));
-  const lines = periodsOf(shown).flatMap((period) => linesOf(period, aimedAt));
+  const periods = periodsOf(shown).map((period) => linesOf(period, aimedAt));
+  const isLong = periods.flat().length > MAX_LINES;
+  const lines = isLong ? periods.flatMap(withLessWork) : periods.flat();
   const kept = keptOf(lines);
   const ofDefaultLog = shown.some(({ log }) => log !== undefined) ? "Default log: " : "";
   const width = secondsText(shown.at(-1)?.timeMs ?? 0).length + 2;
@@ -78,7 +82,15 @@ function isShown(event: RunEvent): boolean {
 }
 
 function isAction(event: RunEvent): boolean {
-  return isOfTest(event) && event.event !== "test.failure";
+  return isOfTest(event) && event.event !== "test.failure" && !isWork(event);
+}
+
+function isWork({ event }: RunEvent): boolean {
+  return event === "test.work";
+}
+
+function isSameWork(one: RunEvent, other: RunEvent): boolean {
+  return testEventText(one.facts) === testEventText(other.facts);
 }
 
 function logOf({ log = DEFAULT_LOG_NAME }: RunEvent): string {
@@ -100,7 +112,14 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
   for (const other of others)
     logsOfEvent.set(other.event, (logsOfEvent.get(other.event) ?? new Set()).add(logOf(other)));
   const lines = new Map<string, Line>();
+  let work: Line | undefined;
   for (const event of period) {
+    // The order of a program's steps matters, so only direct repetitions share a line.
+    if (isWork(event)) {
+      if (work !== undefined && isSameWork(work[0], event)) work.push(event);
+      else lines.set(`work ${lines.size}`, (work = [event]));
+      continue;
+    }
     const isOneOfMany =
       !aimedAt.has(logOf(event)) && (logsOfEvent.get(event.event)?.size ?? 0) > MAX_NAMED_LOGS;
     const key = isOneOfMany ? event.event : keyOf(event);
@@ -109,6 +128,16 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
     else line.push(event);
   }
   return [...lines.values()];
+}
+
+/** Merges the programs' work in the middle of a period, to leave room for the faults. */
+function withLessWork(period: readonly Line[]): readonly Line[] {
+  const work = period.filter(([first]) => isWork(first));
+  const [head, ...rest] = work.slice(WORK_AROUND_ACTION, -WORK_AROUND_ACTION);
+  const merged = new Set(rest);
+  return period
+    .filter((line) => !merged.has(line))
+    .map((line): Line => (line === head ? [...line, ...rest.flat()] : line));
 }
 
 function keyOf({ event, log, node, term, facts }: RunEvent): string {
@@ -121,9 +150,11 @@ function textOf(line: Line, ofDefaultLog: string): string {
   const [first] = line;
   const last = line.at(-1) ?? first;
   const { event, log, node } = first;
+  if (isWork(first) && !line.every((each) => isSameWork(first, each)))
+    return `${line.length} deliveries and calls until ${secondsText(last.timeMs)} are left out`;
   if (isOfTest(first)) {
     const times = line.length > 1 ? `${line.length} times until ${secondsText(last.timeMs)}: ` : "";
-    return `${times}${node === undefined ? "" : `${node} `}${String(first.facts["text"])}`;
+    return `${times}${node === undefined ? "" : `${node} `}${testEventText(first.facts)}`;
   }
   const logs = [...new Set(line.map(logOf))];
   if (logs.length > 1) return `${logs.length} logs ${SHOWN[event]}: ${logs[0]}, ${logs[1]} …`;
@@ -170,7 +201,10 @@ function keptOf(lines: readonly Line[]): ReadonlySet<number> {
   const early = all.slice(0, tail);
   const important = early.filter((at) => IMPORTANT.has(lines[at]?.[0].event ?? ""));
   const firstFailure = early.filter((at) => lines[at]?.[0].event === "test.failure").slice(0, 1);
-  const following = [...firstFailure, ...important]
+  // What led to a program's crash matters as much as what followed it.
+  const crash = lines.findLastIndex(([{ facts }]) => facts["state"] === "crashed");
+  const aroundCrash = crash < 0 ? [] : [Math.max(0, crash - LINES_AFTER_IMPORTANT), crash];
+  const following = [...firstFailure, ...important, ...aroundCrash.filter((at) => at < tail)]
     .slice(-MAX_IMPORTANT)
     .flatMap((at) => all.slice(at, at + LINES_AFTER_IMPORTANT));
   return new Set([...all.slice(0, FIRST_LINES), ...following, ...all.slice(tail)]);

@@ -9,6 +9,7 @@ import {
 } from "../common/event-text.ts";
 import { failpointText, type FiredFailpoint, offsetsText } from "../common/moment-text.ts";
 import type { EventRecord, MessageRecord } from "../common/scene/scene.ts";
+import { testEventText } from "../common/scene/test-recording.ts";
 import type { SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
 import { replacedIndexOf } from "./snapshots.ts";
@@ -22,10 +23,10 @@ export interface StoryItem {
   /** The words that follow the names of the nodes, or a whole sentence if there are no nodes. */
   readonly text: string;
   /**
-   * The item's style: `trouble` for a fault or a loss, `turn` for a new leader, and `printed` for
-   * the output of a student's code.
+   * The item's style: `trouble` for a fault or a loss, `turn` for a new leader, `printed` for the
+   * output of a student's code, and `work` for a delivery or a call of a tested program.
    */
-  readonly tone: "plain" | "trouble" | "turn" | "printed";
+  readonly tone: "plain" | "trouble" | "turn" | "printed" | "work";
   /** The term that begins, if the item is about a new leader. */
   readonly term?: number | undefined;
   /**
@@ -191,6 +192,7 @@ const TEST_TONES: Readonly<Record<string, StoryItem["tone"]>> = {
   "lab.fault": "trouble",
   "lab.printed": "printed",
   "test.step": "plain",
+  "test.work": "work",
   "test.fault": "trouble",
   "test.failpoint": "trouble",
   "test.failure": "trouble",
@@ -202,7 +204,7 @@ function testItemOf(
 ): StoryItem | undefined {
   const tone = TEST_TONES[event];
   if (tone === undefined) return undefined;
-  const text = `${tone === "printed" ? "prints: " : ""}${String(facts["text"])}`;
+  const text = `${tone === "printed" ? "prints: " : ""}${testEventText(facts)}`;
   const item = { timeMs, nodes: node === undefined ? [] : [{ node, timeMs }], text, tone };
   if (event !== "lab.received") return facts["isEffect"] ? { ...item, isEffect: true } : item;
   const message = history

@@ -21,6 +21,8 @@ export interface TestRecordingHead {
  *   `facts.text`. If `node` is set, its name is printed before that text. `facts.process` is the
  *   new state of the node's process, and `facts.isWiped` says that its disk was emptied. If
  *   `facts.isMinor` is set, the web page shows the event, but the printed timeline does not.
+ * - An event of one of the test's programs has the name in `facts.program`. `facts.text` follows
+ *   that name. `test.work` is a delivery or a call. The others have the new `facts.state`.
  * - `test.links` lists in `facts.cut` all links that are cut from then on, as in `n1>n2 n2>n1`.
  */
 export interface RunEvent {
@@ -32,6 +34,14 @@ export interface RunEvent {
   readonly log?: string | undefined;
   readonly term?: number | undefined;
   readonly facts: TraceFacts;
+}
+
+export type ProgramState = "running" | "crashed" | "done";
+
+/** Returns the description of a test's event, with the name of its program if it has one. */
+export function testEventText({ program, state, text }: TraceFacts): string {
+  if (program === undefined) return String(text);
+  return `${state === undefined ? "" : "The program "}${program} ${text}`;
 }
 
 export function runEventOf({ time, event, node, log, term, facts }: TraceEvent): RunEvent {

@@ -12,6 +12,7 @@ import { LessonButtons, LessonPanel } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
 import { MessageNote } from "./message-marks.tsx";
 import { Part, shortNames, withCode } from "./panel.tsx";
+import { ProgramRows } from "./program-rows.tsx";
 import { TOOLS } from "./selection.ts";
 import type { Stage } from "./stage.ts";
 import { windowText } from "./stream-drawing.ts";
@@ -92,11 +93,14 @@ export function App({ viewer, state, stage }: AppProps) {
           </Part>
         </aside>
         <section id="time" aria-label="Time">
+          <Part name="the programs">
+            <ProgramRows viewer={viewer} />
+          </Part>
           <Legend lanes={lanes} />
           <Part name="the controls">
             <Controls viewer={viewer} state={state} />
           </Part>
-          <canvas id="timeline" aria-hidden="true" />
+          <canvas id="timeline" style={{ "--programs": viewer.programs.size }} aria-hidden="true" />
         </section>
       </main>
       <Help />
@@ -141,6 +145,9 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
   if (head?.isForeign === true) return null;
   const { running, known } = new Moment(history, nowMs);
   const node = selected && "node" in selected ? selected.node : (running[0] ?? known[0]);
+  const tools = TOOLS.filter(
+    (kind) => (viewer.hasDataFor(kind) && viewer.offers(kind)) || selected?.kind === kind,
+  );
   const action = (verb: "append" | "add" | "reconnect", label: string, title: string) =>
     viewer.can(verb) &&
     viewer.offers(verb) && (
@@ -155,7 +162,7 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
       {history.cutLinksAt(nowMs).size > 0 &&
         action("reconnect", "Reconnect all", "All links work again (M)")}
       <span class="gap" />
-      {TOOLS.filter((kind) => viewer.offers(kind) || selected?.kind === kind).map((kind) => (
+      {tools.map((kind) => (
         <button
           type="button"
           key={kind}
@@ -270,7 +277,7 @@ function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: S
         <span>
           {colour !== undefined && <i style={{ background: colour }} />}
           {names !== "" && <b>{names}</b>}{" "}
-          {tone === "printed" ? <code>{text}</code> : shortNames(text)}
+          {tone === "printed" ? <code>{text}</code> : tone === "work" ? text : shortNames(text)}
           {message !== undefined && <MessageNote message={message} />}
         </span>
       </button>

@@ -294,7 +294,7 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
       )}
       <Facts rows={rows} />
       <Bytes viewer={viewer} answer={ends} missing="This disk has no such file." />
-      {segment.nextOffset > segment.baseOffset && (
+      {segment.nextOffset > segment.baseOffset && viewer.hasDataFor("records") && (
         <SegmentRecords viewer={viewer} node={node} segment={segment} />
       )}
     </Panel>

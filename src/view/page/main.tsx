@@ -78,7 +78,12 @@ function drawCanvases(): void {
   attempt("draw the timeline", () => {
     const clock = (timeMs: number, digits: number) => clockText(viewer, timeMs, digits);
     const time = { nowMs, knownUntilMs, spanMs: spanMs(), clock };
-    timeline.draw(currentTheme(), { history, story: viewer.story, ...time });
+    timeline.draw(currentTheme(), {
+      history,
+      story: viewer.story,
+      programs: viewer.programs,
+      ...time,
+    });
   });
 }
 

@@ -1,6 +1,7 @@
 import type { MessageRecord, NodePicture } from "../../common/scene/scene.ts";
 import type { SceneHistory } from "../history.ts";
 import { Moment } from "../moment.ts";
+import type { Programs, ProgramStep } from "../programs.ts";
 import type { StoryItem } from "../story.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
 import { labelOf, placeLabels } from "./timeline-labels.ts";
@@ -11,6 +12,7 @@ export type ClockText = (timeMs: number, digits: number) => string;
 interface Scene {
   readonly history: SceneHistory;
   readonly story: readonly StoryItem[];
+  readonly programs: Programs;
   readonly nowMs: number;
   /** The timeline shows nothing later than this. */
   readonly knownUntilMs: number;
@@ -47,7 +49,7 @@ export class Timeline {
 
   draw(theme: Theme, scene: Scene): void {
     const pen = new Pen(this.#canvas, theme);
-    const { history, nowMs, knownUntilMs, spanMs } = scene;
+    const { history, programs, nowMs, knownUntilMs, spanMs } = scene;
     const { startMs } = history;
     const endMs = Math.min(history.endMs, knownUntilMs);
     const { known: nodes } = new Moment(history, endMs);
@@ -56,14 +58,17 @@ export class Timeline {
     const latest = Math.max(startMs, endMs - spanMs * END_SHARE);
     this.#fromMs = Math.max(startMs, Math.min(nowMs - spanMs * NOW_SHARE, latest));
     this.#toMs = this.#fromMs + spanMs;
-    const gap = (pen.height - 54) / Math.max(1, nodes.length - 1);
-    const y = (node: string) => 42 + nodes.indexOf(node) * gap;
+    const rows = [...nodes, ...programs.keys()];
+    const gap = (pen.height - 54) / Math.max(1, rows.length - 1);
+    const rowY = (row: number) => 42 + row * gap;
+    const y = (node: string) => rowY(nodes.indexOf(node));
     this.#drawTicks(pen, scene);
-    for (const node of nodes) {
+    for (const [row, name] of rows.entries()) {
       const size = Math.min(12.5, gap);
       const maxWidth = this.#left - 6;
-      pen.text(node, maxWidth, y(node), { size, weight: 600, align: "right", maxWidth });
-      this.#drawRoles(pen, history, node, y(node));
+      pen.text(name, maxWidth, rowY(row), { size, weight: 600, align: "right", maxWidth });
+      if (row < nodes.length) this.#drawRoles(pen, history, name, rowY(row));
+      else this.#drawProgram(pen, programs.get(name) ?? [], rowY(row));
     }
     if (spanMs < MESSAGES_UP_TO_MS) this.#drawMessages(pen, history, y);
     const x = this.#x(nowMs);
@@ -117,6 +122,23 @@ export class Timeline {
       const height = role === "leader" ? 11 : 3;
       pen.box(left, y - height / 2, right - left, height, 0);
       pen.fill(termColour(theme, term), process === "paused" ? 0.4 : 1);
+    }
+  }
+
+  /** Draws a program's line, with a tick for each step and a cross for each crash. */
+  #drawProgram(pen: Pen, steps: readonly ProgramStep[], y: number): void {
+    const { bad, ink, quiet } = pen.theme;
+    for (const [at, { timeMs, state }] of steps.entries()) {
+      const from = Math.max(timeMs, this.#fromMs);
+      const to = Math.min(steps[at + 1]?.timeMs ?? Infinity, this.#toMs);
+      if (to < from) continue;
+      const x = this.#x(from);
+      pen.line([x, y], [this.#x(to), y]);
+      if (state === "running") pen.stroke(quiet, { width: 2 });
+      if (state === "crashed") pen.stroke(bad, { width: 1.5, dash: [2, 4] });
+      if (timeMs < from) continue;
+      if (state === "crashed") pen.cross(x, y, 6, bad);
+      else pen.line([x, y - 4], [x, y + 4]).stroke(ink);
     }
   }
 

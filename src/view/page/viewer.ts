@@ -11,6 +11,7 @@ import { SceneHistory } from "../history.ts";
 import type { LessonRun, RewindRun } from "../lessons/course.ts";
 import type { Control, Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
+import { type Programs, programsOf } from "../programs.ts";
 import type { BrokenRule, Request } from "../sandbox/messages.ts";
 import { transfersAt } from "../snapshots.ts";
 import { type StoryItem, storyOf } from "../story.ts";
@@ -22,7 +23,7 @@ import {
   type WideViewName,
 } from "./address.ts";
 import { type Answer, Answers, messageOf } from "./answers.ts";
-import type { Selection } from "./selection.ts";
+import type { Selection, Tool } from "./selection.ts";
 import {
   FileSource,
   type Listener,
@@ -85,6 +86,7 @@ export class Viewer {
   #LessonRun: typeof LessonRun | undefined;
   readonly #answers = new Answers(() => (this.isDirty = true));
   #story: readonly StoryItem[] = [];
+  #programs: Programs = new Map();
   #storyVersion = -1;
   #pace = 0.1;
   /** For running nodes, the scene's time minus this browser's time. */
@@ -92,11 +94,20 @@ export class Viewer {
 
   /** Everything that has happened, also after what is shown. */
   get story(): readonly StoryItem[] {
-    if (this.#storyVersion !== this.history.version) {
-      this.#story = storyOf(this.history);
-      this.#storyVersion = this.history.version;
-    }
+    this.#readEvents();
     return this.#story;
+  }
+
+  get programs(): Programs {
+    this.#readEvents();
+    return this.#programs;
+  }
+
+  #readEvents(): void {
+    if (this.#storyVersion === this.history.version) return;
+    this.#story = storyOf(this.history);
+    this.#programs = programsOf(this.history);
+    this.#storyVersion = this.history.version;
   }
 
   get isSandbox(): boolean {
@@ -286,6 +297,15 @@ export class Viewer {
 
   can(verb: SandboxVerb): boolean {
     return this.head?.verbs.includes(verb) === true;
+  }
+
+  /** Whether the source has what a tool shows. A recording has no nodes that could be asked. */
+  hasDataFor(tool: Tool): boolean {
+    if (this.shown.source !== "recording" || tool === "recovery") return true;
+    const { history } = this;
+    if (tool === "find") return history.lookups.length > 0;
+    const hasSegments = (node: string) => history.at(node, Infinity)?.segments !== undefined;
+    return tool === "segments" && history.nodes.some(hasSegments);
   }
 
   /**

@@ -1,10 +1,19 @@
+export interface ClientCall {
+  /** A text such as `client.producer().append()`. */
+  readonly what: string;
+  readonly object: object;
+  readonly args: readonly unknown[];
+}
+
 /**
  * Observes the calls that a test makes on a client. Each promise that the client returns is passed
  * to `wait`, and the test gets the result of `wait` in its place.
  */
 export interface CallWatcher {
   readonly hasEnded: boolean;
-  wait<T>(what: string, call: Promise<T>): Promise<T>;
+  wait<T>(what: string, call: Promise<T>, args?: readonly unknown[]): Promise<T>;
+  /** If this returns a promise, the call is not made, and its caller gets that promise. */
+  intercept?(call: ClientCall): Promise<never> | undefined;
   /**
    * Wraps the job handler that a test passes to a queue's `work`. The worker then calls the
    * returned wrapper instead.
@@ -23,9 +32,9 @@ const CLOSING: ReadonlySet<PropertyKey> = new Set(["close", "return", Symbol.asy
  * @param path how the test obtained the object, such as `client.tail()`
  */
 export function withTime<T extends object>(time: CallWatcher, path: string, object: T): T {
-  const follow = (value: unknown, what: string): unknown => {
+  const follow = (value: unknown, what: string, args?: readonly unknown[]): unknown => {
     if (value === object) return proxy;
-    if (value instanceof Promise) return time.wait(what, followHandle(value, what));
+    if (value instanceof Promise) return time.wait(what, followHandle(value, what), args);
     const isData = typeof value !== "object" || value === null || Array.isArray(value);
     return isData ? value : withTime(time, what, value);
   };
@@ -41,7 +50,9 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
         if (time.hasEnded && CLOSING.has(key)) return Promise.resolve({ done: true });
         if (key === "work" && time.wrapHandler !== undefined)
           args[0] = time.wrapHandler(`the handler of ${what}()`, args[0]);
-        return follow(Reflect.apply(value, object, args), what === path ? path : `${what}()`);
+        const call = what === path ? path : `${what}()`;
+        const replaced = time.intercept?.({ what: call, object, args });
+        return replaced ?? follow(Reflect.apply(value, object, args), call, args);
       };
     },
   });

@@ -3,7 +3,7 @@ import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
 import type { Names } from "../../client/usage-warnings.ts";
 import { CONSISTENCIES, type ReadOptions } from "../../client/reading/read-options.ts";
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
 import type { Cancel, Random } from "../../common/ports.ts";
@@ -36,7 +36,9 @@ import {
   withLog,
 } from "../arguments.ts";
 import { withTime } from "../observed-client.ts";
-import type { CrashesAt } from "./explore-crashes.ts";
+import { ClientCalls } from "./client-calls.ts";
+import type { ExploredRun } from "./explored-run.ts";
+import { External, isObject } from "./external.ts";
 import { faultKinds, injectInRounds, type TestFault } from "./random-faults.ts";
 import { TestNodes } from "./nodes.ts";
 import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./program.ts";
@@ -121,6 +123,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #recorder: TestRecorder;
+  /** Undefined unless `exploreCrashes` has created the cluster. */
+  readonly #run: ExploredRun | undefined;
   readonly #nodes: TestNodes;
   /** The simulated process of the test itself. */
   readonly #own: ClientProcess;
@@ -135,7 +139,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
 
-  constructor(nodes: number, options: TestClusterOptions<Machine>, crashesAt?: CrashesAt) {
+  constructor(nodes: number, options: TestClusterOptions<Machine>, run?: ExploredRun) {
+    this.#run = run;
     this.#options = options;
     const simulation = new Simulation(options.seed, {
       nodes,
@@ -155,14 +160,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       describe: () => this.#describe(),
       threw: (call, thrown) => this.#recorder.threw(call, thrown),
     });
-    this.#nodes = new TestNodes(simulation, this.#time, this.#recorder, crashesAt);
+    this.#nodes = new TestNodes(simulation, this.#time, this.#recorder, run);
     if (options.stateMachine !== undefined) this.#nodes.ignoreStateSnapshots();
-    if (crashesAt !== undefined)
-      this.#time.atCall = (caller, when) => {
-        const program = this.#programs.find(({ current }) => current === caller);
-        if (program && crashesAt({ process: program.name, isNode: false, when }))
-          program.crashAndRestart();
-      };
+    if (run !== undefined) run.abort = (mistake) => this.#time.fail(mistake);
     this.#machines = new TestStateMachines(simulation, this.#time, options);
   }
 
@@ -213,7 +213,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     usageWarnings.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
     const { clusterId, retry } = settings ?? {};
     const connecting = connectWhenUp(this.#caller, { clusterId, retry });
-    return withTime(this.#time, "client", await this.#time.wait("cluster.connect()", connecting));
+    const connected = await this.#time.wait("cluster.connect()", connecting);
+    return withTime(new ClientCalls(this.#time), "client", connected);
   }
 
   /**
@@ -226,10 +227,33 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
         hint: 'write cluster.start("billing", async (client) => { … })',
       });
     this.#limitTime();
-    const program = new Program(this.#simulation, this.#time, name, code);
+    const program = new Program(
+      { simulation: this.#simulation, time: this.#time, recorder: this.#recorder, run: this.#run },
+      name,
+      code,
+    );
     this.#programs.push(program as Program);
-    if (!this.#time.hasEnded) this.#time.realIo.watchStandstill(name);
+    if (!this.#time.hasEnded && this.#run === undefined) this.#time.realIo.watchStandstill(name);
     return program;
+  }
+
+  /**
+   * Wraps an object or a function that stands for the outside world, such as a fake database. A
+   * crashed program cannot reach it, and `exploreCrashes` crashes programs around its calls.
+   */
+  external<Fake extends object>(name: string, fake: Fake): Fake {
+    const hint = 'write const db = cluster.external("db", fakeDb) before cluster.start';
+    if (typeof name !== "string" || name === "" || !isObject(fake) || fake instanceof Promise)
+      throw invalid("external needs a name, and an object or a function", hint);
+    if (!this.#time.isTestCalling)
+      throw invalid(
+        `the external object ${name} must be declared by the test, not a program`,
+        hint,
+      );
+    if (this.#run?.externals.has(name) === true)
+      throw invalid(`there are two external objects named ${name}`, "give each its own name");
+    this.#run?.externals.set(name, fake);
+    return new External(name, this.#time, this.#run).wrap(fake);
   }
 
   startFaults(faults?: readonly TestFault[]): void {
@@ -323,7 +347,15 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   /** Lets simulated time pass. A program must use this instead of a real timer. */
   async sleep(ms: number): Promise<void> {
     checkDuration("the time to sleep", ms);
+    const run = this.#runOfTest;
+    const isLast = run?.countPause() === true;
+    const { heldMs } = this.#time;
     await this.#time.wait("cluster.sleep()", this.#caller.sleep(ms));
+    if (run === undefined) return;
+    if (this.#time.heldMs > heldMs)
+      await this.#time.wait("cluster.sleep()", this.#own.sleep(this.#time.heldMs - heldMs));
+    // A test without external objects may rely on the length of its sleep, as it always could.
+    if (isLast && run.externals.size > 0) await this.#awaitRecovery(run);
   }
 
   async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
@@ -331,9 +363,12 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     checkDuration("timeoutMs", timeoutMs);
     checkCondition(condition);
-    const endMs = this.nowMs + timeoutMs;
+    const run = this.#runOfTest;
+    const isLast = run?.countPause() === true;
+    using _ = run?.openUntil();
+    const endMs = this.nowMs - this.#time.heldMs + timeoutMs;
     while (!(await condition())) {
-      if (this.nowMs >= endMs) {
+      if (this.nowMs - this.#time.heldMs >= endMs) {
         const message = `${String(condition)} is not true within ${timeoutMs} ms`;
         throw new LogError(
           "TIMEOUT",
@@ -345,6 +380,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       }
       await this.#time.wait("cluster.until()", this.#caller.sleep(PAUSE_MS));
     }
+    if (isLast) await this.#awaitRecovery(run);
   }
 
   failAt<Name extends MomentName>(
@@ -456,12 +492,25 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
 
   /** The process of the calling program, or of the test if no program is calling. */
   get #caller(): ClientProcess {
-    return this.#time.program ?? this.#own;
+    return this.#time.client ?? this.#own;
+  }
+
+  /** The explored run, if there is one and the test itself is calling. */
+  get #runOfTest(): ExploredRun | undefined {
+    return this.#time.isTestCalling ? this.#run : undefined;
+  }
+
+  /** Lets a restarted program repeat its work, so that the test's assertions see the result. */
+  async #awaitRecovery(run: ExploredRun): Promise<void> {
+    const ms = Math.ceil(run.recoveryLeftMs);
+    if (ms === 0 || this.#programs.length === 0) return;
+    this.#time.hold(ms);
+    await this.#time.wait("the recovery", this.#own.sleep(ms));
   }
 
   async #openClient(): Promise<void> {
     const connected = await this.#time.wait("cluster.append()", connectWhenUp(this.#own));
-    this.#client = withTime(this.#time, "cluster", connected);
+    this.#client = withTime(new ClientCalls(this.#time), "cluster", connected);
     this.#producers.clear();
   }
 

@@ -4,12 +4,8 @@ import { LogError } from "../../common/errors.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
 import type { AnyStateMachine, StateMachine } from "../../embedding/state-machine.ts";
 import { checkDuration, checkSize } from "../arguments.ts";
-import {
-  type CrashCoverage,
-  type CrashesAt,
-  type CrashOptions,
-  explore,
-} from "./explore-crashes.ts";
+import { type CrashCoverage, type CrashOptions, explore } from "./explore-crashes.ts";
+import type { ExploredRun } from "./explored-run.ts";
 import { TestCluster, type TestClusterOptions } from "./cluster.ts";
 
 const CLUSTER_OPTIONS: Names<TestClusterOptions> = {
@@ -43,7 +39,7 @@ export interface ExploreOptions<Machine extends AnyStateMachine = StateMachine>
 /**
  * Runs a test on a simulated cluster, and then reruns it once for each point at which a crash was
  * possible, with a crash at that point. The points are the failpoint locations in the nodes, and
- * the start and end of each client call in the test's programs. A crashed process is restarted.
+ * the programs' calls of their clients and of external objects. A crashed process is restarted.
  * Rejects at the first failure, with an error that says how to repeat that run.
  */
 export function exploreCrashes<Machine extends AnyStateMachine>(
@@ -53,7 +49,7 @@ export function exploreCrashes<Machine extends AnyStateMachine>(
   return explore({
     options,
     clusterOptions: CLUSTER_OPTIONS,
-    create: (nodes, seed, crashesAt) => startTestCluster(nodes, { ...options, seed }, crashesAt),
+    create: (nodes, seed, run) => startTestCluster(nodes, { ...options, seed }, run),
     test,
   });
 }
@@ -61,7 +57,7 @@ export function exploreCrashes<Machine extends AnyStateMachine>(
 async function startTestCluster<Machine extends AnyStateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
-  crashesAt?: CrashesAt,
+  run?: ExploredRun,
 ): Promise<TestCluster<Machine>> {
   const { maxSimulatedMs, seed, settings } = { ...options };
   checkSize(nodes);
@@ -70,7 +66,7 @@ async function startTestCluster<Machine extends AnyStateMachine>(
       hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
     });
   if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
-  const cluster = new TestCluster(nodes, options, crashesAt);
+  const cluster = new TestCluster(nodes, options, run);
   await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
   await cluster.leader();
   if (settings !== undefined) {

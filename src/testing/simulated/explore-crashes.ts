@@ -4,6 +4,10 @@ import { shownOption } from "../../client/producer/append-arguments.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
 import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid } from "../../common/errors.ts";
+import { deferred } from "../../common/promises.ts";
+import { coverageText } from "./coverage-text.ts";
+import { type CrashPlace, ExploredRun, type RunPlan } from "./explored-run.ts";
+import { forbidRealIo, STANDSTILL_TICKS, watchStandstill } from "./real-io-checks.ts";
 
 export interface CrashOptions {
   /** The number of nodes. Default 3. */
@@ -14,6 +18,11 @@ export interface CrashOptions {
   readonly maxCrashes?: number | undefined;
   /** Tries only the crash of this name. The error of a failed `exploreCrashes` gives the name. */
   readonly only?: string | undefined;
+  /**
+   * The test's last wait lasts until this long after the crash, so that its assertions see work
+   * that is done twice. Default 15 000, which is longer than a worker's default lease.
+   */
+  readonly recoveryMs?: number | undefined;
 }
 
 /** The result of `exploreCrashes`: how many crashes were possible, and which were tried. */
@@ -22,26 +31,12 @@ export interface CrashCoverage {
   readonly found: number;
   /** The crashes that the test has survived. Each is a value for the option `only`. */
   readonly tried: readonly string[];
-  /** A sentence that says how many of the possible crashes were tried. */
+  /** A sentence that says which crashes were tried, and what was left untested. */
   readonly summary: string;
 }
 
-/** A point in a test run at which a node or one of the test's programs can be made to crash. */
-export interface CrashPlace {
-  /** The name of a node or of a program. */
-  readonly process: string;
-  readonly isNode: boolean;
-  /** A text such as `at append.committed` or `after client.group().commit()`. */
-  readonly when: string;
-}
-
-/**
- * Called whenever a process reaches a point at which it can be crashed. If the function returns
- * true, the process crashes there, and restarts later.
- */
-export type CrashesAt = (place: CrashPlace) => boolean;
-
 interface ExploredCluster {
+  readonly nowMs: number;
   explain(): string;
   close(): Promise<void>;
 }
@@ -50,62 +45,147 @@ export interface Exploration<Cluster extends ExploredCluster> {
   readonly options: CrashOptions;
   /** The names of the options that configure the cluster, as opposed to the choice of crashes. */
   readonly clusterOptions: AnyNames;
-  readonly create: (nodes: number, seed: number, crashesAt: CrashesAt) => Promise<Cluster>;
+  readonly create: (nodes: number, seed: number, run: ExploredRun) => Promise<Cluster>;
   readonly test: (cluster: Cluster) => unknown;
 }
 
-interface Run {
-  /**
-   * The names of the crashes that were possible in this run, grouped by their place in the code,
-   * such as `at append.committed`.
-   */
-  readonly passed: ReadonlyMap<string, readonly string[]>;
-  readonly hasCrashed: boolean;
+interface Outcome {
+  readonly run: ExploredRun;
   readonly failure: { readonly thrown: unknown; readonly explain: () => string } | undefined;
 }
 
-const OPTIONS = { nodes: true, seed: true, maxCrashes: true, only: true } as const;
+const OPTIONS = {
+  nodes: true,
+  seed: true,
+  maxCrashes: true,
+  only: true,
+  recoveryMs: true,
+} as const;
 const MAX_CRASHES = 200;
+const RECOVERY_MS = 15_000;
+/** Even a right test may wait in vain for a skipped program, so such a run is given up early. */
+const SKIPPED_STANDSTILL_TICKS = 5;
+
+const CREATE_INSIDE = "Create all state inside the test's function, which runs once for each crash";
+const STANDSTILL =
+  "the test waits for a promise or a timer of its own, while the cluster and its programs stand " +
+  "still. Simulated time passes only in calls of the cluster: wait with cluster.until()";
 
 /** Implements `exploreCrashes`. */
 export async function explore<Cluster extends ExploredCluster>(
   exploration: Exploration<Cluster>,
 ): Promise<CrashCoverage> {
   checkArguments(exploration);
+  using _ = forbidRealIo();
   const { maxCrashes, only, seed = 1 } = exploration.options;
-  if (only !== undefined) return repeat(exploration, only);
-  const { failure, passed } = await run(exploration, undefined);
-  if (failure !== undefined) throw failed("the test fails even without a crash", failure.thrown);
-  const crashes = inTurns([...passed.values()].map(spread));
+  if (only !== undefined) return await repeat(exploration, only);
+  const { first, needsNoProgram } = await runWithoutCrash(exploration);
+  const kinds = kindsOf(first.places);
+  const crashes = inTurns(kinds.map(spread));
   const found = crashes.length;
   if (found === 0)
     throw invalid(
       "the test has passed no place for a crash",
       "let it append records or start a program, and await its calls",
     );
-  const tried: string[] = [];
-  for (const crash of crashes.slice(0, maxCrashes ?? MAX_CRASHES)) {
-    const { failure, hasCrashed } = await run(exploration, crash);
-    if (!hasCrashed) throw notRepeated(crash, failure?.thrown);
+  const tried = crashes.slice(0, maxCrashes ?? MAX_CRASHES);
+  const called = new Set(first.calledExternals);
+  for (const [survived, crash] of tried.entries()) {
+    const { failure, run } = await runWithCrash(exploration, crash, first);
+    if (!run.hasCrashed) throw notRepeated(crash, failure?.thrown);
     if (failure !== undefined)
       throw failed(
         `the test fails with a crash of ${crash}, ` +
-          `after it has survived ${tried.length} of ${found} possible crashes`,
+          `after it has survived ${survived} of ${found} possible crashes`,
         failure.thrown,
+        ...notesOn(run),
         "To repeat that run and see its timeline, add to the options: " +
           `seed: ${seed}, only: ${JSON.stringify(crash)}`,
       );
-    tried.push(crash);
+    for (const name of run.calledExternals) called.add(name);
   }
-  const isAll = tried.length === found;
-  const summary = isAll
-    ? `survived all ${found} possible crashes`
-    : `survived ${tried.length} of ${found} possible crashes, which cover ` +
-      `${Math.min(tried.length, passed.size)} of ${passed.size} kinds; maxCrashes is the limit`;
-  // The default `maxCrashes` has left some crashes untried. The user is warned, because they did
-  // not set that limit and may believe that all crashes were tried.
-  if (!isAll && maxCrashes === undefined) usageWarnings.notify(`exploreCrashes() ${summary}.`);
+  checkExternalsCalled(first, called);
+  const summary = coverageText({ first, found, kinds: kinds.length, needsNoProgram, tried });
+  // The user has not chosen these gaps, and may never print the summary.
+  if (needsNoProgram || (tried.length < found && maxCrashes === undefined))
+    usageWarnings.notify(`exploreCrashes() ${summary}.`);
   return { found, tried, summary };
+}
+
+/**
+ * Makes the run that finds the places for crashes. Before and after it, the test runs with its
+ * programs skipped. If it passes that way only afterwards, it sees the work of an earlier run.
+ */
+async function runWithoutCrash<Cluster extends ExploredCluster>(
+  exploration: Exploration<Cluster>,
+): Promise<{ readonly first: ExploredRun; readonly needsNoProgram: boolean }> {
+  const before = await runTest(exploration, { skipsPrograms: true });
+  const isPlain = before.run.startedPrograms.size === 0 && before.run.mistake === undefined;
+  const { failure, run: first } = isPlain ? before : await runTest(exploration, {});
+  if (first.mistake !== undefined) throw first.mistake;
+  if (failure !== undefined) throw failed("the test fails even without a crash", failure.thrown);
+  for (const name of first.startedPrograms)
+    if (!first.connectedPrograms.has(name))
+      throw new Error(
+        `the test ends before the program ${name} has begun. ` +
+          "Wait for its work with await cluster.until(() => …), and then check the result",
+      );
+  if (isPlain || before.run.mistake !== undefined) return { first, needsNoProgram: false };
+  const needsNoProgram = before.failure === undefined;
+  if (needsNoProgram && first.openUntils > 0)
+    throw new Error("the test ends while cluster.until() still waits. Write await before it");
+  if (needsNoProgram) return { first, needsNoProgram };
+  const after = await runTest(exploration, { skipsPrograms: true });
+  if (after.failure === undefined)
+    throw new Error(
+      "the test keeps state from one run to the next: after one run, it passes even if its " +
+        `programs do nothing. ${CREATE_INSIDE}`,
+    );
+  return { first, needsNoProgram };
+}
+
+async function runWithCrash<Cluster extends ExploredCluster>(
+  exploration: Exploration<Cluster>,
+  crash: string,
+  first: ExploredRun,
+): Promise<Outcome> {
+  const { recoveryMs = RECOVERY_MS } = exploration.options;
+  const outcome = await runTest(exploration, { crash, pauses: first.pauses, recoveryMs });
+  const { externals, mistake } = outcome.run;
+  if (mistake !== undefined) throw mistake;
+  for (const [name, fake] of externals)
+    if (typeof fake !== "function" && fake === first.externals.get(name))
+      throw new Error(`the external object ${name} is the same in two runs. ${CREATE_INSIDE}`);
+  return outcome;
+}
+
+function checkExternalsCalled(first: ExploredRun, called: ReadonlySet<string>): void {
+  for (const name of first.externals.keys())
+    if (!called.has(name))
+      throw new Error(
+        `no program has called the external object ${name}, so no crash was tried around it. ` +
+          "Give the code in cluster.start the wrapper that cluster.external returns, not the " +
+          "fake itself. Do not wrap a fake that no program should call",
+      );
+}
+
+/** Explains what the name of a crash does not tell. */
+function notesOn({
+  places,
+  plan,
+  recoveryLeftMs,
+  startedPrograms,
+}: ExploredRun): readonly string[] {
+  const notes: string[] = [];
+  if (places.get(plan.crash ?? "")?.when.startsWith("during") === true)
+    notes.push("That call was slow, so whatever did not await it, such as a commit, came first.");
+  const leftMs = Math.round((plan.recoveryMs ?? 0) - recoveryLeftMs);
+  if (recoveryLeftMs > leftMs && startedPrograms.size > 0)
+    notes.push(
+      `The test ended ${leftMs} ms after the crash. ` +
+        "If the recovery takes longer, wait for the work with cluster.until().",
+    );
+  return notes;
 }
 
 function checkArguments<Cluster extends ExploredCluster>({
@@ -119,7 +199,9 @@ function checkArguments<Cluster extends ExploredCluster>({
       "write await exploreCrashes({ seed: 1 }, async (cluster) => { … })",
     );
   rejectUnknownOptions("exploreCrashes()", options, { ...clusterOptions, ...OPTIONS });
-  const { maxCrashes = MAX_CRASHES, only = "" } = options;
+  const { maxCrashes = MAX_CRASHES, only = "", recoveryMs = 0 } = options;
+  if (!Number.isFinite(recoveryMs) || recoveryMs < 0)
+    throw invalid(`recoveryMs is ${shownOption(recoveryMs)}`, "give 0 or more milliseconds");
   if (!(Number.isInteger(maxCrashes) || maxCrashes === Infinity) || maxCrashes < 1)
     throw invalid(`maxCrashes is ${shownOption(maxCrashes)}`, "give 1 or more, or Infinity");
   if (typeof only !== "string")
@@ -130,7 +212,10 @@ async function repeat<Cluster extends ExploredCluster>(
   exploration: Exploration<Cluster>,
   crash: string,
 ): Promise<CrashCoverage> {
-  const { failure, hasCrashed } = await run(exploration, crash);
+  // Only a run without a crash tells which of the test's waits is the last.
+  const { run: first } = await runTest(exploration, {});
+  const { failure, run } = await runWithCrash(exploration, crash, first);
+  const { hasCrashed } = run;
   if (failure !== undefined) {
     const how = hasCrashed ? "with" : "without reaching";
     throw failed(`the test fails ${how} a crash of ${crash}`, failure.thrown, failure.explain());
@@ -143,37 +228,42 @@ async function repeat<Cluster extends ExploredCluster>(
   return { found: 1, tried: [crash], summary: `survived a crash of ${crash}, and tried no other` };
 }
 
-async function run<Cluster extends ExploredCluster>(
+async function runTest<Cluster extends ExploredCluster>(
   { create, options: { nodes = 3, seed = 1 }, test }: Exploration<Cluster>,
-  crash: string | undefined,
-): Promise<Run> {
-  const passed = new Map<string, string[]>();
-  const counts = new Map<string, number>();
-  let hasBegun = false;
-  let hasCrashed = false;
-  const cluster = await create(nodes, seed, ({ isNode, process, when }) => {
-    if (!hasBegun || hasCrashed) return false;
-    const place = `${process} ${when}`;
-    const count = (counts.get(place) ?? 0) + 1;
-    counts.set(place, count);
-    const name = `${place} #${count}`;
-    // Crashes are grouped by their point in the code. All nodes run the same code, so the group of
-    // a node's crash does not depend on the node's name.
-    const kind = isNode ? when : place;
-    if (!passed.has(kind)) passed.set(kind, []);
-    passed.get(kind)?.push(name);
-    hasCrashed = name === crash;
-    return hasCrashed;
-  });
-  hasBegun = true;
+  plan: RunPlan,
+): Promise<Outcome> {
+  const run = new ExploredRun(plan);
+  const cluster = await create(nodes, seed, run);
+  const stuck = deferred<never>();
+  const ticks = plan.skipsPrograms === true ? SKIPPED_STANDSTILL_TICKS : STANDSTILL_TICKS;
+  const giveUp = (): void => {
+    run.refuse(STANDSTILL);
+    stuck.reject(run.mistake);
+  };
+  using _ = watchStandstill(() => cluster.nowMs, ticks, giveUp);
+  run.begin(cluster);
   try {
-    await test(cluster);
-    return { passed, hasCrashed, failure: undefined };
+    if ((await Promise.race([test(cluster), stuck.promise])) === false)
+      throw new Error("the test has returned false. An assertion would say what is wrong");
+    return { run, failure: undefined };
   } catch (thrown) {
-    return { passed, hasCrashed, failure: { thrown, explain: () => cluster.explain() } };
+    return { run, failure: { thrown, explain: () => cluster.explain() } };
   } finally {
     await cluster.close();
   }
+}
+
+/** Groups the names of the possible crashes by their point in the code. */
+function kindsOf(places: ReadonlyMap<string, CrashPlace>): readonly (readonly string[])[] {
+  const kinds = new Map<string, string[]>();
+  for (const [name, { isNode, process, wasPossible, when }] of places) {
+    if (wasPossible?.() === false) continue;
+    // All nodes run the same code, so the kind of a node's crash does not depend on the node.
+    const kind = isNode ? when : `${process} ${when}`;
+    if (!kinds.has(kind)) kinds.set(kind, []);
+    kinds.get(kind)?.push(name);
+  }
+  return [...kinds.values()];
 }
 
 /**
@@ -196,9 +286,9 @@ function spread(items: readonly string[]): readonly string[] {
   return [...order].map((at) => items[at] as string);
 }
 
-function failed(what: string, cause: unknown, advice?: string): Error {
+function failed(what: string, cause: unknown, ...advice: readonly string[]): Error {
   const why = (cause instanceof Error ? cause.message : String(cause)).trimEnd();
-  return new Error([`${what}:`, why, advice ?? []].flat().join("\n"), { cause });
+  return new Error([`${what}:`, why, ...advice].join("\n"), { cause });
 }
 
 function notRepeated(crash: string, cause: unknown): Error {

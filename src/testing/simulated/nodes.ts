@@ -10,7 +10,7 @@ import { lowBytes } from "../../sim/options.ts";
 import { checkLogExists, type Failpoint, Failpoints } from "../failpoints.ts";
 import { isStateSnapshotPiece } from "../../embedding/state-snapshots.ts";
 import { checkDown, checkNode, checkShare, checkUp, groupNumbers } from "../arguments.ts";
-import type { CrashesAt } from "./explore-crashes.ts";
+import type { ExploredRun } from "./explored-run.ts";
 import type { TestRecorder } from "../recorder.ts";
 import type { TestTime } from "./time.ts";
 import { checkDelay, linkNamed, type NamedNodes, nodeNamed } from "../fault-arguments.ts";
@@ -43,12 +43,12 @@ export class TestNodes implements NamedNodes {
     simulation: Simulation,
     time: TestTime,
     recorder: TestRecorder,
-    crashesAt: CrashesAt | undefined,
+    explored: ExploredRun | undefined,
   ) {
     this.#simulation = simulation;
     this.#time = time;
     this.#recorder = recorder;
-    const { armed } = new SimFailpoints(simulation, (moment) => this.#passed(moment, crashesAt));
+    const { armed } = new SimFailpoints(simulation, (moment) => this.#passed(moment, explored));
     const { scheduler } = new SimProcess(simulation.time);
     this.#failpoints = new Failpoints({
       armed,
@@ -234,15 +234,15 @@ export class TestNodes implements NamedNodes {
 
   /**
    * Called when a node reaches a failpoint location (a moment). It records that, and crashes the
-   * node if `crashesAt` says so. Returns whether the test's own failpoints may still fire there.
+   * node if `explored` says so. Returns whether the test's own failpoints may still fire there.
    */
-  #passed(moment: Moment, crashesAt: CrashesAt | undefined): boolean {
+  #passed(moment: Moment, explored: ExploredRun | undefined): boolean {
     const { facts, log, name, node } = moment;
     const isDefault = log === DEFAULT_LOG_NAME;
     if (isDefault && this.#ownEntries.has(`${facts["term"]} ${facts["index"]}`)) return false;
     this.#recorder.passed(moment);
     const when = `at ${name}${isDefault ? "" : ` in the log ${log}`}`;
-    if (crashesAt?.({ process: node, isNode: true, when }) !== true) return true;
+    if (explored?.crashesAt({ process: node, isNode: true, when }) !== true) return true;
     this.#recorder.did({ verb: "reached", moment: name, action: "kill", node, log, facts });
     const host = this.host(node);
     const { process } = host;

@@ -5,6 +5,11 @@ import type { Client } from "../../client/log-client.ts";
 import { ClientProcess, type SimClientOptions } from "../../sim/calls/client-process.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
 import { withTime } from "../observed-client.ts";
+import type { ProgramRecorder } from "../program-recorder.ts";
+import type { TestRecorder } from "../recorder.ts";
+import { ClientCalls } from "./client-calls.ts";
+import type { ExploredRun } from "./explored-run.ts";
+import { never, type ProgramPlace, ProgramProcess } from "./program-process.ts";
 import type { TestTime } from "./time.ts";
 
 /** The code of a program. It is called at each start, with a new client. */
@@ -40,18 +45,36 @@ export async function connectWhenUp(
   }
 }
 
+/** The parts of a test cluster that a program needs. */
+interface ProgramContext {
+  readonly simulation: Simulation;
+  readonly time: TestTime;
+  readonly recorder: TestRecorder;
+  readonly run: ExploredRun | undefined;
+}
+
 export class Program<Result = unknown> implements TestProgram<Result> {
   readonly name: string;
+  readonly recorder: ProgramRecorder;
+  readonly run: ExploredRun | undefined;
   /** The process of the program's latest start. */
   current: ClientProcess;
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #code: ProgramCode<Result>;
   readonly #result = deferred<Result>();
+  readonly #endIsAwaited = deferred<void>();
   #isDone = false;
 
-  constructor(simulation: Simulation, time: TestTime, name: string, code: ProgramCode<Result>) {
+  constructor(
+    { recorder, run, simulation, time }: ProgramContext,
+    name: string,
+    code: ProgramCode<Result>,
+  ) {
     this.name = name;
+    this.recorder = recorder.program(name);
+    this.run = run;
+    run?.startedPrograms.add(name);
     this.#simulation = simulation;
     this.#time = time;
     this.#code = code;
@@ -59,6 +82,7 @@ export class Program<Result = unknown> implements TestProgram<Result> {
   }
 
   get done(): Promise<Result> {
+    this.#endIsAwaited.resolve();
     return this.#time.wait(`the end of the program ${this.name}`, this.#result.promise);
   }
 
@@ -69,6 +93,11 @@ export class Program<Result = unknown> implements TestProgram<Result> {
 
   crash(): void {
     this.#expect("running", "crash");
+    this.#crash();
+  }
+
+  #crash(place?: ProgramPlace): void {
+    this.recorder.crashed(place);
     this.#simulation.record("program crashed", undefined, { name: this.name });
     this.current.process.end();
   }
@@ -79,10 +108,17 @@ export class Program<Result = unknown> implements TestProgram<Result> {
   }
 
   /** Crashes the program, and restarts it at once, as a supervisor would. */
-  crashAndRestart(): void {
+  crashAndRestart(place: ProgramPlace, delayMs = 0): void {
     const crashed = this.current;
-    this.crash();
-    this.#simulation.time.plan(0, () => {
+    const { time } = this.#simulation;
+    if (delayMs > 0) {
+      // The test must not end before the crash and the restart.
+      this.#time.hold(delayMs + 1);
+      return time.plan(delayMs, () => crashed.process.alive && this.crashAndRestart(place));
+    }
+    if (this.run !== undefined) this.run.crashedMs = time.nowMs;
+    this.#crash(place);
+    time.plan(0, () => {
       if (this.current === crashed) this.restart();
     });
   }
@@ -98,19 +134,34 @@ export class Program<Result = unknown> implements TestProgram<Result> {
   #start(): ClientProcess {
     const started = new ClientProcess(this.#simulation, this.#simulation.fork());
     this.#simulation.record("program started", undefined, { name: this.name });
+    this.recorder.started();
+    const process = new ProgramProcess(this, started);
     this.#time
-      .runIn(started, () => this.#run(started))
+      .runIn(process, () => this.#runCode(process))
       .catch((thrown: unknown) => {
         if (started.process.alive) this.#time.fail(thrown, `the program ${this.name} failed: `);
       });
     return started;
   }
 
-  async #run(started: ClientProcess): Promise<void> {
-    const connected = await this.#time.wait("a node", connectWhenUp(started));
-    const client = withTime(this.#time, "client", connected);
-    const result = await this.#code(client);
+  /** Does nothing in place of the program's code, and ends only if the test waits for the end. */
+  async #skipCode(): Promise<Result> {
+    await this.#endIsAwaited.promise;
+    return undefined as Result;
+  }
+
+  async #runCode(process: ProgramProcess): Promise<void> {
+    const started = process.client;
+    const connected = await connectWhenUp(started);
+    if (!process.survives({ when: "after a node" })) return never();
+    const client = withTime(new ClientCalls(this.#time), "client", connected);
+    this.run?.connectedPrograms.add(this.name);
+    const isSkipped = this.run?.plan.skipsPrograms === true;
+    const result = isSkipped ? await this.#skipCode() : await this.#code(client);
     await client.close();
+    // A real process does not end while one of its calls is under way.
+    if (process.hanging !== undefined) return never();
+    this.recorder.finished();
     this.#isDone = true;
     started.process.end();
     this.#result.resolve(result);

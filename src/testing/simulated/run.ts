@@ -18,15 +18,6 @@ export function recorderOfSimulation(simulation: Simulation): TestRecorder {
 }
 
 function eventsOf(happened: SimulationEvent): readonly RunEvent[] {
-  if (!("world" in happened)) return UNUSED.has(happened.event) ? [] : [runEventOf(happened)];
-  // `happened` is an event of the simulator, not of a node. Keep it only if one of the test's
-  // programs starts or crashes. Other faults are already reported to the `TestRecorder` by the test
-  // or the fault injector.
-  const { time: timeMs, world, facts } = happened;
-  const program = `The program ${facts?.["name"]}`;
-  if (world === "program started")
-    return [{ timeMs, event: "test.step", facts: { text: `${program} starts` } }];
-  if (world === "program crashed")
-    return [{ timeMs, event: "test.fault", facts: { text: `${program} crashes` } }];
-  return [];
+  // The simulator's own events, such as faults, are reported to the recorder by their originators.
+  return "world" in happened || UNUSED.has(happened.event) ? [] : [runEventOf(happened)];
 }

@@ -115,7 +115,7 @@ export class StateChecks {
     };
     const context = `the state machine failed a trial with ${what}: `;
     this.#queue = this.#queue
-      .then(() => this.#time.runIn(process, step))
+      .then(() => this.#time.runOutside(step, process))
       .catch((thrown: unknown) => this.#time.fail(thrown, context));
   }
 

@@ -1,13 +1,45 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { promiseHooks } from "node:v8";
 import type { ClientProcess } from "../../sim/calls/client-process.ts";
 import { yieldToEventLoop, stepByStep, type VirtualTime } from "../../sim/virtual-time.ts";
+import type { ProgramProcess } from "./program-process.ts";
 import { RealIoDetector } from "./real-io.ts";
 
 /** Tracks across every `await` which program is running. It is empty while the test's code runs. */
 const running = new AsyncLocalStorage<{
   readonly time: TestTime;
-  readonly process: ClientProcess;
+  readonly process: ProgramProcess | undefined;
+  readonly client: ClientProcess | undefined;
+  /** True in code that outlives a crash, as when an external object works for the program. */
+  readonly isOutside: boolean;
 }>();
+
+/** Returns the program whose code is running, or for which an external object is working. */
+export function responsibleProgram(): ProgramProcess | undefined {
+  return running.getStore()?.process;
+}
+
+/**
+ * Marks the promises that a crashed program is about to reject as handled. If the program has not
+ * awaited one of them, it would otherwise end the test's real process.
+ */
+export function ignoreRejectionsOfCrashed(): void {
+  const settled: Promise<unknown>[] = [];
+  const stop = promiseHooks.onSettled((promise) => {
+    if (responsibleProgram()?.isAlive === false) settled.push(promise);
+  });
+  // A step runs after all microtasks, and before Node looks for unhandled rejections.
+  void stepByStep(() => {
+    stop();
+    for (const promise of settled) promise.catch(() => undefined);
+    return false;
+  });
+}
+
+/** These calls can take any time: the wait for a record, and a sleep, which stands for work. */
+const MAY_HANG = /(\.next|^cluster\.sleep)\(\)$/;
+/** The timeline shows these calls of a program. */
+const WRITES = /\.(append|appendBatch|commit|seek)\(\)$/;
 
 /** The event loop runs after this many steps, so that the test runner can time out. */
 const STEPS_PER_TURN = 5000;
@@ -36,11 +68,6 @@ interface TestTimeOptions {
  */
 export class TestTime {
   readonly realIo = new RealIoDetector();
-  /**
-   * A hook with which `exploreCrashes` crashes one of the test's programs. It is called when the
-   * program begins a client call, and again before it gets the result. Undefined in other tests.
-   */
-  atCall: ((program: ClientProcess, when: string) => void) | undefined;
   readonly #options: TestTimeOptions;
   readonly #waits = new Set<Wait>();
   #isRunning = false;
@@ -49,6 +76,10 @@ export class TestTime {
   /** The reason why time has stopped permanently. */
   #ended: Error | undefined;
   #refusals = 0;
+  /** The sum of all holds, including the whole of the present one. */
+  #heldMs = 0;
+  /** The results that the test gets when the present hold ends. Undefined if there is no hold. */
+  #held: (() => void)[] | undefined;
 
   constructor(options: TestTimeOptions) {
     this.#options = options;
@@ -58,68 +89,112 @@ export class TestTime {
     return this.#ended !== undefined;
   }
 
-  /** The process of the calling program, or undefined if the test is the caller. */
-  get program(): ClientProcess | undefined {
+  /** The process of the calling program. Undefined if the test or an external object calls. */
+  get program(): ProgramProcess | undefined {
     const caller = running.getStore();
-    return caller?.time === this ? caller.process : undefined;
+    return caller?.time === this && !caller.isOutside ? caller.process : undefined;
+  }
+
+  /** The simulated process of the calling code, if it has one of its own. */
+  get client(): ClientProcess | undefined {
+    return this.isTestCalling ? undefined : running.getStore()?.client;
+  }
+
+  get isTestCalling(): boolean {
+    return running.getStore()?.time !== this;
+  }
+
+  /** The time for which the test has been held. It does not count towards the test's limits. */
+  get heldMs(): number {
+    return this.#heldMs;
   }
 
   /**
    * Runs code as a program. Its calls do not advance time, and never settle once its process ends.
    */
-  runIn<T>(process: ClientProcess, code: () => T): T {
-    return running.run({ time: this, process }, code);
+  runIn<T>(process: ProgramProcess, code: () => T): T {
+    return running.run({ time: this, process, client: process.client, isOutside: false }, code);
+  }
+
+  /** Runs code that is neither the test nor a program. It never crashes, nor advances time. */
+  runOutside<T>(code: () => T, client?: ClientProcess): T {
+    return running.run(
+      { time: this, process: responsibleProgram(), client, isOutside: true },
+      code,
+    );
+  }
+
+  /** Keeps all results from the test for `ms`, while the nodes and programs go on. */
+  hold(ms: number): void {
+    if (this.#held !== undefined) return;
+    const held: (() => void)[] = [];
+    this.#held = held;
+    this.#heldMs += ms;
+    this.#options.time.plan(ms, () => {
+      this.#held = undefined;
+      for (const deliver of held) deliver();
+    });
   }
 
   /** Returns the result of a call. If the test made the call, time passes until it settles. */
-  wait<T>(what: string, call: Promise<T>): Promise<T> {
+  wait<T>(what: string, call: Promise<T>, args: readonly unknown[] = []): Promise<T> {
     const { program } = this;
+    if (program !== undefined) return this.#waitIn(program, what, call, args);
+    if (!this.isTestCalling) return call;
     return new Promise((resolve, reject) => {
       const wait = { what, reject };
-      const isHeard = () =>
-        program === undefined ? this.#endWait(wait) : this.#survives(program, `after ${what}`);
+      const deliver = (settle: () => void): void => {
+        if (this.#held !== undefined) this.#held.push(() => deliver(settle));
+        else if (this.#endWait(wait)) settle();
+      };
       call.then(
-        (result) => isHeard() && resolve(result),
-        (thrown: unknown) => {
-          if (!isHeard()) return;
-          this.#options.threw(what, thrown);
-          reject(thrown);
-        },
+        (result) => deliver(() => resolve(result)),
+        (thrown: unknown) =>
+          deliver(() => {
+            this.#options.threw(what, thrown);
+            reject(thrown);
+          }),
       );
-      if (program !== undefined) return void this.#survives(program, `at the start of ${what}`);
       if (this.#ended !== undefined) return this.#refuse(wait, this.#ended);
       this.#waits.add(wait);
       if (!this.#isRunning) void this.#run();
     });
   }
 
-  /**
-   * Wraps a job handler, so that `exploreCrashes` can crash the worker before and after each job.
-   * Crashes are otherwise tried only around client calls, and all jobs run within one such call.
-   */
-  wrapHandler(what: string, handler: unknown): unknown {
-    const { atCall, program } = this;
-    if (atCall === undefined || program === undefined || typeof handler !== "function")
-      return handler;
-    const never = new Promise(() => undefined);
-    return async (job: unknown): Promise<unknown> => {
-      if (!this.#survives(program, `before ${what}`)) return never;
-      const result: unknown = await handler(job);
-      return this.#survives(program, `after ${what}`) ? result : never;
-    };
-  }
-
-  /** Gives `exploreCrashes` the chance to crash the program now. Returns whether it is alive. */
-  #survives(program: ClientProcess, when: string): boolean {
-    if (program.process.alive) this.atCall?.(program, when);
-    return program.process.alive;
+  /** Gives a program the result of its call, unless it crashes first. */
+  #waitIn<T>(
+    caller: ProgramProcess,
+    what: string,
+    call: Promise<T>,
+    args: readonly unknown[],
+  ): Promise<T> {
+    const { recorder } = caller.program;
+    const site = caller.site();
+    const recorded = caller.isAlive && WRITES.test(what) ? recorder.called(what, args) : undefined;
+    caller.survives({ when: `at the start of ${what}`, site });
+    const hangs = MAY_HANG.test(what) && caller.hangs({ when: `during ${what}`, site });
+    const isHeard = (): boolean => !hangs && caller.survives({ when: `after ${what}`, site });
+    return new Promise((resolve, reject) => {
+      call.then(
+        (result) => {
+          if (!isHeard()) return;
+          if (recorded === undefined) recorder.received(what, result);
+          resolve(result);
+        },
+        (thrown: unknown) => {
+          if (!isHeard()) return;
+          this.#options.threw(what, thrown);
+          reject(thrown);
+        },
+      );
+    });
   }
 
   /** Fails the run after `ms` more milliseconds. Only the first limit takes effect. */
   limit(ms: number): void {
     if (this.#hasLimit) return;
     this.#hasLimit = true;
-    this.#options.time.plan(ms, () => {
+    this.#afterUnheld(ms, () => {
       this.realIo.pause();
       const calls = new Set([...this.#waits].map(({ what }) => what));
       throw new Error(
@@ -127,6 +202,15 @@ export class TestTime {
           "raise maxSimulatedMs if it needs longer, or call cluster.close() if it is over; " +
           this.realIo.advice,
       );
+    });
+  }
+
+  /** Calls `run` after `ms`, not counting the time for which the test is held. */
+  #afterUnheld(ms: number, run: () => void): void {
+    const before = this.#heldMs;
+    this.#options.time.plan(ms, () => {
+      if (this.#heldMs > before) this.#afterUnheld(this.#heldMs - before, run);
+      else run();
     });
   }
 

@@ -1,0 +1,87 @@
+import type { GroupOptions } from "../../client/groups/group.ts";
+import type { CallWatcher, ClientCall } from "../observed-client.ts";
+import { never, type ProgramProcess } from "./program-process.ts";
+import { ignoreRejectionsOfCrashed, type TestTime } from "./time.ts";
+
+const APPEND = /^client.*\.producer\(\)\.append(Batch)?\(\)$/;
+const CLOSE_OF_CLIENT = /^client(\.close\(\))?$/;
+
+/** Watches the calls of one simulated client. */
+export class ClientCalls implements CallWatcher {
+  readonly #time: TestTime;
+  /** The process that has connected the client. Undefined if the test has. */
+  readonly #owner: ProgramProcess | undefined;
+
+  constructor(time: TestTime) {
+    this.#time = time;
+    this.#owner = time.program;
+  }
+
+  get hasEnded(): boolean {
+    return this.#time.hasEnded;
+  }
+
+  wait<T>(what: string, call: Promise<T>, args?: readonly unknown[]): Promise<T> {
+    return this.#time.wait(what, call, args);
+  }
+
+  /** Keeps a call from being made if its program has crashed, or if the call must hang. */
+  intercept({ args, object, what }: ClientCall): Promise<never> | undefined {
+    const { program } = this.#time;
+    if (program?.program.run === undefined) return undefined;
+    if (!program.isAlive) {
+      ignoreRejectionsOfCrashed();
+      return never();
+    }
+    if (program !== this.#owner && what.startsWith("client")) this.#refuse(program, what);
+    if (what.endsWith(".group()")) {
+      const { autoCommit } = { ...(args[1] as GroupOptions | undefined) };
+      if (typeof autoCommit === "object") program.commitsEvery(autoCommit?.everyMs);
+    }
+    // A producer keeps its records in order, and `close` waits for them.
+    const stuck = program.hanging?.producer;
+    if (stuck !== undefined && (stuck === object || CLOSE_OF_CLIENT.test(what))) return never();
+    if (!APPEND.test(what)) return undefined;
+    if (!program.hangs({ when: `during ${what}`, site: program.site() }, object)) return undefined;
+    program.program.recorder.called(what, args);
+    return never();
+  }
+
+  /**
+   * Wraps a job handler, so that `exploreCrashes` can crash the worker before and after each job.
+   * All jobs run within one call of the client, so the crashes around calls would miss them.
+   */
+  wrapHandler(what: string, handler: unknown): unknown {
+    const { program } = this.#time;
+    if (program === undefined || typeof handler !== "function") return handler;
+    const { recorder, run } = program.program;
+    const handle = (job: unknown): unknown => {
+      recorder.received(what, job);
+      return handler(job);
+    };
+    if (run === undefined) return handle;
+    const site = program.site();
+    return async (job: unknown): Promise<unknown> => {
+      if (!program.survives({ when: `before ${what}`, site })) return never();
+      try {
+        const result = await handle(job);
+        return program.survives({ when: `after ${what}`, site }) ? result : never();
+      } catch (thrown) {
+        if (program.isAlive) throw thrown;
+        return never();
+      }
+    };
+  }
+
+  #refuse(caller: ProgramProcess, what: string): void {
+    const owner = this.#owner?.program;
+    let whose = "the test's client";
+    if (owner === caller.program) whose = "the client from before its crash";
+    else if (owner !== undefined) whose = `the client of the program ${owner.name}`;
+    caller.refuse(
+      `uses ${whose} for ${what}`,
+      "That client does not crash and restart with the program. Use the client that the " +
+        `program is given: cluster.start(${JSON.stringify(caller.program.name)}, (client) => …)`,
+    );
+  }
+}

@@ -42,7 +42,10 @@ describe("exploreCrashes", () => {
 
   it("passes the corrected handler with a crash at every place", async () => {
     const { found, summary, tried } = await exploreCrashes({ nodes: 1 }, billing(true));
-    expect(summary).toBe(`survived all ${found} possible crashes`);
+    expect(summary).toBe(
+      `survived all ${found} possible crashes: 5 of nodes, ${found - 5} of the program billing; ` +
+        "no external object was declared, so crashes were tried only around Balsa's calls",
+    );
     expect(tried).toEqual(expect.arrayContaining(["n1 at job.dealt #1", "n1 at job.finished #1"]));
   });
 
@@ -65,6 +68,7 @@ describe("exploreCrashes", () => {
       "n1 at append.stamped #2",
     ]);
     expect(summary).toContain("survived 4 of 6 possible crashes, which cover 3 of 3 kinds");
+    expect(summary).toContain("no program was crashed");
   });
 
   it("refuses a test that would prove nothing", async () => {

@@ -156,6 +156,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     this.#recorder = recorderOfSimulation(simulation);
     this.#time = new TestTime({
       time: simulation.time,
+      forbidsRealIo: run !== undefined,
       check: () => this.#nodes.checkHalts(),
       describe: () => this.#describe(),
       threw: (call, thrown) => this.#recorder.threw(call, thrown),
@@ -354,7 +355,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     if (run === undefined) return;
     if (this.#time.heldMs > heldMs)
       await this.#time.wait("cluster.sleep()", this.#own.sleep(this.#time.heldMs - heldMs));
-    // A test without external objects may rely on the length of its sleep, as it always could.
+    // A test without external objects may rely on the exact length of its sleep.
     if (isLast && run.externals.size > 0) await this.#awaitRecovery(run);
   }
 
@@ -370,13 +371,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     while (!(await condition())) {
       if (this.nowMs - this.#time.heldMs >= endMs) {
         const message = `${String(condition)} is not true within ${timeoutMs} ms`;
-        throw new LogError(
-          "TIMEOUT",
-          `${message}; ${this.#describe()}; ${this.#time.realIo.advice}`,
-          {
-            hint: "if it needs longer, give the option timeoutMs",
-          },
-        );
+        throw new LogError("TIMEOUT", `${message}; ${this.#describe()}${this.#time.ioAdvice}`, {
+          hint: "if it needs longer, give the option timeoutMs",
+        });
       }
       await this.#time.wait("cluster.until()", this.#caller.sleep(PAUSE_MS));
     }

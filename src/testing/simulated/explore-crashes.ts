@@ -123,7 +123,8 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
   const isPlain = before.run.startedPrograms.size === 0 && before.run.mistake === undefined;
   const { failure, run: first } = isPlain ? before : await runTest(exploration, {});
   if (first.mistake !== undefined) throw first.mistake;
-  if (failure !== undefined) throw failed("the test fails even without a crash", failure.thrown);
+  if (failure !== undefined)
+    throw failed("the test fails even without a crash", failure.thrown, ...first.notes);
   for (const name of first.startedPrograms)
     if (!first.connectedPrograms.has(name))
       throw new Error(

@@ -34,6 +34,8 @@ export class ExploredRun {
   readonly connectedPrograms = new Set<string>();
   readonly externals = new Map<string, object>();
   readonly calledExternals = new Set<string>();
+  /** Sentences that may explain a failure of the run. */
+  readonly notes = new Set<string>();
   /** The number of the test's calls of `sleep` and `until`. */
   pauses = 0;
   /** The number of the test's calls of `until` that have not returned. */

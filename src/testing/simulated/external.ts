@@ -142,7 +142,13 @@ export class External {
     const apply = (_: Method, self: unknown, args: unknown[]): unknown => {
       if (!caller.isAlive) return undefined;
       const given = args.map((arg) => this.#follow(arg, what));
-      const result = this.#time.runIn(caller, () => Reflect.apply(callback, self, given));
+      let result: unknown;
+      try {
+        result = this.#time.runIn(caller, () => Reflect.apply(callback, self, given));
+      } catch (thrown) {
+        // Whoever emits an event must not fail because the listener's program has crashed.
+        if (caller.isAlive || responsibleProgram() === caller) throw thrown;
+      }
       if (!types.isPromise(result)) return result;
       const { onEnd } = caller.client.process;
       const { promise, reject, resolve } = deferred<unknown>();

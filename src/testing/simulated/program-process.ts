@@ -35,6 +35,8 @@ export class ProgramProcess {
   readonly client: ClientProcess;
   /** The call that hangs until the crash, and the producer that it belongs to, if any. */
   hanging: { readonly producer: object | undefined } | undefined;
+  /** The calls of the client and the cluster that have not returned. */
+  readonly openCalls = new Set<{ readonly what: string }>();
   #hangMs = MIN_HANG_MS;
 
   constructor(program: Supervisor, client: ClientProcess) {

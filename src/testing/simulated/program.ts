@@ -107,7 +107,7 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     this.current = this.#start();
   }
 
-  /** Crashes the program, and restarts it at once, as a supervisor would. */
+  /** Crashes the program after `delayMs`, and restarts it at once, as a supervisor would. */
   crashAndRestart(place: ProgramPlace, delayMs = 0): void {
     const crashed = this.current;
     const { time } = this.#simulation;
@@ -158,6 +158,8 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     this.run?.connectedPrograms.add(this.name);
     const isSkipped = this.run?.plan.skipsPrograms === true;
     const result = isSkipped ? await this.#skipCode() : await this.#code(client);
+    for (const { what } of process.openCalls)
+      this.run?.notes.add(`The program ${this.name} has returned without awaiting ${what}.`);
     await client.close();
     // A real process does not end while one of its calls is under way.
     if (process.hanging !== undefined) return never();

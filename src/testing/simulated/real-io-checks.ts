@@ -50,13 +50,22 @@ export function forbidRealIo(): Disposable {
   };
 }
 
-function check(type: string, resource: { ondone?: unknown; cb?: unknown }): void {
+/** `ondone` and `cb` are the callbacks of asynchronous calls of crypto and zlib. */
+interface Resource {
+  readonly ondone?: unknown;
+  readonly cb?: unknown;
+  unref?(): void;
+}
+
+function check(type: string, resource: Resource): void {
   if (type === "PROMISE" || type === "TickObject" || responsibleProgram() === undefined) return;
   const found = DEEDS.find(([types]) => types.test(type));
   if (found === undefined && !COMPUTATION.test(type)) return;
   const site = deepCallSite();
   // An error in a hook would end the process, and the resource is not complete yet.
   void Promise.resolve().then(() => {
+    // The timer of a refused program must not keep the test's process alive.
+    if (type === "Timeout") resource.unref?.();
     if (found !== undefined) refuse(found[1], found[2], site);
     else if (typeof (resource.ondone ?? resource.cb) === "function")
       refuse("makes an asynchronous call of crypto or zlib", "Use the synchronous form", site);

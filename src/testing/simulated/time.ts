@@ -54,6 +54,8 @@ interface Wait {
 
 interface TestTimeOptions {
   readonly time: VirtualTime;
+  /** True if real I/O in a program has an error of its own. */
+  readonly forbidsRealIo: boolean;
   /** Called after each step. It throws if the run cannot continue. */
   readonly check: () => void;
   /** Describes the seed and the state of the run, for error messages. */
@@ -98,6 +100,11 @@ export class TestTime {
   /** The simulated process of the calling code, if it has one of its own. */
   get client(): ClientProcess | undefined {
     return this.isTestCalling ? undefined : running.getStore()?.client;
+  }
+
+  /** The end of an error about a timeout, which real I/O may have caused. */
+  get ioAdvice(): string {
+    return this.#options.forbidsRealIo ? "" : `; ${this.realIo.advice}`;
   }
 
   get isTestCalling(): boolean {
@@ -173,7 +180,12 @@ export class TestTime {
     const recorded = caller.isAlive && WRITES.test(what) ? recorder.called(what, args) : undefined;
     caller.survives({ when: `at the start of ${what}`, site });
     const hangs = MAY_HANG.test(what) && caller.hangs({ when: `during ${what}`, site });
-    const isHeard = (): boolean => !hangs && caller.survives({ when: `after ${what}`, site });
+    const open = { what };
+    caller.openCalls.add(open);
+    const isHeard = (): boolean => {
+      caller.openCalls.delete(open);
+      return !hangs && caller.survives({ when: `after ${what}`, site });
+    };
     return new Promise((resolve, reject) => {
       call.then(
         (result) => {
@@ -199,8 +211,8 @@ export class TestTime {
       const calls = new Set([...this.#waits].map(({ what }) => what));
       throw new Error(
         `the test still waits for ${[...calls].join(" and ")} after ${ms} ms of simulated time: ` +
-          "raise maxSimulatedMs if it needs longer, or call cluster.close() if it is over; " +
-          this.realIo.advice,
+          "raise maxSimulatedMs if it needs longer, or call cluster.close() if it is over" +
+          this.ioAdvice,
       );
     });
   }

@@ -46,7 +46,6 @@ type Format<T> = (value: T) => Iterable<string>;
 function* contentsOf(value: object, format: Format<unknown>): Iterable<string> {
   if (isRecord(value)) {
     yield `offset ${value.offset}`;
-    if ("partition" in value) yield ` of partition ${String(value.partition)}`;
     if ("attempt" in value && value.attempt !== 1) yield ` (attempt ${String(value.attempt)})`;
     if (value.key !== null) yield* [" with key ", ...format(value.key)];
     yield ": ";

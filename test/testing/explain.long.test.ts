@@ -8,10 +8,11 @@ import { openRecording } from "../../src/cli/page/recording.ts";
 import { failpointText } from "../../src/common/moment-text.ts";
 import type { SceneHead, SceneRecord } from "../../src/common/scene/scene.ts";
 import type { RunEvent } from "../../src/common/scene/test-recording.ts";
-import { createTestCluster, startCluster } from "../../src/testing/index.ts";
+import { createTestCluster, exploreCrashes, startCluster } from "../../src/testing/index.ts";
 import { timelineOf } from "../../src/testing/timeline.ts";
 import { connect } from "../../src/index.ts";
 import { SceneHistory } from "../../src/view/history.ts";
+import { programsOf } from "../../src/view/programs.ts";
 import { storyOf } from "../../src/view/story.ts";
 
 let temporary = "";
@@ -125,6 +126,28 @@ describe("explain() of a simulated cluster", () => {
     expect([6, 7, 9].map((step) => history.cutLinksAt(after(step)).size)).toEqual([4, 5, 0]);
     expect(history.at("n2", after(10))?.process).toBe("down");
     expect(history.at("n3", Infinity)).toMatchObject({ process: "down", lastIndex: 0 });
+  });
+
+  it("shows a program's deliveries, its external calls and the line of its crash", async () => {
+    const only = "shop after orders.push() #1";
+    const explained = await exploreCrashes({ nodes: 1, only }, async (cluster) => {
+      const saved: number[] = [];
+      const orders = cluster.external("orders", { push: (offset: number) => saved.push(offset) });
+      await cluster.append("tea");
+      await cluster.start("shop", async (client) => {
+        for await (const { offset } of client.tail({ from: "start", to: "end" }))
+          orders.push(offset);
+      }).done;
+      expect(saved).toEqual([0]);
+    }).catch(String);
+    const lines = linesOf(explained as string).filter((line) => line.includes("shop"));
+    expect(lines.slice(0, 4)).toEqual([
+      "The program shop starts",
+      'shop receives offset 0: "tea"',
+      "shop calls orders.push(0), which returns 1",
+      expect.stringMatching(/shop crashes after orders.push\(\), at \S+explain.long.test.ts:\d+$/),
+    ]);
+    expect(programsOf((await onlyReplay()).history).get("shop")).toHaveLength(lines.length);
   });
 
   it("names the node of a random fault, and says if it cannot save the replay", async () => {

@@ -48,6 +48,16 @@ describe("An explored program", () => {
     expect(verdict).toContain("a crash of app after sent.push() #1");
   });
 
+  it("repeats its work before a test without such a wait reads the log", async () => {
+    const verdict = await verdictOf(async (cluster) => {
+      await handleOne(cluster, (client) => client.producer().append({ value: "bill" }));
+      const client = await cluster.connect();
+      for await (const { offset } of client.tail({ from: "start" })) if (offset === 1) break;
+      assert.equal((await cluster.read()).length, 2);
+    });
+    expect(verdict).toMatch(/a crash of app .*3 !== 2/s);
+  });
+
   it.each([
     [false, "a crash of app during client.producer().append() #1"],
     [true, "survived all"],
@@ -102,6 +112,8 @@ describe("An explored program", () => {
       cluster.start("app", async () => {
         bus.on("tick", () => db.add("tick"));
         void Promise.resolve().then(() => db.add("start"));
+        process.nextTick(() => db.add("start"));
+        queueMicrotask(() => db.add("start"));
         await new Promise(() => undefined);
       });
       await cluster.until(() => bus.emit("tick") && db.size === 2);

@@ -302,6 +302,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
     usageWarnings.checkOptions("cluster.read()", options, READ_OPTIONS);
+    const run = this.#runOfTest;
+    // A test that never calls `sleep` or `until` has no other wait that could be lengthened.
+    if (run?.plan.pauses === 0 && run.hasCrashed) await this.#awaitRecovery(run);
     const hosts =
       node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
     return this.#time.wait(
@@ -500,7 +503,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   /** Lets a restarted program repeat its work, so that the test's assertions see the result. */
   async #awaitRecovery(run: ExploredRun): Promise<void> {
     const ms = Math.ceil(run.recoveryLeftMs);
-    if (ms === 0 || this.#programs.length === 0) return;
+    if (ms === 0 || run.unfinishedPrograms === 0) return;
     this.#time.hold(ms);
     await this.#time.wait("the recovery", this.#own.sleep(ms));
   }

@@ -1,5 +1,5 @@
 import { joinNames } from "../../common/event-text.ts";
-import type { CrashPlace, ExploredRun } from "./explored-run.ts";
+import { type CrashPlace, EARLY_MS, type ExploredRun } from "./explored-run.ts";
 
 interface Coverage {
   /** The run without a crash. */
@@ -7,12 +7,15 @@ interface Coverage {
   readonly found: number;
   readonly kinds: number;
   readonly tried: readonly string[];
+  /** The number of runs that have ended before their programs could recover. */
+  readonly earlyEnds: number;
   /** True if the test has also passed with its programs skipped. */
   readonly needsNoProgram: boolean;
 }
 
 /** Says which crashes an exploration has tried, and what it has left untested. */
-export function coverageText({ first, found, kinds, needsNoProgram, tried }: Coverage): string {
+export function coverageText(coverage: Coverage): string {
+  const { earlyEnds, first, found, kinds, needsNoProgram, tried } = coverage;
   const places = tried.flatMap((name) => first.places.get(name) ?? []);
   const ofPrograms = places.filter(({ isNode }) => !isNode);
   const counts = [
@@ -32,6 +35,11 @@ export function coverageText({ first, found, kinds, needsNoProgram, tried }: Cov
   for (const name of first.externals.keys())
     if (!places.some(({ external }) => external === name))
       parts.push(`no crash was tried around ${name}`);
+  if (earlyEnds > 0)
+    parts.push(
+      `the test ended within ${EARLY_MS} ms of ${earlyEnds} of the crashes, ` +
+        "so it may miss repeated work",
+    );
   if (needsNoProgram)
     parts.push("the test also passes if its programs do nothing, so it cannot notice lost work");
   return parts.join("; ");

@@ -90,6 +90,7 @@ export async function explore<Cluster extends ExploredCluster>(
     );
   const tried = crashes.slice(0, maxCrashes ?? MAX_CRASHES);
   const called = new Set(first.calledExternals);
+  let earlyEnds = 0;
   for (const [survived, crash] of tried.entries()) {
     const { failure, run } = await runWithCrash(exploration, crash, first);
     if (!run.hasCrashed) throw notRepeated(crash, failure?.thrown);
@@ -102,10 +103,18 @@ export async function explore<Cluster extends ExploredCluster>(
         "To repeat that run and see its timeline, add to the options: " +
           `seed: ${seed}, only: ${JSON.stringify(crash)}`,
       );
+    if (run.hasEndedEarly) earlyEnds++;
     for (const name of run.calledExternals) called.add(name);
   }
   checkExternalsCalled(first, called);
-  const summary = coverageText({ first, found, kinds: kinds.length, needsNoProgram, tried });
+  const summary = coverageText({
+    earlyEnds,
+    first,
+    found,
+    kinds: kinds.length,
+    needsNoProgram,
+    tried,
+  });
   // The user has not chosen these gaps, and may never print the summary.
   if (needsNoProgram || (tried.length < found && maxCrashes === undefined))
     usageWarnings.notify(`exploreCrashes() ${summary}.`);
@@ -171,21 +180,12 @@ function checkExternalsCalled(first: ExploredRun, called: ReadonlySet<string>): 
 }
 
 /** Explains what the name of a crash does not tell. */
-function notesOn({
-  places,
-  plan,
-  recoveryLeftMs,
-  startedPrograms,
-}: ExploredRun): readonly string[] {
+function notesOn({ hasEndedEarly, places, plan }: ExploredRun): readonly string[] {
   const notes: string[] = [];
   if (places.get(plan.crash ?? "")?.when.startsWith("during") === true)
     notes.push("That call was slow, so whatever did not await it, such as a commit, came first.");
-  const leftMs = Math.round((plan.recoveryMs ?? 0) - recoveryLeftMs);
-  if (recoveryLeftMs > leftMs && startedPrograms.size > 0)
-    notes.push(
-      `The test ended ${leftMs} ms after the crash. ` +
-        "If the recovery takes longer, wait for the work with cluster.until().",
-    );
+  if (hasEndedEarly)
+    notes.push("If work is only missing because the test checks too soon, use cluster.until().");
   return notes;
 }
 

@@ -24,12 +24,16 @@ export interface RunPlan {
   readonly recoveryMs?: number | undefined;
 }
 
+/** An election, or the retry of a job, takes about this long. */
+export const EARLY_MS = 2000;
+
 /** One run of a test under `exploreCrashes`. It says where to crash, and takes notes. */
 export class ExploredRun {
   readonly plan: RunPlan;
   /** The places that the run has passed up to its crash, by their names. */
   readonly places = new Map<string, CrashPlace>();
   readonly startedPrograms = new Set<string>();
+  unfinishedPrograms = 0;
   /** The programs that have connected, so that their code could begin. */
   readonly connectedPrograms = new Set<string>();
   readonly externals = new Map<string, object>();
@@ -62,6 +66,12 @@ export class ExploredRun {
   get recoveryLeftMs(): number {
     if (this.crashedMs === undefined || this.#clock === undefined) return 0;
     return Math.max(0, this.crashedMs + (this.plan.recoveryMs ?? 0) - this.#clock.nowMs);
+  }
+
+  /** True if the test has ended so soon after the crash that a program may have work to repeat. */
+  get hasEndedEarly(): boolean {
+    if (this.crashedMs === undefined || this.#clock === undefined) return false;
+    return this.unfinishedPrograms > 0 && this.#clock.nowMs < this.crashedMs + EARLY_MS;
   }
 
   begin(clock: Pick<VirtualTime, "nowMs">): void {

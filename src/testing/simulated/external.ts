@@ -1,5 +1,6 @@
 // An external object stands for something outside the tested programs, such as a database. Its
 // wrapper gives a program places to crash around each call, and shuts a crashed program out.
+import { executionAsyncResource } from "node:async_hooks";
 import { types } from "node:util";
 import { deferred } from "../../common/promises.ts";
 import type { ExploredRun } from "./explored-run.ts";
@@ -98,7 +99,8 @@ export class External {
     const returned = (value: unknown, stop: () => unknown): unknown => {
       recorded.returned(value === self ? undefined : value);
       if (!caller.survives(after)) return stop();
-      return isObject(value) && value === self ? this.wrap(value, what) : this.#follow(value, what);
+      const isState = value === self || types.isMap(value) || types.isSet(value);
+      return isObject(value) && isState ? this.wrap(value, what) : this.#follow(value, what);
     };
     const threw = (thrown: unknown, stop: () => unknown): unknown => {
       recorded.threw(thrown);
@@ -170,7 +172,9 @@ export class External {
     ignoreRejectionsOfCrashed();
     const throws = (this.#throws.get(caller) ?? 0) + 1;
     this.#throws.set(caller, throws);
-    if (throws % MAX_THROWS === 0) return never();
+    // Nothing could catch an exception in a callback of `nextTick` or `queueMicrotask`.
+    const isInCallback = "callback" in executionAsyncResource();
+    if (isInCallback || throws % MAX_THROWS === 0) return never();
     throw crashError(caller);
   }
 
@@ -217,7 +221,14 @@ function isContainer(value: object): boolean {
 function isHandle(value: unknown): value is object {
   if (typeof value === "function") return true;
   if (!isObject(value) || !["Object", "AsyncGenerator"].includes(tagOf(value))) return false;
-  const parent: unknown = Object.getPrototypeOf(value);
-  const isInstance = parent !== null && Object.getPrototypeOf(parent) !== null;
-  return isInstance || Object.values(value).some((each) => typeof each === "function");
+  return hasMethods(value);
+}
+
+/** The methods that every object inherits do not count. */
+function hasMethods(object: object): boolean {
+  const members = Object.entries(Object.getOwnPropertyDescriptors(object));
+  if (members.some(([name, { value }]) => name !== "constructor" && typeof value === "function"))
+    return true;
+  const parent: unknown = Object.getPrototypeOf(object);
+  return isObject(parent) && Object.getPrototypeOf(parent) !== null && hasMethods(parent);
 }

@@ -75,6 +75,7 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     this.recorder = recorder.program(name);
     this.run = run;
     run?.startedPrograms.add(name);
+    if (run !== undefined) run.unfinishedPrograms++;
     this.#simulation = simulation;
     this.#time = time;
     this.#code = code;
@@ -164,6 +165,7 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     // A real process does not end while one of its calls is under way.
     if (process.hanging !== undefined) return never();
     this.recorder.finished();
+    if (this.run !== undefined) this.run.unfinishedPrograms--;
     this.#isDone = true;
     started.process.end();
     this.#result.resolve(result);

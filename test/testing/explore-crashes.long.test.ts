@@ -107,7 +107,7 @@ describe("The guide to failpoints", () => {
   });
 
   it("has tests that pass", () => {
-    const corrected = explore.replace(/(.*orders\.commit.*\n)(.*\n)/, "$2$1");
+    const corrected = explore.replace(/(.*done\.add.*\n)(.*\n)/, "$2$1");
     expect(outputOf(corrected)).toContain(summary);
     expect(outputOf(once)).toContain("pass 1");
   });

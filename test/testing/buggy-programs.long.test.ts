@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { exploreCrashes, type TestCluster } from "../../src/testing/index.ts";
+import { exploreCrashes } from "../../src/testing/index.ts";
 
 /** For each program: the crash that reveals its bug, and the assertion that then fails. */
 const FINDINGS = [
@@ -18,7 +18,7 @@ const FINDINGS = [
 ] as const;
 
 type Name = (typeof FINDINGS)[number][0];
-type Test = (cluster: TestCluster, isCorrected: boolean) => Promise<void>;
+type Test = (cluster: unknown, isCorrected: boolean) => Promise<void>;
 
 // The programs are plain JavaScript, so they have no types to import.
 const path = `${import.meta.dirname}/support/buggy-programs.mjs`;

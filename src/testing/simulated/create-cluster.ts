@@ -21,7 +21,7 @@ const CLUSTER_OPTIONS: Names<TestClusterOptions> = {
  * has a leader.
  * @throws LogError INVALID_ARGUMENT
  */
-export async function createTestCluster<Machine extends AnyStateMachine>(
+export async function createTestCluster<Machine extends AnyStateMachine = StateMachine>(
   nodes: number,
   options: TestClusterOptions<Machine>,
 ): Promise<TestCluster<Machine>> {
@@ -42,7 +42,7 @@ export interface ExploreOptions<Machine extends AnyStateMachine = StateMachine>
  * the programs' calls of their clients and of external objects. A crashed process is restarted.
  * Rejects at the first failure, with an error that says how to repeat that run.
  */
-export function exploreCrashes<Machine extends AnyStateMachine>(
+export function exploreCrashes<Machine extends AnyStateMachine = StateMachine>(
   options: ExploreOptions<Machine>,
   test: (cluster: TestCluster<Machine>) => unknown,
 ): Promise<CrashCoverage> {

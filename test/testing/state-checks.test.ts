@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, it } from "vitest";
+import { afterAll, beforeEach, describe, expect, it } from "vitest";
 import { redirectWarnings } from "../../src/client/client-warnings.ts";
 import {
   createTestCluster,
@@ -9,6 +9,8 @@ import {
 
 const warnings: string[] = [];
 redirectWarnings((text) => warnings.push(text));
+// Other test files share this process, and expect their warnings from `emitWarning`.
+afterAll(() => redirectWarnings((text) => process.emitWarning(text, "BalsaWarning")));
 beforeEach(() => void warnings.splice(0));
 
 class Plain implements StateMachine<unknown, Saved> {

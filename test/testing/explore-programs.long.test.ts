@@ -148,13 +148,18 @@ describe("An explored program", () => {
 
 describe("A careless exploration", () => {
   const kept = new Set<string>();
+  const sendOnce = (cluster: TestCluster) => {
+    const send = cluster.external("send", () => undefined);
+    return cluster.start("app", () => send()).done;
+  };
   const tests: Record<string, (cluster: TestCluster) => unknown> = {
     "uses the test's client for client.offsets()": async (cluster) => {
       const client = await cluster.connect();
       await cluster.start("app", () => client.offsets()).done.catch(() => undefined);
     },
     "keeps state from one run to the next": async (cluster) => {
-      await cluster.start("app", () => kept.add("a")).done;
+      const add = cluster.external("add", () => void kept.add("a"));
+      await cluster.start("app", () => add()).done;
       assert.equal(kept.size, 1);
     },
     "no program has called the external object db": async (cluster) => {
@@ -164,7 +169,7 @@ describe("A careless exploration", () => {
     },
     "ends before the program app has begun": (cluster) => cluster.start("app", () => undefined),
     "ends while cluster.until() still waits": async (cluster) => {
-      await cluster.start("app", () => undefined).done;
+      await sendOnce(cluster);
       void cluster.until(() => false);
     },
     "has returned without awaiting cluster.sleep()": async (cluster) => {
@@ -188,9 +193,16 @@ describe("A careless exploration", () => {
     expect(verdict).toContain(cause);
   });
 
+  it("always runs the programs of a test without external objects", async () => {
+    const verdict = await verdictOf(async (cluster) => {
+      expect.soft(await cluster.start("app", () => 7).done).toBe(7);
+    });
+    expect(verdict).toMatch(/^survived all/);
+  });
+
   it("is told if it checks nothing that its program does", async () => {
     using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-    const verdict = await verdictOf((cluster) => cluster.start("app", () => undefined).done);
+    const verdict = await verdictOf(sendOnce);
     expect(verdict).toContain("also passes if its programs do nothing");
     expect(String(warn.mock.calls[0]?.[0])).toContain(verdict);
   });

@@ -129,7 +129,7 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
   exploration: Exploration<Cluster>,
 ): Promise<{ readonly first: ExploredRun; readonly needsNoProgram: boolean }> {
   const before = await runTest(exploration, { skipsPrograms: true });
-  const isPlain = before.run.startedPrograms.size === 0 && before.run.mistake === undefined;
+  const isPlain = !before.run.hasSkipped && before.run.mistake === undefined;
   const { failure, run: first } = isPlain ? before : await runTest(exploration, {});
   if (first.mistake !== undefined) throw first.mistake;
   if (failure !== undefined)

@@ -34,6 +34,7 @@ export class ExploredRun {
   readonly places = new Map<string, CrashPlace>();
   readonly startedPrograms = new Set<string>();
   unfinishedPrograms = 0;
+  hasSkipped = false;
   /** The programs that have connected, so that their code could begin. */
   readonly connectedPrograms = new Set<string>();
   readonly externals = new Map<string, object>();
@@ -88,6 +89,15 @@ export class ExploredRun {
     this.places.set(name, place);
     if (name === this.plan.crash) this.crashedMs = this.#clock.nowMs;
     return this.hasCrashed;
+  }
+
+  /**
+   * Decides whether a program that begins now does nothing. A test without external objects may be
+   * from an earlier release, and may not bear a run that fails, as with `expect.soft`.
+   */
+  skipsProgram(): boolean {
+    this.hasSkipped ||= this.plan.skipsPrograms === true && this.externals.size > 0;
+    return this.hasSkipped;
   }
 
   /** Counts a call of `sleep` or `until`, and returns whether it is expected to be the last. */

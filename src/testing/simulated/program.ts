@@ -157,7 +157,7 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     if (!process.survives({ when: "after a node" })) return never();
     const client = withTime(new ClientCalls(this.#time), "client", connected);
     this.run?.connectedPrograms.add(this.name);
-    const isSkipped = this.run?.plan.skipsPrograms === true;
+    const isSkipped = this.run?.skipsProgram() === true;
     const result = isSkipped ? await this.#skipCode() : await this.#code(client);
     for (const { what } of process.openCalls)
       this.run?.notes.add(`The program ${this.name} has returned without awaiting ${what}.`);

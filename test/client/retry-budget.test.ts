@@ -103,7 +103,7 @@ describe("The budget of retries", () => {
     expect(await after(1000, loops.run("orders", 130))).toBeLessThan(150);
   });
 
-  it("keeps no loop beyond its patience, nor a worker beyond its longest pause", async () => {
+  it("keeps no loop beyond its timeout, nor a worker beyond its longest pause", async () => {
     const loops = new Loops();
     times(120, (at) => void loops.run(`log-${at}`, Infinity));
     const patient = loops.run("orders", 9000, { timeLimitMs: 8000 });

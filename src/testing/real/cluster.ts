@@ -72,6 +72,7 @@ const SIMULATED_ONLY: Readonly<Record<string, string>> = {
   append: "use client.producer().append(record), with a client from await cluster.connect()",
   read: 'use client.tail({ from: "start", to: "end" }), with a client from await cluster.connect()',
   start: "call your function with a client from await cluster.connect()",
+  external: "use the object itself, because this cluster does not crash your program",
   node: "these nodes have no state machine; cluster.addresses(node) returns their addresses",
   nowMs: "use performance.now()",
   wallMs: "use Date.now()",

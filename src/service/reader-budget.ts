@@ -20,7 +20,7 @@ const STALLED_TICKS = 10;
  * The readers in the older half of the budget get this long. On a slow link, all readers would
  * otherwise be ended again and again before their first message has arrived.
  */
-const PATIENT_TICKS = 300;
+const SLOW_LINK_TICKS = 300;
 
 const READER_GONE = new LogError("ABORTED", "the reader went away");
 
@@ -150,7 +150,7 @@ export class ReaderBudget {
     for (const [share, bytes] of this.#held.byParty) {
       const ticks = this.#ticks - (this.#changedAt.get(share) ?? 0);
       if (ticks <= STALLED_TICKS && !isOverdrawn) break;
-      if (ticks > PATIENT_TICKS || olderBytes >= readerBytes / 2) return share;
+      if (ticks > SLOW_LINK_TICKS || olderBytes >= readerBytes / 2) return share;
       olderBytes += bytes;
     }
     return undefined;

@@ -129,7 +129,7 @@ describe("A state on disk", () => {
     expect(failures).toEqual([expect.stringContaining(why)]);
   });
 
-  it("is told that it does not store its position", async () => {
+  it("gets a warning if it does not store its position", async () => {
     const { failures, run, start, warnings } = await stateCluster();
     const careless = () => journal({ storedPosition: () => undefined });
     const state = await start(careless());

@@ -200,7 +200,7 @@ describe("A careless exploration", () => {
     expect(verdict).toMatch(/^survived all/);
   });
 
-  it("is told if it checks nothing that its program does", async () => {
+  it("gets a warning if it checks nothing that its program does", async () => {
     using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     const verdict = await verdictOf(sendOnce);
     expect(verdict).toContain("also passes if its programs do nothing");

@@ -1,5 +1,5 @@
 // An entry has an index, and a record has an offset. Where the page shows such a number without the
-// word "index" or "offset", a prefix and a colour tell them apart: #39 is an index, @36 an offset.
+// word "index" or "offset", a prefix tells them apart: #39 is an index, @36 an offset.
 
 export function indexText(index: number): string {
   return `#${index}`;
@@ -17,22 +17,6 @@ export function indexRangeText(first: number, last: number): string {
 /** Formats the offsets from `first` to `last`, both included, as `@36–@48`. */
 export function offsetRangeText(first: number, last: number): string {
   return first === last ? offsetText(first) : `${offsetText(first)}–${offsetText(last)}`;
-}
-
-interface NumberedPart {
-  readonly part: string;
-  readonly kind: "index" | "offset" | undefined;
-}
-
-/**
- * Splits a text into indexes (`#39`), offsets (`@36`) and the words between them. Do not pass a
- * user's data, in which `#` and `@` may mean something else.
- */
-export function numberedParts(text: string): readonly NumberedPart[] {
-  return text.split(/([#@]\d+(?:–[#@]\d+)?)/).flatMap((part, at): NumberedPart[] => {
-    if (at % 2 === 1) return [{ part, kind: part.startsWith("#") ? "index" : "offset" }];
-    return part === "" ? [] : [{ part, kind: undefined }];
-  });
 }
 
 /** Shortens the names of segments, which are mostly zeros. U+2060 keeps a name on one line. */

@@ -3,7 +3,6 @@ import type { BatchRun } from "../../src/common/scene/scene.ts";
 import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
 import { batchAt, withNewest } from "../../src/view/batches.ts";
 import { SceneHistory } from "../../src/view/history.ts";
-import { numberedParts } from "../../src/view/numbers.ts";
 
 function run(
   firstIndex: number,
@@ -46,13 +45,4 @@ describe("the records of the entries in the picture", () => {
       expect(terms.map(([first]) => batchAt(batches, first)?.records)).toEqual([0, 0]);
     }
   });
-});
-
-it("tells indexes from offsets in a label", () => {
-  expect(numberedParts("0036.log: #39–#51, @36").map(({ kind, part }) => [part, kind])).toEqual([
-    ["0036.log: ", undefined],
-    ["#39–#51", "index"],
-    [", ", undefined],
-    ["@36", "offset"],
-  ]);
 });

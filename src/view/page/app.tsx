@@ -12,6 +12,7 @@ import { LessonButtons, LessonPanel } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
 import { MessageNote } from "./message-marks.tsx";
 import { Part, shortNames, withCode } from "./panel.tsx";
+import { termCssColour } from "./pen.ts";
 import { ProgramRows } from "./program-rows.tsx";
 import { TOOLS } from "./selection.ts";
 import type { Stage } from "./stage.ts";
@@ -261,7 +262,7 @@ function Story({ viewer }: { readonly viewer: Viewer }) {
 
 function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: StoryItem }) {
   const { timeMs, tone, term, message } = item;
-  const colour = term === undefined ? undefined : `var(--term-${((term - 1) % 7) + 1})`;
+  const colour = term === undefined ? undefined : termCssColour(term);
   const { names, text } = wordsOf(item, viewer.nowMs);
   // Show milliseconds for a Raft that a student wrote (`isForeign`), because the events of its test
   // runs may be only milliseconds apart.

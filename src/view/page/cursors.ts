@@ -68,7 +68,7 @@ export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane)
       const y = yOf(row);
       const fill = row === 0 ? pen.theme.ink : pen.theme.quiet;
       for (const x of xs) pen.line([x, y - 9], [x - 4.5, y - 2], [x + 4.5, y - 2]).fill(fill);
-      pen.numbered(label, labelX, y, { size, fill, maxWidth: pen.width - labelX });
+      pen.text(label, labelX, y, { size, fill, maxWidth: pen.width - labelX });
       const area = { x: left, y: y - HALF_LINE_PX, width: right - left, height: 2 * HALF_LINE_PX };
       return { ...area, text, selection: { kind: "node", node: lane.node } };
     }),

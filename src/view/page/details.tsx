@@ -22,7 +22,7 @@ import { FailpointForm } from "./failpoint-form.tsx";
 import type { Answer } from "./answers.ts";
 import { stateText, termOf } from "./layout.ts";
 import { messageText } from "./message-drawing.ts";
-import { Facts, numbered, Panel, Pending, type Row, shownIndex, shownOffset } from "./panel.tsx";
+import { Facts, Panel, Pending, type Row, shownIndex, shownOffset } from "./panel.tsx";
 import type { Selection } from "./selection.ts";
 import { indexesText, offsetsText, RecordRows } from "./tables.tsx";
 import { ToolPanel } from "./tools.tsx";
@@ -180,13 +180,10 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
   const offsets = offsetRangeText(baseOffset, baseOffset + recordCount - 1);
   const go = (to: number) => viewer.select({ kind: "entry", node, index: to });
   const rows: readonly Row[] = [
-    ["index", numbered(`${indexText(index)}: its place in the Raft log`)],
+    ["index", `${indexText(index)}: its place in the Raft log`],
     [
       "offset",
-      frame &&
-        (recordCount > 0
-          ? numbered(`${offsets}: its place for readers`)
-          : "none: it has no records"),
+      frame && (recordCount > 0 ? `${offsets}: its place for readers` : "none: it has no records"),
     ],
     ["term", isHeld ? termOf(view, index) : undefined],
     ["type", field("type")],
@@ -277,8 +274,8 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
   const { state, bytes, storedBytes } = segment;
   const rows: readonly Row[] = [
     ["state", state],
-    ["entries", numbered(indexesText(segment))],
-    ["offsets", numbered(offsetsText(segment))],
+    ["entries", indexesText(segment)],
+    ["offsets", offsetsText(segment)],
     ["bytes", bytes],
     ["compressed to", storedBytes],
   ];
@@ -338,7 +335,7 @@ function MessageDetails({ viewer, message }: MessageProps) {
     ["from", from],
     ["to", to],
     ["term", term],
-    ["entries", entries && numbered(indexRangeText(...entries))],
+    ["entries", entries && indexRangeText(...entries)],
     ...Object.entries(fields).map(
       ([name, value]): Row => [name, value === undefined ? undefined : String(value)],
     ),

@@ -43,16 +43,16 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
     if (isSynced) pen.fill(colour, 0.3);
     pen.stroke(colour, { width: 1.5, dash: isSynced ? [] : [3, 2.5] });
   }
-  const write = (text: string, down: number, ink: string): void => {
+  const write = (text: string, down: number): void => {
     const size = Math.min(11.5, (10 * (width - 2)) / pen.widthOf(text, { size: 10 }));
-    const style = { size, align: "center", fill: isCommitted ? theme.on : ink } as const;
+    const style = { size, align: "center", fill: isCommitted ? theme.on : theme.ink } as const;
     if (size >= TEXT_PX_MIN && !isCorrupt) pen.text(text, middleX, middleY + 0.5 + down, style);
   };
   const hasOffset = batch !== undefined && !isLow;
-  write(indexText(index), hasOffset ? -0.22 * cellHeight : 0, theme.index);
-  if (hasOffset) write(offsetText(batch.offset), 0.22 * cellHeight, theme.offset);
+  write(indexText(index), hasOffset ? -0.22 * cellHeight : 0);
+  if (hasOffset) write(offsetText(batch.offset), 0.22 * cellHeight);
   if (isSelected)
-    pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.focus, { width: 2 });
+    pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.ink, { width: 2 });
 }
 
 /** Returns the tooltip of an entry. */

@@ -1,5 +1,5 @@
 import { Component, type ComponentChildren } from "preact";
-import { indexText, numberedParts, offsetText } from "../numbers.ts";
+import { indexText, offsetText } from "../numbers.ts";
 import { type Answer, messageOf } from "./answers.ts";
 import { Icon } from "./icon.tsx";
 import type { ToolSelection } from "./selection.ts";
@@ -121,28 +121,12 @@ export function FieldForm({ label, button, initial, onSubmit }: FieldProps) {
   );
 }
 
-/**
- * Renders a text with its indexes (`#39`) and offsets (`@36`) in colour. Do not pass a user's data,
- * in which `#` and `@` may mean something else.
- */
-export function numbered(text: string): ComponentChildren {
-  return numberedParts(text).map(({ kind, part }, at) =>
-    kind ? (
-      <span key={at} class={kind}>
-        {part}
-      </span>
-    ) : (
-      part
-    ),
-  );
+export function shownIndex(index: number | undefined): string | undefined {
+  return index === undefined ? undefined : indexText(index);
 }
 
-export function shownIndex(index: number | undefined): ComponentChildren {
-  return index === undefined ? undefined : numbered(indexText(index));
-}
-
-export function shownOffset(offset: number | undefined): ComponentChildren {
-  return offset === undefined ? undefined : numbered(offsetText(offset));
+export function shownOffset(offset: number | undefined): string | undefined {
+  return offset === undefined ? undefined : offsetText(offset);
 }
 
 export { shortNames } from "../numbers.ts";

@@ -1,4 +1,5 @@
-import { numberedParts } from "../numbers.ts";
+/** `page.css` has this many colours for terms, which are used in turn. */
+const TERM_COLOURS = 6;
 
 /** Colours of the page's theme; `page.css` defines them. */
 export interface Theme {
@@ -9,14 +10,10 @@ export interface Theme {
   readonly ink: string;
   readonly quiet: string;
   readonly bad: string;
+  readonly warning: string;
   readonly good: string;
   /** The colour of text on a filled shape. */
   readonly on: string;
-  readonly focus: string;
-  /** The colours of an entry's index and of a record's offset. */
-  readonly index: string;
-  readonly offset: string;
-  /** Seven colours for terms, used in turn. */
   readonly terms: readonly string[];
   /** The colour for a term that is not known. */
   readonly noTerm: string;
@@ -33,13 +30,11 @@ export function readTheme(): Theme {
     ink: colour("ink"),
     quiet: colour("quiet"),
     bad: colour("bad"),
+    warning: colour("warning"),
     good: colour("good"),
     on: colour("on"),
-    focus: colour("focus"),
-    index: colour("index"),
-    offset: colour("offset"),
-    terms: [1, 2, 3, 4, 5, 6, 7].map((number) => colour(`term-${number}`)),
-    noTerm: colour("term-0"),
+    terms: Array.from({ length: TERM_COLOURS }, (_, at) => colour(`term-${at + 1}`)),
+    noTerm: colour("neutral"),
   };
 }
 
@@ -47,6 +42,11 @@ export function readTheme(): Theme {
 export function termColour(theme: Theme, term: number | undefined): string {
   if (term === undefined || term < 1) return theme.noTerm;
   return theme.terms[(term - 1) % theme.terms.length] ?? theme.noTerm;
+}
+
+/** Returns the colour of a term as a CSS value, which follows the theme. */
+export function termCssColour(term: number): string {
+  return `var(--term-${((term - 1) % TERM_COLOURS) + 1})`;
 }
 
 interface TextStyle {
@@ -118,15 +118,6 @@ export class Pen {
     context.textBaseline = "middle";
     context.fillText(shown, x, y);
     return context.measureText(shown).width;
-  }
-
-  /** Draws a text from the left, with its indexes and offsets in their colours. */
-  numbered(text: string, x: number, y: number, style: TextStyle): void {
-    if (this.widthOf(text, style) > (style.maxWidth ?? Infinity))
-      return void this.text(text, x, y, style);
-    let left = x;
-    for (const { kind, part } of numberedParts(text))
-      left += this.text(part, left, y, kind ? { ...style, fill: this.theme[kind] } : style);
   }
 
   /** Chooses the font of `style`, and returns the width of the text in it. */

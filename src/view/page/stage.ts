@@ -159,7 +159,7 @@ export class Stage {
     if (!leads)
       pen.stroke(isOut ? theme.line : colour, { width: 2.5, dash: campaigns ? [5, 4] : [] });
     if (selected?.kind === "node" && selected.node === node)
-      pen.circle(x, y, radius + 9).stroke(theme.focus, { width: 1.5 });
+      pen.circle(x, y, radius + 9).stroke(theme.ink, { width: 1.5 });
     const isTight = radius < TIGHT_RADIUS;
     const [size, below] = isTight ? [14, 8] : [17, 11];
     const maxWidth = 2 * radius - 6;
@@ -171,7 +171,7 @@ export class Stage {
     const dueMs = view.electionDeadline?.[1] ?? 0;
     if (view.process === "up" && view.role !== "leader" && dueMs > nowMs) {
       const share = Math.min(1, (dueMs - nowMs) / FULL_RING_MS);
-      const ring = share < 0.2 ? theme.bad : theme.quiet;
+      const ring = share < 0.2 ? theme.warning : theme.quiet;
       pen.circle(x, y, radius + 4.5, share).stroke(ring, { width: 2.5 });
       const leftMs = Math.round(dueMs - nowMs);
       text += `\nIf it hears from no leader for another ${leftMs} ms, it campaigns.`;
@@ -212,7 +212,7 @@ export class Stage {
     // The label is left out if disk syncs are shown, because the brackets that mark them are drawn
     // in the same place.
     if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view))
-      pen.numbered(label, left + 1, cellY - layout.labelGap, style);
+      pen.text(label, left + 1, cellY - layout.labelGap, style);
     if (!isClosed || state === "compacted")
       pen
         .box(left + 3, cellY + layout.cellHeight + 2, (width - 6) * share, 1.5, 0)

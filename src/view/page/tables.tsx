@@ -80,13 +80,11 @@ export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
   const hole = (first: number, after: number) =>
     after > first && (
       <tr class="hole">
-        <td colSpan={4}>
-          <span class="offset">{offsetRangeText(first, after - 1)}</span>: removed by compaction
-        </td>
+        <td colSpan={4}>{offsetRangeText(first, after - 1)}: removed by compaction</td>
       </tr>
     );
-  const finder = (text: string, target: string, style = "link") => (
-    <button type="button" class={style} onClick={() => viewer.find(node, target)}>
+  const finder = (text: string, target: string) => (
+    <button type="button" class="link" onClick={() => viewer.find(node, target)}>
       {text}
     </button>
   );
@@ -105,7 +103,7 @@ export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
         <tbody key={offset}>
           {hole(endOf(at - 1), offset)}
           <tr class={supersededBy === undefined ? "" : "superseded"}>
-            <td>{finder(offsetText(offset), String(offset), "link offset")}</td>
+            <td>{finder(offsetText(offset), String(offset))}</td>
             <td>{finder(timeText(timestamp).slice(11, -1), `@${timestamp}`)}</td>
             {hasKeys && (
               <td class="key" title={key && visible(key)}>
@@ -190,8 +188,8 @@ function SegmentRow({ viewer, node, segment }: ToolProps & { readonly segment: S
         <button type="button" class="link" title={file} onClick={select}>
           {shortNames(file)}
         </button>
-        <small class="index">{indexesText(segment)}</small>
-        <small class="offset">{offsetsText(segment)}</small>
+        <small>{indexesText(segment)}</small>
+        <small>{offsetsText(segment)}</small>
       </td>
       <td>
         {bytes}
@@ -237,7 +235,7 @@ export function Groups({ viewer, node }: ToolProps) {
           <tr key={`${row.name} ${row.source}`}>
             <td>{row.name}</td>
             {hasSources(rows) && <td>{sourceText(row)}</td>}
-            <td class="offset">{offsetText(row.nextOffset)}</td>
+            <td>{offsetText(row.nextOffset)}</td>
             <td>{lagText(row)}</td>
             {hasMembers(rows) && <td>{lagAgeText(row)}</td>}
             {hasMembers(rows) && <td>{membersText(row)}</td>}

@@ -32,9 +32,7 @@ export function JobTable({ jobs, act }: Props) {
         {jobs.map(({ attempt, error, key, offset, state, timestamp, worker }) => (
           <tbody key={offset}>
             <tr>
-              <th scope="row" class="offset">
-                {offsetText(offset)}
-              </th>
+              <th scope="row">{offsetText(offset)}</th>
               <td>
                 {state}{" "}
                 <small>

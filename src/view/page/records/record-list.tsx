@@ -78,7 +78,7 @@ function Row({ record, marked, isOpen, toggle }: RowProps) {
     );
   return (
     <button type="button" class="row" aria-expanded={isOpen} onClick={() => toggle(offset)}>
-      <span class="offset">{offsetText(offset)}</span>{" "}
+      <span>{offsetText(offset)}</span>{" "}
       <time class="quiet">{timeText(timestamp).slice(0, -1).replace("T", " ")}</time>{" "}
       <code class="key">{shown(key ?? "")}</code>{" "}
       <code class="value">

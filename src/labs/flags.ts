@@ -15,6 +15,9 @@ const FLAGS = {
   "first-seed": { type: "string" },
   open: { type: "boolean", default: false },
   port: { type: "string" },
+  kills: { type: "string" },
+  unchecked: { type: "string", multiple: true },
+  fresh: { type: "boolean", default: false },
   help: { type: "boolean", short: "h", default: false },
 } as const;
 
@@ -22,6 +25,16 @@ export type Flags = ReturnType<typeof parse>["values"];
 
 const MAX_SEED = 2 ** 31 - 1;
 const MAX_SEEDS = 1_000_000;
+const MAX_KILLS = 1000;
+const RUN_FLAGS = ["kills", "unchecked", "fresh"];
+
+export interface ClusterOptions {
+  /** Without it, the student types commands. */
+  readonly kills: number | undefined;
+  /** The labs whose working copies run even if they do not pass. */
+  readonly unchecked: readonly string[];
+  readonly isFresh: boolean;
+}
 
 export function badUsage(message: string, hint = "see: npm run lab -- --help"): Failure {
   return new Failure(EXIT.badFlags, "INVALID_ARGUMENT", message, hint);
@@ -33,9 +46,9 @@ export function unknown(what: string, word: string | undefined, known: readonly 
   return badUsage(word === undefined ? `name a ${what}` : `no ${what} is called "${word}"`, hint);
 }
 
-function integerOf(flag: string, text: string, max: number): number {
-  if (/^\d+$/.test(text) && Number(text) <= max) return Number(text);
-  throw badUsage(`--${flag} "${text}" is not a whole number from 0 to ${max}`);
+function integerOf(flag: string, text: string, max: number, min = 0): number {
+  if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+  throw badUsage(`--${flag} "${text}" is not a whole number from ${min} to ${max}`);
 }
 
 export function runOf(lab: Lab, flags: Flags): Run | undefined {
@@ -54,8 +67,32 @@ export function parse(args: string[]) {
   try {
     return parseArgs({ args, options: FLAGS, allowPositionals: true });
   } catch (thrown) {
-    throw badUsage((thrown as Error).message.replace(/\. To specify.*/s, ""));
+    const { tokens } = parseArgs({ args, options: FLAGS, strict: false, tokens: true });
+    const known = Object.keys(FLAGS).map((name) => `--${name}`);
+    const wrong = tokens
+      .filter((token) => token.kind === "option")
+      .find(({ name }) => !(name in FLAGS));
+    const meant = wrong && nearest(wrong.rawName, known);
+    const message = (thrown as Error).message.replace(/\. To specify.*/s, "");
+    throw badUsage(message, meant && `did you mean ${meant}?`);
   }
+}
+
+/** `run` shares only --dir with the other commands. */
+export function refuseForeignFlags(verb: string, flags: Flags): void {
+  for (const [flag, value] of Object.entries(flags))
+    if (value !== false && flag !== "dir" && RUN_FLAGS.includes(flag) !== (verb === "run"))
+      throw badUsage(`${verb} does not take --${flag}`);
+}
+
+export function clusterOptionsOf({ kills, unchecked = [], fresh }: Flags): ClusterOptions {
+  const labs = ["raft", "log"];
+  for (const name of unchecked) if (!labs.includes(name)) throw unknown("whole lab", name, labs);
+  return {
+    kills: kills === undefined ? undefined : integerOf("kills", kills, MAX_KILLS, 1),
+    unchecked,
+    isFresh: fresh,
+  };
 }
 
 export function pageOf({ open, port }: Flags): PageOptions {

@@ -6,7 +6,18 @@ import { exitWhenOutputFails } from "../cli/output/terminal.ts";
 import { SMALL_LABS, findLab } from "./small-labs.ts";
 import { WHOLE_LABS } from "./whole-labs.ts";
 import { check } from "./check.ts";
-import { badUsage, choiceOf, type Flags, isWhole, pageOf, parse, runOf, unknown } from "./flags.ts";
+import {
+  badUsage,
+  choiceOf,
+  clusterOptionsOf,
+  type Flags,
+  isWhole,
+  pageOf,
+  parse,
+  refuseForeignFlags,
+  runOf,
+  unknown,
+} from "./flags.ts";
 import type { Assignment, Lab } from "./lab.ts";
 import { checkParts, type LabInParts, watchParts } from "./parts.ts";
 import { type Report, textOf } from "./report.ts";
@@ -17,13 +28,15 @@ npm run lab -- start NAME            makes labs/NAME.ts, with functions for you 
 npm run lab -- check NAME [--json]   grades it: compile, examples, simulated clusters
 npm run lab -- watch NAME [--scenario NAME | --seed N] [--open] [--port N]
                                      shows a cluster that runs your code in the page
+npm run lab -- run [--kills N] [--unchecked raft] [--unchecked log] [--fresh]
+                                     runs your Raft on your log, as three processes
 
 The labs raft and log also take --part NAME, and --seeds N and --first-seed N for random runs.
 --dir FOLDER: the working copy is there instead of in labs/. More is in docs/guide/labs.md.`;
 
 const LABS: readonly Assignment[] = [...SMALL_LABS, ...WHOLE_LABS];
 
-const VERBS = ["list", "start", "check", "watch"];
+const VERBS = ["list", "start", "check", "watch", "run"];
 
 function list(copyOf: (lab: Assignment) => WorkingCopy, json: boolean): void {
   const labs = LABS.map((lab) => {
@@ -78,7 +91,8 @@ async function main(args: string[]): Promise<boolean> {
     return true;
   }
   if (!VERBS.includes(verb)) throw unknown("command", verb, VERBS);
-  const extra = positionals[verb === "list" ? 1 : 2];
+  refuseForeignFlags(verb, values);
+  const extra = positionals[verb === "list" || verb === "run" ? 1 : 2];
   if (extra !== undefined)
     throw badUsage(`"${extra}" is one word too many`, "flags need the -- after `npm run lab`");
   // npm changes to the repository's root, and tells where the user is.
@@ -87,6 +101,11 @@ async function main(args: string[]): Promise<boolean> {
   if (verb === "list") {
     list((lab) => new WorkingCopy(lab, folder), values.json);
     return true;
+  }
+  if (verb === "run") {
+    const options = clusterOptionsOf(values);
+    const { run } = await import("./run/run.ts");
+    return run(folder, options);
   }
   const whole = WHOLE_LABS.find((each) => each.name === name);
   if (whole !== undefined) return wholeLab(verb, new WorkingCopy(whole, folder), values);

@@ -59,7 +59,7 @@ async function* verdictsOf(copy: Copy, { parts, ...selection }: Choice): AsyncGe
       : { stage: skipped(part), records: [] };
 }
 
-async function grade({ grader }: LabInParts, job: GradingJob): Promise<Verdict> {
+export async function grade({ grader }: LabInParts, job: GradingJob): Promise<Verdict> {
   const path = JSON.stringify(grader);
   const program = `import { grade } from ${path}; grade(${JSON.stringify(job)});`;
   let message = "the program that runs the code has ended without a result";

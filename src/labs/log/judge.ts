@@ -2,7 +2,8 @@ import type { DiskRecording } from "../../common/scene/disk-recording.ts";
 import { type Run, runsOf, type Selection, type Verdict } from "../part-grader.ts";
 import { type Failure, stageOf } from "../report.ts";
 import type { Compiled } from "../student-code.ts";
-import { type Advice, StudentProgram } from "../student-program.ts";
+import { StudentProgram } from "../student-program.ts";
+import { ADVICE } from "./advice.ts";
 import { explore } from "./explore.ts";
 import type { Incarnation, RunOptions } from "./incarnation.ts";
 import { LargeLog, type Measurement, MEASUREMENTS } from "./limits.ts";
@@ -12,14 +13,6 @@ import { Runner } from "./runner.ts";
 import { randomScript, SCRIPTS, SMALL_SEGMENT_BYTES } from "./scripts.ts";
 import { shrink } from "./shrink.ts";
 import type { Part } from "./steps.ts";
-
-const ADVICE: Advice = {
-  timer: "a log does all its work within a call",
-  clock: "a run must repeat, so use a counter that you keep on the disk",
-  waiting: "the disk is synchronous, so write no async, await or promises",
-  random: "a run must repeat, so use a counter that you keep on the disk",
-  world: "a log has only its disk, and keeps bytes in a Uint8Array",
-};
 
 /** How many torn writes are tried at each moment. The scenarios `one-…` try all. */
 const TEARS = { single: Infinity, scenario: 8, random: 3 };

@@ -50,8 +50,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "chaos", "embedding"],
   },
   labs: {
-    folders: [...BELOW_RUNTIME, "runtime", "server", "sim", "view", "cli"],
-    packages: ["esbuild"],
+    folders: [...BELOW_RUNTIME, "runtime", "server", "sim", "chaos", "view", "cli"],
+    packages: ["esbuild", "@grpc/grpc-js", "@grpc/proto-loader"],
   },
   "index.ts": { folders: ["common", "client", "wire"] },
 };

@@ -1,0 +1,159 @@
+// The supervisor's `ManagedNode` runs each line of a Procfile, and a gRPC client talks to it.
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { type CallOptions, type ServiceError, status as CODES } from "@grpc/grpc-js";
+import { freePorts } from "../../chaos/free-ports.ts";
+import { EXIT, Failure } from "../../cli/failure.ts";
+import { shellWord } from "../../cli/output/shell-path.ts";
+import { parseProcfile } from "../../cli/supervisor/local-cluster.ts";
+import { ManagedNode } from "../../cli/supervisor/managed-node.ts";
+import type { LogLine } from "../../server/log-line.ts";
+import { packagePath } from "../../server/package-files.ts";
+import { connect, type NodeClient, type NodeStatus } from "../host/network.ts";
+
+const NAMES = ["n1", "n2", "n3"];
+const STATUS_TIMEOUT_MS = 2000;
+const CALL_TIMEOUT_MS = 10_000;
+const PATIENCE_MS = 60_000;
+const POLL_MS = 50;
+
+const within = (ms: number): CallOptions => ({ deadline: Date.now() + ms });
+
+export function unavailable(message: string, hint?: string): Failure {
+  return new Failure(EXIT.error, "UNAVAILABLE", message, hint);
+}
+
+/** Asks again and again until there is an answer. */
+export async function waitFor<Answer>(
+  what: string,
+  ask: () => Promise<Answer | undefined | false>,
+): Promise<Answer> {
+  for (const endMs = Date.now() + PATIENCE_MS; Date.now() < endMs; await sleep(POLL_MS)) {
+    const answer = await ask();
+    if (answer !== undefined && answer !== false) return answer;
+  }
+  throw unavailable(`waited ${PATIENCE_MS / 1000} s in vain for ${what}`);
+}
+
+export class Member {
+  readonly name: string;
+  readonly process: ManagedNode;
+  readonly #client: NodeClient;
+
+  constructor(process: ManagedNode) {
+    this.name = process.name;
+    this.process = process;
+    this.#client = connect(process.spec.listenClient);
+  }
+
+  /** Resolves when the node answers, or has ended with an error. */
+  async start(): Promise<void> {
+    this.process.start();
+    await waitFor(`${this.name} to start`, async () => !this.process.isUp || this.status());
+  }
+
+  kill(): Promise<void> {
+    return this.process.kill("SIGKILL");
+  }
+
+  async status(): Promise<NodeStatus | undefined> {
+    if (!this.process.isUp) return undefined;
+    const status = promisify(this.#client.status.bind(this.#client));
+    return status({}, within(STATUS_TIMEOUT_MS)).catch(() => undefined);
+  }
+
+  async read(): Promise<string[]> {
+    const read = promisify(this.#client.read.bind(this.#client));
+    const answer = await read({}, within(CALL_TIMEOUT_MS)).catch(() => undefined);
+    if (answer === undefined) throw unavailable(`${this.name} does not answer`);
+    return answer.texts;
+  }
+
+  /** Returns false if the node does not lead. Only then is it safe to send the text again. */
+  async append(text: string): Promise<boolean> {
+    const append = promisify(this.#client.append.bind(this.#client));
+    try {
+      await append({ text }, within(CALL_TIMEOUT_MS));
+      return true;
+    } catch (thrown) {
+      const { code, details } = thrown as ServiceError;
+      if (code === CODES.FAILED_PRECONDITION) return false;
+      if (code === CODES.INVALID_ARGUMENT)
+        throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", details);
+      throw unavailable(`${this.name} has not acknowledged the command`, "it may still commit");
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.kill();
+    this.#client.close();
+  }
+}
+
+export class Cluster {
+  readonly folder: string;
+  readonly members: readonly Member[];
+
+  constructor(folder: string, members: readonly Member[]) {
+    this.folder = folder;
+    this.members = members;
+  }
+
+  /** Waits for a leader. If two nodes claim to lead, the newer term counts. */
+  leader(): Promise<Member> {
+    return waitFor("a leader", async () => {
+      const all = await Promise.all(this.members.map((member) => member.status()));
+      const term = Math.max(...all.map((status) => status?.term ?? 0));
+      const at = all.findIndex((status) => status?.role === "leader" && status.term === term);
+      if (at < 0 && this.members.filter(({ process }) => process.isUp).length < 2)
+        throw unavailable("there is no leader, because a majority is down");
+      return this.members[at];
+    });
+  }
+
+  /** Returns the leader that has acknowledged the text. */
+  append(text: string): Promise<Member> {
+    return waitFor("a leader that stays", async () => {
+      const leader = await this.leader();
+      return (await leader.append(text)) && leader;
+    });
+  }
+}
+
+/** Writes a Procfile with free ports into `folder`. Its nodes are not started yet. */
+export async function createCluster(folder: string, say: (text: string) => void): Promise<Cluster> {
+  const addresses = (await freePorts(NAMES.length)).map((port) => `127.0.0.1:${port}`);
+  const program = shellWord(packagePath("dist/labs/host/main.js"));
+  const all = NAMES.map((name, at) => `${name}=${addresses[at]}`).join(" ");
+  const procfile = NAMES.map((name) => `${name}: exec node ${program} ${name} ${all}\n`).join("");
+  writeFileSync(join(folder, "Procfile"), procfile);
+  const observer = {
+    logged({ name }: ManagedNode, { event, msg }: LogLine): void {
+      if (event === "host") say(`${name} | ${msg}`);
+    },
+    ended(node: ManagedNode): void {
+      if (node.failed) say(`${node.name} | is down, ${node.report().reason}`);
+    },
+  };
+  const members = parseProcfile(procfile, "Procfile").map((line, at) => {
+    const address = addresses[at] as string;
+    const spec = {
+      ...line,
+      nodeId: line.name,
+      // The supervisor only writes the node's output there.
+      dataDirectory: join(folder, "data", line.name, "output"),
+      doubt: undefined,
+      usesEnvironment: false,
+      listenClient: address,
+      listenPeer: address,
+      listenHttp: undefined,
+      kafkaAddress: undefined,
+      listening: [],
+      tls: undefined,
+    };
+    return new Member(new ManagedNode(spec, folder, observer, say));
+  });
+  return new Cluster(folder, members);
+}

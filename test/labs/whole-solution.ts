@@ -14,5 +14,8 @@ export function solutionOf(lab: string, entryComment: string, name: string, edit
     if (pieces.length !== 2) throw new Error(`${name} has "${right}" ${pieces.length - 1} times`);
     text = pieces.join(wrong);
   }
+  text = text.replace(/^declare module .*([^]*?)^}/m, (_, fields: string) =>
+    fields.replaceAll("interface", "export interface"),
+  );
   return text.replace(/^import type [^;]*;/m, () => types);
 }

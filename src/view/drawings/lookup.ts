@@ -123,6 +123,21 @@ function verdictOn(item: number, wanted: number, isTime: boolean): [goesLeft: bo
     : [false, "That is not too high, so nothing to the left of it has the offset."];
 }
 
+/** This many entries of an index have room for all their numbers. */
+const ENLARGED_ENTRIES = 9;
+
+/** Returns the part of an index that is drawn enlarged. It follows the search. */
+export function enlargedRange(entries: readonly SearchState[]): [from: number, to: number] {
+  const current = entries.findIndex((state) => state === "compared" || state === "found");
+  const middle =
+    current >= 0 ? current : (entries.indexOf("open") + entries.lastIndexOf("open")) >> 1;
+  const from = Math.max(
+    0,
+    Math.min(middle - (ENLARGED_ENTRIES >> 1), entries.length - ENLARGED_ENTRIES),
+  );
+  return [from, Math.min(from + ENLARGED_ENTRIES, entries.length)];
+}
+
 /** Kafka's default for the distance between the entries of its sparse index. */
 export const SPARSE_EVERY_BYTES = 4096;
 

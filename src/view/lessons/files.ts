@@ -82,6 +82,7 @@ export const LOOKUP: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },
   startMs: 3600,
+  emphasis: "files",
   controls: ["records", "find"],
   onRealNodes: false,
   sources: [{ file: "src/storage/log/lookup.ts" }, { file: "src/storage/log/search.ts" }],
@@ -163,6 +164,7 @@ export const RECOVERY: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },
   startMs: 3600,
+  emphasis: "files",
   controls: ["recovery"],
   onRealNodes: false,
   sources: [

@@ -28,7 +28,7 @@ export const WHO_LEADS: Lesson = {
     "records. So one of them becomes the leader, and only the leader adds records. The nodes " +
     "elect it. Each election has a number, the term.",
   watchFor: [
-    "The circle at the left is the node. The ring around it is the time that it still waits.",
+    "Each circle is a node. The ring around it is the time that it still waits.",
     "When a ring has run out, that node asks for votes: first on trial, then for real.",
     "The leader's circle is filled. Its colour is the colour of the term.",
     "Each box is an entry of the log, counted from #1. A tall box holds a record, and records " +
@@ -73,6 +73,7 @@ export const WHO_LEADS: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [] },
   startMs: 1200,
+  emphasis: "election",
   controls: [],
   onRealNodes: true,
   sources: [{ file: "src/raft/election.ts", section: "5.2" }],
@@ -450,6 +451,7 @@ export const SPLIT_VOTE: Lesson = {
   },
   startMs: 2500,
   speed: "1/50",
+  emphasis: "election",
   controls: [],
   onRealNodes: false,
   sources: [{ file: "src/raft/election.ts", section: "5.2" }],

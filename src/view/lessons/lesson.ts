@@ -5,6 +5,12 @@ import type { Tool } from "../page/selection.ts";
 /** A button of the page: an action, a panel, or `more` for the details of a node. */
 export type Control = SandboxVerb | Tool | "more";
 
+/**
+ * What the picture of a lesson stresses. An `election` gets most of the stage, and shows no
+ * segments. A lesson on `files` shows no heartbeats.
+ */
+export type Emphasis = "election" | "files";
+
 /** One lesson of the course. Its checks read the scene alone, so they work for every source. */
 export interface Lesson {
   /** The name of the lesson on the command line and in links. */
@@ -29,6 +35,7 @@ export interface Lesson {
   readonly startMs: number;
   /** The page's initial speed. If omitted, the speed adapts to what happens. */
   readonly speed?: "1/50" | "1/20" | undefined;
+  readonly emphasis?: Emphasis | undefined;
   /** The panel that the page opens when the lesson begins. */
   readonly panel?: "compaction" | undefined;
   /** The buttons that the lesson needs. The page shows the others only on request. */

@@ -209,6 +209,7 @@ export const SEGMENTS: Lesson = {
   ],
   scenario: { seed: 7, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
+  emphasis: "files",
   controls: ["append", "segments", "settings"],
   onRealNodes: true,
   sources: [{ file: "src/storage/log/segment.ts" }, { file: "docs/internals/formats.md" }],
@@ -274,6 +275,7 @@ export const RETENTION: Lesson = {
   ],
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
+  emphasis: "files",
   controls: ["append", "segments", "settings"],
   onRealNodes: true,
   sources: [
@@ -360,6 +362,7 @@ export const SNAPSHOT: Lesson = {
   ],
   scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
   startMs: 2800,
+  emphasis: "files",
   controls: ["append", "kill"],
   onRealNodes: true,
   sources: [
@@ -436,6 +439,7 @@ export const COMPACTION: Lesson = {
   scenario: { seed: 1, nodes: 3, actions: [], variant: "compact" },
   startMs: 2800,
   panel: "compaction",
+  emphasis: "files",
   controls: ["append", "compaction", "records", "segments"],
   onRealNodes: true,
   sources: [
@@ -509,6 +513,7 @@ export const ONE_BIT: Lesson = {
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "scrubbed" },
   startMs: 3600,
+  emphasis: "files",
   controls: ["more"],
   onRealNodes: false,
   sources: [

@@ -57,7 +57,7 @@ export function App({ viewer, state, stage }: AppProps) {
         <Part name="its buttons">
           <Toolbar viewer={viewer} />
         </Part>
-        <section id="stage" aria-label="The log of each node">
+        <section id="stage" class={viewer.emphasis} aria-label="The log of each node">
           <div style={{ "--lanes": lanes.length }}>
             <canvas
               id="lanes"

@@ -2,6 +2,7 @@ import { COPY_CLOSED } from "../../common/event-text.ts";
 import type { SegmentPicture } from "../../common/scene/scene.ts";
 import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";
+import type { Emphasis } from "../lessons/lesson.ts";
 import type { Moment } from "../moment.ts";
 import { isReplaced } from "../snapshots.ts";
 import type { Pen } from "./pen.ts";
@@ -14,12 +15,17 @@ const SMALL_PX = 560;
 const NARROW_PX = 800;
 /** Lanes lower than this, such as five on a laptop, use a tighter layout. */
 const LOW_PX = 140;
+/** The part of the width that the circles get if they stand in a polygon. */
+const POLYGON_SHARE = 0.6;
 
 /** The positions on the stage. Each node has a lane, and an entry has the same x in all lanes. */
 export interface Layout {
   readonly isSmall: boolean;
   readonly laneHeight: number;
-  readonly badgeX: number;
+  /** Whether the circles stand in a wide polygon, and not in a column. */
+  readonly isPolygon: boolean;
+  /** The x of the circle in each lane. */
+  readonly badgeXs: readonly number[];
   readonly badgeRadius: number;
   /** The logs begin and end here. */
   readonly logLeft: number;
@@ -44,11 +50,37 @@ export interface Lane {
   readonly membership: "voter" | "learner" | undefined;
   readonly isCutOff: boolean;
   readonly top: number;
+  readonly badgeX: number;
   readonly badgeY: number;
   readonly cellY: number;
 }
 
-export function layoutOf({ width, height }: Pen, nodes: number): Layout {
+type Size = Pick<Pen, "width" | "height">;
+
+export function layoutOf(size: Size, nodes: number, emphasis?: Emphasis): Layout {
+  const column = columnLayout(size, nodes);
+  if (emphasis !== "election" || column.isSmall || nodes < 3) return column;
+  const logLeft = Math.round(size.width * POLYGON_SHARE);
+  const badgeRadius = Math.min(54, column.laneHeight / 2 - 8);
+  const margin = badgeRadius + 36;
+  return {
+    ...column,
+    isPolygon: true,
+    badgeXs: cornersOf(nodes).map((share) => margin + share * (logLeft - 2 * margin)),
+    badgeRadius,
+    logLeft,
+    cellY: column.cellY - 7,
+  };
+}
+
+/** Returns the x, from 0 to 1, of each corner of a regular polygon, from top to bottom. */
+function cornersOf(count: number): readonly number[] {
+  const angles = Array.from({ length: count }, (_, at) => (2 * Math.PI * at) / count);
+  const xs = angles.toSorted((a, b) => Math.sin(a) - Math.sin(b)).map((one) => 1 - Math.cos(one));
+  return xs.map((x) => x / Math.max(...xs));
+}
+
+function columnLayout({ width, height }: Size, nodes: number): Layout {
   const isSmall = width < SMALL_PX;
   const laneHeight = height / Math.max(1, nodes);
   const isLow = laneHeight < LOW_PX;
@@ -56,7 +88,8 @@ export function layoutOf({ width, height }: Pen, nodes: number): Layout {
   return {
     isSmall,
     laneHeight,
-    badgeX: width < NARROW_PX ? 52 : 72,
+    isPolygon: false,
+    badgeXs: Array.from({ length: nodes }, () => (width < NARROW_PX ? 52 : 72)),
     badgeRadius: isSmall || isLow ? 21 : width < NARROW_PX ? 26 : 29,
     logLeft: width < NARROW_PX ? 94 : 148,
     logRight: width - 16,
@@ -74,7 +107,7 @@ export function laneOf(
   moment: Moment,
   node: string,
   cut: ReadonlySet<string>,
-  { laneHeight, cellY }: Layout,
+  { laneHeight, cellY, badgeXs, isPolygon }: Layout,
   at: number,
 ): Lane {
   const others = moment.nodes.filter((other) => other !== node);
@@ -86,7 +119,8 @@ export function laneOf(
     membership: moment.membershipOf(node),
     isCutOff: others.length > 0 && others.every(isCut),
     top,
-    badgeY: top + laneHeight / 2 + 4,
+    badgeX: badgeXs[at] ?? 0,
+    badgeY: top + laneHeight / 2 + (isPolygon ? 0 : 4),
     cellY: top + cellY,
   };
 }
@@ -108,15 +142,32 @@ export function segmentsOf(view: NodeView): readonly SegmentPicture[] {
   ];
 }
 
-/**
- * Returns the path of a message as a function from 0 to 1. It is an arc if lanes lie in between.
- */
-export function wayBetween(
-  { badgeX, badgeRadius, laneHeight }: Layout,
+/** A path, as a function from 0 to 1. */
+type Way = (share: number) => readonly [x: number, y: number];
+
+/** Returns the path of a message. It runs `aside` pixels beside the link, clear of oncoming ones. */
+export function wayBetween(layout: Layout, from: Lane, to: Lane, aside = 0): Way {
+  return (layout.isPolygon ? wayInPolygon : wayInColumn)(layout, from, to, aside);
+}
+
+function wayInPolygon({ badgeRadius }: Layout, from: Lane, to: Lane, aside: number): Way {
+  const length = Math.hypot(to.badgeX - from.badgeX, to.badgeY - from.badgeY);
+  const [right, down] = [(to.badgeX - from.badgeX) / length, (to.badgeY - from.badgeY) / length];
+  const gap = badgeRadius + 8;
+  return (share) => {
+    const along = gap + (length - 2 * gap) * share;
+    return [from.badgeX + right * along + down * aside, from.badgeY + down * along - right * aside];
+  };
+}
+
+/** The path is an arc if lanes lie in between. */
+function wayInColumn(
+  { badgeRadius, laneHeight }: Layout,
   from: Lane,
   to: Lane,
-  aside = 0,
-): (share: number) => readonly [x: number, y: number] {
+  aside: number,
+): Way {
+  const { badgeX } = from;
   const down = Math.sign(to.badgeY - from.badgeY);
   const lanesApart = Math.round(Math.abs(to.top - from.top) / laneHeight);
   const isFar = lanesApart > 1;
@@ -125,7 +176,7 @@ export function wayBetween(
   const x = isFar ? badgeX - badgeRadius * 0.98 : badgeX;
   // The arc reaches out by a quarter of the bulge, and must not leave the stage.
   const bulge = isFar ? Math.max(-badgeRadius * (2.4 + 0.6 * lanesApart), 4 * (16 - x)) : 0;
-  return (share) => [x + aside + bulge * share * (1 - share), start + (end - start) * share];
+  return (share) => [x + down * aside + bulge * share * (1 - share), start + (end - start) * share];
 }
 
 export function termOf({ terms = [] }: NodeView, index: number): number {
@@ -159,6 +210,17 @@ export function badgeText({ process, reason, term = 0 }: NodeView): string {
   if (process !== "up") return process ?? "";
   if (reason === COPY_CLOSED) return "closed";
   return term > 0 ? `term ${term}` : "new";
+}
+
+/** Describes a node's part in the election of its term: its vote, or else how long it still waits. */
+export function electionText(view: NodeView, nowMs: number): string {
+  const { process, role, leaderId, votedFor, electionDeadline } = view;
+  if (process !== "up") return "";
+  if (role === "leader") return "leader";
+  if (leaderId !== undefined) return "follower";
+  if (votedFor !== undefined) return `voted ${votedFor}`;
+  const leftMs = (electionDeadline?.[1] ?? 0) - nowMs;
+  return leftMs > 0 ? `${Math.ceil(leftMs)} ms` : "";
 }
 
 /** Describes what a node does, in words that follow its name. */

@@ -42,10 +42,11 @@ export class LogAxis {
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
     // If disk syncs are shown, the entries keep their full width, so that the user can count the
-    // entries that each sync covers.
-    const cellWidth = lanes.some(({ view }) => showsStreams(view))
-      ? layout.cellWidth
-      : this.#glideWidth(layout, last, width, moment);
+    // entries that each sync covers. Beside a polygon, the few that fit must keep their numbers.
+    const cellWidth =
+      layout.isPolygon || lanes.some(({ view }) => showsStreams(view))
+        ? layout.cellWidth
+        : this.#glideWidth(layout, last, width, moment);
     const room = Math.floor(width / cellWidth);
     const isTooLong = last - first + 3 > room;
     const perEntry = cellWidth > 4 ? 4 : 2;

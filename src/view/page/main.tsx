@@ -70,9 +70,10 @@ function attempt(what: string, work: () => void): void {
 }
 
 function drawCanvases(): void {
-  const { history, nowMs, isPlaying, selected, knownUntilMs } = viewer;
+  const { history, nowMs, isPlaying, selected, knownUntilMs, emphasis } = viewer;
   attempt("draw the nodes", () => {
-    const scene = { history, nowMs, isPlaying, selected, isLive: viewer.head?.isLive === true };
+    const isLive = viewer.head?.isLive === true;
+    const scene = { history, nowMs, isPlaying, selected, isLive, emphasis };
     if (stage.draw(currentTheme(), scene)) viewer.isDirty = true;
   });
   attempt("draw the timeline", () => {

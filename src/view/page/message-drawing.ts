@@ -1,5 +1,6 @@
 import type { MessageRecord } from "../../common/scene/scene.ts";
 import { marksOf } from "../lab-messages.ts";
+import type { Emphasis } from "../lessons/lesson.ts";
 import { indexRangeText } from "../numbers.ts";
 import type { LogSpan } from "./log-axis.ts";
 import { type Pen, termColour } from "./pen.ts";
@@ -13,6 +14,11 @@ interface Flight {
   readonly to: Lane;
   readonly message: MessageRecord;
   readonly nowMs: number;
+}
+
+/** A lesson on files leaves out heartbeats and acknowledgements, which only distract there. */
+export function isDrawn({ type, entries }: MessageRecord, emphasis: Emphasis | undefined): boolean {
+  return emphasis !== "files" || entries !== undefined || !type.startsWith("AppendEntries");
 }
 
 /** Draws a message in flight. A lost message gets half way, and is then crossed out. */
@@ -85,7 +91,7 @@ function drawEntries(
 function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
   const { layout, from, to, message } = flight;
   const { theme } = pen;
-  const [x, y] = wayBetween(layout, from, to, from.top < to.top ? 5 : -5)(share);
+  const [x, y] = wayBetween(layout, from, to, layout.isPolygon ? 14 : 5)(share);
   const { type, fields, term } = message;
   const colour = termColour(theme, term);
   const isVote = type === "RequestVote";
@@ -93,6 +99,13 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
     const isGranted = fields["voteGranted"] === true;
     const ink = isVote ? colour : isGranted ? theme.good : theme.bad;
     const dash = fields["preVote"] === true ? [3, 2] : [];
+    if (layout.isPolygon) {
+      const style = { weight: 600, align: "center" } as const;
+      const width = pen.widthOf(ballotText(message), style) + 12;
+      pen.box(x - width / 2, y - 11, width, 22, 5).fill(theme.panel);
+      pen.stroke(ink, { width: 2, dash }).text(ballotText(message), x, y + 0.5, style);
+      return [x, y, width / 2];
+    }
     pen
       .box(x - 10, y - 8, 20, 16, 3)
       .fill(theme.panel)
@@ -108,6 +121,13 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
     pen.stroke(isRejected ? theme.bad : colour, { width: 1.75 });
   } else pen.circle(x, y, 4).fill(colour);
   return [x, y, 10];
+}
+
+/** Returns the words on a request for a vote, or on its answer. */
+function ballotText({ type, from, fields }: MessageRecord): string {
+  const answer = fields["voteGranted"] === true ? "yes" : "no";
+  const text = type === "RequestVote" ? `vote ${from}?` : answer;
+  return fields["preVote"] === true ? `trial: ${text}` : text;
 }
 
 const LOST_WORDS: Readonly<Record<string, string>> = {

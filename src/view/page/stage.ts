@@ -1,15 +1,17 @@
 import { sizeText } from "../../common/event-text.ts";
 import type { SegmentPicture } from "../../common/scene/scene.ts";
 import type { SceneHistory } from "../history.ts";
+import type { Emphasis } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
 import { indexRangeText, offsetRangeText, shortNames } from "../numbers.ts";
 import { transfersAt } from "../snapshots.ts";
 import { drawCursors } from "./cursors.ts";
 import { cellText, drawCell } from "./entry-drawing.ts";
 import { LogAxis, type LogSpan } from "./log-axis.ts";
-import { drawMessage } from "./message-drawing.ts";
+import { drawMessage, isDrawn } from "./message-drawing.ts";
 import {
   badgeText,
+  electionText,
   isDown,
   type Lane,
   laneOf,
@@ -31,8 +33,8 @@ const FULL_RING_MS = 1000;
 const SEGMENT_PX_MIN = 2;
 /** A learner's circle is smaller, because it has no vote. */
 const LEARNER_SCALE = 0.8;
-/** In a smaller circle the text needs smaller letters. */
-const TIGHT_RADIUS = 24;
+/** The letters in a circle get smaller below the first radius, and larger above the second. */
+const [TIGHT_RADIUS, WIDE_RADIUS] = [24, 45];
 /** A node's title ends this many pixels below the top of the node's row on the canvas. */
 const TITLE_PX = 24;
 /**
@@ -56,6 +58,7 @@ interface Scene {
   readonly nowMs: number;
   readonly isPlaying: boolean;
   readonly isLive: boolean;
+  readonly emphasis: Emphasis | undefined;
   readonly selected: Selection | undefined;
 }
 
@@ -81,7 +84,7 @@ export class Stage {
     this.spots = [];
     const moment = new Moment(history, nowMs);
     const nodes = moment.known;
-    const layout = layoutOf(pen, nodes.length);
+    const layout = layoutOf(pen, nodes.length, scene.emphasis);
     const cut = history.cutLinksAt(nowMs);
     const lanes = nodes.map((node, i) => laneOf(moment, node, cut, layout, i));
     this.layout = layout;
@@ -92,7 +95,7 @@ export class Stage {
     const laneNamed = (name: string): Lane | undefined => lanes.find(({ node }) => node === name);
     for (const message of history.underWayAt(nowMs)) {
       const [from, to] = [laneNamed(message.from), laneNamed(message.to)];
-      if (from === undefined || to === undefined) continue;
+      if (from === undefined || to === undefined || !isDrawn(message, scene.emphasis)) continue;
       const spot = drawMessage(pen, { layout, axis, from, to, message, nowMs });
       if (spot !== undefined) this.spots.push(spot);
     }
@@ -125,9 +128,9 @@ export class Stage {
     if (top > 0) pen.line([layout.logLeft, top], [pen.width, top]).stroke(theme.line);
     this.#drawBadge(pen, layout, lane, scene);
     const now = new Moment(scene.history, scene.nowMs);
-    pen.faded(isDown(view) ? 0.45 : 1, () => {
+    if (!layout.isPolygon)
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
-    });
+    else if ((view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
     // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
     // remote segments that are drawn on top of it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));
@@ -148,8 +151,7 @@ export class Stage {
    */
   #drawBadge(pen: Pen, layout: Layout, lane: Lane, { nowMs, selected }: Scene): void {
     const { theme } = pen;
-    const { node, view, badgeY: y } = lane;
-    const { badgeX: x } = layout;
+    const { node, view, badgeX: x, badgeY: y } = lane;
     const radius = layout.badgeRadius * (lane.membership === "voter" ? 1 : LEARNER_SCALE);
     const colour = termColour(theme, view.term);
     const isOut = isDown(view) || lane.membership === undefined;
@@ -160,13 +162,8 @@ export class Stage {
       pen.stroke(isOut ? theme.line : colour, { width: 2.5, dash: campaigns ? [5, 4] : [] });
     if (selected?.kind === "node" && selected.node === node)
       pen.circle(x, y, radius + 9).stroke(theme.ink, { width: 1.5 });
-    const isTight = radius < TIGHT_RADIUS;
-    const [size, below] = isTight ? [14, 8] : [17, 11];
-    const maxWidth = 2 * radius - 6;
-    const fill = isOut ? theme.quiet : leads ? theme.on : theme.ink;
-    pen.text(node, x, y - below / 2 - 1, { size, weight: 700, align: "center", fill, maxWidth });
-    const small = { size: isTight ? 10 : 11.5, align: "center" } as const;
-    pen.text(badgeText(view), x, y + below, { ...small, fill: leads ? theme.on : theme.quiet });
+    const lines = [node, badgeText(view), ...(layout.isPolygon ? [electionText(view, nowMs)] : [])];
+    writeInBadge(pen, lane, radius, lines, isOut ? theme.quiet : leads ? theme.on : theme.ink);
     let text = `${node} ${stateText(lane)}.`;
     const dueMs = view.electionDeadline?.[1] ?? 0;
     if (view.process === "up" && view.role !== "leader" && dueMs > nowMs) {
@@ -286,6 +283,35 @@ export class Stage {
       bar(Math.max(from, durableIndex + 1), to, colour, 0.12);
     }
   }
+}
+
+/** Writes a node's name into its circle, and further lines below it. */
+function writeInBadge(
+  pen: Pen,
+  { badgeX, badgeY }: Lane,
+  radius: number,
+  [name = "", ...lines]: readonly string[],
+  fill: string,
+): void {
+  const [nameSize, size] =
+    radius < TIGHT_RADIUS ? [14, 10] : radius > WIDE_RADIUS ? [24, 15] : [17, 12];
+  const style = { align: "center", fill } as const;
+  const lineHeight = 1.3 * size;
+  const top = badgeY - (lines.length * lineHeight) / 2;
+  pen.text(name, badgeX, top - 1, {
+    ...style,
+    size: nameSize,
+    weight: 700,
+    maxWidth: 2 * radius - 6,
+  });
+  for (const [at, line] of lines.entries())
+    pen.text(line, badgeX, top + 1 + (at + 1) * lineHeight, { ...style, size });
+}
+
+function drawEmptyLog(pen: Pen, { logLeft, logRight, cellHeight }: Layout, { cellY }: Lane): void {
+  const { quiet } = pen.theme;
+  pen.box(logLeft, cellY, logRight - logLeft, cellHeight, 5).stroke(quiet, { dash: [2, 4] });
+  pen.text("Its log is still empty.", logLeft + 10, cellY + cellHeight / 2, { fill: quiet });
 }
 
 /** Returns the indexes and the offsets of a segment, such as `#39–#51, @36–@48`. */

@@ -157,7 +157,7 @@ function DrawnLookup({ viewer, node, lookup }: ToolProps & { readonly lookup: Lo
   const [files] = answer.value ?? [];
   if (files === undefined)
     return (
-      <figure class="drawing">
+      <figure class="drawing lookup">
         <Pending answer={answer} />
       </figure>
     );

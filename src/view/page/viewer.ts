@@ -9,7 +9,7 @@ import type {
 import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
 import type { LessonRun, RewindRun } from "../lessons/course.ts";
-import type { Control, Lesson } from "../lessons/lesson.ts";
+import type { Control, Emphasis, Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
 import { type Programs, programsOf } from "../programs.ts";
 import type { BrokenRule, Request } from "../sandbox/messages.ts";
@@ -318,6 +318,11 @@ export class Viewer {
     // for a moment and then vanish.
     if (this.course === undefined) return this.shown.lesson === undefined;
     return this.lesson?.lesson.controls.includes(control) ?? true;
+  }
+
+  /** What the picture stresses. With all controls, a lesson has the usual picture. */
+  get emphasis(): Emphasis | undefined {
+    return this.showsAllControls ? undefined : this.lesson?.lesson.emphasis;
   }
 
   /**

@@ -51,6 +51,10 @@ export class Student {
     await valueWhenThere(this.page, "viewer.history.endMs > viewer.nowMs + 200");
     await this.page.evaluate("document.activeElement.blur()");
     await this.page.keyboard.press("End");
+    // A drawing with steps takes the key for itself.
+    await this.page.evaluate(
+      `document.querySelector(".stepper") && viewer.seek(viewer.history.endMs)`,
+    );
     await this.page.evaluate("new Promise(requestAnimationFrame)");
   }
 

@@ -128,7 +128,7 @@ function KeyGrid({ drawing: { keys, records } }: { readonly drawing: CompactionD
   const cell = (record: DrawnRecord, isThere: boolean) => (
     <td key={record.offset}>
       {isThere && (
-        <span class={`part offset ${record.isKept ? "kept" : "dropped"}`} title={fateOf(record)}>
+        <span class={`part ${record.isKept ? "kept" : "dropped"}`} title={fateOf(record)}>
           {offsetText(record.offset)}
         </span>
       )}

@@ -37,7 +37,6 @@ export function DiskPlayer({ viewer }: { readonly viewer: Viewer }) {
 
 function Player({ recording }: { readonly recording: DiskRecording }) {
   const steps = useSteps(recording.steps.length, false);
-  useKeys(steps);
   const { at } = steps;
   const { directory, bars, powerCut } = useMemo(() => drawDisk(recording, at), [recording, at]);
   const { kind, text, touched } = recording.steps[at] as DiskStep;
@@ -76,25 +75,6 @@ function drawn(bars: readonly Bar[], matters: (bar: Bar) => boolean): readonly B
   const first = [...bars.filter(matters), ...bars.filter((bar) => !matters(bar))];
   const chosen = new Set(first.slice(0, DRAWN_FILES));
   return bars.filter((bar) => chosen.has(bar));
-}
-
-function useKeys({ at, count, go, toggle }: Steps): void {
-  // `useEffect` would replace the listener only after the next paint. A quick second key press
-  // would then reach the old listener, which has the previous value of `at`.
-  useLayoutEffect(() => {
-    const onKey = (event: KeyboardEvent): void => {
-      const { key, target, altKey, ctrlKey, metaKey } = event;
-      const to = { ArrowLeft: at - 1, ArrowRight: at + 1, Home: 0, End: count }[key];
-      const isOnControl = target instanceof Element && target.matches("button, summary");
-      if (altKey || ctrlKey || metaKey) return;
-      if (to !== undefined) go(to);
-      else if (key === " " && !isOnControl) toggle();
-      else return;
-      event.preventDefault();
-    };
-    addEventListener("keydown", onKey);
-    return () => removeEventListener("keydown", onKey);
-  });
 }
 
 interface Props {

@@ -4,6 +4,7 @@ import type { LookupRecord } from "../../../common/scene/scene.ts";
 import { barOf, bytesText, offsetsOf, type Part } from "../../drawings/bar.ts";
 import {
   drawLookup,
+  enlargedRange,
   type LookupDrawing,
   SPARSE_EVERY_BYTES,
   sparseLookup,
@@ -26,8 +27,8 @@ interface Props {
 const DRAWN_RECORDS = 15;
 
 /**
- * Draws how a node finds the record at an offset, in four rows: the segments, the chosen segment's
- * index, its file, and the batch that holds the record.
+ * Draws how a node finds the record at an offset, row by row: the segments, the chosen segment's
+ * index, an enlarged part of it, its file, and the batch that holds the record.
  */
 export function LookupFigure({ lookup, files }: Props) {
   const steps = useSteps(lookup.steps.length, !prefersStill());
@@ -36,7 +37,8 @@ export function LookupFigure({ lookup, files }: Props) {
   const { index = 0, offset = 0 } = lookup.found ?? {};
   const size = Math.max(1, file?.size ?? 1);
   const inFile: Share = [(frame?.range[0] ?? 0) / size, (frame?.range[1] ?? 0) / size];
-  const isByTime = lookup.steps[steps.at]?.compared === "timestamp";
+  const [from, to] = enlargedRange(entries);
+  const enlarged = entries.slice(from, to);
   const style = (one: FrameLayout): Partial<Part> => (one === frame ? { tone: "kept" } : {});
   const holder = files.findLast(({ frames }) => frames.some((one) => one.index === index));
   return (
@@ -45,12 +47,12 @@ export function LookupFigure({ lookup, files }: Props) {
         <b>{shortNames(sentenceOf(lookup.steps[steps.at]?.text ?? ""))}</b> {drawing.conclusion}
       </Stepper>
       <div class="rows">
-        <Caption title="Segments" text="each named after its first offset" />
+        <Caption title="Segments" text="and their offsets" />
         <ol class="cells">
           {files.map((one, at) => (
             <li key={one.name} class={segments[at]}>
               <code>{shortNames(one.name)}</code>
-              <span class="offset">{rangeOf(one)}</span>
+              <span>{rangeOf(one)}</span>
             </li>
           ))}
         </ol>
@@ -59,17 +61,14 @@ export function LookupFigure({ lookup, files }: Props) {
         <ol class="cells index-entries">
           {file?.frames.map((one, at) => (
             <li key={one.index} class={entries[at]} title={entryTitle(one)}>
-              <span class="index">{indexText(one.index)}</span>
-              <span class="offset">{isByTime ? secondsOf(one) : offsetText(one.baseOffset)}</span>
-              <span>{one.range[0]}</span>
+              <span>{indexText(one.index)}</span>
             </li>
           ))}
         </ol>
-        <Funnel from={frame && foundIn(entries)} to={inFile} />
-        <Caption
-          title="Its file"
-          text={read === undefined ? "" : `the node reads ${bytesText(read)}`}
-        />
+        <Funnel from={file && [from / entries.length, to / entries.length]} to={[0, 1]} />
+        <IndexFields frames={file?.frames.slice(from, to) ?? []} states={enlarged} />
+        <Funnel from={frame && foundIn(enlarged)} to={inFile} />
+        <Caption title="Its file" text={read === undefined ? "" : `reads ${bytesText(read)}`} />
         <Bytes parts={file ? barOf(file, style).parts : []} scale={size} touched={read} />
         <Funnel from={drawing.isRecordFound ? inFile : undefined} to={[0, 1]} />
         <Caption title="The batch" text="" />
@@ -106,7 +105,7 @@ function rangeOf({ frames }: FileLayout): string {
 
 function indexNote({ isCompacted }: FileLayout, { isIndexRead }: LookupDrawing): string {
   if (isCompacted) return "is sparse, so the node walks these frames";
-  return `entry, first offset and byte${isIndexRead ? "; read from disk" : ""}`;
+  return isIndexRead ? "read from disk" : "";
 }
 
 function entryTitle(frame: FrameLayout): string {
@@ -114,8 +113,43 @@ function entryTitle(frame: FrameLayout): string {
   return `entry ${indexText(index)}, ${offsetsOf(frame)}, ${timeText(timestamp)}, byte ${range[0]}`;
 }
 
-function secondsOf({ timestamp }: FrameLayout): string {
-  return timeText(timestamp).slice(18, -1);
+interface Field {
+  readonly label: string;
+  readonly textOf: (frame: FrameLayout) => string;
+}
+
+const FIELDS: readonly Field[] = [
+  { label: "entry", textOf: ({ index }) => indexText(index) },
+  { label: "first offset", textOf: ({ baseOffset }) => offsetText(baseOffset) },
+  { label: "time (min:s)", textOf: ({ timestamp }) => timeText(timestamp).slice(14, -1) },
+  { label: "first byte", textOf: ({ range }) => String(range[0]) },
+];
+
+interface FieldsProps {
+  readonly frames: readonly FrameLayout[];
+  readonly states: LookupDrawing["entries"];
+}
+
+/** Draws some entries of an index, with a labelled line for each field. */
+function IndexFields({ frames, states }: FieldsProps) {
+  return (
+    <>
+      <p class="field-labels">
+        {FIELDS.map(({ label }) => (
+          <span key={label}>{label}</span>
+        ))}
+      </p>
+      <ol class="cells index-fields">
+        {frames.map((frame, at) => (
+          <li key={frame.index} class={states[at]}>
+            {FIELDS.map(({ label, textOf }) => (
+              <span key={label}>{textOf(frame)}</span>
+            ))}
+          </li>
+        ))}
+      </ol>
+    </>
+  );
 }
 
 function Batch({ frame, offset }: { readonly frame: FrameLayout | undefined; offset: number }) {
@@ -126,7 +160,7 @@ function Batch({ frame, offset }: { readonly frame: FrameLayout | undefined; off
     <ol class="cells records">
       {Array.from({ length }, (_, at) => (
         <li key={at} class={first + at === offset ? "found" : "open"}>
-          <span class="offset">{offsetText(first + at)}</span>
+          <span>{offsetText(first + at)}</span>
         </li>
       ))}
     </ol>

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { Icon } from "../icon.tsx";
 
 /** How long each step of an animated drawing is shown during playback. */
@@ -36,13 +36,38 @@ export function useSteps(count: number, plays: boolean): Steps {
   };
 }
 
+/** Gives the keys of a player to the steps, before they can move the cluster's time. */
+function useKeys({ at, count, go, toggle }: Steps): void {
+  // `useEffect` would replace the listener only after the next paint. A quick second key press
+  // would then reach the old listener, which has the previous value of `at`.
+  useLayoutEffect(() => {
+    const onKey = (event: KeyboardEvent): void => {
+      const { key, target, altKey, ctrlKey, metaKey } = event;
+      const to = { ArrowLeft: at - 1, ArrowRight: at + 1, Home: 0, End: count }[key];
+      const isOnControl = target instanceof Element && target.matches("button, summary");
+      const isTyping =
+        target instanceof Element && target.closest("input, select, dialog") !== null;
+      if (isTyping || altKey || ctrlKey || metaKey) return;
+      if (to !== undefined) go(to);
+      else if (key === " " && !isOnControl) toggle();
+      else return;
+      event.preventDefault();
+      event.stopPropagation();
+    };
+    addEventListener("keydown", onKey, { capture: true });
+    return () => removeEventListener("keydown", onKey, { capture: true });
+  });
+}
+
 interface Props {
   readonly steps: Steps;
   /** What happens in the current step. */
   readonly children: ComponentChildren;
 }
 
-export function Stepper({ steps: { at, count, isPlaying, go, toggle }, children }: Props) {
+export function Stepper({ steps, children }: Props) {
+  useKeys(steps);
+  const { at, count, isPlaying, go, toggle } = steps;
   const button = (label: string, icon: "previous" | "next", to: number) => (
     <button
       type="button"

@@ -402,6 +402,10 @@ function withoutLeader(moment: Moment): string {
   const candidate = running.find((node) => moment.viewOf(node).role?.endsWith("andidate"));
   if (candidate === undefined) return "No leader yet.";
   const { role, term } = moment.viewOf(candidate);
+  const rivals = running.filter(
+    (node) => moment.viewOf(node).role === "candidate" && moment.termOf(node) === term,
+  );
+  if (rivals.length > 1) return `No leader: ${joinNames(rivals)} are candidates in term ${term}.`;
   const asks = role === "candidate" ? `is a candidate in term ${term}` : ASKS;
   return `No leader: ${candidate} ${asks}.`;
 }

@@ -85,6 +85,56 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     expect(errors.splice(0)).toEqual([]);
   });
 
+  it("sees both candidates of a split vote, on a wide stage", async () => {
+    if (student === undefined) return;
+    const { page } = student;
+    await page.goto(`${url}#lesson=split`);
+    await valueWhenThere(page, "globalThis.stage?.layout?.isPolygon && stage.lanes.length === 5");
+    await page.evaluate("viewer.seek(2668)");
+    await page.getByText("No leader: n1 and n2 are candidates in term 2.").waitFor();
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  it("sees heartbeats in a lesson on files only with all controls", async () => {
+    if (student === undefined) return;
+    const { page } = student;
+    await page.goto(`${url}#lesson=lookup`);
+    await see("n2 leads term 1");
+    await valueWhenThere(page, `viewer.emphasis === "files" && viewer.history.endMs > 3600`);
+    await page.evaluate(`viewer.seek(1 + viewer.history.messagesBetween(3300, 3600)
+      .find(({ type }) => type === "AppendEntries").sentMs)`);
+    const drawn = "!viewer.isDirty && stage.spots.map(({ text }) => text).join()";
+    expect(await valueWhenThere(page, drawn)).not.toContain("I lead term 1");
+    await student.click("All controls");
+    await see("I lead term 1");
+  });
+
+  it("steps through a lookup by time with one player, and reads labelled numbers", async () => {
+    if (student === undefined) return;
+    const { page, details } = student;
+    if (!page.url().includes("lesson=lookup")) await page.goto(`${url}#lesson=lookup`);
+    await student.click("Find");
+    await student.type("Time", "2026-01-01T00:00:02.000Z");
+    await details.locator(".stepper output").click();
+    await page.keyboard.press("Home");
+    for (let step = 1; step < 8; step++) await page.keyboard.press("ArrowRight");
+    await details.getByText("Step 8 of").waitFor();
+    const labels = await details.locator(".field-labels span").allInnerTexts();
+    expect(labels).toEqual(["entry", "first offset", "time (min:s)", "first byte"]);
+    const values = await details.locator(".index-fields .compared span").allInnerTexts();
+    expect(values).toEqual(["#13", "@50", "00:01.993", "3490"]);
+    const hardToRead = `[...document.querySelectorAll(".cells li > *")].filter((one) => {
+      const { fontSize, opacity } = getComputedStyle(one);
+      return parseFloat(fontSize) < 12 || opacity !== "1";
+    }).map((one) => one.textContent)`;
+    expect(await page.evaluate(hardToRead)).toEqual([]);
+    expect(await page.getByRole("button", { name: /^(Play|Pause)/ }).count()).toBe(1);
+    expect(await page.locator("#timeline").isVisible()).toBe(false);
+    await student.click("Close the details");
+    await page.locator("#timeline").waitFor();
+    expect(errors.splice(0)).toEqual([]);
+  });
+
   it("gets no verdict on an old link, and goes back after a wrong turn", async () => {
     if (student === undefined) return;
     const { page, lesson } = student;

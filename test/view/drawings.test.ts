@@ -4,7 +4,7 @@ import type { LookupRecord } from "../../src/common/scene/scene.ts";
 import type { Scenario } from "../../src/sim/sandbox/scenario.ts";
 import { EPOCH_MS } from "../../src/sim/virtual-time.ts";
 import { compactionsIn, drawCompaction } from "../../src/view/drawings/compaction.ts";
-import { drawLookup, sparseLookup } from "../../src/view/drawings/lookup.ts";
+import { drawLookup, enlargedRange, sparseLookup } from "../../src/view/drawings/lookup.ts";
 import { drawTornTail, tornWriteOf } from "../../src/view/drawings/torn-tail.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { Probe } from "../../src/view/sandbox/probe.ts";
@@ -55,6 +55,14 @@ describe("the drawings of a log with batches", () => {
       read: [616, 616 + 4096],
       isRecordFound: true,
     });
+  });
+
+  it("enlarge nine entries of the index, among them the one that the node looks at", () => {
+    for (const { entries } of run.history.lookups.flatMap(stepsOf)) {
+      const [from, to] = enlargedRange(entries);
+      expect(to - from).toBe(Math.min(9, entries.length));
+      expect(entries.toSpliced(from, to - from).join()).not.toMatch(/compared|found/);
+    }
   });
 
   it("never rule out what the node then finds, also for a time and in the last segment", () => {

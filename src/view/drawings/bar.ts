@@ -16,6 +16,7 @@ export type Tone =
   | "cut"
   | "empty"
   | "footer"
+  | "skipped"
   | "kept"
   | "dropped";
 

@@ -36,7 +36,7 @@ export const LOOKUP: Lesson = {
   watchFor: [
     "Find draws each step of the node: which segment, which entry of its index, which bytes of " +
       "its file. Its arrows go back and forth.",
-    "Each comparison rules out about half of what is left.",
+    "Each comparison rules out about half of the grey boxes, which are still possible.",
     "Below that, compare the dense index with a sparse one: its size, and the way to the batch.",
   ],
   question: {

@@ -97,7 +97,7 @@ export function App({ viewer, state, stage }: AppProps) {
           <Part name="the programs">
             <ProgramRows viewer={viewer} />
           </Part>
-          <Legend lanes={lanes} />
+          <Legend lanes={lanes} showsFiles={stage?.layout?.isPolygon !== true} />
           <Part name="the controls">
             <Controls viewer={viewer} state={state} />
           </Part>

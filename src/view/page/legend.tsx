@@ -4,8 +4,13 @@ import { termCssColour } from "./pen.ts";
 /** More terms would not fit into one line. */
 const SHOWN_TERMS = 3;
 
+interface Props {
+  readonly lanes: readonly Lane[];
+  readonly showsFiles: boolean;
+}
+
 /** The legend for the drawing of the nodes' logs. It leaves out symbols that are not in use. */
-export function Legend({ lanes }: { readonly lanes: readonly Lane[] }) {
+export function Legend({ lanes, showsFiles }: Props) {
   const hasBatches = lanes.some(({ view }) => (view.batches?.length ?? 0) > 0);
   const hasSegments = lanes.some(({ view }) => (view.segments?.length ?? 0) > 0);
   const terms = new Set(
@@ -35,7 +40,7 @@ export function Legend({ lanes }: { readonly lanes: readonly Lane[] }) {
           <i /> entry without records
         </li>
       )}
-      {hasSegments && <li>A file is named after its first offset.</li>}
+      {hasSegments && showsFiles && <li>A file is named after its first offset.</li>}
     </ul>
   );
 }

@@ -83,6 +83,7 @@ function drawCanvases(): void {
       history,
       story: viewer.story,
       programs: viewer.programs,
+      emphasis,
       ...time,
     });
   });

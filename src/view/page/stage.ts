@@ -141,7 +141,7 @@ export class Stage {
         ...drawSyncs(pen, layout, axis, lane, now),
         ...drawWindow(pen, layout, lane, now),
       );
-    // Entries are not faded on a node that is down, because pale entries mean uncommitted ones.
+    // Nothing is faded on a node that is down, because pale entries mean uncommitted ones.
     this.#drawEntries(pen, axis, lane, scene);
     if (!isDown(view)) this.spots.push(...drawCursors(pen, layout, axis, lane));
   }

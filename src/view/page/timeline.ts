@@ -1,8 +1,10 @@
 import type { MessageRecord, NodePicture } from "../../common/scene/scene.ts";
 import type { SceneHistory } from "../history.ts";
+import type { Emphasis } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
 import type { Programs, ProgramStep } from "../programs.ts";
 import type { StoryItem } from "../story.ts";
+import { isDrawn } from "./message-drawing.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
 import { labelOf, placeLabels } from "./timeline-labels.ts";
 
@@ -13,6 +15,7 @@ interface Scene {
   readonly history: SceneHistory;
   readonly story: readonly StoryItem[];
   readonly programs: Programs;
+  readonly emphasis: Emphasis | undefined;
   readonly nowMs: number;
   /** The timeline shows nothing later than this. */
   readonly knownUntilMs: number;
@@ -70,7 +73,7 @@ export class Timeline {
       if (row < nodes.length) this.#drawRoles(pen, history, name, rowY(row));
       else this.#drawProgram(pen, programs.get(name) ?? [], rowY(row));
     }
-    if (spanMs < MESSAGES_UP_TO_MS) this.#drawMessages(pen, history, y);
+    if (spanMs < MESSAGES_UP_TO_MS) this.#drawMessages(pen, scene, y);
     const x = this.#x(nowMs);
     // The part after the current moment is paler.
     pen.box(x, 16, this.#right - x + 1, pen.height - 16, 0).fill(theme.panel, 0.6);
@@ -142,14 +145,15 @@ export class Timeline {
     }
   }
 
-  #drawMessages(pen: Pen, history: SceneHistory, y: (node: string) => number): void {
+  #drawMessages(pen: Pen, { history, emphasis }: Scene, y: (node: string) => number): void {
     const { context } = pen;
     context.save();
     context.beginPath();
     context.rect(this.#left, 0, this.#right - this.#left, pen.height);
     context.clip();
     for (const message of history.messagesBetween(this.#fromMs, this.#toMs))
-      this.#drawMessage(pen, message, y(message.from), y(message.to));
+      if (isDrawn(message, emphasis))
+        this.#drawMessage(pen, message, y(message.from), y(message.to));
     context.restore();
   }
 

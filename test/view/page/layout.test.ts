@@ -1,6 +1,28 @@
 import { describe, expect, it } from "vitest";
 import { COPY_CLOSED } from "../../../src/common/event-text.ts";
-import { badgeText, stateText } from "../../../src/view/page/layout.ts";
+import { badgeText, electionText, layoutOf, stateText } from "../../../src/view/page/layout.ts";
+
+describe("the stage of an election", () => {
+  it.each([3, 5])("spreads %i nodes out, and keeps room for nine entries", (nodes) => {
+    const layout = layoutOf({ width: 947, height: 460 }, nodes, "election");
+    const { badgeXs, badgeRadius, logLeft, logRight, cellWidth } = layout;
+    expect(Math.max(...badgeXs) - Math.min(...badgeXs)).toBeGreaterThan(350);
+    expect(Math.max(...badgeXs) + badgeRadius).toBeLessThan(logLeft);
+    expect(logRight - logLeft).toBeGreaterThan(9 * cellWidth);
+  });
+
+  it("is the usual one on a phone", () => {
+    const phone = { width: 390, height: 378 };
+    expect(layoutOf(phone, 3, "election")).toEqual(layoutOf(phone, 3));
+  });
+
+  it("shows how long a node waits, then its vote, and then its role", () => {
+    const view = { process: "up", role: "follower", electionDeadline: [0, 800] } as const;
+    expect(electionText(view, 300)).toBe("500 ms");
+    expect(electionText({ ...view, votedFor: "n2" }, 300)).toBe("voted n2");
+    expect(electionText({ ...view, votedFor: "n2", leaderId: "n2" }, 300)).toBe("follower");
+  });
+});
 
 describe("a waiting node", () => {
   it.each([

@@ -30,17 +30,12 @@ export function Bytes({ parts, scale, touched, isThin = false }: BytesProps) {
           style={{ ...placeOf(part.range, scale), "--letters": part.label?.length ?? 0 }}
           title={titleOf(part)}
         >
-          {part.label !== undefined && <span class={signOf(part.label)}>{part.label}</span>}
+          {part.label !== undefined && <span>{part.label}</span>}
         </div>
       ))}
       {touched !== undefined && <div class="touched" style={placeOf(touched, scale)} />}
     </div>
   );
-}
-
-function signOf(label: string): string {
-  if (label.startsWith("#")) return "index";
-  return label.startsWith("@") ? "offset" : "";
 }
 
 interface FileProps extends Omit<BytesProps, "parts"> {

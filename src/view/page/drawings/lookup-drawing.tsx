@@ -61,7 +61,9 @@ export function LookupFigure({ lookup, files }: Props) {
         <ol class="cells index-entries">
           {file?.frames.map((one, at) => (
             <li key={one.index} class={entries[at]} title={entryTitle(one)}>
-              <span>{indexText(one.index)}</span>
+              <span style={{ "--letters": indexText(one.index).length }}>
+                {indexText(one.index)}
+              </span>
             </li>
           ))}
         </ol>
@@ -183,7 +185,7 @@ function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
   const side = (title: string, marked: readonly FrameLayout[], passed: readonly FrameLayout[]) => {
     const { parts } = barOf(file, (frame) => ({
       label: undefined,
-      ...(passed.includes(frame) && { tone: "unsynced", title: "passed on the way" }),
+      ...(passed.includes(frame) && { tone: "skipped", title: "passed on the way" }),
       ...(frame.index === index && { tone: "kept" }),
     }));
     const marks = marked.map(({ range }): Part => ({ range, tone: "footer", title: "indexed" }));

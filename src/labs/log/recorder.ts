@@ -2,8 +2,9 @@ import type { DiskRecording, DiskStep, TouchedBytes } from "../../common/scene/d
 import { pictureOf } from "../../sim/disk/directory-picture.ts";
 import type { OperationRecord } from "../../sim/disk/operations.ts";
 import type { SimDirectory } from "../../sim/disk/sim-directory.ts";
+import { blameOf, type Harm } from "./blame.ts";
 import type { DiskDamage, Outcome } from "./outcomes.ts";
-import { type Blame, isCrash, isSync, storyOf } from "./story.ts";
+import { storyOf } from "./story.ts";
 
 /** A call of the log shows so many looks at the disk, and so many changes. */
 const MAX_SHOWN = { looks: 12, changes: 80 };
@@ -14,8 +15,7 @@ export class Recorder {
   isPaused = false;
   /** The steps of the disk's changes. A write that creates a file has the number after that. */
   readonly #stepOf = new Map<number, DiskStep>();
-  /** The first harm of the last power cut that did any. */
-  #harm: DiskDamage | undefined;
+  #harms: Harm[] = [];
   #shown = { looks: 0, changes: 0 };
 
   add(kind: DiskStep["kind"], text: string, directory?: SimDirectory): void {
@@ -38,10 +38,17 @@ export class Recorder {
   /** Forgets the steps from this one on. */
   rewind(length: number): void {
     this.steps.length = length;
+    this.#harms = this.#harms.filter(({ crashAt }) => crashAt < length);
   }
 
   crashed(outcome: Outcome, harms: readonly DiskDamage[], left: SimDirectory): void {
-    this.#harm = harms[0] ?? this.#harm;
+    const [first] = harms;
+    if (first !== undefined) {
+      const { number, label } = first.operation;
+      const step = this.#stepOf.get(number + (label.startsWith("the creation") ? 1 : 0));
+      const changeAt = step === undefined ? -1 : this.steps.indexOf(step);
+      this.#harms.push({ ...first, changeAt, crashAt: this.steps.length });
+    }
     const harmed = harms.map(({ text }) => text).join("; ") || "all changes reach the device";
     if (outcome === "kill") this.add("kill", "The process is killed. The cache survives.", left);
     else this.add("powerCut", `The power fails: ${harmed}.`, left);
@@ -51,36 +58,12 @@ export class Recorder {
   recording(sentence?: string): DiskRecording {
     const { steps } = this;
     if (sentence === undefined) return { steps };
-    const { step, guilt } = this.#blame() ?? {};
+    const { step, guilt } = blameOf(this.steps, this.#harms) ?? {};
     return { steps, broken: { sentence, guiltyStep: step && steps.indexOf(step), guilt } };
   }
 
   story(): string[] {
-    return storyOf(this.steps, this.#blame());
-  }
-
-  #blame(): Blame | undefined {
-    if (this.#harm !== undefined) {
-      const { operation, isName } = this.#harm;
-      const isCreation = operation.label.startsWith("the creation");
-      const step = this.#stepOf.get(operation.number + (isCreation ? 1 : 0));
-      const sync = isName ? "syncDirectory()" : "sync of its file";
-      const guilt = `When the power failed, no ${sync} had made ${operation.label} durable.`;
-      return { step, guilt, mark: "not durable when the power failed" };
-    }
-    // Nothing was lost, and shrinking has moved the last crash to the first moment that is fatal.
-    const crash = this.steps.findLastIndex(isCrash);
-    if (crash < 0) return undefined;
-    const step = this.steps
-      .slice(0, crash)
-      .findLast(({ kind, after }) => kind === "call" || after !== undefined);
-    if (step?.kind !== "disk" || isSync(step)) {
-      const guilt =
-        "The crash lost nothing: this start misreads the files, or they lack something.";
-      return { step: this.steps[crash + 1], guilt, mark: "finds all that was written" };
-    }
-    const guilt = `A crash right after ${step.text} breaks the rule, even if it loses nothing.`;
-    return { step, guilt, mark: "a crash right after this breaks the rule" };
+    return storyOf(this.steps, blameOf(this.steps, this.#harms));
   }
 
   #hasRoom(what: keyof typeof MAX_SHOWN): boolean {

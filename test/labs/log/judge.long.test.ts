@@ -25,6 +25,29 @@ const FUNCTIONS: Readonly<Record<Part, readonly string[]>> = {
   compaction: ["compact"],
 };
 
+const MISREADS = /^openLog\(\) +<-- mishandles the incomplete write to "0.log"/;
+const KEEPS_TAIL = /^openLog\(\) +<-- leaves the bytes .* in "0.log"/;
+
+/** The line of the story that has the arrow. */
+const GUILTY: Readonly<Record<string, RegExp>> = {
+  "has no checksum": MISREADS,
+  "takes zeros for a record": MISREADS,
+  "expects a whole header": MISREADS,
+  "does not cut a torn tail": KEEPS_TAIL,
+  "appends behind a torn tail": KEEPS_TAIL,
+  "appends behind a header without its record": KEEPS_TAIL,
+  "does not sync the cut of a torn tail": /^ +truncate\("0.log", 0\) +<-- not durable/,
+  "does not sync what a start shows": /^openLog\(\) +<-- does not make write\(.* durable/,
+  "does not sync the directory at a start": /^openLog\(\) +<-- does not make the creation/,
+  "rewrites the file in a recovery": /^ +write\("0.log".* +<-- a power cut during/,
+  "overwrites the snapshot in place": /^ +write\("snapshot".* +<-- a power cut during/,
+  "uses a temporary file that is left over": /^openLog\(\) +<-- leaves .* in "temporary"/,
+  "keeps the tail of a killed compaction's file": /^openLog\(\) +<-- leaves .* in "compacted"/,
+  "deletes segments before the snapshot is durable": /^ +remove\("0.log"\) +<-- a crash/,
+  "does not sync the removals of a cut": /^ +remove\("4.log"\) +<-- not durable/,
+  "keeps the old index of a new segment": /^ +rename\(.*"0.log"\) +<-- a crash/,
+};
+
 describe.each(PARTS)("the part %s", (part) => {
   const [lastScript, longRun] = Object.keys(scenariosOf(part)).slice(-2);
 
@@ -58,22 +81,18 @@ describe.each(PARTS)("the part %s", (part) => {
     expect(count(/^(append|truncateFrom|saveSnapshot|compact)\(/)).toBeLessThanOrEqual(calls);
     const hasCrash = count(/^-- /) > 0;
     expect([count(/<--/), guilt !== undefined]).toEqual([Number(hasCrash), hasCrash]);
-    expect(count(/<-- not durable/) > 0).toBe(count(/^-- The power fails/) > 0);
+    const marked = story.find((line) => line.includes("<--")) ?? "";
+    if (name in GUILTY) expect(marked).toMatch(GUILTY[name]!);
+    else expect(marked.includes("<-- not durable")).toBe(count(/^-- The power fails/) > 0);
+    // The guilty start is the one after the first crash, whose two lines come before it.
+    if (marked.startsWith("openLog"))
+      expect(story.indexOf(marked)).toBe(story.findIndex((line) => line.startsWith("-- ")) + 2);
   });
 });
 
-it.each([
-  [
-    "truncation",
-    "deletes segments before the snapshot is durable",
-    /^ +remove\("0.log"\) +<-- a crash/,
-  ],
-  ["truncation", "does not sync the removals of a cut", /^ +remove\("4.log"\) +<-- not durable/],
-  ["compaction", "keeps the old index of a new segment", /^ +rename\(.*"0.log"\) +<-- a crash/],
-] as const)("marks the guilty step in %s of a log that %s", async (part, name, line) => {
-  const [, edits, scenario] = MISTAKES[part][name]!;
-  const failure = await failureOf(solution("plain", edits), part, scenario);
-  expect(failure?.story).toContainEqual(expect.stringMatching(line));
+it("expects guilty steps only of known mistakes", () => {
+  const names = Object.values(MISTAKES).flatMap((ofPart) => Object.keys(ofPart));
+  expect(names).toEqual(expect.arrayContaining(Object.keys(GUILTY)));
 });
 
 it.each(["footer", "manifest"])("accepts three compactions of the solution %s", async (name) => {

@@ -9,6 +9,7 @@ export function solution(name: string, edits: Edits = {}): string {
 const CHECK = "if (this.crc32(bytes.subarray(4)) !== header.getUint32(0)) return undefined;";
 const CUT = "this.disk.truncate(this.active, this.size);";
 const CUT_AND_SYNC = `${CUT} this.disk.sync(this.active);`;
+const KEEP_TAIL = "this.size = this.disk.size(this.active);";
 const WRITE = "this.disk.write(this.active, start, joined(frames));";
 const CREATE = "this.disk.write(this.active, 0, new Uint8Array());";
 const ROLL = "this.writeIndex(this.base);";
@@ -44,6 +45,15 @@ export const MISTAKES: Readonly<Record<Part, Readonly<Record<string, Mistake>>>>
       { "header.byteLength < HEADER": "header.byteLength === 0" },
     ],
     "does not cut a torn tail": ["Right Records", { [CUT]: `if (end < Infinity) ${CUT}` }],
+    "appends behind a torn tail": ["Durability", { [CUT]: KEEP_TAIL }],
+    "appends behind a header without its record": [
+      "Durability",
+      {
+        [CUT]: KEEP_TAIL,
+        [WRITE]: `this.disk.write(this.active, start, joined(frames).subarray(0, HEADER));
+        this.disk.write(this.active, start + HEADER, joined(frames).subarray(HEADER));`,
+      },
+    ],
     "does not sync the cut of a torn tail": [
       "Right End",
       { [CUT_AND_SYNC]: `this.disk.sync(this.active); ${CUT}` },

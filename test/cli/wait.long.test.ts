@@ -24,3 +24,20 @@ it("does not call a cluster healthy if a node does not list its logs", async () 
     expect(stderr).toMatch(/not healthy in time: the logs are not known: n1 does not list them/);
   });
 });
+
+it("calls a cluster with a lagging follower healthy, but not caught up", async () => {
+  await using cluster = await startFakeCluster(2);
+  const endpoints = cluster.addresses.join();
+  const wait = (condition: string, timeout = "4m") =>
+    balsa(["wait", "--for", condition, "--endpoints", endpoints, "--timeout", timeout]);
+  expect((await balsa(["append", "one", "--endpoints", endpoints])).code).toBe(0);
+
+  expect((await wait("healthy")).code).toBe(0);
+  await withinSomeLimit(async (limitMs) => {
+    const { stderr } = await wait("caught-up", `${limitMs}ms`);
+    expect(stderr).toMatch(/not caught-up in time: n2 has reached entry \d of \d/);
+  });
+
+  cluster.node("n2").copyLog(cluster.node("n1"));
+  expect((await wait("caught-up")).code).toBe(0);
+});

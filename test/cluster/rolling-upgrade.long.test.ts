@@ -133,7 +133,7 @@ describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersio
     const restart = async (nodeId: string, program?: string): Promise<void> => {
       await underLoad(clients, () => cluster.kill(nodeId, "SIGTERM"));
       cluster.start(nodeId, program);
-      await balsaAt(cluster, "wait", "--for", "healthy");
+      await balsaAt(cluster, "wait", "--for", "caught-up");
       await Promise.all([progress(...clients), round(nodeId === "n2" ? library : present)]);
     };
     for (const nodeId of cluster.nodeIds) await restart(nodeId);

@@ -1,18 +1,19 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterMember } from "../../client/admin/members.ts";
 import { LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
+import { CatchUp } from "../connection/catch-up.ts";
 import { clientWarnings, leaderOf } from "../connection/cluster-client.ts";
 import { type LogCommandArguments, logFlags, logIdOf } from "../connection/cluster-logs.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { chosenLog, givenLog, inOnePartition } from "../arguments/log-flag.ts";
-import { askLogsOnNodes } from "../connection/log-statuses.ts";
+import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
 import { printObject } from "../output/output.ts";
 import { sayWhileWaiting } from "../output/terminal.ts";
 import { noteOn } from "../members/member-text.ts";
@@ -22,16 +23,17 @@ export const wait = defineCommand({
     "leader      a leader takes appends\n" +
     "healthy     a leader takes appends, and every node is up and follows it;\n" +
     "            without --log, in every log that you have a right to\n" +
+    "caught-up   healthy, and every node has stored all that was committed before the wait\n" +
     "offset=N    the high watermark has reached N: the N records before it are committed\n" +
     "voter=n4    n4 is a member that votes\n" +
     "learner=n4  n4 is a member that does not vote, and has the log\n\n" +
-    "With the name of a topic, leader and healthy cover all its partitions.\n" +
+    "With the name of a topic, the first three cover all its partitions.\n" +
     "Exit code 124 when the time runs out first.",
   flags: {
     for: {
       default: "leader",
       read: parseCondition,
-      describe: "The condition: leader, healthy, offset=N, voter=NODE, learner=NODE",
+      describe: "The condition: leader, healthy, caught-up, offset=N, voter=NODE, learner=NODE",
     },
     ...logFlags,
     timeout: {
@@ -49,6 +51,7 @@ export const wait = defineCommand({
   async run({ for: condition, timeout, writeOut, ...args }) {
     const name = nameOf(condition);
     const deadlineMs = Date.now() + timeout;
+    const catchUp = new CatchUp();
     let missing: string | undefined;
     using _notice = sayWhileWaiting(() =>
       withLogFlag(missing ?? "no node has answered", chosenLog(args)),
@@ -58,7 +61,7 @@ export const wait = defineCommand({
       // Resolve the endpoints each time, because a starting cluster writes them to
       // data/cluster.json.
       const endpoints = resolveEndpoints(args.endpoints);
-      const seen = await look(endpoints, condition, {
+      const seen = await look(endpoints, condition, catchUp, {
         ...args,
         timeout: Math.min(leftMs, QUESTION_MS),
       });
@@ -83,18 +86,23 @@ const QUESTION_MS = 2_000;
 type Condition =
   | "leader"
   | "healthy"
+  | "caught-up"
   | { readonly offset: number }
   | { readonly role: string; readonly nodeId: string };
 
 function parseCondition(text: string): Condition {
-  if (text === "leader" || text === "healthy") return text;
+  if (text === "leader" || text === "healthy" || text === "caught-up") return text;
   const [, role, nodeId] = /^(voter|learner)=(.+)$/.exec(text) ?? [];
   if (role !== undefined && nodeId !== undefined) return { role, nodeId };
   const offset = Number(/^offset=(\d+)$/.exec(text)?.[1]);
   if (Number.isSafeInteger(offset)) return { offset };
   throw new InvalidValue(
-    `"${text}" is none of leader, healthy, offset=N, voter=NODE, learner=NODE`,
+    `"${text}" is none of leader, healthy, caught-up, offset=N, voter=NODE, learner=NODE`,
   );
+}
+
+function needsAllNodes(condition: Condition): boolean {
+  return condition === "healthy" || condition === "caught-up";
 }
 
 function nameOf(condition: Condition): string {
@@ -113,6 +121,7 @@ interface Leading {
 async function look(
   endpoints: readonly string[],
   condition: Condition,
+  catchUp: CatchUp,
   args: LogCommandArguments,
 ): Promise<Leading | string> {
   const { timeout: timeoutMs } = args;
@@ -121,10 +130,12 @@ async function look(
     const id = idIfNamed(await logIdOf(own));
     const nodes = await args.connection.askStatus(endpoints, timeoutMs, id);
     const leader = leaderOf(nodes);
-    const unmet = whyUnmet(condition, nodes);
+    const unmet = whyUnmet(condition, catchUp, { id: id ?? DEFAULT_LOG.id, nodes });
     if (leader === undefined || unmet !== undefined) return unmet ?? NO_LEADER;
     const named =
-      typeof condition === "string" ? await whyUnmetInOtherLogs(condition, nodes, args) : undefined;
+      typeof condition === "string"
+        ? await whyUnmetInOtherLogs(condition, catchUp, nodes, args)
+        : undefined;
     if (named !== undefined) return named;
     const { connect } = await import("../../client/index.ts");
     const retry = { maxElapsedMs: timeoutMs };
@@ -138,7 +149,7 @@ async function look(
     // This is a linearizable read, which only a ready leader with a majority can answer.
     const { highWatermark } = await log.offsets().catch((thrown: unknown) => {
       // A health check needs no right to read, and every node is known to follow this leader.
-      if (condition === "healthy" && LogError.from(thrown).code === "PERMISSION_DENIED")
+      if (needsAllNodes(condition) && LogError.from(thrown).code === "PERMISSION_DENIED")
         return leader;
       throw thrown;
     });
@@ -175,11 +186,18 @@ function whyNot(
 }
 
 /** Returns why the awaited condition is false for one log, or undefined if it is true. */
-function whyUnmet(condition: Condition, nodes: readonly WireNodeStatus[]): string | undefined {
+function whyUnmet(
+  condition: Condition,
+  catchUp: CatchUp,
+  log: Pick<LogOnNodes, "id" | "nodes">,
+): string | undefined {
+  const { nodes } = log;
   const leader = leaderOf(nodes);
   if (leader === undefined) return whyStopped(nodes) ?? NO_LEADER;
-  if (condition !== "healthy") return whyStopped([leader]);
-  return whyStopped(nodes) ?? whyUnhealthy(nodes, leader);
+  if (!needsAllNodes(condition)) return whyStopped([leader]);
+  const unhealthy = whyStopped(nodes) ?? whyUnhealthy(nodes, leader);
+  if (unhealthy !== undefined || condition === "healthy") return unhealthy;
+  return nodes.flatMap(({ nodeId }) => catchUp.whyBehind(nodeId, log) ?? [])[0];
 }
 
 function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
@@ -189,11 +207,12 @@ function whyStopped(nodes: readonly WireNodeStatus[]): string | undefined {
 
 /**
  * Returns why the condition does not hold in the other logs that the command covers. These are the
- * other partitions of a topic, or all named logs for `healthy` without `--log`. They need a check
- * of their own, because a starting node opens them later.
+ * other partitions of a topic, or all named logs for `healthy` and `caught-up` without `--log`.
+ * They need a check of their own, because a starting node opens them later.
  */
 async function whyUnmetInOtherLogs(
-  condition: "leader" | "healthy",
+  condition: Condition,
+  catchUp: CatchUp,
   ofFirst: readonly WireNodeStatus[],
   args: LogCommandArguments,
 ): Promise<string | undefined> {
@@ -204,13 +223,14 @@ async function whyUnmetInOtherLogs(
       : topic === DEFAULT_LOG_NAME || namesOnePartition(topic);
   if (isAlone) return undefined;
   const { failure, logs } = await askLogsOnNodes(args.connection, ofFirst, args.timeout);
-  if (failure !== undefined && (condition === "healthy" || logs.length === 0))
+  if (failure !== undefined && (needsAllNodes(condition) || logs.length === 0))
     return `the logs are not known: ${failure}`;
-  for (const { name, nodes } of topic === undefined ? logs : partitionsOf(logs, topic).slice(1)) {
-    const why = whyUnmet(condition, nodes);
-    if (why !== undefined) return `log ${name}: ${why}`;
-  }
-  return undefined;
+  const others = topic === undefined ? logs : partitionsOf(logs, topic).slice(1);
+  // All logs are judged, so that each gets its goal in the same round.
+  return others.flatMap((log) => {
+    const why = whyUnmet(condition, catchUp, log);
+    return why === undefined ? [] : `log ${log.name}: ${why}`;
+  })[0];
 }
 
 function whyUnhealthy(

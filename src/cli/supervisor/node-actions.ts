@@ -3,6 +3,7 @@ import { messageAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { type FailpointRule, type Moment, placeText } from "../../common/moments.ts";
 import { storedName } from "../../common/partition-name.ts";
+import { CatchUp } from "../connection/catch-up.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { askLog } from "../connection/cluster-logs.ts";
@@ -77,7 +78,7 @@ function interrupted(all: readonly ManagedNode[], done: number): Failure {
   const message = `interrupted; restarted: ${restarted.join(", ") || "no node"}`;
   const hint =
     rest.length === 0
-      ? "`balsa wait --for healthy` waits until the last one has caught up"
+      ? "`balsa wait --for caught-up` waits until the last one has caught up"
       : `\`balsa cluster restart --rolling ${rest.join(" ")}\` restarts the others`;
   return new Failure(EXIT.interrupted, "ABORTED", message, hint);
 }
@@ -300,18 +301,9 @@ export class NodeActions {
     const remind = reminderFor(requester);
     const { name, spec } = awaited;
     const deadline = Date.now() + CATCH_UP_TIMEOUT_MS;
-    /** For each log, what was committed when its leader first answered. */
-    const wanted = new Map<string, number>();
-    const hasCaughtUp = ({ id, nodes }: Pick<LogOnNodes, "id" | "nodes">): boolean => {
-      const leader = leaderOf(nodes);
-      if (leader === undefined) return false;
-      const index = wanted.get(id) ?? leader.commitIndex;
-      wanted.set(id, index);
-      if (leader.nodeId === spec.nodeId) return true;
-      const node = nodes.find(({ nodeId }) => nodeId === spec.nodeId);
-      const follows = node?.role === "follower" || node?.role === "learner";
-      return follows && node.leaderId === leader.nodeId && node.durableIndex >= index;
-    };
+    const catchUp = new CatchUp();
+    const hasCaughtUp = (log: Pick<LogOnNodes, "id" | "nodes">): boolean =>
+      catchUp.whyBehind(spec.nodeId, log) === undefined;
     let where = "";
     while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();

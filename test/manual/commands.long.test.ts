@@ -9,6 +9,7 @@ import { runLines } from "../support/surface/command-lines.ts";
 const PLAIN = [
   "docs/guide/start.md",
   "README.md",
+  "docs/guide/snapshots.md",
   "docs/guide/other-languages.md",
   "docs/guide/kafka.md",
   "docs/guide/shipping-logs.md",
@@ -75,6 +76,7 @@ describe("the commands of the manual", () => {
     const printed = await follow(PLAIN.flatMap(runnableBlocks).filter((block) => !needsTls(block)));
     expect(printed).toMatch(/^hello, raft\n42$/m);
     expect(printed).toMatch(/^n\d freed .*: it (deleted|keeps) \d segments \(3\.5 MB\)/m);
+    expect(printed).toMatch(/^3499 k$/m);
     // `curl` also ends with 0 when a request is refused.
     expect(printed.match(/\{"records":\d+,"firstOffset"/g)).toHaveLength(4);
     expect(printed).toMatch(/^\{"host":"web-2","took":1\.50\}$/m);

@@ -16,6 +16,8 @@ const LOOK_EVERY_MS = 100;
 const TIMEOUT_MS = 500;
 /** After a longer gap between two pictures, the messages in between cannot be inferred. */
 const MAX_GAP_MS = 1000;
+/** If a status seems older than this, the wall clock has jumped. */
+const MAX_DELAY_MS = 2000;
 /** A newer contact with a follower is reported only if it is at least this much newer. */
 const CONTACT_STEP_MS = 1000;
 /** Deadlines that differ by less count as equal, because the travel time of an answer varies. */
@@ -23,6 +25,16 @@ const SAME_DEADLINE_MS = 5;
 
 /** How often the nodes are asked who the members are. */
 const FIND_EVERY_MS = 5000;
+
+/** What a supervisor knows of a node's process. */
+export interface KnownProcess {
+  readonly state: ProcessState;
+  readonly reason?: string | undefined;
+  /** Whether a signal ended the process. */
+  readonly wasKilled?: boolean;
+  /** When the process ended, in milliseconds since 1970. */
+  readonly endedAtMs?: number | undefined;
+}
 
 /** A node of a running cluster. */
 export interface LiveNode {
@@ -33,14 +45,9 @@ export interface LiveNode {
    * Returns what the supervisor knows of the node's process. Undefined if it has no supervisor
    * here.
    */
-  readonly process?: () => {
-    readonly state: ProcessState;
-    readonly reason?: string | undefined;
-    /** Whether a signal ended the process. */
-    readonly wasKilled?: boolean;
-    /** When the process ended, in milliseconds since 1970. */
-    readonly endedAtMs?: number | undefined;
-  };
+  readonly process?: () => KnownProcess;
+  /** Returns the latest starts and ends of the process, with their times since 1970. */
+  readonly transitions?: () => readonly (KnownProcess & { readonly atMs: number })[];
   /** Returns whether the process that runs the cluster has cut this node off from the others. */
   readonly isIsolated?: () => boolean;
 }
@@ -167,6 +174,8 @@ class WatchedNode {
   readonly #emit: (record: SceneRecord) => void;
   /** Sequence number of the last trace event. */
   #seq = 0;
+  /** When the node's monotonic clock was 0, in microseconds since 1970, or 0 if that is unknown. */
+  #clockZeroUs = 0;
   #uptimeMs = 0;
   /** When `#uptimeMs` arrived, by the monotonic clock. */
   #uptimeHeardMs = 0;
@@ -182,6 +191,8 @@ class WatchedNode {
   #waitingSinceMs = 0;
   /** When the node's process entered its current state. */
   #enteredMs = 0;
+  /** When the process was last checked, in milliseconds since 1970. */
+  #lookedAtMs = 0;
 
   constructor(
     node: LiveNode,
@@ -199,7 +210,10 @@ class WatchedNode {
 
   /** Reports the node's changes until `signal` is aborted. It never rejects. */
   async watch(signal: AbortSignal): Promise<void> {
-    this.#waitingSinceMs = this.#nowMs();
+    // The first answer is slow, and the past that it brings cannot be put before a newer state.
+    const graceMs = this.node.transitions === undefined ? 0 : MAX_DELAY_MS;
+    this.#waitingSinceMs = this.#nowMs() + graceMs;
+    this.#reportMissedTransitions();
     this.#seen = undefined;
     this.#wasIsolated = undefined;
     while (!signal.aborted) {
@@ -220,11 +234,13 @@ class WatchedNode {
    * Reports what the supervisor knows of the process, or that the node has been silent too long.
    */
   look(): void {
+    this.#lookedAtMs = systemClock.wallMs();
     this.#reportIsolation();
     const known = this.#known;
     const nowMs = this.#nowMs();
     const before = this.#seen;
-    const isSilent = nowMs - this.#waitingSinceMs > TIMEOUT_MS;
+    // A killed process may take a while to go, and the kill will explain its silence.
+    const isSilent = nowMs - this.#waitingSinceMs > TIMEOUT_MS && known?.endedAtMs === undefined;
     if (known !== undefined && known.state !== "up") {
       this.#waitingSinceMs = nowMs;
       // Use the time at which the process ended, and not the time of this poll. Otherwise the page
@@ -235,6 +251,19 @@ class WatchedNode {
       this.#enter("starting", undefined);
     else if (isSilent && before !== "starting")
       this.#enter("unreachable", `no answer for ${TIMEOUT_MS} ms`);
+  }
+
+  /** Reports the kills and starts that happened while nobody watched. No node's trace has them. */
+  #reportMissedTransitions(): void {
+    const wallMs = systemClock.wallMs();
+    for (const { atMs, state, reason, wasKilled = false } of this.node.transitions?.() ?? []) {
+      if (atMs <= this.#lookedAtMs) continue;
+      const timeMs = this.#nowMs() - (wallMs - atMs);
+      // A transition from before the scene gives it its first state, but no event.
+      if (timeMs < 0) this.#seen = undefined;
+      this.#enter(state, reason, Math.max(timeMs, this.#enteredMs), wasKilled);
+    }
+    this.#lookedAtMs = wallMs;
   }
 
   #reportIsolation(): void {
@@ -250,7 +279,7 @@ class WatchedNode {
     return this.node.process === undefined || undefined;
   }
 
-  get #known(): ReturnType<NonNullable<LiveNode["process"]>> | undefined {
+  get #known(): KnownProcess | undefined {
     return this.node.process?.();
   }
 
@@ -258,6 +287,11 @@ class WatchedNode {
     const channel = this.#connections.channel(this.node.address);
     let isFirst = true;
     try {
+      // A supervised node runs on this machine, so both have the same wall clock.
+      if (this.node.process !== undefined) {
+        const trace = await channel.unary("Trace", { afterSeq: this.#seq }, signal);
+        this.#clockZeroUs = trace.clockZeroUs;
+      }
       for await (const status of channel.serverStream("Watch", { afterSeq: this.#seq }, signal)) {
         // A node that was not watched for long may have restarted, and run for longer than before.
         const unwatchedMs = isFirst ? systemClock.nowMs() - this.#uptimeHeardMs : 0;
@@ -287,14 +321,15 @@ class WatchedNode {
     const nowMs = this.#nowMs();
     this.#waitingSinceMs = nowMs;
     const { view } = status;
+    const sentMs = nowMs - (view ? this.#delayOf(view) : 0);
     const { process } = this.#scene.pictures.pictureOf(nodeId);
     // The process must have resumed before its first new event.
     if (process === "paused" || process === "unreachable") {
       const [first] = view?.events ?? [];
-      const wentOnMs = first === undefined ? nowMs : timeOf(first.timeUs, view, nowMs);
+      const wentOnMs = first === undefined ? nowMs : timeOf(first.timeUs, view, sentMs);
       this.#enter("up", undefined, Math.max(wentOnMs, this.#enteredMs));
     }
-    if (view) this.#tellEvents(view, nowMs);
+    if (view) this.#tellEvents(view, sentMs);
     this.#enter("up", undefined);
     const before = this.#scene.pictures.pictureOf(nodeId);
     const now = pictureOf(status, before, nowMs);
@@ -303,10 +338,19 @@ class WatchedNode {
     this.#answeredMs = nowMs;
   }
 
-  #tellEvents(view: WireNodeView, nowMs: number): void {
+  /**
+   * Returns how long a status was under way, or 0 if that is unknown. On a busy machine this can
+   * take longer than an election, whose events would then appear in the wrong order.
+   */
+  #delayOf({ nowUs }: WireNodeView): number {
+    const delayMs = systemClock.wallMs() - (this.#clockZeroUs + nowUs) / 1000;
+    return delayMs > 0 && delayMs < MAX_DELAY_MS ? delayMs : 0;
+  }
+
+  #tellEvents(view: WireNodeView, sentMs: number): void {
     for (const { seq, timeUs, term, event, facts } of view.events) {
       this.#seq = seq;
-      const timeMs = timeOf(timeUs, view, nowMs);
+      const timeMs = timeOf(timeUs, view, sentMs);
       if (timeMs < 0) continue;
       const parsed = JSON.parse(facts) as TraceFacts;
       this.#scene.add({ timeMs, node: this.node.nodeId, term, event, facts: parsed });
@@ -348,9 +392,14 @@ class WatchedNode {
   }
 
   /** Records the new state of the process, and emits an event if the change has one. */
-  #enter(process: ProcessState, reason: string | undefined, timeMs = this.#nowMs()): void {
+  #enter(
+    process: ProcessState,
+    reason: string | undefined,
+    timeMs = this.#nowMs(),
+    wasKilled = this.#known?.wasKilled === true,
+  ): void {
     const { nodeId } = this.node;
-    const event = eventOf(this.#seen, process, this.#known?.wasKilled === true);
+    const event = eventOf(this.#seen, process, wasKilled);
     this.#seen = process;
     if (this.#scene.pictures.pictureOf(nodeId).process === process) return;
     this.#enteredMs = timeMs;
@@ -378,7 +427,7 @@ function eventOf(
   now: ProcessState,
   wasKilled: boolean,
 ): string | undefined {
-  // What happened before the page began to watch is in the node's own trace.
+  // Nobody knows since when a process has been in the state in which it is first seen.
   if (before === undefined || before === now) return undefined;
   if (now === "paused") return "world.paused";
   if (now === "unreachable") return "world.unreachable";

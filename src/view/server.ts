@@ -479,8 +479,9 @@ export class SceneStream {
   read(): Readable {
     const reader = new Readable({ encoding: "utf8", read: () => undefined });
     reader.push([`${JSON.stringify(this.#head)}\n`, ...this.#kept].join(""));
-    if (this.#readers.size === 0) this.#source.start();
+    // The reader comes first, because the source may add records as it starts.
     this.#readers.add(reader);
+    if (this.#readers.size === 1) this.#source.start();
     reader.on("close", () => {
       this.#readers.delete(reader);
       if (this.#readers.size === 0) this.#source.stop();

@@ -113,7 +113,26 @@ describe("the scene of running nodes", () => {
     );
   });
 
-  it("tells of no kill or start that happened while nobody watched", async () => {
+  it("tells once of each kill and start in the scene that nobody watched", async () => {
+    await using cluster = await startFakeCluster(1);
+    const states = ["up", "down", "up", "down", "up"] as const;
+    const past = states.map((state, at) => {
+      return { state, wasKilled: true, atMs: Date.now() - 150_000 + at * 35_000 };
+    });
+    const process = () => ({ state: "up" }) as const;
+    const node = { nodeId: "n1", address: cluster.addressOf("n1"), process };
+    const { now, live, history } = watch([{ ...node, transitions: () => past }]);
+    await until(() => now("n1")?.terms !== undefined);
+    live.stop();
+    live.start();
+    expect(history.events.map(({ event }) => event)).toEqual([
+      "world.kill",
+      "world.process started",
+    ]);
+    expect(history.at("n1", 30_000)?.process).toBe("down");
+  });
+
+  it("tells of no kill or start whose time is not known", async () => {
     await using cluster = await startFakeCluster(2);
     const states: Record<string, ProcessState> = { n1: "down", n2: "up" };
     const nodes = nodesOf(cluster, "n1", "n2").map((node) => ({

@@ -23,6 +23,23 @@ it("has a browser, or reports that it is skipped", () => {
   expect(browser !== undefined || process.env["CI"] !== "true").toBe(true);
 });
 
+/** Clicks a kill in the live timeline, and returns to the present. */
+async function zoomInOnKill(page: Page): Promise<void> {
+  await valueWhenThere(page, `globalThis.viewer?.story.some(({ text }) => text === "is killed")`);
+  // The longest span has the kill on a slow machine too, and a paused label does not move.
+  await page.evaluate("viewer.zoom.level = 100, viewer.seek(Infinity)");
+  const kill = `!viewer.isDirty && timeline.spots.find(({ item }) => item.text === "is killed")`;
+  const { x, y } = await valueWhenThere<{ x: number; y: number }>(page, kill);
+  await page.locator("#timeline").click({ position: { x: x + 8, y: y + 8 } });
+  expect(await page.evaluate("viewer.zoom.spanMs")).toBeLessThan(10_000);
+  await page
+    .getByRole("status")
+    .getByText(/n\d is down/)
+    .waitFor();
+  await page.getByRole("button", { name: "Back to now" }).click();
+  expect(await page.evaluate("viewer.zoom.spanMs")).toBe(600_000);
+}
+
 /** Seed 1 has elected n2 before 2 s. */
 describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
   const { url, server } = await serveFolder(PAGE_FOLDER);
@@ -275,7 +292,11 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
       "append -K :",
       lines((at) => Buffer.from(`b${at}:\xff\x00\n`, "latin1")),
     );
+    await run("cluster kill leader");
+    await run("cluster restart");
+    await run("wait --for healthy");
     await page.goto((await run("view")).trim());
+    await zoomInOnKill(page);
     await until(`globalThis.viewer?.history.at("n1", viewer.nowMs)?.highWatermark === 20000`);
     await until(`stage.spots.some(({ text }) => /It has \\d+ records, at the offsets/.test(text))`);
     await student.click("Records");

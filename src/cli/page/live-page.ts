@@ -189,8 +189,8 @@ export class LiveSource implements ViewSource {
     const { LiveCluster } = await import("../../view/live-cluster.ts");
     const nodes = await this.#findNodes();
     const access = await this.#connection.access(this.#log?.id);
-    // The origin is a whole second, so that the marks on the time axis are round numbers.
-    const originMs = Math.floor((Date.now() - BEFORE_MS) / 1000) * 1000;
+    // The origin is a whole minute, so that the marks on the time axis are round numbers.
+    const originMs = Math.floor((Date.now() - BEFORE_MS) / 60_000) * 60_000;
     // Finding a record changes nothing, so every page may do it.
     const verbs = [...(this.#processes?.verbs ?? []), "find"];
     const stream: SceneStream = new SceneStream(

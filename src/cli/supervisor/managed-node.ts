@@ -34,6 +34,16 @@ export interface FaultTools {
 /** How a process ended: by a signal, by an orderly stop, or by itself. */
 type ExitCause = "killed" | "stopped" | "exited";
 
+/** The start of a process, or its end if it has an `ending`. */
+interface Transition {
+  /** The time, in milliseconds since 1970. */
+  readonly atMs: number;
+  readonly ending: ExitCause | undefined;
+  readonly reason: string | undefined;
+}
+
+const KEPT_TRANSITIONS = 100;
+
 /** One node as a child process: its process group, its log, its state. */
 export class ManagedNode {
   readonly spec: NodeProcess;
@@ -50,6 +60,7 @@ export class ManagedNode {
   #reason: string | undefined;
   #ending: ExitCause | undefined;
   #endedAtMs: number | undefined;
+  #transitions: readonly Transition[] = [];
   #expected = false;
   /** The first line on stderr that is not a JSON log line. */
   #firstError = "";
@@ -118,6 +129,7 @@ export class ManagedNode {
     this.#firstError = "";
     this.exitCode = undefined;
     this.#enter("running");
+    this.#recordTransition();
     child.stdin?.on("error", () => {});
     this.#read(child.stdout);
     this.#read(child.stderr, (line) => (this.#firstError ||= line));
@@ -170,6 +182,11 @@ export class ManagedNode {
   /** When the node's latest process was killed or found dead, in milliseconds since 1970. */
   get endedAtMs(): number | undefined {
     return this.#endedAtMs;
+  }
+
+  /** The latest starts and ends of the node's processes, oldest first. */
+  get transitions(): readonly Transition[] {
+    return this.#transitions;
   }
 
   closeLog(): Promise<void> {
@@ -257,7 +274,14 @@ export class ManagedNode {
     const error = signalCode === "SIGKILL" ? "" : this.#firstError.replace(/^balsa: /, "");
     this.#reason ??= error === "" ? how : `${how}: ${error}`;
     this.#enter("down");
+    this.#recordTransition();
     this.#observer.ended(this);
+  }
+
+  #recordTransition(): void {
+    const atMs = this.#endedAtMs ?? Date.now();
+    const latest = { atMs, ending: this.#ending, reason: this.#reason };
+    this.#transitions = [...this.#transitions, latest].slice(-KEPT_TRANSITIONS);
   }
 
   #enter(state: ProcessState): void {

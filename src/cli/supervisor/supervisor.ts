@@ -7,7 +7,7 @@ import { EXIT, reportOf } from "../failure.ts";
 import { LiveLogs } from "../page/live-logs.ts";
 import { PAGE_PORTS, readPageFiles } from "../page/live-page.ts";
 import { isLeaderReady, type LogLine } from "../../server/log-line.ts";
-import type { LiveNode } from "../../view/live-cluster.ts";
+import type { KnownProcess, LiveNode } from "../../view/live-cluster.ts";
 import { RequestError, ViewServer } from "../../view/server.ts";
 import {
   clusterFilePath,
@@ -382,15 +382,18 @@ function liveNodeOf(node: ManagedNode): LiveNode {
   const { nodeId, listenClient: address } = node.spec;
   const process: LiveNode["process"] = () => {
     const { state, reason } = node.report();
-    if (state === "running") return { state: "up" };
-    if (state === "paused") return { state };
     const { ending, endedAtMs } = node;
-    return {
-      state: ending === "exited" ? "halted" : "down",
-      reason,
-      wasKilled: ending === "killed",
-      endedAtMs,
-    };
+    if (state === "running") return { state: "up", endedAtMs };
+    if (state === "paused") return { state };
+    return { ...endedBy(ending), reason, endedAtMs };
   };
-  return { nodeId, address, process, isIsolated: () => node.isIsolated };
+  const transitions: LiveNode["transitions"] = () =>
+    node.transitions.map(({ atMs, ending, reason }) =>
+      ending === undefined ? { atMs, state: "up" } : { atMs, ...endedBy(ending), reason },
+    );
+  return { nodeId, address, process, transitions, isIsolated: () => node.isIsolated };
+}
+
+function endedBy(ending: ManagedNode["ending"]): KnownProcess {
+  return { state: ending === "exited" ? "halted" : "down", wasKilled: ending === "killed" };
 }

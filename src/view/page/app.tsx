@@ -24,8 +24,6 @@ import { ViewChoice, WideView, wideViewOf } from "./wide-views.tsx";
 /** The settings of the page that do not depend on what it shows. */
 export interface PageState {
   isDark: boolean;
-  /** How much time the timeline shows, on a scale from 0 to 100. */
-  zoom: number;
 }
 
 interface AppProps {
@@ -99,7 +97,7 @@ export function App({ viewer, state, stage }: AppProps) {
           </Part>
           <Legend lanes={lanes} showsFiles={stage?.layout?.isPolygon !== true} />
           <Part name="the controls">
-            <Controls viewer={viewer} state={state} />
+            <Controls viewer={viewer} />
           </Part>
           <canvas id="timeline" style={{ "--programs": viewer.programs.size }} aria-hidden="true" />
         </section>
@@ -297,7 +295,7 @@ export function clockText(viewer: Viewer, timeMs: number, digits: number): strin
   return `${date.toTimeString().slice(0, 8)}${fraction}`;
 }
 
-function Controls({ viewer, state }: { readonly viewer: Viewer; readonly state: PageState }) {
+function Controls({ viewer }: { readonly viewer: Viewer }) {
   const { isPlaying, head, speed } = viewer;
   const isLive = head?.isLive ?? false;
   return (
@@ -337,17 +335,23 @@ function Controls({ viewer, state }: { readonly viewer: Viewer; readonly state: 
           </select>
         </label>
       )}
+      {isLive && !isPlaying && (
+        <button type="button" class="primary" onClick={() => viewer.play(true)}>
+          Back to now
+        </button>
+      )}
       <span class="gap" />
+      {isLive && isPlaying && <span class="word">Click an event below to zoom in.</span>}
       <label class="zoom">
         Zoom{" "}
         <input
           type="range"
           min="0"
           max="100"
-          value={state.zoom}
+          value={viewer.zoom.level}
           aria-label="How much time the timeline shows"
           onInput={({ currentTarget }) => {
-            state.zoom = Number(currentTarget.value);
+            viewer.zoom.level = Number(currentTarget.value);
             viewer.isDirty = true;
           }}
         />

@@ -1,5 +1,6 @@
 import { render } from "preact";
 import type { SandboxVerb } from "../../sim/sandbox/scenario.ts";
+import type { StoryItem } from "../story.ts";
 import { App, clockText, type PageState, showHelp } from "./app.tsx";
 import { messageOf } from "./answers.ts";
 import { isDown } from "./layout.ts";
@@ -13,7 +14,6 @@ import { wideViewOf } from "./wide-views.tsx";
 const viewer = new Viewer();
 const state: PageState = {
   isDark: matchMedia("(prefers-color-scheme: dark)").matches,
-  zoom: 35,
 };
 
 let theme: Theme | undefined;
@@ -32,15 +32,6 @@ function canvas(id: string): HTMLCanvasElement {
   const found = document.querySelector<HTMLCanvasElement>(`#${id}`);
   if (found === null) throw new Error(`the page has no canvas ${id}`);
   return found;
-}
-
-/** Returns how much time the timeline shows, which is at most one minute. */
-function spanMs(): number {
-  const { head, history } = viewer;
-  // The timeline can zoom in further for a student's own Raft implementation, because a failing
-  // test run that was reduced to its essential steps may last only a few milliseconds.
-  const leastMs = head?.isForeign === true ? Math.min(400, 2 + history.endMs / 4) : 400;
-  return leastMs * 150 ** (state.zoom / 100);
 }
 
 function fitToWindow(): void {
@@ -78,7 +69,7 @@ function drawCanvases(): void {
   });
   attempt("draw the timeline", () => {
     const clock = (timeMs: number, digits: number) => clockText(viewer, timeMs, digits);
-    const time = { nowMs, knownUntilMs, spanMs: spanMs(), clock };
+    const time = { nowMs, knownUntilMs, spanMs: viewer.zoom.spanMs, clock };
     timeline.draw(currentTheme(), {
       history,
       story: viewer.story,
@@ -111,16 +102,24 @@ function seekTo(event: PointerEvent): void {
   viewer.seek(timeline.timeAt(x));
 }
 
+function itemUnder({ offsetX, offsetY }: MouseEvent): StoryItem | undefined {
+  const zoom = zoomOfPage();
+  return timeline.itemAt(offsetX / zoom, offsetY / zoom);
+}
+
 strip.addEventListener("pointerdown", (event) => {
+  const item = itemUnder(event);
+  if (item !== undefined) return viewer.zoomInOn(item);
   strip.setPointerCapture(event.pointerId);
   seekTo(event);
 });
 strip.addEventListener("pointermove", (event) => {
   if (strip.hasPointerCapture(event.pointerId)) seekTo(event);
+  else strip.style.cursor = itemUnder(event) === undefined ? "" : "zoom-in";
 });
 strip.addEventListener("wheel", (event) => {
   event.preventDefault();
-  state.zoom = Math.max(0, Math.min(100, state.zoom + 4 * Math.sign(event.deltaY)));
+  viewer.zoom.level += 4 * Math.sign(event.deltaY);
   viewer.isDirty = true;
 });
 
@@ -221,4 +220,4 @@ viewer.open();
 void viewer.loadCourse();
 requestAnimationFrame(frame);
 // These globals are for tests, and for anybody who explores the page in the console.
-Object.assign(globalThis, { viewer, stage });
+Object.assign(globalThis, { viewer, stage, timeline });

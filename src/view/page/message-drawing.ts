@@ -83,7 +83,8 @@ function drawEntries(
   pen.stroke(theme.panel, { width: 1.5 });
   const middle = [left + width / 2, y + layout.cellHeight / 2] as const;
   const style = { size: last > 99 ? 9 : 11, align: "center", fill: theme.on } as const;
-  if (width > 15) pen.text(indexRangeText(first, last), ...middle, style);
+  const label = indexRangeText(first, last);
+  if (pen.widthOf(label, style) <= width + 2) pen.text(label, ...middle, style);
   return [...middle, Math.max(10, width / 2)];
 }
 

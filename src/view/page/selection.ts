@@ -37,3 +37,12 @@ export interface Spot {
   readonly text: string;
   readonly selection?: Selection | undefined;
 }
+
+export type Area = Pick<Spot, "x" | "y" | "width" | "height">;
+
+/** Returns the spot at a place. Later spots lie on top. */
+export function spotAt<T extends Area>(spots: readonly T[], x: number, y: number): T | undefined {
+  return spots.findLast(
+    (spot) => x >= spot.x && x <= spot.x + spot.width && y >= spot.y && y <= spot.y + spot.height,
+  );
+}

@@ -23,7 +23,7 @@ import {
   wayBetween,
 } from "./layout.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
-import type { Selection, Spot } from "./selection.ts";
+import { type Selection, type Spot, spotAt } from "./selection.ts";
 import { drawDeleted, drawSnapshot, drawTransfer } from "./snapshot-drawing.ts";
 import { drawSyncs, drawWindow } from "./stream-drawing.ts";
 
@@ -115,9 +115,7 @@ export class Stage {
   }
 
   spotAt(x: number, y: number): Spot | undefined {
-    return this.spots.findLast(
-      (spot) => x >= spot.x && x <= spot.x + spot.width && y >= spot.y && y <= spot.y + spot.height,
-    );
+    return spotAt(this.spots, x, y);
   }
 
   #drawLane(pen: Pen, axis: LogSpan, lane: Lane, scene: Scene): void {

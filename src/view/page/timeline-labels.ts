@@ -1,9 +1,11 @@
 import { shortNames } from "../numbers.ts";
 import { type StoryItem, wordsOf } from "../story.ts";
 
-/** A label reaches at least this far to both sides of its mark. */
+/** A label begins this far before its mark. */
 const OVERHANG_PX = 4;
 const GAP_PX = 12;
+/** A label ends at most this far before its mark, which leaves room for two others in between. */
+const REACH_PX = 260;
 
 /** Returns the first clause of an item, which says what happened without the details. */
 export function labelOf(item: StoryItem): string {
@@ -25,7 +27,7 @@ export function placeLabels<Mark extends { readonly x: number; readonly width: n
   let freeUntil = room;
   return marks.toReversed().flatMap((mark) => {
     const left = Math.min(mark.x - OVERHANG_PX, freeUntil - mark.width);
-    if (left < 0 || freeUntil < mark.x + OVERHANG_PX) return [];
+    if (left < 0 || freeUntil < mark.x - REACH_PX) return [];
     freeUntil = left - GAP_PX;
     return [{ ...mark, left }];
   });

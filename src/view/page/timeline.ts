@@ -6,6 +6,7 @@ import type { Programs, ProgramStep } from "../programs.ts";
 import type { StoryItem } from "../story.ts";
 import { isDrawn } from "./message-drawing.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
+import { type Area, spotAt } from "./selection.ts";
 import { labelOf, placeLabels } from "./timeline-labels.ts";
 
 /** Clock text for a time of the scene. */
@@ -35,12 +36,20 @@ const NOW_SHARE = 0.62;
  * The latest moment stands at this fraction of the width at most, which leaves room for its label.
  */
 const END_SHARE = 0.9;
-/** Room for a time of day. */
-const TICK_LABEL_PX = 50;
+/** Ticks are at least this far apart, and further if their labels need it. */
+const TICK_GAP_PX = 64;
+const [LABEL_TOP, LABEL_HEIGHT] = [17, 14];
+const MARK_RADIUS = 4;
+
+/** The area of a label or a mark, which the user can click. */
+interface ItemSpot extends Area {
+  readonly item: StoryItem;
+}
 
 /** Draws who led when, and each message as a line from node to node. */
 export class Timeline {
   readonly #canvas: HTMLCanvasElement;
+  spots: ItemSpot[] = [];
   #fromMs = 0;
   #toMs = 1;
   #left = 0;
@@ -91,6 +100,11 @@ export class Timeline {
     return this.#fromMs + share * (this.#toMs - this.#fromMs);
   }
 
+  /** The item whose label or mark is at a place of the canvas. */
+  itemAt(x: number, y: number): StoryItem | undefined {
+    return spotAt(this.spots, x, y)?.item;
+  }
+
   #x(timeMs: number): number {
     const share = (timeMs - this.#fromMs) / (this.#toMs - this.#fromMs);
     return this.#left + share * (this.#right - this.#left);
@@ -98,13 +112,14 @@ export class Timeline {
 
   #drawTicks(pen: Pen, { spanMs, clock }: Scene): void {
     const width = this.#right - this.#left;
-    const stepMs = STEPS_MS.find((step) => (step / spanMs) * width > 64) ?? 60_000;
-    const digits = stepMs < 10 ? 3 : stepMs < 100 ? 2 : stepMs < 1000 ? 1 : 0;
+    const style = { size: 11, fill: pen.theme.quiet };
+    const roomFor = (step: number) => pen.widthOf(clock(this.#toMs, digitsOf(step)), style) + 16;
+    const fits = (step: number) => (step / spanMs) * width > Math.max(TICK_GAP_PX, roomFor(step));
+    const stepMs = STEPS_MS.find(fits) ?? 300_000;
     for (let at = Math.ceil(this.#fromMs / stepMs) * stepMs; at < this.#toMs; at += stepMs) {
       const x = this.#x(at);
       pen.line([x, 16], [x, pen.height]).stroke(pen.theme.soft);
-      if (x < this.#right - TICK_LABEL_PX)
-        pen.text(clock(at, digits), x + 3, 8, { size: 11, fill: pen.theme.quiet });
+      if (x + roomFor(stepMs) < pen.width) pen.text(clock(at, digitsOf(stepMs)), x + 3, 8, style);
     }
   }
 
@@ -185,16 +200,31 @@ export class Timeline {
       if (!isNotable || first === undefined || !isShown) return [];
       const fill = item.tone === "trouble" ? theme.bad : theme.ink;
       const [x, label] = [this.#x(item.timeMs), labelOf(item)];
-      return [{ x, node: first.node, fill, label, width: pen.widthOf(label, style) }];
+      return [{ item, x, node: first.node, fill, label, width: pen.widthOf(label, style) }];
     });
-    for (const { x, node, fill } of marks) pen.circle(x, y(node), 4).fill(fill);
-    for (const { left, width, label, fill } of placeLabels(marks, pen.width - 4)) {
+    this.spots = [];
+    for (const { x, node, left, width, label, fill, item } of placeLabels(marks, pen.width - 4)) {
+      // A line leads from the label to its mark, because other labels may have pushed it aside.
+      const below = LABEL_TOP + LABEL_HEIGHT;
+      const from = Math.min(x, left + width);
+      pen.line([left, below], [from, below], [x, below + 5], [x, y(node)]).stroke(fill);
       // Draw a box behind the label, so that the line that marks the current time does not cross
       // its text.
-      pen.box(left - 2, 17, width + 4, 14, 0).fill(theme.panel);
-      pen.text(label, left, 24, { ...style, fill });
+      pen.box(left - 2, LABEL_TOP, width + 4, LABEL_HEIGHT, 0).fill(theme.panel);
+      pen.text(label, left, LABEL_TOP + LABEL_HEIGHT / 2, { ...style, fill });
+      this.spots.push({ x: left, y: LABEL_TOP, width, height: LABEL_HEIGHT, item });
+    }
+    for (const { x, node, fill, item } of marks) {
+      pen.circle(x, y(node), MARK_RADIUS).stroke(theme.panel, { width: 3 }).fill(fill);
+      const side = 4 * MARK_RADIUS;
+      this.spots.push({ x: x - side / 2, y: y(node) - side / 2, width: side, height: side, item });
     }
   }
+}
+
+/** Returns how many decimals of a second tell two ticks apart. */
+function digitsOf(stepMs: number): number {
+  return stepMs < 10 ? 3 : stepMs < 100 ? 2 : stepMs < 1000 ? 1 : 0;
 }
 
 function runs(process: NodePicture["process"] | undefined): boolean {

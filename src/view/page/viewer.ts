@@ -31,6 +31,7 @@ import {
   SimulatedSource,
   type Source,
 } from "./sources.ts";
+import { spansOf, TimelineZoom } from "./timeline-zoom.ts";
 
 export const SPEEDS = ["auto", "1/50", "1/20", "1/10", "1/4", "1", "4"] as const;
 type Speed = (typeof SPEEDS)[number];
@@ -59,6 +60,7 @@ const TOKEN_KEY = "balsa-token";
 /** The state of the page, and the user's operations on it. */
 export class Viewer {
   readonly history = new SceneHistory();
+  readonly zoom = new TimelineZoom(() => spansOf(this.head, this.history.endMs));
   shown: Shown = parseAddress("");
   source: Source | undefined;
   head: SceneHead | undefined;
@@ -150,6 +152,7 @@ export class Viewer {
     const { shown } = this;
     if (token !== null) history.replaceState(null, "", addressOf(shown, shown.atMs));
     this.#forget();
+    if (shown.source !== before.source) this.zoom.reset();
     const { rule, entry, panel } = shown;
     this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
     this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
@@ -171,6 +174,7 @@ export class Viewer {
     this.source?.close();
     this.history.clear();
     this.#answers.clear();
+    this.zoom.endCloseUp();
     this.head = undefined;
     this.failure = undefined;
     this.banner = undefined;
@@ -404,6 +408,7 @@ export class Viewer {
 
   play(on = !this.isPlaying): void {
     this.isPlaying = on;
+    if (on) this.zoom.endCloseUp();
     this.isDirty = true;
   }
 
@@ -412,6 +417,12 @@ export class Viewer {
     const lastMs = this.isSandbox ? Infinity : endMs;
     this.nowMs = Math.max(startMs, Math.min(timeMs, lastMs));
     this.play(false);
+  }
+
+  /** Pauses at a fault or an election, and zooms in on it until the scene plays again. */
+  zoomInOn(item: StoryItem): void {
+    this.seek(item.timeMs + 0.01);
+    this.zoom.beginCloseUp(item, this.story);
   }
 
   /** Jumps to the next or the previous item of the story. */

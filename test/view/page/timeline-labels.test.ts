@@ -17,7 +17,8 @@ describe("the labels of the timeline", () => {
     ["begin at their marks", [100, 300], 100, [96, 296]],
     ["stay within the right edge", [490], 100, [400]],
     ["make room for a later one", [250, 300], 100, [184, 296]],
-    ["are left out if they could not stand above their mark", [295, 300], 100, [296]],
+    ["stand side by side for a kill and its election", [299, 300], 100, [184, 296]],
+    ["are left out far from their mark", [490, 490, 490], 150, [188, 350]],
     ["are left out if they are wider than the line", [300], 501, []],
   ])("%s", (_, places, width, lefts) => {
     const marks = places.map((x) => ({ x, width }));

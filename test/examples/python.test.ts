@@ -9,6 +9,8 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt, withCluster } from "../../scripts/support/cluster-commands.ts";
 import { connect } from "../../src/index.ts";
+import { GuideFolder, waitForOutput } from "../manual/guide-folder.ts";
+import { adapted, blockWith } from "../manual/pages.ts";
 import { checkExample } from "../support/example-program.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
@@ -23,11 +25,12 @@ describe("A Python example", () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-python-"));
     try {
-      await run("python3", ["-m", "venv", directory]);
-      const packages = ["grpcio-tools", "confluent-kafka==2.16.2"];
-      await run(`${directory}/bin/pip`, ["install", "--quiet", "--no-compile", ...packages], {
-        env: USER_ENVIRONMENT,
-      });
+      const pages = ["grpc", "kafka", "shipping-logs"].map((name) => `docs/guide/${name}.md`);
+      const blocks = new Set(pages.map((page) => blockWith(page, "pip install")));
+      const env = { ...USER_ENVIRONMENT, PIP_COMPILE: "false" };
+      // Without an active environment, pip must not install into the user's own Python.
+      const script = ["export PIP_REQUIRE_VIRTUALENV=true\n", ...blocks].join("");
+      await run("bash", ["-ec", script], { cwd: directory, env });
     } catch (cause) {
       const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
       throw new Error(`this test needs ${needs}`, { cause });
@@ -38,7 +41,7 @@ describe("A Python example", () => {
 
   it("appends once and reads as a group, while the leader and the program are killed", () =>
     checkExample({
-      command: `${directory}/bin/python`,
+      command: `${directory}/.venv/bin/python`,
       words: [`${ROOT}docs/examples/4-python.py`],
       env: { PYTHONPATH: `${ROOT}proto` },
       value: "hello from Python",
@@ -51,7 +54,7 @@ describe("A Python example", () => {
     const [, program = "", printed] = blocks ?? [];
     const words = ["-c", program.replace(/"127\.0\.0\.1:[^"]*"/, `"${addresses}"`)];
     const env = { ...process.env, PYTHONPATH: `${ROOT}proto` };
-    const { stdout } = await run(`${directory}/bin/python`, words, { env });
+    const { stdout } = await run(`${directory}/.venv/bin/python`, words, { env });
     expect(stdout, page).toBe(printed);
     return program;
   }
@@ -62,6 +65,10 @@ describe("A Python example", () => {
       await balsaAt(cluster, "log", "create", "meals");
       const program = await checkPage("kafka.md", cluster.brokers.join());
       expect(await readFile(`${ROOT}docs/examples/4-kafka.py`, "utf8")).toContain(program);
+      const groups = blockWith("docs/reference/kafka.md", "balsa group list");
+      const folder = await GuideFolder.create();
+      const script = `export BALSA_ENDPOINTS=${cluster.endpoints.join()}\n${groups}`;
+      expect(await folder.run(script)).toMatch(/deleted.*kitchen|kitchen.*deleted/);
 
       const shipping = await readFile(`${ROOT}docs/guide/shipping-logs.md`, "utf8");
       const lines = new Set(shipping.match(/^12:00:.*/gm));
@@ -73,12 +80,33 @@ describe("A Python example", () => {
     });
   });
 
+  it("starts as a worker by the commands of the guide", async () => {
+    const page = "docs/guide/grpc.md";
+    const variables = blockWith(page, "pip install").match(/^(package=|export ).*/gm) ?? [];
+    // The new cluster and the worker must use the folder's free ports, too.
+    const commands = adapted(blockWith(page, "4-worker.py"), {
+      "cd squares\n": "cd squares\ncp ../Procfile ../n?.yaml .\n",
+      '4-worker.py"': '4-worker.py" 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103 > printed 2>&1',
+    });
+    const folder = await GuideFolder.create();
+    const activate = `. ${directory}/.venv/bin/activate`;
+    try {
+      await folder.run(["balsa cluster up --detach", activate, ...variables, commands].join("\n"));
+      await waitForOutput(
+        folder.start("tail -f squares/printed"),
+        /^3 squared is 9$[^]*^5 squared is 25$/m,
+      );
+    } finally {
+      await folder.run("if cd squares; then balsa cluster down; fi");
+    }
+  });
+
   it("works off a queue and parks a bad job, while the leader is killed", async () => {
     await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const words = [`${ROOT}docs/examples/4-worker.py`, ...cluster.endpoints];
     const env = { ...process.env, PYTHONPATH: `${ROOT}proto` };
-    const worker = spawn(`${directory}/bin/python`, words, { env });
+    const worker = spawn(`${directory}/.venv/bin/python`, words, { env });
     let output = "";
     for (const stream of [worker.stdout, worker.stderr])
       stream.on("data", (text) => (output += text));

@@ -1,8 +1,8 @@
-import { once } from "node:events";
 import { describe, expect, it } from "vitest";
 import { readTree } from "../support/tidy/source-file.ts";
+import { NOT_RUN, RUN_ELSEWHERE } from "./exceptions.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { blocksOf, isTemplate, WITH_OUTPUT } from "./pages.ts";
+import { blockWith, FAULTS, isTemplate, shellBlocks, WITH_OUTPUT } from "./pages.ts";
 import { runLines } from "../support/surface/command-lines.ts";
 
 /** The pages that a reader follows in one folder, in their order. */
@@ -10,6 +10,7 @@ const PLAIN = [
   "docs/guide/start.md",
   "README.md",
   "docs/guide/snapshots.md",
+  "docs/guide/page.md",
   "docs/guide/other-languages.md",
   "docs/guide/kafka.md",
   "docs/guide/shipping-logs.md",
@@ -35,20 +36,14 @@ const ALONE = {
   "docs/guide/resizing.md": /^n4 +voter /m,
 };
 
-/** The commands on these pages wait for a person, and have their own tests. */
-const INTERACTIVE = /^docs\/guide\/(page|teaching|labs)\.md$/;
-
-const PAGES = ["README.md", ...readTree(".", "docs").map(({ path }) => path)].filter(
-  (path) => path.endsWith(".md") && !INTERACTIVE.test(path),
+const PAGES = ["README.md", ...readTree(".", "docs").map(({ path }) => path)].filter((path) =>
+  path.endsWith(".md"),
 );
 
-function shellBlocks(page: string): readonly string[] {
-  return blocksOf(page).flatMap(({ language, text }) => (language === "sh" ? text : []));
-}
-
-/** `.ci/run` runs the README's lines that install, start and test. */
 function runnableBlocks(page: string): readonly string[] {
-  return shellBlocks(page).filter((block) => !isTemplate(block) && !block.startsWith("npm "));
+  const exceptions = Object.keys({ ...RUN_ELSEWHERE[page], ...NOT_RUN[page] });
+  const named = exceptions.map((words) => blockWith(page, words));
+  return shellBlocks(page).filter((block) => !isTemplate(block) && !named.includes(block));
 }
 
 /** Such a block continues the cluster with TLS, although its page is about the plain one. */
@@ -59,10 +54,7 @@ async function follow(blocks: readonly string[]): Promise<string> {
   const folder = await GuideFolder.create();
   // `balsa check` exits with 5 if the disk of this machine is nearly full.
   const script = blocks.join("").replace(/^balsa check\b/gm, "balsa check || [ $? = 5 ]");
-  const shell = folder.start(script, { traced: true });
-  await once(shell.process, "exit");
-  expect(shell.process.exitCode, shell.printed()).toBe(0);
-  return shell.printed();
+  return folder.run(script, { traced: true });
 }
 
 /** Returns the words after `balsa` of each command in a block. */
@@ -84,6 +76,7 @@ describe("the commands of the manual", () => {
     expect(printed).toContain('"key":"o-1","value":"42"');
     expect(printed).toMatch(/^n1 +voter .*\nn2 +voter .*\nn4 +voter /m);
     expect(printed).toMatch(/^http:\/\/10\.0\.0\.7$/m);
+    expect(printed).toMatch(/^http:.*#live&token=/m);
     expect(printed).toContain('"type":"log_append_ok"');
   });
 
@@ -101,10 +94,11 @@ describe("the commands of the manual", () => {
     expect(await follow(runnableBlocks(page))).toMatch(result);
   });
 
-  it("are all run, unless they are marked as templates", () => {
+  it("are all run, unless they are templates or named exceptions", () => {
     const runnable = PAGES.filter((page) => runnableBlocks(page).length > 0);
-    const followed = [...PLAIN, ...WITH_TLS, ...WITH_OUTPUT, ...Object.keys(ALONE)];
+    const followed = [FAULTS, ...PLAIN, ...WITH_TLS, ...WITH_OUTPUT, ...Object.keys(ALONE)];
     expect(new Set(runnable)).toEqual(new Set(followed));
+    expect(PAGES).toEqual(expect.arrayContaining(Object.keys({ ...RUN_ELSEWHERE, ...NOT_RUN })));
   });
 
   it("use only existing commands and flags in the templates", async () => {

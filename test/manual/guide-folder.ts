@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import {
   closeSync,
   mkdirSync,
@@ -11,9 +12,10 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
-import { onTestFinished } from "vitest";
+import { expect, onTestFinished } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { BALSA } from "../cli/run-balsa.ts";
+import { eventually } from "../support/until.ts";
 
 /** The ports of n1 to n4 for clients, peers, HTTP and Kafka, and the port of the bank. */
 const DEFAULT_PORTS = [7100, 7200, 7300, 7500]
@@ -28,9 +30,24 @@ export interface Shell {
   readonly printed: () => string;
 }
 
+/** Waits until a shell that keeps running has printed a match, and returns the match. */
+export function waitForOutput(shell: Shell, pattern: RegExp): Promise<string> {
+  return eventually(`the output ${pattern}`, () => {
+    expect(shell.process.exitCode, shell.printed()).toBeNull();
+    return pattern.exec(shell.printed())?.[0];
+  });
+}
+
+export async function pressCtrlC(shell: Shell): Promise<void> {
+  expect(shell.process.exitCode, shell.printed()).toBeNull();
+  shell.process.kill("SIGINT");
+  expect(await once(shell.process, "exit"), shell.printed()).toEqual([0, null]);
+}
+
 /** The folder in which a reader follows the guide. It is removed when the test ends. */
 export class GuideFolder {
   readonly #path = mkdtempSync(join(tmpdir(), "balsa-guide-"));
+  readonly #commands = join(this.#path, "node_modules", ".bin");
   readonly #ports: readonly number[];
   readonly #shells: ChildProcess[] = [];
 
@@ -48,7 +65,10 @@ export class GuideFolder {
       return `${node}: balsa start --config ${node}.yaml\n`;
     });
     folder.save("Procfile", lines.join(""));
-    mkdirSync(join(folder.#path, "node_modules"));
+    mkdirSync(folder.#commands, { recursive: true });
+    // A test must not open the user's browser.
+    for (const opener of ["open", "xdg-open"])
+      writeFileSync(join(folder.#commands, opener), "#!/bin/sh\n", { mode: 0o755 });
     symlinkSync(resolve("."), join(folder.#path, "node_modules", "balsa"));
     return folder;
   }
@@ -57,19 +77,33 @@ export class GuideFolder {
     writeFileSync(join(this.#path, name), this.withFreePorts(text));
   }
 
-  /** Starts a shell that ends at the first failure. With `traced`, it prints each command. */
-  start(script: string, { traced = false } = {}): Shell {
+  /**
+   * Starts a shell that ends at the first failure. With `traced`, it prints each command. With
+   * `hasInput`, the test can write to its stdin.
+   */
+  start(script: string, { traced = false, hasInput = false } = {}): Shell {
     const outputFile = join(this.#path, `output-${this.#shells.length}`);
     const output = openSync(outputFile, "a");
     const shell = spawn("bash", [traced ? "-exc" : "-ec", this.withFreePorts(script)], {
       cwd: this.#path,
-      env: { ...process.env, PATH: `${resolve("bin")}${delimiter}${process.env["PATH"]}` },
-      stdio: ["ignore", output, output],
+      env: {
+        ...process.env,
+        PATH: [resolve("bin"), this.#commands, process.env["PATH"]].join(delimiter),
+      },
+      stdio: [hasInput ? "pipe" : "ignore", output, output],
       detached: true,
     });
     closeSync(output);
     this.#shells.push(shell);
     return { process: shell, printed: () => readFileSync(outputFile, "utf8") };
+  }
+
+  /** Runs a shell to its end, and returns what it has printed. */
+  async run(script: string, { traced = false, exitCode = 0 } = {}): Promise<string> {
+    const shell = this.start(script, { traced });
+    await once(shell.process, "exit");
+    expect(shell.process.exitCode, `${traced ? "" : script}\n${shell.printed()}`).toBe(exitCode);
+    return shell.printed();
   }
 
   withFreePorts(text: string): string {

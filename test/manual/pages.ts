@@ -15,6 +15,9 @@ export const WITH_OUTPUT = [
   "docs/guide/logs.md",
 ];
 
+/** This page is followed line by line, because some of its commands fail or keep running. */
+export const FAULTS = "docs/guide/faults.md";
+
 export interface Block {
   readonly language: string;
   readonly text: string;
@@ -28,4 +31,24 @@ export function blocksOf(page: string): readonly Block[] {
   return [...blocks].map(([, language = "", text = "", output]) => ({ language, text, output }));
 }
 
-export const isTemplate = (commands: string): boolean => commands.startsWith("# Template");
+export const isTemplate = (commands: string): boolean => commands.startsWith("# Template: ");
+
+export function shellBlocks(page: string): readonly string[] {
+  return blocksOf(page).flatMap(({ language, text }) => (language === "sh" ? text : []));
+}
+
+/** Returns the one shell block of the page that contains these words. */
+export function blockWith(page: string, words: string): string {
+  const [block, ...others] = shellBlocks(page).filter((text) => text.includes(words));
+  if (block === undefined || others.length > 0)
+    throw new Error(`${page} must have exactly one shell block with "${words}"`);
+  return block;
+}
+
+/** Replaces parts of a page's text. It fails if the page no longer has one of them. */
+export function adapted(text: string, changes: Readonly<Record<string, string>>): string {
+  return Object.entries(changes).reduce((changed, [part, replacement]) => {
+    if (!changed.includes(part)) throw new Error(`"${part}" is not in:\n${text}`);
+    return changed.replaceAll(part, () => replacement);
+  }, text);
+}

@@ -1,8 +1,7 @@
-import { once } from "node:events";
 import { describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
-import { GuideFolder, type Shell } from "./guide-folder.ts";
-import { type Block, blocksOf, isTemplate, WITH_OUTPUT } from "./pages.ts";
+import { GuideFolder, pressCtrlC, type Shell, waitForOutput } from "./guide-folder.ts";
+import { adapted, type Block, blocksOf, blockWith, isTemplate, WITH_OUTPUT } from "./pages.ts";
 
 /** A whole program begins with a comment that names its file. */
 const FILE_NAME = /^(?:\/\/|#) (\S+\.(?:mjs|py))\n/;
@@ -10,10 +9,8 @@ const FILE_NAME = /^(?:\/\/|#) (\S+\.(?:mjs|py))\n/;
 const countLines = (text: string): number => text.split("\n").length;
 
 async function runToEnd(folder: GuideFolder, { text, output }: Block): Promise<void> {
-  const shell = folder.start(text);
-  await once(shell.process, "exit");
-  expect(shell.process.exitCode, `${text}\n${shell.printed()}`).toBe(0);
-  if (output !== undefined) expect(shell.printed(), text).toBe(folder.withFreePorts(output));
+  const printed = await folder.run(text);
+  if (output !== undefined) expect(printed, text).toBe(folder.withFreePorts(output));
 }
 
 /** Waits until the program has printed its output, and leaves it running. */
@@ -25,12 +22,6 @@ async function keepRunning(folder: GuideFolder, { text, output = "" }: Block): P
   );
   expect(shell.printed(), text).toBe(folder.withFreePorts(output));
   return shell;
-}
-
-async function pressCtrlC(shell: Shell): Promise<void> {
-  expect(shell.process.exitCode, shell.printed()).toBeNull();
-  shell.process.kill("SIGINT");
-  expect(await once(shell.process, "exit"), shell.printed()).toEqual([0, null]);
 }
 
 async function follow(folder: GuideFolder, page: string): Promise<void> {
@@ -53,5 +44,23 @@ describe("the programs of the guide", () => {
       expect(shown, `${page} shows no output`).not.toEqual([]);
       await follow(folder, page);
     }
+  });
+
+  it("keep the same balances in three embedded nodes", async () => {
+    const page = "docs/guide/embedding.md";
+    const [program, , answers] = blocksOf(page);
+    const folder = await GuideFolder.create();
+    // The folder has copies of these files with free ports.
+    folder.save("accounts.mjs", adapted(program!.text, { "node_modules/balsa/cluster/": "" }));
+    const lines = blockWith(page, "node accounts.mjs").match(/^node .*/gm) ?? [];
+    const terminals = lines.map((line) => folder.start(line, { hasInput: true }));
+    const inputs = ["alice 100\n", "alice -70\n", "alice -70\nalice\n"];
+    for (const [at, terminal] of terminals.entries()) {
+      terminal.process.stdin?.write(inputs[at]);
+      await waitForOutput(terminal, /^alice has .*\n/m);
+    }
+    const printed = terminals.map((terminal) => terminal.printed()).join("");
+    // On a busy machine, the nodes may also print warnings.
+    expect(printed.match(/^(alice|refused).*\n/gm)?.join("")).toBe(answers!.text);
   });
 });

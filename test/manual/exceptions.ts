@@ -1,0 +1,54 @@
+/** For each page, this maps some words that only one of its shell blocks has to a note. */
+type Exceptions = Readonly<Record<string, Readonly<Record<string, string>>>>;
+
+const FAULTS = "test/manual/faults.long.test.ts";
+const PYTHON = "test/examples/python.test.ts";
+const TERMINALS = "test/manual/second-terminal.long.test.ts";
+
+/** These blocks need more than one shell that runs them in order. The note says what runs them. */
+export const RUN_ELSEWHERE: Exceptions = {
+  "README.md": { "&& npm start": ".ci/run", "&& npm test": ".ci/run" },
+  "docs/guide/embedding.md": { "node accounts.mjs": "test/manual/programs.long.test.ts" },
+  "docs/guide/grpc.md": { "pip install": PYTHON, "4-worker.py": PYTHON },
+  "docs/guide/kafka.md": { "pip install": PYTHON },
+  "docs/guide/other-languages.md": { "text/event-stream": TERMINALS },
+  "docs/guide/rescue.md": { "--dry-run": FAULTS, "rescue data/n1\n": FAULTS },
+  "docs/guide/shipping-logs.md": { "pip install": PYTHON, "-F app.log": TERMINALS },
+  "docs/guide/troubleshooting.md": { "balsa repair": FAULTS },
+  "docs/internals/testing.md": { "balsa sim search": FAULTS, "balsa chaos run": FAULTS },
+  "docs/reference/kafka.md": { "balsa group list": PYTHON },
+};
+
+const ROOT = "It needs root and systemd, and changes the machine.";
+const LAB = "It uses a student's files in the checkout. test/labs tests the labs in other folders.";
+const NEWEST =
+  "It installs whichever versions are newest. test/package/installing.long.test.ts runs the " +
+  "page's test and its `docker build` with the locked versions.";
+
+/** No test runs these blocks as they are written. The note says why. */
+export const NOT_RUN: Exceptions = {
+  "docs/guide/containers.md": {
+    "docker run": "It pulls from Docker Hub, and writes to the user's image and volume `balsa`.",
+    "docker compose": "It needs Compose and Docker Hub. test/containers uses the file's settings.",
+    "kubectl apply": "It needs Kubernetes. test/deploy runs the script with a mock of kubectl.",
+  },
+  "docs/guide/deploy.md": { useradd: ROOT, "systemctl enable": ROOT },
+  "docs/guide/kafka.md": { mvn: "It needs a JDK and Maven, which CI does not install." },
+  "docs/guide/labs.md": { "start vote": LAB, "check vote": LAB, "watch vote": LAB },
+  "docs/guide/log-lab.md": { "start log": LAB },
+  "docs/guide/moving.md": { "connect-mirror-maker": "It needs a release and a cluster of Kafka." },
+  "docs/guide/raft-lab.md": { "start raft": LAB },
+  "docs/guide/teaching.md": {
+    "npm ci": "It replaces the packages of the checkout, which the other tests are using.",
+    "handed-in": LAB,
+  },
+  "docs/guide/testing-your-program.md": {
+    "run orders.test": NEWEST,
+    "run containers.test": NEWEST,
+  },
+  "docs/guide/upgrading.md": { "systemctl stop": ROOT },
+  "docs/reference/kafka.md": {
+    "kafka-clients": "It downloads Kafka and clients in four languages.",
+  },
+  "docs/reference/maelstrom.md": { "maelstrom test": "It needs Maelstrom and a JDK." },
+};

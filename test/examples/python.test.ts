@@ -30,7 +30,7 @@ describe("A Python example", () => {
       const env = { ...USER_ENVIRONMENT, PIP_COMPILE: "false" };
       // Without an active environment, pip must not install into the user's own Python.
       const script = ["export PIP_REQUIRE_VIRTUALENV=true\n", ...blocks].join("");
-      await run("bash", ["-ec", script], { cwd: directory, env });
+      await run("bash", ["--norc", "-ec", script], { cwd: directory, env });
     } catch (cause) {
       const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
       throw new Error(`this test needs ${needs}`, { cause });

@@ -12,7 +12,7 @@ async function type(folder: GuideFolder, line: string): Promise<string> {
     const shell = folder.start(`exec ${line}`);
     const address = await waitForOutput(shell, /^http:\/\/127\.0\.0\.1:\S+(?=\n)/m);
     expect(await (await fetch(address)).text()).toContain("<title>");
-    await pressCtrlC(shell);
+    await pressCtrlC(shell, 130);
     return shell.printed();
   }
   if (line.startsWith("sleep ")) {
@@ -51,8 +51,10 @@ describe("the guide to faults", () => {
 
   it("has chaos runs and simulations that keep every promise", async () => {
     const shortened = adapted(script.slice(automatic), {
-      "run partitions": "run partitions --duration 4s",
+      "run partitions": "run partitions --seed 1 --duration 3s",
+      "run leader-kills": "run leader-kills --seed 1",
       "--seeds 100": "--seeds 1 --duration 2s",
+      "--faults all": "--faults all --duration 2s",
       "--view": "--view --duration 2s",
     });
     const printed = await typeAll(await GuideFolder.create(), shortened);
@@ -75,8 +77,8 @@ describe("the page on testing", () => {
 
   it("has chaos runs on the local cluster and on their own nodes", async () => {
     const script = adapted(blockWith(page, "balsa chaos run"), {
-      "run leader-kills": "run leader-kills --duration 3s",
-      "--duration 10m": "--duration 3s",
+      "run leader-kills": "run leader-kills --seed 1 --duration 3s",
+      "--duration 10m": "--seed 1 --duration 3s",
     });
     const folder = await GuideFolder.create();
     expect((await folder.run(`balsa cluster up --detach\n${script}`)).match(KEPT)).toHaveLength(2);

@@ -38,10 +38,19 @@ export function waitForOutput(shell: Shell, pattern: RegExp): Promise<string> {
   });
 }
 
-export async function pressCtrlC(shell: Shell): Promise<void> {
+export async function pressCtrlC(shell: Shell, exitCode = 0): Promise<void> {
   expect(shell.process.exitCode, shell.printed()).toBeNull();
   shell.process.kill("SIGINT");
-  expect(await once(shell.process, "exit"), shell.printed()).toEqual([0, null]);
+  expect(await once(shell.process, "exit"), shell.printed()).toEqual([exitCode, null]);
+}
+
+/** Returns false if no process is left in the shell's group. */
+function signalGroup({ pid }: ChildProcess, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return pid !== undefined && process.kill(-pid, signal);
+  } catch {
+    return false;
+  }
 }
 
 /** The folder in which a reader follows the guide. It is removed when the test ends. */
@@ -49,7 +58,8 @@ export class GuideFolder {
   readonly #path = mkdtempSync(join(tmpdir(), "balsa-guide-"));
   readonly #commands = join(this.#path, "node_modules", ".bin");
   readonly #ports: readonly number[];
-  readonly #shells: ChildProcess[] = [];
+  readonly #shells = new Set<ChildProcess>();
+  #started = 0;
 
   private constructor(ports: readonly number[]) {
     this.#ports = ports;
@@ -82,9 +92,10 @@ export class GuideFolder {
    * `hasInput`, the test can write to its stdin.
    */
   start(script: string, { traced = false, hasInput = false } = {}): Shell {
-    const outputFile = join(this.#path, `output-${this.#shells.length}`);
+    const outputFile = join(this.#path, `output-${this.#started++}`);
     const output = openSync(outputFile, "a");
-    const shell = spawn("bash", [traced ? "-exc" : "-ec", this.withFreePorts(script)], {
+    // Bash would read the user's .bashrc if its input is a socket.
+    const shell = spawn("bash", ["--norc", traced ? "-exc" : "-ec", this.withFreePorts(script)], {
       cwd: this.#path,
       env: {
         ...process.env,
@@ -94,7 +105,11 @@ export class GuideFolder {
       detached: true,
     });
     closeSync(output);
-    this.#shells.push(shell);
+    this.#shells.add(shell);
+    shell.once("exit", () => {
+      // The id of an empty group may be given to somebody else's process.
+      if (!signalGroup(shell, 0)) this.#shells.delete(shell);
+    });
     return { process: shell, printed: () => readFileSync(outputFile, "utf8") };
   }
 
@@ -113,7 +128,7 @@ export class GuideFolder {
   #remove(): void {
     spawnSync(process.execPath, [BALSA, "cluster", "down"], { cwd: this.#path });
     // The process group of a shell holds everything that its commands left in the background.
-    for (const { pid } of this.#shells) spawnSync("bash", ["-c", `kill -KILL -- -${pid}`]);
+    for (const shell of this.#shells) signalGroup(shell, "SIGKILL");
     rmSync(this.#path, { recursive: true, force: true, maxRetries: 5 });
   }
 }

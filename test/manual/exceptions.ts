@@ -2,6 +2,7 @@
 type Exceptions = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
 const FAULTS = "test/manual/faults.long.test.ts";
+const LAB_RUN = "test/labs/run/commands.long.test.ts";
 const PYTHON = "test/examples/python.test.ts";
 const TERMINALS = "test/manual/second-terminal.long.test.ts";
 
@@ -15,6 +16,7 @@ export const RUN_ELSEWHERE: Exceptions = {
   "docs/guide/rescue.md": { "--dry-run": FAULTS, "rescue data/n1\n": FAULTS },
   "docs/guide/shipping-logs.md": { "pip install": PYTHON, "-F app.log": TERMINALS },
   "docs/guide/troubleshooting.md": { "balsa repair": FAULTS },
+  "docs/guide/your-own-cluster.md": { "-- run\n": LAB_RUN, "--kills": LAB_RUN },
   "docs/internals/testing.md": { "balsa sim search": FAULTS, "balsa chaos run": FAULTS },
   "docs/reference/kafka.md": { "balsa group list": PYTHON },
 };

@@ -92,6 +92,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     await valueWhenThere(page, "globalThis.stage?.layout?.isPolygon && stage.lanes.length === 5");
     await page.evaluate("viewer.seek(2668)");
     await page.getByText("No leader: n1 and n2 are candidates in term 2.").waitFor();
+    expect(await page.evaluate("viewer.zoom.spanMs")).toBe(500);
     expect(errors.splice(0)).toEqual([]);
   });
 

@@ -1,4 +1,5 @@
 import type { SceneHead } from "../../common/scene/scene.ts";
+import type { Emphasis } from "../lessons/lesson.ts";
 import type { StoryItem } from "../story.ts";
 
 /** The shortest, the initial and the longest time that a timeline shows. */
@@ -11,13 +12,16 @@ interface Spans {
 /** Running nodes do not wait for the user, who may come from a terminal half a minute later. */
 const LIVE: Spans = { leastMs: 50, usualMs: 60_000, mostMs: 600_000 };
 const PLAYED: Spans = { leastMs: 50, usualMs: 2300, mostMs: 60_000 };
+/** An election takes some tens of milliseconds, and its messages must be told apart. */
+const ELECTION: Spans = { ...PLAYED, usualMs: 500 };
 /** A fault and an election that are further apart are not shown together. */
 const FAILOVER_MS_MAX = 3000;
 /** A close-up of a single event shows this much time. */
 const CLOSE_UP_MS = 1000;
 
-export function spansOf(head: SceneHead | undefined, endMs: number): Spans {
+export function spansOf(head: SceneHead | undefined, endMs: number, emphasis?: Emphasis): Spans {
   if (head?.isLive === true) return LIVE;
+  if (emphasis === "election") return ELECTION;
   if (head?.isForeign !== true) return PLAYED;
   // A failing run of a student's Raft, reduced to its essential steps, may last only milliseconds.
   const usualMs = Math.min(PLAYED.usualMs, 12 + 1.5 * endMs);

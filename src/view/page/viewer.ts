@@ -60,7 +60,7 @@ const TOKEN_KEY = "balsa-token";
 /** The state of the page, and the user's operations on it. */
 export class Viewer {
   readonly history = new SceneHistory();
-  readonly zoom = new TimelineZoom(() => spansOf(this.head, this.history.endMs));
+  readonly zoom = new TimelineZoom(() => spansOf(this.head, this.history.endMs, this.emphasis));
   shown: Shown = parseAddress("");
   source: Source | undefined;
   head: SceneHead | undefined;

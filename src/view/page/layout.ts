@@ -145,7 +145,7 @@ export function segmentsOf(view: NodeView): readonly SegmentPicture[] {
 /** A path, as a function from 0 to 1. */
 type Way = (share: number) => readonly [x: number, y: number];
 
-/** Returns the path of a message. It runs `aside` pixels beside the link, clear of oncoming ones. */
+/** Returns the path of a message. It runs `aside` pixels beside the link. */
 export function wayBetween(layout: Layout, from: Lane, to: Lane, aside = 0): Way {
   return (layout.isPolygon ? wayInPolygon : wayInColumn)(layout, from, to, aside);
 }
@@ -212,7 +212,7 @@ export function badgeText({ process, reason, term = 0 }: NodeView): string {
   return term > 0 ? `term ${term}` : "new";
 }
 
-/** Describes a node's part in the election of its term: its vote, or else how long it still waits. */
+/** Describes a node's part in an election: its role, its vote, or how long it still waits. */
 export function electionText(view: NodeView, nowMs: number): string {
   const { process, role, leaderId, votedFor, electionDeadline } = view;
   if (process !== "up") return "";

@@ -27,6 +27,8 @@ interface Moment {
 const PRESSED_SHARE = 0.24;
 /** When many entries arrive, they get thinner, so that about this much time fits. */
 const SHOWN_MS = 1200;
+/** Entries get this much wider from index 100 on, so that their numbers need not shrink. */
+const DIGIT_PX = 9;
 
 /** Places the entries, and scrolls them smoothly when the newest one needs room. */
 export class LogAxis {
@@ -82,14 +84,14 @@ export class LogAxis {
   }
 
   #glideWidth(
-    { cellWidth }: Layout,
+    { cellWidth, isSmall }: Layout,
     last: number,
     width: number,
     { history, nowMs, isPlaying }: Moment,
   ): number {
     const before = history.nodes.map((node) => history.at(node, nowMs - SHOWN_MS)?.lastIndex ?? 0);
     const arrived = last - Math.max(1, ...before);
-    let fitting = cellWidth;
+    let fitting = cellWidth + (last > 99 && !isSmall ? DIGIT_PX : 0);
     while (fitting > 0.001 && arrived * 1.2 * fitting > width * (1 - PRESSED_SHARE)) fitting /= 2;
     const current = this.#cellWidth ?? fitting;
     const next = isPlaying ? current + (fitting - current) * 0.12 : fitting;

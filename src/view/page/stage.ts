@@ -128,7 +128,7 @@ export class Stage {
     const now = new Moment(scene.history, scene.nowMs);
     if (!layout.isPolygon)
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
-    else if ((view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
+    else if (!isDown(view) && (view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
     // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
     // remote segments that are drawn on top of it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));

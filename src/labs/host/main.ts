@@ -26,6 +26,8 @@ function halt(thrown: unknown): never {
 }
 
 process.on("uncaughtException", halt);
+// The supervisor shows only the first line of errors, which should be that of `halt`.
+grpc.setLogVerbosity(grpc.logVerbosity.NONE);
 // The input closes when the supervisor ends, even by `kill -9`.
 if (process.env["BALSA_SUPERVISED"]) process.stdin.on("end", () => process.exit()).resume();
 

@@ -35,12 +35,14 @@ const { balsa } = grpc.loadPackageDefinition(definition) as unknown as {
   balsa: { lab: { Node: grpc.ServiceClientConstructor } };
 };
 
+/** A restarted node should hear from the leader before its election timeout. */
+const RECONNECT_MS = 100;
+
 const OPTIONS: grpc.ChannelOptions = {
   // A snapshot is one message, and may exceed the default of 4 MB.
   "grpc.max_receive_message_length": -1,
-  // A restarted node should hear from the leader before its election timeout.
-  "grpc.initial_reconnect_backoff_ms": 100,
-  "grpc.max_reconnect_backoff_ms": 100,
+  "grpc.initial_reconnect_backoff_ms": RECONNECT_MS,
+  "grpc.max_reconnect_backoff_ms": RECONNECT_MS,
   // Otherwise gRPC keeps copies of sent messages, to send them again.
   "grpc.enable_retries": 0,
   "grpc.enable_http_proxy": 0,
@@ -61,7 +63,7 @@ export function connect(address: string): NodeClient {
   return client as unknown as NodeClient;
 }
 
-/** The stream to one other node. Raft repeats what is lost, so nothing piles up here. */
+/** The stream to one other node. */
 export class Peer {
   readonly #client: NodeClient;
   #stream: grpc.ClientWritableStream<Envelope> | undefined;
@@ -69,11 +71,17 @@ export class Peer {
 
   constructor(address: string) {
     this.#client = connect(address);
+    // Followers do not talk to each other, but need their connection as soon as the leader fails.
+    setInterval(() => this.isReady(), RECONNECT_MS).unref();
   }
 
-  /** Drops the message if the peer is down or does not keep up. */
+  /** It is false while the peer is down or does not keep up. Asking makes gRPC connect. */
+  isReady(): boolean {
+    const state = this.#client.getChannel().getConnectivityState(true);
+    return state === grpc.connectivityState.READY && this.#unsent < MAX_UNSENT_CHARACTERS;
+  }
+
   send(envelope: Envelope): void {
-    if (this.#unsent > MAX_UNSENT_CHARACTERS) return;
     const stream = (this.#stream ??= this.#client.deliver(() => {
       // The stream has failed, with all that waited in it. The next message opens a new one.
       this.#stream = undefined;

@@ -1,6 +1,7 @@
 // This file joins a student's Raft to a timer, the storage, the network and the state machine.
 import type { Host, Message, RaftNode, Saved, Start } from "../raft/starter.ts";
 import type { NodeStatus, Peer } from "./network.ts";
+import { copyOf } from "./saved-parts.ts";
 import { withTimeLimit } from "./solutions.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { Storage } from "./storage.ts";
@@ -23,8 +24,8 @@ export class Replica {
   readonly #setup: Setup;
   readonly #raft: RaftNode;
   #timer: NodeJS.Timeout | undefined;
-  /** What Raft has asked to save and to send during the current call, as JSON. */
-  #unsaved: string | undefined;
+  /** What Raft has asked to save and to send during the current call. */
+  #unsaved: Saved | undefined;
   readonly #outbox: { peer: Peer; json: string }[] = [];
   #ledTerm = 0;
 
@@ -60,12 +61,13 @@ export class Replica {
         this.#timer = setTimeout(timeout, delayMs * TIMER_FACTOR);
       },
       save: (saved) => {
-        this.#unsaved = JSON.stringify(saved);
+        this.#unsaved = copyOf(saved);
       },
       send: (to, message) => {
         const peer = nodes.get(to);
         if (peer === undefined) throw new Error(`host.send knows no node "${to}"`);
-        this.#outbox.push({ peer, json: JSON.stringify(message) });
+        // Raft repeats what is lost, so no message need wait for a peer.
+        if (peer.isReady()) this.#outbox.push({ peer, json: JSON.stringify(message) });
       },
       apply: (index, command) => machine.apply(index, command),
       restore: (index, state) => {
@@ -88,8 +90,7 @@ export class Replica {
   /** A message may promise a vote or an entry, so it leaves only when these are durable. */
   #saveAndSend(): void {
     const { id, storage } = this.#setup;
-    if (this.#unsaved !== undefined)
-      storage.save(JSON.parse(this.#unsaved) as Saved, this.status().lastIndex);
+    if (this.#unsaved !== undefined) storage.save(this.#unsaved, this.status().lastIndex);
     this.#unsaved = undefined;
     for (const { peer, json } of this.#outbox.splice(0)) peer.send({ from: id, json });
   }

@@ -49,3 +49,14 @@ export function hasAdditions({ snapshot, entries, added }: Parts): boolean {
 function hasOtherFields(value: object | null, known: readonly string[]): boolean {
   return Object.keys(value ?? {}).some((field) => !known.includes(field));
 }
+
+/** Makes a copy as JSON. It shares the strings, or each save would cost as much as a snapshot. */
+export function copyOf(saved: Saved): Saved {
+  const strings: string[] = [];
+  const json = JSON.stringify(saved, (_, value: unknown) =>
+    typeof value === "string" ? String(strings.push(value) - 1) : value,
+  );
+  return JSON.parse(json, (_, value: unknown) =>
+    typeof value === "string" ? strings[Number(value)] : value,
+  ) as Saved;
+}

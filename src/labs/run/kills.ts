@@ -20,20 +20,23 @@ export async function killUnderLoad(cluster: Cluster, kills: number): Promise<bo
       await sleep(PAUSE_MS);
     }
   });
+  let problems: string[] = [];
   try {
-    for (let round = 1; round <= kills; round++) {
+    for (let round = 1; round <= kills && problems.length === 0; round++) {
       const goal = acknowledged.length + COMMANDS_BETWEEN_KILLS;
       await whileAllRun(cluster, "acknowledgements", async () => acknowledged.length >= goal);
       const [who, victims] = await victimsOf(cluster, round);
       console.log(`kill ${round} of ${kills}: ${who}, with ${acknowledged.length} acknowledged`);
       await Promise.all(victims.map((member) => member.kill()));
       await Promise.all(victims.map((member) => member.start()));
+      // A cluster that has lost entries may soon be too broken to ask.
+      problems = await checkLeader(cluster, [...acknowledged], `after kill ${round}`);
     }
   } finally {
     isLoaded = false;
   }
   await Promise.all(clients);
-  const problems = problemsOf(acknowledged, await finalLists(cluster));
+  if (problems.length === 0) problems = problemsOf(acknowledged, await finalLists(cluster));
   const survived = `All ${acknowledged.length} acknowledged commands survived on all three nodes.`;
   console.log(problems.join("\n") || survived);
   return problems.length === 0;
@@ -64,7 +67,20 @@ async function victimsOf(cluster: Cluster, round: number): Promise<[string, read
   return [`the follower ${follower.name}`, [follower]];
 }
 
-/** A node that has applied one more command cannot merely be late with the earlier ones. */
+/** A node that has applied one more command, the mark, cannot merely be late with earlier ones. */
+async function checkLeader(
+  cluster: Cluster,
+  acknowledged: readonly string[],
+  mark: string,
+): Promise<string[]> {
+  let attempt = 0;
+  const leader = await whileAllRun(cluster, "an acknowledgement", () =>
+    tryAppend(cluster, `${mark}, attempt ${++attempt}`),
+  );
+  return problemsOf(acknowledged, new Map([[leader.name, await leader.read()]]));
+}
+
+/** Returns what each node has applied before a last mark. */
 async function finalLists(cluster: Cluster): Promise<Map<string, string[]>> {
   await whileAllRun(cluster, "the last command", () => tryAppend(cluster, LAST_COMMAND));
   const lists = new Map<string, string[]>();

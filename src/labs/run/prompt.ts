@@ -103,7 +103,7 @@ async function read(cluster: Cluster, name: string): Promise<string> {
 }
 
 async function status({ members }: Cluster): Promise<string> {
-  const rows = [["node", "role", "term", "snapshot", "applied", "last entry"]];
+  const rows = [["node", "role", "term", "cut off", "applied", "last entry"]];
   for (const member of members) {
     const now = await member.status();
     const cells = now

@@ -50,8 +50,8 @@ it("loses nothing in kills with other right solutions", () => {
 
 it("reports the loss of a Raft that forgets its log", () => {
   handIn("raft", solution("plain", { "saved?.log ?? []": "[]" }));
-  const { status, said } = lab("run --kills 1 --unchecked raft");
-  expect(said).toMatch(/n1 has LOST \d+ of \d+ acknowledged commands/);
+  const { status, said } = lab("run --kills 6 --unchecked raft");
+  expect(said).toMatch(/n\d has LOST \d+ of \d+ acknowledged commands/);
   expect(status).toBe(1);
 });
 

@@ -31,6 +31,8 @@ import { drawSyncs, drawWindow } from "./stream-drawing.ts";
 const FULL_RING_MS = 1000;
 /** Thinner segments would merge into one grey smear, so only the table of segments shows them. */
 const SEGMENT_PX_MIN = 2;
+/** A corrupt entry has this width among entries that are too thin to be seen singly. */
+const CORRUPT_PX = 14;
 /** A learner's circle is smaller, because it has no vote. */
 const LEARNER_SCALE = 0.8;
 /** The letters in a circle get smaller below the first radius, and larger above the second. */
@@ -280,6 +282,10 @@ export class Stage {
       bar(Math.max(from, committedEnd), Math.min(to, durableIndex + 1), colour, 0.35);
       bar(Math.max(from, durableIndex + 1), to, colour, 0.12);
     }
+    const { firstFaulty: index = Infinity } = view;
+    if (index < firstIndex || index >= end) return;
+    const x = axis.x(index) - CORRUPT_PX / 2;
+    drawCell(pen, layout, { view, index, x, y: cellY, width: CORRUPT_PX, isSelected: false });
   }
 }
 

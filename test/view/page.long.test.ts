@@ -25,10 +25,12 @@ it("has a browser, or reports that it is skipped", () => {
 
 /** Clicks a kill in the live timeline, and returns to the present. */
 async function zoomInOnKill(page: Page): Promise<void> {
-  await valueWhenThere(page, `globalThis.viewer?.story.some(({ text }) => text === "is killed")`);
-  // The longest span has the kill on a slow machine too, and a paused label does not move.
-  await page.evaluate("viewer.zoom.level = 100, viewer.seek(Infinity)");
-  const kill = `!viewer.isDirty && timeline.spots.find(({ item }) => item.text === "is killed")`;
+  // Each node's past may add a label, which would move that of the kill.
+  for (const node of ["n1", "n2", "n3"])
+    await valueWhenThere(page, `globalThis.viewer?.history.at("${node}", Infinity)?.terms`);
+  // The longest span has the kill on a slow machine too, and its labels hardly move.
+  await page.evaluate("viewer.zoom.level = 100, viewer.seek(Infinity), timeline.spots = []");
+  const kill = `timeline.spots.find(({ item }) => item.text === "is killed")`;
   const { x, y } = await valueWhenThere<{ x: number; y: number }>(page, kill);
   await page.locator("#timeline").click({ position: { x: x + 8, y: y + 8 } });
   expect(await page.evaluate("viewer.zoom.spanMs")).toBeLessThan(10_000);
@@ -282,6 +284,9 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     };
     const lines = (line: (at: number) => Buffer) =>
       Buffer.concat(Array.from({ length: 10_000 }, (_, at) => line(at)));
+    await run("cluster kill leader");
+    await run("cluster restart");
+    await run("wait --for healthy");
     await run("config set cleanup.policy=compact");
     await run(
       "append -K :",
@@ -292,9 +297,6 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
       "append -K :",
       lines((at) => Buffer.from(`b${at}:\xff\x00\n`, "latin1")),
     );
-    await run("cluster kill leader");
-    await run("cluster restart");
-    await run("wait --for healthy");
     await page.goto((await run("view")).trim());
     await zoomInOnKill(page);
     await until(`globalThis.viewer?.history.at("n1", viewer.nowMs)?.highWatermark === 20000`);

@@ -100,7 +100,7 @@ export function reportOf(
   ];
   const own = main.appends.filter(({ client }) => client !== "foreign");
   const { acknowledged = 0, failed = 0, unknown = 0 } = counts(own.map(({ outcome }) => outcome));
-  const elections = record.trace.filter(({ event }) => event === "election.won").length;
+  const elections = record.trace.filter(({ event }) => event === "election.won");
   return {
     scenario,
     seed,
@@ -112,7 +112,7 @@ export function reportOf(
     records: Math.max(0, ...main.logs.map(recordsIn)),
     faults: counts(faults.map(({ kind }) => kind)),
     kills: faults.reduce((sum, fault) => sum + killsOf(fault), 0),
-    leaderChanges: Math.max(0, elections - 1),
+    leaderChanges: elections.filter(({ time }) => time > startedMs).length,
     partitions: faults.filter(({ cut }) => cut !== undefined).length,
     longestWithoutAckMs: longestWithoutAck(main, startedMs, endedMs),
     recoveredMs:

@@ -122,4 +122,11 @@ describe("The report of a run", () => {
     const report = reportOf({ scenario: "s", seed: 1, record, ...judged, ...times });
     expect(report).toMatchObject({ verdict, unchecked });
   });
+
+  it.each([[[0.5]], [[-2, -1, 0.5]]])("counts one leader change in elections at %j", (moments) => {
+    const trace = moments.map((time) => ({ event: "election.won", time }));
+    const run = { scenario: "s", seed: 1, record: { ...record, trace }, unchecked: [], ...times };
+    const report = reportOf({ ...run, verdict: { violations: [], skipped: [] } });
+    expect(report.leaderChanges).toBe(1);
+  });
 });

@@ -96,6 +96,7 @@ const { values } = parseArgs({
   options: {
     seeds: { type: "string", default: "20000" },
     "first-seed": { type: "string", default: "1" },
+    past: { type: "string", default: "drawn" },
   },
 });
 
@@ -104,7 +105,11 @@ console.log("| setting | seeds | violations | simulated | speed | acknowledged |
 console.log("|---|---|---|---|---|---|---|---|");
 for (const { name, share, flags } of SETTINGS) {
   const seeds = Math.ceil(Number(values.seeds) * share);
-  const result = await search(flags, seeds, Number(values["first-seed"]));
+  const result = await search(
+    [...flags, "--past", values.past],
+    seeds,
+    Number(values["first-seed"]),
+  );
   results.push(result);
   console.log(row(name, result));
 }

@@ -19,15 +19,18 @@ const [id = "", ...members] = process.argv.slice(2);
 const addresses = new Map(members.map((member) => member.split("=") as [string, string]));
 const solutions = JSON.parse(readFileSync("solutions.json", "utf8")) as Solutions;
 
+/** The student sees the lines of this event. Other output goes only to the node's file. */
+function say(msg: string): void {
+  console.log(JSON.stringify({ event: "host", time: Date.now(), msg }));
+}
+
 /** After an error, the memory may differ from the disk. Only a restart makes them agree. */
 function halt(thrown: unknown): never {
-  console.error(explain(solutions, thrown));
+  say(`fails: ${explain(solutions, thrown)}`);
   process.exit(1);
 }
 
 process.on("uncaughtException", halt);
-// The supervisor shows only the first line of errors, which should be that of `halt`.
-grpc.setLogVerbosity(grpc.logVerbosity.NONE);
 // The input closes when the supervisor ends, even by `kill -9`.
 if (process.env["BALSA_SUPERVISED"]) process.stdin.on("end", () => process.exit()).resume();
 
@@ -40,7 +43,7 @@ const replica = withTimeLimit(() => {
     storage: new Storage(log, openDisk(`data/${id}/host`)),
     machine,
     createNode: (start) => createNode(solutions.raft, start),
-    say: (msg) => console.log(JSON.stringify({ event: "host", time: Date.now(), msg })),
+    say,
   });
 });
 

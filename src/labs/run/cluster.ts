@@ -17,6 +17,8 @@ const NAMES = ["n1", "n2", "n3"];
 const STATUS_TIMEOUT_MS = 2000;
 const CALL_TIMEOUT_MS = 10_000;
 const PATIENCE_MS = 60_000;
+/** The judge allows a leader that steps back only one entry with each heartbeat. */
+export const CATCH_UP_MS = 240_000;
 const POLL_MS = 50;
 
 const within = (ms: number): CallOptions => ({ deadline: Date.now() + ms });
@@ -29,12 +31,13 @@ export function unavailable(message: string, hint?: string): Failure {
 export async function waitFor<Answer>(
   what: string,
   ask: () => Promise<Answer | undefined | false>,
+  limitMs: number = PATIENCE_MS,
 ): Promise<Answer> {
-  for (const endMs = Date.now() + PATIENCE_MS; Date.now() < endMs; await sleep(POLL_MS)) {
+  for (const endMs = Date.now() + limitMs; Date.now() < endMs; await sleep(POLL_MS)) {
     const answer = await ask();
     if (answer !== undefined && answer !== false) return answer;
   }
-  throw unavailable(`waited ${PATIENCE_MS / 1000} s in vain for ${what}`);
+  throw unavailable(`waited ${limitMs / 1000} s in vain for ${what}`);
 }
 
 export class Member {

@@ -1,6 +1,6 @@
 // Nodes are killed while clients append. In the end, every node must have what was acknowledged.
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
+import { CATCH_UP_MS, type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
 
 const CLIENTS = 4;
 const COMMANDS_BETWEEN_KILLS = 30;
@@ -51,11 +51,12 @@ function whileAllRun<Answer>(
   what: string,
   ask: () => Promise<Answer | undefined | false>,
 ): Promise<Answer> {
-  return waitFor(what, () => {
+  const askOrFail = (): ReturnType<typeof ask> => {
     const failed = members.find(({ process }) => process.failed);
     if (failed) throw unavailable(`${failed.name} has ended by itself, so the run has failed`);
     return ask();
-  });
+  };
+  return waitFor(what, askOrFail, CATCH_UP_MS);
 }
 
 async function victimsOf(cluster: Cluster, round: number): Promise<[string, readonly Member[]]> {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
 import { reportOf } from "../../cli/failure.ts";
 import { badUsage, unknown } from "../flags.ts";
-import { type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
+import { CATCH_UP_MS, type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
 
 const HELP = `append TEXT    appends one command
 fill N         appends N commands
@@ -55,7 +55,7 @@ export async function prompt(cluster: Cluster): Promise<boolean> {
   for await (const line of lines) {
     waiting = undefined;
     if (!input.isTTY) say(`> ${line}`);
-    if (line.trim() === "quit") break;
+    if (["quit", "exit"].includes(line.trim())) break;
     if (!(await execute(cluster, line))) hasFailed = true;
     ask();
   }
@@ -139,7 +139,7 @@ async function restart(cluster: Cluster, name: string): Promise<string> {
   const lines = chosen.map(async (member) => {
     await member.kill();
     await member.start();
-    await waitFor(`${member.name} to catch up`, () => hasCaughtUp(cluster, member));
+    await waitFor(`${member.name} to catch up`, () => hasCaughtUp(cluster, member), CATCH_UP_MS);
     return `${member.name} is back`;
   });
   return (await Promise.all(lines)).join("\n") || "no node is down";

@@ -1,5 +1,5 @@
 // This is the command `run`. The nodes that it starts are in ../host.
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { EXIT, Failure } from "../../cli/failure.ts";
 import { packagePath } from "../../server/package-files.ts";
@@ -19,7 +19,7 @@ import { prompt, say } from "./prompt.ts";
 /** @param labs the folder of the working copies, if it is not the default */
 export async function run(labs: string | undefined, options: ClusterOptions): Promise<boolean> {
   const { kills, isFresh, unchecked } = options;
-  if (labs !== undefined && !existsSync(labs))
+  if (labs !== undefined && !(existsSync(labs) && statSync(labs).isDirectory()))
     throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", `--dir: there is no folder ${labs}`);
   const home = join(labs ?? packagePath("labs"), "own-cluster");
   // Kills begin without data, and leave alone what the student has appended.

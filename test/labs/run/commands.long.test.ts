@@ -58,7 +58,7 @@ it("reports the loss of a Raft that forgets its log", () => {
 it("names the line at which an unfinished solution throws", () => {
   lab("start raft");
   const { status, said } = lab("run --unchecked raft");
-  expect(said).toMatch(/is down, exit code 1: not written yet \(raft\.ts:\d+\)/);
+  expect(said).toMatch(/fails: not written yet \(raft\.ts:\d+\)/);
   expect(status).toBe(1);
 });
 

@@ -190,3 +190,9 @@ describe("without the journal", () => {
       ]);
   });
 });
+
+it.each([['{"term":1}'], [[1, "n2", []]]])("keeps the save %j, which has no parts", (saved) => {
+  const disk: Directories = [new SimDirectory(), new SimDirectory()];
+  boot(PLAIN, STEPS, disk).storage.save(saved as unknown as Saved, 0);
+  expect(boot(PLAIN, STEPS, disk).storage.load()).toEqual(saved);
+});

@@ -39,7 +39,7 @@ const PROMPT_RETENTION = ["log.retention.check.interval.ms=500", "log.initial.ta
 const CHOICE_OF_SETTINGS = /^.*(use\.defaults\.from|config\.properties\.exclude).*$/gm;
 
 function propertiesOfGuide(): string {
-  const guide = readFileSync(repositoryPath("docs/guide/moving.md"), "utf8");
+  const guide = readFileSync(repositoryPath("docs/guide/kafka-migration.md"), "utf8");
   const [, text = ""] = /```properties\n(.*?)```/s.exec(guide) ?? [];
   check(text !== "", "the guide has no properties file");
   return text;

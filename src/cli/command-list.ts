@@ -380,7 +380,7 @@ export const BALSA: CommandGroup = {
       summary: "Certificates and tokens: who may connect to a cluster",
       details:
         "Nodes prove to each other who they are by certificates of the cluster's own authority.\n" +
-        "Clients use a certificate or a token. docs/guide/security.md explains it.",
+        "Clients use a certificate or a token. docs/guide/tls.md explains it.",
       commands: {
         create: {
           summary: "Make an authority, and certificates for nodes and clients",

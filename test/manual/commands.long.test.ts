@@ -10,23 +10,23 @@ const PLAIN = [
   "docs/guide/start.md",
   "README.md",
   "docs/guide/snapshots.md",
-  "docs/guide/page.md",
-  "docs/guide/other-languages.md",
+  "docs/guide/web-ui.md",
+  "docs/guide/http.md",
   "docs/guide/kafka.md",
   "docs/guide/shipping-logs.md",
-  "docs/guide/shippers.md",
+  "docs/guide/log-shippers.md",
   "docs/guide/troubleshooting.md",
   "docs/guide/monitoring.md",
   "docs/guide/upgrading.md",
-  "docs/guide/members.md",
+  "docs/guide/replacing-nodes.md",
   "docs/guide/retention.md",
   "docs/reference/maelstrom.md",
 ];
 const WITH_TLS = [
-  "docs/guide/security.md",
+  "docs/guide/tls.md",
   "docs/guide/rights.md",
   "docs/guide/certificates.md",
-  "docs/guide/backup-and-rescue.md",
+  "docs/guide/backups.md",
 ];
 
 /** Each of these pages starts its own cluster. The pattern shows that its task was done. */

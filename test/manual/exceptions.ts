@@ -9,10 +9,10 @@ const TERMINALS = "test/manual/second-terminal.long.test.ts";
 /** These blocks need more than one shell that runs them in order. The note says what runs them. */
 export const RUN_ELSEWHERE: Exceptions = {
   "README.md": { "&& npm start": ".ci/run", "&& npm test": ".ci/run" },
-  "docs/guide/embedding.md": { "node accounts.mjs": "test/manual/programs.long.test.ts" },
+  "docs/guide/state-machine.md": { "node accounts.mjs": "test/manual/programs.long.test.ts" },
   "docs/guide/grpc.md": { "pip install": PYTHON, "4-worker.py": PYTHON },
   "docs/guide/kafka.md": { "pip install": PYTHON },
-  "docs/guide/other-languages.md": { "text/event-stream": TERMINALS },
+  "docs/guide/http.md": { "text/event-stream": TERMINALS },
   "docs/guide/rescue.md": { "--dry-run": FAULTS, "rescue data/n1\n": FAULTS },
   "docs/guide/shipping-logs.md": { "pip install": PYTHON, "-F app.log": TERMINALS },
   "docs/guide/troubleshooting.md": { "balsa repair": FAULTS },
@@ -38,7 +38,7 @@ export const NOT_RUN: Exceptions = {
   "docs/guide/kafka.md": { mvn: "It needs a JDK and Maven, which CI does not install." },
   "docs/guide/labs.md": { "start vote": LAB, "check vote": LAB, "watch vote": LAB },
   "docs/guide/log-lab.md": { "start log": LAB },
-  "docs/guide/moving.md": { "connect-mirror-maker": "It needs a release and a cluster of Kafka." },
+  "docs/guide/kafka-migration.md": { "connect-mirror-maker": "It needs a release and a cluster of Kafka." },
   "docs/guide/raft-lab.md": { "start raft": LAB },
   "docs/guide/teaching.md": {
     "npm ci": "It replaces the packages of the checkout, which the other tests are using.",

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 /** These pages show the exact output of their commands. A reader follows them in this order. */
 export const WITH_OUTPUT = [
   "docs/guide/start.md",
-  "docs/guide/client.md",
+  "docs/guide/first-program.md",
   "docs/guide/queues.md",
   "docs/guide/queue-recipes.md",
   "docs/guide/script-workers.md",

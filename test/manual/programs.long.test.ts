@@ -47,7 +47,7 @@ describe("the programs of the guide", () => {
   });
 
   it("keep the same balances in three embedded nodes", async () => {
-    const page = "docs/guide/embedding.md";
+    const page = "docs/guide/state-machine.md";
     const [program, , answers] = blocksOf(page);
     const folder = await GuideFolder.create();
     // The folder has copies of these files with free ports.

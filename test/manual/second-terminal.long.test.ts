@@ -4,7 +4,7 @@ import { GuideFolder, waitForOutput } from "./guide-folder.ts";
 import { blockWith } from "./pages.ts";
 
 it("The manual's commands for a second terminal pass on what is added in the first", async () => {
-  const [http, shipping] = ["docs/guide/other-languages.md", "docs/guide/shipping-logs.md"];
+  const [http, shipping] = ["docs/guide/http.md", "docs/guide/shipping-logs.md"];
   const folder = await GuideFolder.create();
   await folder.run("balsa cluster up --detach; balsa log create notes");
   await folder.run(blockWith(shipping, "balsa log create app"));

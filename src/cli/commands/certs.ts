@@ -52,7 +52,7 @@ export const create = defineCommand({
   details:
     "The first call also makes the authority of the cluster; later ones use it. Each node\n" +
     "needs its own certificate and key, and ca.crt. Keep ca.key off the nodes: whoever has it\n" +
-    "can join the cluster. docs/guide/security.md has the settings.",
+    "can join the cluster. docs/guide/tls.md has the settings.",
   positionals: {
     node: {
       many: true,

@@ -6,7 +6,7 @@ import type { NodeMetrics } from "../metrics/metrics.ts";
 
 /**
  * What a node knows about the state that an embedding program builds from the log
- * (docs/guide/embedding.md). The program's side updates these fields. The node deletes no record
+ * (docs/guide/state-machine.md). The program's side updates these fields. The node deletes no record
  * that the state needs.
  */
 export interface EmbeddedState {

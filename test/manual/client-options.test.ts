@@ -8,22 +8,34 @@ import { readTree } from "../support/tidy/source-file.ts";
  */
 const LIST = /^(?:export )?const (\w+): (?:Names|NamesOf|Signatures)<[^=]+=([^;]+);/gm;
 
+/** The pages of the reference that describe the client, except for its queues. */
+const CLIENT_PAGES = [
+  "docs/reference/client.md",
+  "docs/reference/records.md",
+  "docs/reference/appending.md",
+  "docs/reference/reading.md",
+  "docs/reference/consumer-groups.md",
+  "docs/reference/keys-and-values.md",
+  "docs/reference/named-logs.md",
+  "docs/reference/admin-client.md",
+];
+
 /** Returns the names in a list, including nested ones, but not the values that an option allows. */
 function namesIn(list: string): string[] {
   return list.replaceAll(/oneOf: \{[^}]*\}/g, "").match(/\w+(?=:)/g) ?? [];
 }
 
 /** Returns the words that stand as code in the first column of a page's tables. */
-function listedIn(page: string): ReadonlySet<string> {
+function listedIn(page: string): readonly string[] {
   const cells: string[] = readFileSync(page, "utf8").match(/^\| [^|]+/gm) ?? [];
   const code = cells.flatMap((cell) => cell.match(/`[^`]+`/g) ?? []);
-  return new Set(code.flatMap((text) => text.match(/\w+/g) ?? []));
+  return code.flatMap((text) => text.match(/\w+/g) ?? []);
 }
 
 const lists = readTree(".", "src/client").flatMap(({ path, text }) => {
-  const page = `docs/reference/${path.startsWith("src/client/queue") ? "queues" : "client"}.md`;
+  const pages = path.startsWith("src/client/queue") ? ["docs/reference/queues.md"] : CLIENT_PAGES;
   return [...text.matchAll(LIST)]
-    .map(([, list = "", body = ""]) => ({ list, path, page, names: namesIn(body) }))
+    .map(([, list = "", body = ""]) => ({ list, path, pages, names: namesIn(body) }))
     .filter(({ list }) => !list.endsWith("_FIELDS"));
 });
 
@@ -34,9 +46,9 @@ describe("the reference of the client", () => {
     );
   });
 
-  it.each(lists)("has a row for each name in $list of $path", ({ names, page }) => {
-    const listed = listedIn(page);
+  it.each(lists)("has a row for each name in $list of $path", ({ names, pages }) => {
+    const listed = new Set(pages.flatMap(listedIn));
     const missing = names.filter((name) => !listed.has(name));
-    expect(missing, `missing in ${page}`).toEqual([]);
+    expect(missing, `missing in ${pages.join(", ")}`).toEqual([]);
   });
 });

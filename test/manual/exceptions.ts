@@ -44,10 +44,8 @@ export const NOT_RUN: Exceptions = {
     "npm ci": "It replaces the packages of the checkout, which the other tests are using.",
     "handed-in": LAB,
   },
-  "docs/guide/testing-your-program.md": {
-    "run orders.test": NEWEST,
-    "run containers.test": NEWEST,
-  },
+  "docs/guide/testing-with-containers.md": { "run containers.test": NEWEST },
+  "docs/guide/testing-with-processes.md": { "run orders.test": NEWEST },
   "docs/guide/upgrading.md": { "systemctl stop": ROOT },
   "docs/reference/kafka.md": {
     "kafka-clients": "It downloads Kafka and clients in four languages.",

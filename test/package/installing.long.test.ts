@@ -166,7 +166,11 @@ describe("a project with the package of a checkout that was not built", () => {
   });
 
   describe("and the tests of the guide", () => {
-    const blocks = blocksOf("docs/guide/testing-your-program.md").map(({ text }) => text);
+    const blocks = [
+      ...blocksOf("docs/guide/testing-with-processes.md"),
+      ...blocksOf("docs/guide/testing-with-containers.md"),
+      ...blocksOf("docs/guide/testing-in-simulation.md"),
+    ].map(({ text }) => text);
     const typed = ["orders.test.ts", "explained.ts", "shop.test.ts", "containers.test.ts"];
     const vitest = (file: string) =>
       run(project, "node", "node_modules/vitest/vitest.mjs", "run", "--no-color", file);

@@ -8,7 +8,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     name: "snapshot-forgets-producers",
     id: "n1",
     title: "a snapshot forgets how far named producers are",
-    source: "the rules of docs/reference/client.md",
+    source: "the rules of docs/reference/appending.md",
     breaks: "After a restart a repetition is accepted as new.",
     edits: [
       {

@@ -11,7 +11,7 @@ listen:
   client: 127.0.0.1:7102
   peer: 127.0.0.1:7202
   http: 127.0.0.1:7302 # /metrics, /livez, /readyz, /records
-  kafka: 127.0.0.1:7502 # for Kafka's clients, such as kcat
+  kafka: 127.0.0.1:7502 # for Kafka clients, such as kcat
 
 auto.create.topics.enable: true # a Kafka client creates a topic by using it
 

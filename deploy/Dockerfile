@@ -30,7 +30,7 @@ RUN ln -s /balsa/bin/balsa /usr/local/bin/balsa && install -d -o node -g node /d
 USER node
 VOLUME /data
 ENV BALSA_DATA_DIR=/data/log
-# Clients, peers, metrics and probes, and Kafka's clients.
+# Clients, peers, metrics and probes, and Kafka clients.
 EXPOSE 7101 7201 7301 7501
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["node", "/balsa/dist/bin/balsa.js"]

@@ -1,7 +1,7 @@
 # Three nodes on one machine, each with its own volume. In this directory:
 #   docker compose up --detach
 #   docker compose exec n1 balsa status
-# Programs on the same network connect to n1:7101, n2:7101 and n3:7101, and Kafka's clients to port
+# Programs on the same network connect to n1:7101, n2:7101 and n3:7101, and Kafka clients to port
 # 7501 of the same names. No port is published, and nothing is encrypted within this network.
 name: balsa
 

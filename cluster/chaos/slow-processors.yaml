@@ -1,4 +1,4 @@
-# A node that lacks processor time answers late, and its own timers run late too.
+# A node that lacks CPU time answers late, and its own timers run late too.
 summary: Nodes get only a small share of a core, up to all three at a time
 calm: 500ms-2s
 at-once: 3

@@ -10,7 +10,7 @@
 #   kubectl apply -f deploy/kubernetes/balsa.yaml
 #   kubectl exec balsa-0 -- balsa status
 # Programs connect to balsa-0.balsa.default.svc:7101 and so on, with certificates of their own.
-# Kafka's clients connect to port 7501 of the same names.
+# Kafka clients connect to port 7501 of the same names.
 apiVersion: v1
 kind: Service
 metadata:

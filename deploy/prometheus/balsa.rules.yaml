@@ -351,8 +351,8 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is short of processor time, so it answers late"
-          fix: Raise or remove its CPU limit, see what else uses its processor, or send less
+          summary: "{{ $labels.instance }} is short of CPU time, so it answers late"
+          fix: Raise or remove its CPU limit, see what else uses the CPU, or send less
 
       # The kinds that are left out here have alerts of their own.
       - alert: BalsaProblem

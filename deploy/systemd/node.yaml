@@ -13,7 +13,7 @@ listen:
   client: 0.0.0.0:7101
   peer: 0.0.0.0:7201
   http: 0.0.0.0:7301 # /metrics, /livez, /readyz, /records
-  kafka: 0.0.0.0:7501 # for Kafka's clients; without them, delete this line on all nodes
+  kafka: 0.0.0.0:7501 # for Kafka clients; without them, delete this line on all nodes
 
 # Made by `balsa certs create`. A node uses new files without a restart.
 tls: { cert: /etc/balsa/n1.crt, key: /etc/balsa/n1.key, ca: /etc/balsa/ca.crt }

@@ -19,7 +19,7 @@ export interface Hunt {
   readonly builder: MutantBuilder;
   readonly control: Control;
   readonly firstSeed: number;
-  /** Processor seconds for each mutant. */
+  /** CPU seconds for each mutant. */
   readonly budgetSeconds: number;
 }
 

@@ -9,9 +9,9 @@ seed after seed until a check fails, and the same seed without the bug is clean.
 
   --only NAME,NAME  only these
   --list            print the name of each bug and what it does
-  --budget N        processor seconds for each (default 600)
+  --budget N        CPU seconds for each (default 600)
   --seed N          the first seed (default 1)
-  --control N       processor seconds for the source without a bug in each kind of world; what it
+  --control N       CPU seconds for the source without a bug in each kind of world; what it
                     is found guilty of is no evidence (default 60, with --only 0)
   --jobs N          how many at a time (default 1)
   --json            one line of JSON each; the last one is {total, found, missed}

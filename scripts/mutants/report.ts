@@ -46,7 +46,7 @@ function details(outcome: Outcome): readonly string[] {
 /** The table of `--markdown`. */
 export function asMarkdown(outcomes: readonly Outcome[]): string {
   return [
-    "| name | bug (source) | found by | seed | processor time |",
+    "| name | bug (source) | found by | seed | CPU time |",
     "|---|---|---|---|---|",
     ...outcomes.map(markdownRow),
   ].join("\n");

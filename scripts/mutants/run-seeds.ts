@@ -9,7 +9,7 @@ const SILENCE_MS = 120_000;
 
 export interface SeedRange {
   readonly firstSeed: number;
-  /** Processor seconds after which no further seed begins; the first one always does. */
+  /** CPU seconds after which no further seed begins; the first one always does. */
   readonly budgetSeconds: number;
   readonly simulation?: SimulationChoice | undefined;
   /**

@@ -14,7 +14,7 @@ export function failedRun(message: string): Finding {
 /** The result of one seed. */
 export interface SeedReport {
   readonly seed: number;
-  /** Processor time of its process until now. */
+  /** CPU time of its process until now. */
   readonly cpuSeconds: number;
   /** Empty if every check passed. */
   readonly found: readonly Finding[];

@@ -35,7 +35,7 @@ export function brokerConfig(
   ];
 }
 
-/** These flags of Java save processor time in a short run. */
+/** These flags of Java save CPU time in a short run. */
 export const SHORT_RUN_FLAGS: readonly string[] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 /** Kafka's own scripts start a broker with these flags. */

@@ -542,7 +542,7 @@ export const BALSA: CommandGroup = {
       load: async () => (await import("./commands/trace.ts")).trace,
     },
     view: {
-      summary: "Show the log, the segments and the votes of all nodes on a page",
+      summary: "Show the log, segments and votes of all nodes in the web UI",
       load: async () => (await import("./commands/view.ts")).view,
     },
     debug: {

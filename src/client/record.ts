@@ -28,7 +28,7 @@ export interface LogRecord<V = Uint8Array> {
   readonly timestamp: number;
   /**
    * The time that the producer gave the record, if any, in milliseconds since 1970. A later record
-   * may have an earlier time. Kafka's producers give -1 for an unknown time.
+   * may have an earlier time. Kafka producers give -1 for an unknown time.
    */
   readonly createTime?: number | undefined;
   /**

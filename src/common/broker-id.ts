@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 
 /**
- * Returns the number by which Kafka's clients know a member. A hash needs no agreement, and
+ * Returns the number by which Kafka clients know a member. A hash needs no agreement, and
  * outlasts other members.
  */
 export function brokerIdOf(nodeId: string): number {

@@ -125,7 +125,7 @@ export const EVENT_TEXTS: EventTexts = {
     `the disk does not answer: synced up to index ${text(syncedIndex)} of ${text(lastIndex)}`,
   "queue.stalled": ({ reason }) => `it cannot read the jobs of a queue: ${text(reason)}`,
   "link.slow": () => "its link is much slower than those between the others",
-  "processor.short": () => "is short of processor time, so it answers late",
+  "processor.short": () => "is short of CPU time, so it answers late",
   "disk.slow": () => "its disk is much slower than those of the others",
   "key.awaited": ({ isNewLog, keyId, lacking }) =>
     `${isNewLog === true ? "accepts no records" : "does not encrypt with it"} yet: ` +

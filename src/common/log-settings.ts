@@ -248,7 +248,7 @@ const TABLE = {
     fallback: "CreateTime",
     since: "createTime",
     kafka: "log.message.timestamp.type",
-    describe: "Whether Kafka's clients see the producer's time of a record or the leader's",
+    describe: "Whether Kafka clients see the producer's time of a record or the leader's",
   },
   maxMessageBytes: {
     key: "log.max.message.bytes",

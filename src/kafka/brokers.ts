@@ -19,7 +19,7 @@ const FIRST_TIMEOUT_MS = 1000;
 /** The broker number that means "none". */
 export const NO_BROKER = -1;
 
-/** A member, as Kafka's clients know it. */
+/** A member, as Kafka clients know it. */
 export interface Broker {
   readonly id: number;
   readonly host: string;

@@ -49,7 +49,7 @@ export interface KafkaPort {
 }
 
 /**
- * Serves Kafka's clients.
+ * Serves Kafka clients.
  * @throws FatalError "io" if another program has the port, "config" if the address is unusable
  */
 export async function startKafka(options: KafkaPortOptions): Promise<KafkaPort> {
@@ -73,7 +73,7 @@ export async function startKafka(options: KafkaPortOptions): Promise<KafkaPort> 
   const secured = tls && new TlsServer({ credentials: tls, protocol: undefined, timeoutMs });
   const port = await Port.open({
     listen,
-    purpose: "Kafka's clients",
+    purpose: "Kafka clients",
     connections,
     serve: (connection) => {
       connection.socket.setNoDelay(true).setKeepAlive(true, KEEPALIVE_MS);

@@ -115,7 +115,7 @@ export interface KafkaServiceOptions
   readonly service: Pick<NodeService, "context" | "logs" | "pending">;
 }
 
-/** Serves Kafka's clients on one node, independently of the transport. */
+/** Serves Kafka clients on one node, independently of the transport. */
 export class KafkaService {
   readonly #context: KafkaContext;
 

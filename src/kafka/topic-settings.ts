@@ -51,7 +51,7 @@ const MIN_KAFKA_3_SEGMENT_BYTES = 14;
 
 /**
  * The key index and remote storage conflict with compaction. The node may enable them by default,
- * and a Kafka program would not know to disable them.
+ * and a Kafka client would not know to disable them.
  */
 const COMPACTED_DEFAULTS: Changes = { keyIndex: false, remoteStorageEnable: false };
 

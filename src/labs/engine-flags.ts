@@ -1,6 +1,6 @@
 /**
  * V8 flags for a process that runs tests or simulations for some seconds. They save a quarter of
- * its processor time. By default, V8 optimizes much code that does not run long enough to gain, and
+ * its CPU time. By default, V8 optimizes much code that does not run long enough to gain, and
  * collects garbage in ways that keep pauses short and the heap small.
  */
 export const ENGINE_FLAGS: readonly string[] = [

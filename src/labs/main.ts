@@ -27,7 +27,7 @@ const USAGE = `npm run lab -- list                  the labs
 npm run lab -- start NAME            makes labs/NAME.ts, with functions for you to write
 npm run lab -- check NAME [--json]   grades it: compile, examples, simulated clusters
 npm run lab -- watch NAME [--scenario NAME | --seed N] [--open] [--port N]
-                                     shows a cluster that runs your code in the page
+                                     shows a cluster that runs your code in the web UI
 npm run lab -- run [--kills N] [--unchecked raft] [--unchecked log] [--fresh]
                                      runs your Raft on your log, as three processes
 

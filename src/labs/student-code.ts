@@ -20,7 +20,7 @@ export type Outcome = { readonly printed: readonly string[] } & (
 
 /** A right function needs microseconds. */
 export const CALL_TIMEOUT_MS = 1500;
-/** A call that got less of a processor in that time was kept waiting, and is made again. */
+/** A call that got less of a CPU in that time was kept waiting, and is made again. */
 const ENDLESS_CPU_MS = 300;
 const MAX_PRINTED_LINES = 10;
 const MAX_PRINTED_COLUMNS = 300;

@@ -24,7 +24,7 @@ const AVERAGE_MS = 20_000;
 const MAX_SAMPLE_MS = 1000;
 /**
  * Thresholds for the share of its time that a node loses to event-loop delays. The node counts as
- * short of processor time once the share exceeds `begins`, and until the share falls to `ends`.
+ * short of CPU time once the share exceeds `begins`, and until the share falls to `ends`.
  */
 const SHORT_SHARE = { begins: 0.3, ends: 0.15 };
 
@@ -45,7 +45,7 @@ interface Probe {
 export interface ProcessorLoad {
   /** The longest recent delay of the node's events. It fades within a few seconds. */
   readonly delayMs: number;
-  /** Whether the node is short of processor time: it has recently lost much time to delays. */
+  /** Whether the node is short of CPU time: it has recently lost much time to delays. */
   readonly isShort: boolean;
   /**
    * Works like {@link Scheduler.after}, but time that the node loses to event-loop delays does not
@@ -79,7 +79,7 @@ export class EventLoopMonitor implements ProcessorLoad {
     this.#everyMs = everyMs;
   }
 
-  /** @param onShort called when the node becomes short of processor time */
+  /** @param onShort called when the node becomes short of CPU time */
   start(onShort: () => void): void {
     this.#onShort = onShort;
     this.#continueFrom({ atMs: this.#clock.nowMs(), lagMs: 0, timeoutMultiplier: 1 });

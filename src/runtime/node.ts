@@ -552,5 +552,5 @@ function logOptions(options: NodeOptions, { storage }: NodeBudgets): LogOptions 
 
 function lateText(lostShare: number): string {
   const percent = Math.round(100 * lostShare);
-  return `it is short of processor time, and runs late for ${percent} % of the time`;
+  return `it is short of CPU time, and runs late for ${percent} % of the time`;
 }

@@ -62,7 +62,7 @@ export const PROBLEM_KINDS = {
   processorShort: {
     severity: "warning",
     fix:
-      "raise or remove its CPU limit, or see what else uses its processor; " +
+      "raise or remove its CPU limit, or see what else uses the CPU; " +
       "otherwise send less, in larger batches, or use fewer logs",
   },
   queueSpace: {

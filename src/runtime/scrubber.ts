@@ -9,7 +9,7 @@ const READ_BYTES = 1 << 20;
 const REST_MS = 1000;
 /**
  * After checking all logs for corruption, the scrubber pauses. Each log makes that pause this much
- * longer, because checking even an empty log costs processor time.
+ * longer, because checking even an empty log costs CPU time.
  */
 const REST_MS_PER_LOG = 100;
 /** A log that has been read completely waits for larger logs, but at most for this many reads. */

@@ -176,7 +176,7 @@ async function* optionalPorts(
     const options = { ...kafka, topics, limits: limits.kafka };
     const port = await startKafka({ ...options, warn, service, access, tls });
     yield ["kafka", port];
-    logger.say(`serves Kafka's clients at ${port.address}`);
+    logger.say(`serves Kafka clients at ${port.address}`);
   }
 }
 

@@ -77,7 +77,7 @@ let optimizeAgain: NodeJS.Timeout | undefined;
 
 /**
  * Pauses V8's optimizing compiler while many logs start. Their startup code runs just often enough
- * to be optimized. That would take a tenth of the processor time, although most of this code never
+ * to be optimized. That would take a tenth of the CPU time, although most of this code never
  * runs again.
  */
 export function pauseOptimizer(isPaused: boolean): void {

@@ -229,7 +229,7 @@ export class ViewServer {
     if (bytes !== undefined) return sendFile(response, file, bytes, isHeadOnly);
     if (isTicket) return this.#open(path.slice(6), response, isHeadOnly);
     if (!this.#isToken(headers.authorization))
-      throw new RequestError(401, "the address of the page has a token: open it as it was printed");
+      throw new RequestError(401, "the web UI's address has a token: open it as it was printed");
     const { source: cluster } = this.#options;
     if (path === "/logs") return this.#work(response, async () => (await cluster.logs?.()) ?? []);
     if (path === "/overview") return sendOverview(cluster, response);
@@ -241,7 +241,7 @@ export class ViewServer {
     const source = (await cluster.ofLog?.(log)) ?? cluster;
     if (path === "/scene") return this.#sendScene(source, response, isHeadOnly);
     if (path === "/act") {
-      if (source.act === undefined) throw new RequestError(403, "this page can only look");
+      if (source.act === undefined) throw new RequestError(403, "this web UI can only look");
       const action = actionIn(await this.#bodyOf(request));
       return this.#work(response, async () => {
         await source.act?.(action);

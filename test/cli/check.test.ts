@@ -78,7 +78,7 @@ describe("the advice for a node that does not answer", () => {
 
   it("is to start it only if it may have ended", () => {
     expect(advice({})).toMatch(/^start it;/);
-    expect(advice({ error })).toMatch(/^see whether it is paused, cut off or short of processor/);
+    expect(advice({ error })).toMatch(/^see whether it is paused, cut off or short of CPU/);
     expect(advice({ error, problems: [{ kind: "processorShort" }] })).toBe(
       "see the check `problems`",
     );
@@ -319,7 +319,7 @@ describe("a check finds", () => {
       "a Kafka port that only some nodes have",
       "kafka",
       cluster({ down: ["n3"], status: { n1: { kafkaAddress: "a:1" } } }),
-      "warning: the Kafka port is closed at n2, so Kafka's clients wait for the logs that are " +
+      "warning: the Kafka port is closed at n2, so Kafka clients wait for the logs that are " +
         "led there",
     ],
     [
@@ -329,7 +329,7 @@ describe("a check finds", () => {
         down: ["n3"],
         status: { n1: { kafkaAddress: "a:1" }, n2: { kafkaAddress: "a:1" } },
       }),
-      "warning: n1 and n2 send Kafka's clients to the same address, a:1",
+      "warning: n1 and n2 send Kafka clients to the same address, a:1",
     ],
     [
       "a certificate that has expired",

@@ -255,7 +255,7 @@ class Flood {
     });
     socket.once("close", () => {
       this.#sockets.delete(socket);
-      // The pause spares the processor, which the nodes share.
+      // The pause spares the CPU, which the nodes share.
       if (!this.#stopped) setTimeout(() => this.#connect(at), 200);
     });
   }

@@ -37,7 +37,7 @@ describe("an expired tombstone at the end of a compacted topic", () => {
     return { caller, purged, write };
   }
 
-  it("stays until another record follows, if Kafka's client has created the topic", async () => {
+  it("stays until another record follows, if a Kafka client has created the topic", async () => {
     const cluster = await KafkaCluster.start();
     const settings = [
       { name: "cleanup.policy", value: "compact" },

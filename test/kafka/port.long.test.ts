@@ -121,7 +121,7 @@ describe("the Kafka port", () => {
     const other = createServer().listen(port, "127.0.0.1");
     await once(other, "listening");
     await expect(startNode({ "listen-kafka": `127.0.0.1:${port}` })).rejects.toThrow(
-      `cannot listen for Kafka's clients on 127.0.0.1:${port}: another program listens there`,
+      `cannot listen for Kafka clients on 127.0.0.1:${port}: another program listens there`,
     );
     other.close();
   });
@@ -145,7 +145,7 @@ describe("the Kafka port", () => {
     const words = ["start", "--data-dir", data, "--listen-client", FREE, "--listen-http", FREE];
     // With this variable, Node names each module that it loads.
     const node = new RunningBalsa([...words, ...flags], { env: { NODE_DEBUG: "esm" } });
-    await node.says(isLoaded ? "serves Kafka's clients" : "serves metrics");
+    await node.says(isLoaded ? "serves Kafka clients" : "serves metrics");
     await node.says("leader.ready").finally(() => node.child.kill());
     const { stderr } = await node.finished;
     const parts = new Set(stderr.match(/file:\/\/\S+\/dist\/bin\/[\w-]+\.js/g));
@@ -173,7 +173,7 @@ describe("the Kafka port with TLS", async () => {
     return () => node[Symbol.asyncDispose]();
   });
 
-  /** Connects without ALPN, as Kafka's clients do. */
+  /** Connects without ALPN, as Kafka clients do. */
   function callerWith(files?: typeof admin): KafkaCaller {
     const identity = files && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
     const ca = readFileSync(authority.ca);

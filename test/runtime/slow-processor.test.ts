@@ -26,7 +26,7 @@ function watched() {
   return { time, watch, runFor, pauseFor };
 }
 
-describe("the watch of a node's processor", () => {
+describe("the watch of a node's CPU", () => {
   it("excuses nothing while the node is on time", () => {
     const { watch, runFor, pauseFor } = watched();
     for (let round = 0; round < 100; round++) {

@@ -5,7 +5,7 @@ import { connect } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { appendRequest, batchOf, RawLogClient } from "../support/raw-log-client.ts";
 
-/** Makes all steps seem to take long, as on a node that has little processor time. */
+/** Makes all steps seem to take long, as on a node that has little CPU time. */
 function slowDown(): void {
   let nowMs = systemClock.nowMs();
   vi.spyOn(systemClock, "nowMs").mockImplementation(() => (nowMs += 250));

@@ -34,7 +34,7 @@ describe("a simulated process", () => {
   });
 });
 
-describe("a cluster whose load takes half of its processors", () => {
+describe("a cluster whose load takes half of its CPUs", () => {
   // This seed draws few logs, which makes a run cheap.
   const seed = 9;
 

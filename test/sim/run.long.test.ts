@@ -265,7 +265,7 @@ async function run(
   return result;
 }
 
-/** Runs a seed with the past that it draws. Shorter faults pay for the processor time of a past. */
+/** Runs a seed with the past that it draws. Shorter faults pay for the CPU time of a past. */
 async function runDrawn(seed: number, faults: string): Promise<RunResult> {
   const options = { ...DEFAULT_RUN, seed, faults, past: "drawn" };
   const faultsMs = planPast(options).length > 0 ? 15_000 : options.faultsMs;

@@ -1,5 +1,5 @@
 // Loaded into the processes that tests start. Most live for less than a second, and would spend a
-// fifth of their processor time on compiling, optimizing and collecting garbage.
+// fifth of their CPU time on compiling, optimizing and collecting garbage.
 const { enableCompileCache } = require("node:module");
 const path = require("node:path");
 const { setFlagsFromString } = require("node:v8");

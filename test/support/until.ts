@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 const HANGS_AFTER_MS = 4 * 60_000;
 /** A long wait polls less often, because each poll takes CPU time from the nodes. */
 const POLL_MS = { least: 25, most: 250 };
-/** The number of turns in which a condition is checked before other processes get the processor. */
+/** The number of turns in which a condition is checked before other processes get the CPU. */
 const EAGER_TURNS = 2000;
 
 /** Waits for a condition of this process, checked at every turn of the event loop. */

@@ -27,7 +27,7 @@ class Crowd {
     socket.on("error", () => undefined);
     socket.on("close", () => {
       this.#sockets.delete(socket);
-      // Not at once: a test needs some of the processor too.
+      // Not at once: a test needs some of the CPU too.
       if (!this.#stopped) setTimeout(() => this.#connect(), 100);
     });
   }

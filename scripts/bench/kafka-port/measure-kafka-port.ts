@@ -34,7 +34,7 @@ interface Served {
   readonly pids: readonly number[];
 }
 
-/** Reads at the log's leader, as Kafka's clients do. Returns the records a second. */
+/** Reads at the log's leader, as Kafka clients do. Returns the records a second. */
 async function readWithOwnClient(
   cluster: ProcessCluster,
   log: string,

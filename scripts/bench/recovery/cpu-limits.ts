@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 const PERIOD_US = 100_000;
 const MIN_QUOTA_US = 1000;
 
-/** Where this process can make cgroups that limit processor time. */
+/** Where this process can make cgroups that limit CPU time. */
 export interface CgroupPlace {
   /** The cgroup of this process, to which the limited processes return. */
   readonly home: string;

@@ -20,7 +20,7 @@ export const LASTING_BUGS: readonly Mutant[] = [
     name: "own-pause-is-silence",
     title: "a node takes the time in which it stood still for the silence of its peers",
     source: "Balsa 0.3.0",
-    breaks: "One pause on a busy processor deposes all leaders, and the elections never settle.",
+    breaks: "One pause on a busy CPU deposes all leaders, and the elections never settle.",
     edits: [
       {
         file: "runtime/event-loop-monitor.ts",

@@ -252,7 +252,7 @@ async function recorded(
     return result;
   } finally {
     await recorder.end(result?.record.faults).catch((thrown: unknown) => {
-      log(`there is no recording for the page: ${(thrown as Error).message}`);
+      log(`there is no recording for the web UI: ${(thrown as Error).message}`);
     });
   }
 }

@@ -175,7 +175,7 @@ async function startDetached(
   const text =
     `${leader}\nendpoints ${endpoints.join(",")}\n` +
     (kafka.length === 0 ? "" : `kafka     ${kafka.join(",")}\n`) +
-    (page === undefined ? "" : `page      ${page}\n`) +
+    (page === undefined ? "" : `web UI    ${page}\n`) +
     `log in ${path}; \`balsa cluster down\` stops it` +
     (setup.length === 0 ? "" : `\nto call balsa from this terminal:\n  ${setup.join("\n  ")}`);
   await printObject(format, { leader, endpoints, page, supervisor: file?.supervisor.pid }, text);

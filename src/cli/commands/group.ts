@@ -39,7 +39,7 @@ import { parseFrom } from "../records/read-position.ts";
 const groupPositional = { group: { required: true, describe: "Name of the group" } } as const;
 
 const kafkaFlag = {
-  kafka: { type: "boolean", describe: "The group is one of Kafka's clients" },
+  kafka: { type: "boolean", describe: "The group is a consumer group of Kafka clients" },
 } as const;
 
 const COLUMNS: readonly Column<ConsumerGroup>[] = [

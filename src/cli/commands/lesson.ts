@@ -166,7 +166,7 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
 async function realNodes(procfile: string): Promise<LessonNodes> {
   const { page } = await requireAnswer(procfile, { verb: "page", nodes: [] });
   if (page === undefined)
-    throw new Failure(EXIT.io, "IO", "the cluster serves no page, which a lesson needs");
+    throw new Failure(EXIT.io, "IO", "the cluster serves no web UI, which a lesson needs");
   const { origin, hash } = new URL(page.address);
   const token = new URLSearchParams(hash.slice(1)).get("token") ?? "";
   const headers = { authorization: `Bearer ${token}` };

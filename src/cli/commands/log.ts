@@ -45,7 +45,7 @@ export const create = defineCommand({
     "if-not-exists": { type: "boolean", describe: "Leave a log that has the name as it is" },
     partitions: {
       read: integer(1),
-      describe: "Partitions for Kafka's consumers to share; they add no capacity (default: 1)",
+      describe: "Partitions for Kafka consumers to share; they add no capacity (default: 1)",
     },
     ...clusterFlags,
   },
@@ -80,7 +80,7 @@ function logText(log: string, partitions: number): string {
 
 export const extend = defineCommand({
   details:
-    "The new partitions are empty, and have the settings of the log. Kafka's producers then\n" +
+    "The new partitions are empty, and have the settings of the log. Kafka producers then\n" +
     "send most keys to other partitions than before. A partition cannot be removed again.",
   positionals: { name },
   flags: {

@@ -20,7 +20,7 @@ export const run = defineCommand({
     ...simulationFlags,
     skip: { default: "", describe: "Faults to leave out, by number: 1-7,9" },
     trace: { read: parsePath, describe: "Write all events to this file" },
-    view: { type: "boolean", describe: "Open it on a page, at the first violation" },
+    view: { type: "boolean", describe: "Open it in the web UI, at the first violation" },
   },
   examples: [
     ["sim run --seed 42", "one simulation"],

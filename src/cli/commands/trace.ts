@@ -37,7 +37,7 @@ const flags = {
   node: { describe: "Only these nodes: n1,n2" },
   from: { read: parseDurationMs, describe: "Of a file: only from this time on: 1500ms, 3s" },
   to: { read: parseDurationMs, describe: "Of a file: only up to this time" },
-  out: { read: parsePath, describe: "Write a recording for the page instead: `balsa view FILE`" },
+  out: { read: parsePath, describe: "Write a recording for the web UI instead: `balsa view FILE`" },
   follow: { type: "boolean", describe: "With --out: record until Ctrl-C" },
   ...logFlags,
 } as const;

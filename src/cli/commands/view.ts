@@ -17,13 +17,13 @@ import { say } from "../output/terminal.ts";
 
 export const view = defineCommand({
   details:
-    "Prints the address of a page that shows the log, the segments and the votes of all nodes.\n" +
+    "Prints the address of the web UI, which shows the log, segments and votes of all nodes.\n" +
     "`balsa cluster up` serves it already: then this only prints its address. For another\n" +
-    "cluster it serves a read-only page until Ctrl-C. A file is a recording: the output of\n" +
+    "cluster it serves a read-only web UI until Ctrl-C. A file is a recording: the output of\n" +
     "`balsa trace --out`, the trace of a simulation, or the scene.ndjson of a chaos run.\n" +
     "A directory is that of a chaos run or of a test, such as cluster.explain() names.\n" +
-    "A menu on the page chooses among several logs.\n" +
-    "Only this machine can reach the page, and only with the whole address.",
+    "A menu in the web UI chooses among several logs.\n" +
+    "Only this machine can reach the web UI, and only with the whole address.",
   positionals: {
     file: {
       read: parsePath,
@@ -31,14 +31,14 @@ export const view = defineCommand({
     },
   },
   flags: {
-    open: { type: "boolean", describe: "Open the page in a browser" },
+    open: { type: "boolean", describe: "Open the web UI in a browser" },
     listen: {
       read: loopbackPort,
-      describe: "Address of the page; default: the first free port from 127.0.0.1:7400 on",
+      describe: "Address of the web UI; default: the first free port from 127.0.0.1:7400 on",
     },
     "manage-queues": {
       type: "boolean",
-      describe: "Let the page retry and drop jobs, and pause queues, with your rights",
+      describe: "Let the web UI retry and drop jobs, and pause queues, with your rights",
     },
     ...procfileFlag,
     ...clusterFlags,
@@ -96,7 +96,7 @@ async function startServer(
   try {
     return await ViewServer.start({ ...options, files: readPageFiles() });
   } catch (thrown) {
-    throw new Failure(EXIT.io, "IO", `the page cannot be served: ${(thrown as Error).message}`);
+    throw new Failure(EXIT.io, "IO", `the web UI cannot be served: ${(thrown as Error).message}`);
   }
 }
 
@@ -107,7 +107,7 @@ async function startServer(
 function loopbackPort(text: string): number {
   const address = parseAddress(text);
   if (isLoopback(address)) return portOf(address);
-  throw new InvalidValue(`"${text}": the page is only served to this machine, at 127.0.0.1:PORT`);
+  throw new InvalidValue(`"${text}": the web UI is only served to this machine, at 127.0.0.1:PORT`);
 }
 
 async function pageOfSupervisor(procfile: string): Promise<PageAddresses | undefined> {

@@ -37,7 +37,7 @@ const flags = {
 export const why = defineCommand({
   details:
     "Answers from what the nodes know: why does a node lead, or not; why is an entry committed,\n" +
-    "or not; why does a segment still exist; why does a linearizable read wait. The page of\n" +
+    "or not; why does a segment still exist; why does a linearizable read wait. The web UI of\n" +
     "`balsa view` answers the same where you click.",
   positionals,
   flags,

@@ -259,7 +259,7 @@ function fixForDown(node: WireNodeStatus, leader: string | undefined): string {
       : "start it; if its disk is lost, start it with an empty one, and then run " +
         `\`balsa members replace ${nodeId}\``;
   if (!isFailure(error, "timeout")) return start;
-  return `see whether it is paused, cut off or short of processor time; if it has ended, ${start}`;
+  return `see whether it is paused, cut off or short of CPU time; if it has ended, ${start}`;
 }
 
 /** Finds followers that do not reach each other, and so could not elect the next leader. */

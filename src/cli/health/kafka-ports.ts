@@ -2,7 +2,7 @@ import { joinNames } from "../../common/event-text.ts";
 import { type Check, warning } from "./finding.ts";
 import { isDown } from "./observed.ts";
 
-/** Any node may come to lead a log, and Kafka's clients must then reach that node. */
+/** Any node may come to lead a log, and Kafka clients must then reach that node. */
 export const checkKafkaPorts: Check = ({ nodes }) => {
   const byAddress = new Map<string, readonly string[]>();
   for (const { kafkaAddress = "", nodeId } of nodes.filter((node) => !isDown(node)))
@@ -14,14 +14,14 @@ export const checkKafkaPorts: Check = ({ nodes }) => {
     .filter(([, names]) => names.length > 1)
     .map(([address, names]) =>
       warning(
-        `${joinNames(names)} send Kafka's clients to the same address, ${address}`,
+        `${joinNames(names)} send Kafka clients to the same address, ${address}`,
         "give each node an `advertise.kafka` that leads to that node alone",
       ),
     );
   if (closed !== undefined)
     found.push(
       warning(
-        `the Kafka port is closed at ${joinNames(closed)}, so Kafka's clients wait for the logs ` +
+        `the Kafka port is closed at ${joinNames(closed)}, so Kafka clients wait for the logs ` +
           "that are led there",
         "start every node with `listen.kafka`, or none",
       ),

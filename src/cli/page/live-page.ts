@@ -153,7 +153,7 @@ export class LiveSource implements ViewSource {
   }
 
   async #watched(): Promise<OpenedScene> {
-    if (this.#opened === undefined) throw new RequestError(409, "the page has no scene yet");
+    if (this.#opened === undefined) throw new RequestError(409, "the web UI has no scene yet");
     return this.#opened;
   }
 

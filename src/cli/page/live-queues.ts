@@ -40,7 +40,7 @@ export class LiveQueues implements QueueSource {
 
   async act(log: string, action: QueueAction): Promise<void> {
     if (!this.#mayChange)
-      throw new RequestError(403, "this page is read-only; `balsa view --manage-queues` is not");
+      throw new RequestError(403, "this web UI is read-only; `balsa view --manage-queues` is not");
     await this.#withAdmin(log, async (admin) => {
       const name = (await admin.queues(LIMIT)).find(({ id }) => id === action.queue)?.name;
       if (name === undefined)

@@ -48,7 +48,7 @@ export interface NodeProcess extends ProcfileLine {
   readonly listenPeer: string;
   /** Undefined if the node has no HTTP port. */
   readonly listenHttp: string | undefined;
-  /** Where Kafka's clients reach the node. Undefined if it has no Kafka port. */
+  /** Where Kafka clients reach the node. Undefined if it has no Kafka port. */
   readonly kafkaAddress: string | undefined;
   /** All addresses on which the node listens, each with the key of its setting. */
   readonly listening: readonly (readonly [string, string])[];

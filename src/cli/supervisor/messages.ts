@@ -57,7 +57,7 @@ export class StatePrinter {
         `  endpoints  ${endpoints.join(",")}`,
         ...(kafka.length === 0 ? [] : [`  kafka      ${kafka.join(",")}`]),
         ...(metrics.length === 0 ? [] : [`  metrics    ${metrics.join(" ")}`]),
-        ...(page === undefined ? [] : [`  page       ${page}`]),
+        ...(page === undefined ? [] : [`  web UI     ${page}`]),
         "",
         "  try, in another terminal:",
         `    cd ${shellWord(directory)}`,

@@ -265,7 +265,7 @@ export class Supervisor {
         shown: "live",
       });
     } catch (thrown) {
-      this.#narrator.say(`there is no page to see the nodes: ${(thrown as Error).message}`);
+      this.#narrator.say(`there is no web UI: ${(thrown as Error).message}`);
     }
   }
 

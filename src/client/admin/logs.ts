@@ -28,7 +28,7 @@ export interface CreateLogOptions extends CallOptions {
   /** If true and a log with this name exists, that log is returned with its settings unchanged. */
   readonly ifNotExists?: boolean | undefined;
   /**
-   * The number of partitions that Kafka's clients see. The default is 1. Each partition is a log:
+   * The number of partitions that Kafka clients see. The default is 1. Each partition is a log:
    * `orders`, `orders@1`, `orders@2` and so on.
    */
   readonly partitions?: number | undefined;
@@ -69,7 +69,7 @@ export interface Logs {
    */
   create(name: string, settings?: Partial<LogSettings>, options?: CreateLogOptions): Promise<Log>;
   /**
-   * Adds partitions until the log has `partitions` of them. Kafka's producers choose a partition by
+   * Adds partitions until the log has `partitions` of them. Kafka producers choose a partition by
    * a key's hash and the number of partitions, so most keys go to a different partition afterwards.
    * @throws LogError LOG_NOT_FOUND; INVALID_ARGUMENT if the log already has that many or more
    */

@@ -70,7 +70,7 @@ export interface Names {
   readonly producers: readonly NamedProducer[];
   readonly groups: readonly ConsumerGroup[];
   /**
-   * The groups of Kafka's clients, once for each topic, which is the `source`. Their names are
+   * The groups of Kafka clients, once for each topic, which is the `source`. Their names are
    * separate from those of `groups`, and only the default log lists them.
    */
   readonly kafkaGroups: readonly ConsumerGroup[];

@@ -35,7 +35,7 @@ type Waiters = Map<string, Set<() => void>>;
 
 /**
  * A token bucket that limits a client's retries, over all its logs. Without it, the retries for
- * many logs would use up the processor time that the nodes need to elect those logs' leaders. When
+ * many logs would use up the CPU time that the nodes need to elect those logs' leaders. When
  * the bucket is empty, the logs are served round-robin, however many calls each of them has.
  */
 export class RetryBudget {

@@ -123,7 +123,7 @@ export class Backlog {
     return (this.#refusal ??= new LogError(
       "BACKPRESSURE",
       "the call was not sent: the cluster is too busy to answer it within its time limit",
-      { hint: "make fewer calls, or give the nodes more processor time", retryAfterMs: 1000 },
+      { hint: "make fewer calls, or give the nodes more CPU time", retryAfterMs: 1000 },
     ));
   }
 

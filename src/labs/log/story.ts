@@ -41,7 +41,7 @@ export function storyOf(steps: readonly DiskStep[], blame: Blame | undefined): s
     return [textOf(head, blame), ...bodyLines(shown, blame).map((line) => `  ${line}`)];
   });
   const more = lines.length - STORY_LINES;
-  return more <= 1 ? lines : [`(the page has ${more} earlier lines)`, ...lines.slice(more)];
+  return more <= 1 ? lines : [`(the web UI has ${more} earlier lines)`, ...lines.slice(more)];
 }
 
 function isLook({ kind, after }: DiskStep): boolean {
@@ -84,6 +84,6 @@ function bodyLines(body: readonly DiskStep[], blame: Blame | undefined): string[
     lines[at]?.mayGo && at >= EDGE_LINES && at < lines.length - EDGE_LINES;
   return lines.flatMap(({ text }, at) => {
     if (!goes(at)) return [text];
-    return goes(at - 1) ? [] : ["(the page has more calls here)"];
+    return goes(at - 1) ? [] : ["(the web UI has more calls here)"];
   });
 }

@@ -23,7 +23,7 @@ export function storyLines(records: readonly SceneRecord[], violation: Violation
   const gap = (): string[] =>
     skipped === 0
       ? []
-      : [`(the page has ${skipped} more ${skipped === 1 ? "step" : "steps"} here)`];
+      : [`(the web UI has ${skipped} more ${skipped === 1 ? "step" : "steps"} here)`];
   const lines: string[] = [];
   for (const step of steps) {
     if (kept.has(step)) lines.push(...gap(), ...linesOf(step));

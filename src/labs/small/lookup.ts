@@ -20,7 +20,7 @@ function guarded(count: number, keyAt: KeyAt): KeyAt {
     if (!Number.isInteger(position) || position < 0 || position >= count)
       throw new RangeError(`keyAt(${position}): there is no such position among ${count} keys`);
     if (++reads > MAX_READS)
-      throw new RangeError(`more than ${MAX_READS} keys were read: halve the range in each step`);
+      throw new RangeError(`more than ${MAX_READS} keys were read: use a binary search`);
     return keyAt(position);
   };
 }

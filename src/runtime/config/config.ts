@@ -198,7 +198,7 @@ export interface NodeConfig {
   readonly listenPeer: string;
   /** The `host:port` for metrics and health probes. If undefined, they are not served. */
   readonly listenHttp: string | undefined;
-  /** The addresses of the port for Kafka's clients. If undefined, the port is closed. */
+  /** The addresses of the port for Kafka clients. If undefined, the port is closed. */
   readonly kafka: KafkaAddresses | undefined;
   readonly topics: TopicDefaults;
   /** The certificate files. If undefined, connections are not encrypted. */
@@ -460,7 +460,7 @@ function overlap(one: string, other: string): boolean {
 }
 
 /**
- * Returns the key and the reason if Kafka's clients could not reach this node. They always go on to
+ * Returns the key and the reason if Kafka clients could not reach this node. They always go on to
  * the advertised address, so with a wrong one they would connect first and then wait for ever.
  * @param taken the addresses of the members for clients and peers
  */

@@ -88,7 +88,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     flag: "listen-kafka",
     kind: "address",
     fallbackNote: "not served",
-    describe: "Where Kafka's clients connect; give it to all nodes or to none",
+    describe: "Where Kafka clients connect; give it to all nodes or to none",
   },
   "advertise.client": {
     flag: "advertise-client",
@@ -106,7 +106,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     flag: "advertise-kafka",
     kind: "address",
     fallbackNote: "listen.kafka; for 0.0.0.0, its port at the host of advertise.client",
-    describe: "Where Kafka's clients reach this node, if that is not where it listens",
+    describe: "Where Kafka clients reach this node, if that is not where it listens",
   },
   "listen.insecure": {
     flag: "insecure",

@@ -30,7 +30,7 @@ export class PeerDelays {
 
   /**
    * Returns the `voters` that can take over the leadership of logs from a node that is short of
-   * processor time. Returns none if any voter's event loop is delayed too. The likely cause is then
+   * CPU time. Returns none if any voter's event loop is delayed too. The likely cause is then
    * the workload, which would overload a new leader as well.
    */
   relievers(voters: readonly NodeId[]): readonly NodeId[] {

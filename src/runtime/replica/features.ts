@@ -23,7 +23,7 @@ const FEATURE_NAMES = {
   keepLastRecord: "compaction.keep.last.record",
   createTime: "message.timestamp.type=CreateTime",
   topicSettings: "max.message.bytes",
-  kafka: "Kafka's producers and groups",
+  kafka: "Kafka producers and groups",
 } as const;
 
 type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "leader" | "state">;
@@ -83,7 +83,7 @@ export function configuredSettings(settings: LogSettings, clusterVersion: number
 
 /**
  * Returns the settings that a topic created by a Kafka client has on top of the node's defaults.
- * Compaction always keeps the last record of such a topic, because Kafka programs that restore
+ * Compaction always keeps the last record of such a topic, because Kafka clients that restore
  * their state from a topic read until they get the record at the last offset.
  */
 export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> {

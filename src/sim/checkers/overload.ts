@@ -19,10 +19,10 @@ export const overload = defineCheck({
   name: "overload",
   id: "K49 overload",
   sentence:
-    "A cluster whose load takes half of its processors serves nine tenths of the calls within " +
+    "A cluster whose load takes half of its CPUs serves nine tenths of the calls within " +
     "two seconds, and does so again 20 seconds after a trigger. A pause of all nodes deposes " +
     "hardly any leader.",
-  skips: (record) => [record.overload === undefined && "no processor was limited under a load"],
+  skips: (record) => [record.overload === undefined && "no CPU was limited under a load"],
   check({ overload: record }, found) {
     if (record === undefined) return;
     const { calls, calmMs, electionsAfterPause = 0, limitedMs, logs, triggerMs } = record;

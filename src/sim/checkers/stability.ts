@@ -80,7 +80,7 @@ function checkStepDowns(record: RunRecord, found: Findings): void {
   }
 }
 
-/** Whether the node was paused or short of processor time shortly before `atMs`. */
+/** Whether the node was paused or short of CPU time shortly before `atMs`. */
 function wasDelayed(node: NodeId, faults: readonly Fault[], atMs: number): boolean {
   const recent = faults.filter(
     ({ untilMs = Infinity }) => untilMs <= atMs && atMs - untilMs < AFTER_DELAY.forMs,

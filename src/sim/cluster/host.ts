@@ -62,7 +62,7 @@ export class SimProcess {
   lostPower = false;
   /** The share of a core that the process gets. If undefined, `spend` takes no time. */
   processorShare: number | undefined;
-  /** The processor time that the process has spent. */
+  /** The CPU time that the process has spent. */
   usedMs = 0;
   readonly startedMs: number;
   /** The timers of the process. They stop when it ends. */

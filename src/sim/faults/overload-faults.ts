@@ -14,7 +14,7 @@ export const OVERLOAD_TRIGGERS: readonly FaultKind[] = [
   excessCalls("retries"),
 ];
 
-/** A node gets little processor time for a while. */
+/** A node gets little CPU time for a while. */
 export const THROTTLE: FaultKind = { name: "throttle", weight: 4, inject: throttleOne };
 
 /**

@@ -66,6 +66,6 @@ export function messageOf(thrown: unknown): string {
  */
 export function failureOf(thrown: unknown): string {
   return thrown instanceof TypeError
-    ? "the program that serves this page has ended"
+    ? "the program that serves the web UI has ended"
     : messageOf(thrown);
 }

@@ -185,7 +185,7 @@ function Recovery({ viewer, node }: ToolProps) {
       <DiskActions viewer={viewer} node={node} />
       <TornTail viewer={viewer} node={node} />
       <h3>What it says about its latest start</h3>
-      {opened.length === 0 && <p>The page has not seen it open its log.</p>}
+      {opened.length === 0 && <p>The web UI has not seen it open its log.</p>}
       <ul class="trail">
         {notes.map((note) => (
           <li key={note}>

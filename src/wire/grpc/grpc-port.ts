@@ -81,7 +81,7 @@ const GOAWAY_MS = 100;
  */
 const TOO_BUSY = headersOf(
   new LogError("BACKPRESSURE", "the node gets more calls than it can serve", {
-    hint: "make fewer calls, or give the nodes more processor time",
+    hint: "make fewer calls, or give the nodes more CPU time",
     retryAfterMs: 500,
   }),
 );

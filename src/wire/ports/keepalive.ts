@@ -26,12 +26,12 @@ const LONGEST_TICK_MS = 2 * TICK_MS;
 const DATA_BYTES = 512;
 /**
  * A late ping indicates a slow link only if at least this many bytes were queued ahead of the ping
- * or its answer. Otherwise the cause may be a peer that is short of processor time.
+ * or its answer. Otherwise the cause may be a peer that is short of CPU time.
  */
 const QUEUE_BYTES = 16 << 10;
 /**
  * A link also counts as slow if one ping stays unanswered during this many ticks in which other
- * bytes move. The cause cannot be a peer that is short of processor time, because such a peer would
+ * bytes move. The cause cannot be a peer that is short of CPU time, because such a peer would
  * answer the ping as soon as it sends anything.
  */
 const TRICKLE_TICKS = 4;

@@ -40,7 +40,7 @@ export const THIRD_FIELD = 0x1a;
 
 const NO_HEADERS: readonly RecordHeader[] = [];
 /**
- * The value of every header that has none, which only Kafka's clients tell from an empty one. One
+ * The value of every header that has none, which only Kafka clients tell from an empty one. One
  * array is shared, because a batch may have two million such headers.
  */
 export const NULL_HEADER_VALUE: Uint8Array = new Uint8Array(0);

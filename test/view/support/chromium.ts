@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { extname, join, resolve } from "node:path";
 import { type Browser, chromium, type Page, type Route } from "playwright-core";
 
-/** The paths of Debian's two packages. The headless shell needs less processor time. */
+/** The paths of Debian's two packages. The headless shell needs less CPU time. */
 const [SHELL, BROWSER] = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"];
 const CHROMIUM = process.env["CHROMIUM"] ?? (existsSync(SHELL) ? SHELL : BROWSER);
 

@@ -222,8 +222,8 @@ export class Fitness implements FitnessApi {
     const before = this.#statusAsLeader;
     this.#statusAsLeader = leader.role === "leader" ? core.status() : undefined;
     if (this.#statusAsLeader === undefined) return;
-    // `stalled` may ask the peers to test their network links. That costs processor time, so it is
-    // skipped if this node is short of processor time.
+    // `stalled` may ask the peers to test their network links. That costs CPU time, so it is
+    // skipped if this node is short of CPU time.
     if (hasStalled(before, this.#statusAsLeader) && !budgets.processor.isShort)
       validation.link.stalled();
     if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS)
@@ -233,7 +233,7 @@ export class Fitness implements FitnessApi {
   #considerHandOver(): void {
     const { budgets, clock, policy, validation } = this.#context;
     const { isShort } = budgets.processor;
-    // If this node is short of processor time, it asks whether the other nodes are too. They report
+    // If this node is short of CPU time, it asks whether the other nodes are too. They report
     // that in their answers to handshakes. Only the default log sends these handshakes, but all
     // logs use the answers.
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
@@ -253,11 +253,11 @@ export class Fitness implements FitnessApi {
     if (fitter !== undefined) return { to: fitter, reason: unfitnessText(unfitness) };
     const { budgets, embedded, members, random } = this.#context;
     if (role !== "leader" || !budgets.processor.isShort) return undefined;
-    // Saving a state needs the processor, and the next leader would have to begin again.
+    // Saving a state needs the CPU, and the next leader would have to begin again.
     if (embedded?.isSaving === true) return undefined;
     const relievers = budgets.peerDelays.relievers(members.voters);
     const to = relievers[randomInteger(random, 0, relievers.length - 1)];
-    return to === undefined ? undefined : { to, reason: "is short of processor time" };
+    return to === undefined ? undefined : { to, reason: "is short of CPU time" };
   }
 
   async #handOver(): Promise<void> {

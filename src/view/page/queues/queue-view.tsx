@@ -174,8 +174,8 @@ function Summary({ queue, act }: SummaryProps) {
         <span class="gap" />
         {act === undefined ? (
           <span class="quiet">
-            This page is read-only. With <code>balsa view --manage-queues</code> it can retry, drop
-            and pause.
+            This web UI is read-only. With <code>balsa view --manage-queues</code> it can retry,
+            drop and pause.
           </span>
         ) : (
           <nav aria-label="Actions">

@@ -57,7 +57,7 @@ export interface ProcessorLoad {
 /**
  * Measures the delay of the node's event loop by checking how late a timer fires. The node uses
  * this delay to tell its own slowness from a fault of its peers
- * (docs/internals/raft.md#a-slow-processor). No safety rule depends on these measurements.
+ * (docs/internals/raft.md#a-slow-cpu). No safety rule depends on these measurements.
  */
 export class EventLoopMonitor implements ProcessorLoad {
   delayMs = 0;

@@ -9,7 +9,7 @@ const LATE_SHARE = 0.1;
  */
 const REPORT_LASTS_MS = 30_000;
 
-/** The event-loop delays that the other nodes report (docs/internals/raft.md#a-slow-processor). */
+/** The event-loop delays that the other nodes report (docs/internals/raft.md#a-slow-cpu). */
 export class PeerDelays {
   readonly #clock: Clock;
   readonly #reports = new Map<NodeId, { readonly atMs: number; readonly lostShare: number }>();

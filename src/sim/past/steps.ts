@@ -86,6 +86,12 @@ export async function retireKey(operator: PastOperator): Promise<void> {
       const { segments } = await admin.segments({ member });
       return segments.every(({ keyIds }) => !keyIds.includes(oldKeyId));
     });
+  // `segments list --keys` also names the keys of stored texts, until they are encrypted again.
+  await operator.until("no stored text needs the old key", () =>
+    members
+      .flatMap((host) => logs.map((log) => log.on(host)))
+      .every((node) => node?.replica().maintenance.stateKeys().includes(oldKeyId) === false),
+  );
   encryption.retire();
   for (const host of members) await operator.restart(host);
 }

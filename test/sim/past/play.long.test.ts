@@ -46,6 +46,12 @@ describe("the past of a simulated cluster", () => {
     expect(files).toEqual([[old], [old, next], [next]]);
   });
 
+  it("retires a key only when no stored name needs it (seed 95002031)", async () => {
+    const run = { ...CALM, seed: 95_002_031, faults: "everything", past: "always" };
+    const { record } = await runSimulation(run);
+    expect(record.names?.[0]?.names.map(({ name }) => name)).toContain("past");
+  });
+
   it("restarts a node that replays its log in many pieces", async () => {
     const { trace } = await play("long-replay");
     expect(trace.filter(({ event }) => event === "log.opened").length).toBeGreaterThan(3);

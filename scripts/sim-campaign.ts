@@ -101,17 +101,17 @@ const { values } = parseArgs({
 });
 
 const results: SearchResult[] = [];
+let nextSeed = Number(values["first-seed"]);
 console.log("| setting | seeds | violations | simulated | speed | acknowledged | reads | faults |");
 console.log("|---|---|---|---|---|---|---|---|");
 for (const { name, share, flags } of SETTINGS) {
   const seeds = Math.ceil(Number(values.seeds) * share);
-  const result = await search(
-    [...flags, "--past", values.past],
-    seeds,
-    Number(values["first-seed"]),
-  );
+  const result = await search([...flags, "--past", values.past], seeds, nextSeed);
+  nextSeed += seeds;
   results.push(result);
   console.log(row(name, result));
+  // A campaign takes hours, and the search for a cause need not wait for its end.
+  for (const { replay } of result.failures) console.error(`failed: ${replay}`);
 }
 
 const strikes = results.map((result) => result.strikes).reduce(addFaultCounts);

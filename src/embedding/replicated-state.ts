@@ -39,8 +39,8 @@ const CLOSE_TIMEOUT_MS = 5000;
  *
  * From time to time the leader appends a snapshot of the state to the log, as records, and then
  * trims the records that the snapshot covers. A state that is older than the start of the log is
- * restored from the first complete snapshot in the log. docs/guide/state-machine.md explains why this
- * is always correct.
+ * restored from the first complete snapshot in the log. docs/guide/state-machine.md explains why
+ * this is always correct.
  */
 export class ReplicatedState<Result> implements StateNode<Result> {
   readonly #context: StateContext<Result>;

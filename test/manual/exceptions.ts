@@ -38,7 +38,9 @@ export const NOT_RUN: Exceptions = {
   "docs/guide/kafka.md": { mvn: "It needs a JDK and Maven, which CI does not install." },
   "docs/guide/labs.md": { "start vote": LAB, "check vote": LAB, "watch vote": LAB },
   "docs/guide/log-lab.md": { "start log": LAB },
-  "docs/guide/kafka-migration.md": { "connect-mirror-maker": "It needs a release and a cluster of Kafka." },
+  "docs/guide/kafka-migration.md": {
+    "connect-mirror-maker": "It needs a release and a cluster of Kafka.",
+  },
   "docs/guide/raft-lab.md": { "start raft": LAB },
   "docs/guide/teaching.md": {
     "npm ci": "It replaces the packages of the checkout, which the other tests are using.",

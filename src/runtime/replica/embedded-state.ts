@@ -6,8 +6,8 @@ import type { NodeMetrics } from "../metrics/metrics.ts";
 
 /**
  * What a node knows about the state that an embedding program builds from the log
- * (docs/guide/state-machine.md). The program's side updates these fields. The node deletes no record
- * that the state needs.
+ * (docs/guide/state-machine.md). The program's side updates these fields. The node deletes no
+ * record that the state needs.
  */
 export interface EmbeddedState {
   /** The newest complete state snapshot in the log covers the records before this offset. */

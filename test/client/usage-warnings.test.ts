@@ -191,6 +191,15 @@ describe("The option key", () => {
   });
 });
 
+describe("A codec without its parentheses", () => {
+  it("is refused before a reader can skip every record", async () => {
+    const { client } = await start();
+    const options = js({ codec: codecs.json, onUndecodable() {} });
+    expect(() => client.tail(options)).toThrow("without a decode function");
+    expect(() => client.group("g", options)).toThrow("without a decode function");
+  });
+});
+
 describe("A dry run option passed instead of a member", () => {
   it("changes nothing", async () => {
     const { admin } = (await start()).client;

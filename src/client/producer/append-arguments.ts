@@ -45,11 +45,17 @@ export function checkProducerOptions(options: {
   const { name, codec } = options;
   if (name !== undefined && typeof name !== "string")
     throw invalid(`the name of the producer is ${kindOf(name)}, not a string`, example);
-  if (codec !== undefined && codec !== null && typeof codec.encode !== "function")
-    throw invalid(
-      `the codec is ${kindOf(codec)} without an encode function`,
-      "give codecs.json() with its parentheses, codecs.text, or your own { encode, decode }",
-    );
+  checkCodec(codec ?? undefined, "encode");
+}
+
+/** Without this check, every record would seem to be at fault, and a reader might skip them all. */
+export function checkCodec(codec: unknown, needed: "encode" | "decode"): void {
+  const functions = codec as Readonly<Record<string, unknown>> | null | undefined;
+  if (functions === undefined || typeof functions?.[needed] === "function") return;
+  throw invalid(
+    `the codec is ${kindOf(codec)} without ${needed === "encode" ? "an" : "a"} ${needed} function`,
+    "give codecs.json() with its parentheses, codecs.text, or your own { encode, decode }",
+  );
 }
 
 /** @throws LogError INVALID_ARGUMENT */

@@ -8,7 +8,7 @@ import {
   MAX_RETRY_DELAY_MS,
   MIN_LEASE_MS,
 } from "../../common/limits.ts";
-import { kindOf } from "../producer/append-arguments.ts";
+import { checkCodec, kindOf } from "../producer/append-arguments.ts";
 import type { JobFailure } from "./job.ts";
 import { type AnyNames, type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";
@@ -109,11 +109,7 @@ export function checkQueueArguments<V>(name: unknown, options: QueueOptions<V>):
   checkType("source", source, "string", "give the name of a log");
   checkRange("window", window, 1, MAX_QUEUE_WINDOW);
   checkFrom(from);
-  if (codec !== undefined && typeof codec?.decode !== "function")
-    throw invalid(
-      `the codec is ${kindOf(codec)} without a decode function`,
-      "give codecs.json() with its parentheses, codecs.text, or your own { encode, decode }",
-    );
+  checkCodec(codec, "decode");
 }
 
 /** @throws LogError INVALID_ARGUMENT */

@@ -2,7 +2,7 @@ import { invalid, LogError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import type { OffsetsResponse } from "../../wire/messages/log-messages.ts";
-import { classOf, kindOf, shownOption } from "../producer/append-arguments.ts";
+import { checkCodec, classOf, kindOf, shownOption } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
   callCluster,
@@ -125,7 +125,7 @@ export function checkBatchesOptions({ mistakes }: ClientContext, options: Batche
 const TIME_HINT = "give a Date, or whole milliseconds since 1970";
 
 /** @throws LogError INVALID_ARGUMENT naming the option */
-export function checkTailOptions(options: Omit<TailOptions, "codec">): void {
+export function checkTailOptions<V>(options: TailOptions<V>): void {
   const { from, key, to = "end", maxBytes = 1 } = options;
   checkTo(to);
   if (!(maxBytes >= 1 && maxBytes <= MAX_BATCH_BYTES))
@@ -176,7 +176,8 @@ export function timeOf(place: TailOptions["from" | "to"]): number | undefined {
 }
 
 /** @throws LogError INVALID_ARGUMENT naming the option */
-export function checkReadOptions(options: Omit<ReadOptions, "codec">): void {
+export function checkReadOptions<V>(options: ReadOptions<V>): void {
+  checkCodec(options.codec, "decode");
   const key: unknown = options.key ?? "";
   if (typeof key !== "string" && !(key instanceof Uint8Array))
     throw invalid(`key is ${kindOf(key)}`, "give a string or bytes: convert it with String()");

@@ -10,9 +10,9 @@ const MAX_BUFFERED_BYTES = 1 << 20;
  *
  * The log is compacted meanwhile. An acknowledgement may be lost when a node is killed, and
  * compaction may remove that append before the client checks for it. The append then fails with
- * `OFFSET_TRIMMED` and the outcome `unknown`, as docs/guide/first-program.md says. When all other appends
- * are answered, the writer writes the newest value of that key again, which is correct in either
- * case.
+ * `OFFSET_TRIMMED` and the outcome `unknown`, as docs/guide/first-program.md says. When all other
+ * appends are answered, the writer writes the newest value of that key again, which is correct in
+ * either case.
  */
 export class KeyedWriter {
   /** The map that a reader must have at the end. */

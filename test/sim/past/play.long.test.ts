@@ -33,6 +33,11 @@ describe("the past of a simulated cluster", () => {
     expect(isExempt(faults, "lost entries", node, Infinity)).toBe(false);
   });
 
+  it("replaces a disk that returns before the leader has missed it (seed 96000331)", async () => {
+    const run = { ...CALM, seed: 96_000_331, faults: "default", past: "always" };
+    expect((await runSimulation(run)).past).toContain("disk-replaced");
+  });
+
   it("starts each node with the old key, with both keys, and with the new key", async () => {
     const files: (readonly string[] | undefined)[] = [];
     await play("key-retired", {

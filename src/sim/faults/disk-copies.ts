@@ -1,6 +1,7 @@
 import type { SimHost } from "../cluster/host.ts";
 import { LOGS_PATH, type SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
+import { leaveFree } from "./disk-faults.ts";
 
 /** The files of a disk, or of one log on it, as a power loss at `atMs` would have left them. */
 export interface DiskCopy {
@@ -55,9 +56,14 @@ export function copyDisk(
 export function restoreCopy(simulation: Simulation, copy: DiskCopy): void {
   const { atMs, files, host, logs, only } = copy;
   const { disk } = host;
+  const { freeBytes } = disk;
   disk.removeDirectory(only?.directory ?? LOGS_PATH);
   if (only === undefined) for (const path of disk.files()) disk.remove(path);
   for (const [path, bytes] of files) disk.put(path, bytes);
+  // The operator makes room for a larger copy, because no disk holds more than its capacity. A
+  // nearly full disk stays as full as its fault has made it.
+  if (disk.capacityBytes < Number.POSITIVE_INFINITY && disk.freeBytes <= freeBytes)
+    leaveFree(host, freeBytes);
   // The copy may need a key that was retired since.
   if (pastCopies(simulation).includes(copy)) simulation.encryption?.provideRetired(host.nodeId);
   for (const log of logs) simulation.witnesses.restored(host, log, atMs);

@@ -19,6 +19,13 @@ describe("a restored disk in a cluster with a past", () => {
     expect(run.record.trace.map(({ event }) => event)).toContain("disk.forgot");
   });
 
+  it("starts on a nearly full disk that had no room for the copy's journal", async () => {
+    const run = await runSimulation({ ...DEFAULT_RUN, past: "always", seed: 96000817 });
+    expect(run.violations).toEqual([]);
+    const kinds = run.record.faults?.map(({ kind }) => kind);
+    expect(kinds).toEqual(expect.arrayContaining(["full-disk", "older-start"]));
+  });
+
   const FORKS = { ...DEFAULT_RUN, faults: "forks", faultsMs: 8000, past: "grown" };
 
   it("stops serving if it is from the founder's time as a single node", async () => {

@@ -132,14 +132,16 @@ export async function inspectEntry(
   logFile: string,
   index: number,
 ): Promise<readonly StructurePicture[]> {
+  const isFrame = ({ kind }: StructurePicture): boolean => kind === "frame";
   const look = async (left?: UnflushedGroups): Promise<readonly StructurePicture[]> => {
     const found: StructurePicture[] = [];
     for await (const structure of structuresAround(fileSystem, logFile, index, left))
       if (structure.index === index) found.push(pictureOfStructure(structure));
-    return found;
+    return found.toSorted((one, other) => Number(isFrame(other)) - Number(isFrame(one)));
   };
   const found = await look();
-  if (found.length > 0) return found;
+  // A running node may write both files between the two reads, so only the index entry is found.
+  if (found.some(isFrame)) return found;
   // The journal is large, so it is read only for an entry that is not in its segment.
   return look(await new Journals(fileSystem).leftOf(directoryOf(directoryOf(logFile))));
 }

@@ -32,6 +32,14 @@ beforeAll(async () => {
   orders = paths.at(-1) ?? "";
 });
 
+/** The records move to their segments when this many files have been opened. */
+function movingAfter(opens: number): FileSystem {
+  const [before, after] = [killed.mount(), moved.mount()];
+  let left = opens;
+  const open: FileSystem["open"] = (path, mode) => (left-- > 0 ? before : after).open(path, mode);
+  return withOverrides(before, { open });
+}
+
 async function filesOfRecords(fileSystem: FileSystem, path: string): Promise<readonly string[]> {
   const files: string[] = [];
   for await (const { file, header } of dumpFrames(fileSystem, path))
@@ -71,12 +79,16 @@ describe("the offline tools, on named logs with entries in the shared journal", 
   });
 
   it("miss no entry that a running node moves while they read", async () => {
-    for (let opens = 0; opens < 15; opens++) {
-      const [before, after] = [killed.mount(), moved.mount()];
-      let left = opens;
-      const open: FileSystem["open"] = (path, mode) =>
-        (left-- > 0 ? before : after).open(path, mode);
-      expect(await filesOfRecords(withOverrides(before, { open }), orders)).toHaveLength(2);
+    for (let opens = 0; opens < 15; opens++)
+      expect(await filesOfRecords(movingAfter(opens), orders)).toHaveLength(2);
+  });
+
+  it("show the bytes of an entry that a running node moves while they read", async () => {
+    const [segment] = await listSegments(killed.mount(), orders);
+    const [file, index] = [`${orders}/log/${segment?.file}`, segment?.lastIndex ?? 0];
+    for (let opens = 0; opens < 25; opens++) {
+      const [first] = await inspectEntry(movingAfter(opens), file, index);
+      expect(first).toMatchObject({ kind: "frame", index });
     }
   });
 

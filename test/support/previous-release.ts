@@ -1,9 +1,11 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
+import type * as testing from "../../src/testing/index.ts";
 
 /** The releases, oldest first, and the cluster version of each. */
 export const RELEASES = [
@@ -35,13 +37,12 @@ const TSCONFIG = {
   exclude: [],
 };
 
-/** An earlier release. It is built from this repository's history when it is first needed. */
-export class PreviousRelease {
+/** A built package, as its users load it. */
+class Build {
   readonly directory: string;
 
-  constructor(commit: string) {
-    this.directory = join(BUILDS, commit);
-    if (!existsSync(this.directory)) build(commit, this.directory);
+  constructor(directory: string) {
+    this.directory = directory;
   }
 
   /** The script that `node` runs to start the release. */
@@ -60,6 +61,26 @@ export class PreviousRelease {
     const path = join(this.directory, "dist/embedding/create-node.js");
     return import(pathToFileURL(path).href) as Promise<typeof embedding>;
   }
+
+  /** Loads the release's `balsa/testing`, whose file has moved between releases. */
+  testing(): Promise<typeof testing> {
+    const path = createRequire(join(this.directory, "package.json")).resolve("balsa/testing");
+    return import(pathToFileURL(path).href) as Promise<typeof testing>;
+  }
+}
+
+/** An earlier release. It is built from this repository's history when it is first needed. */
+export class PreviousRelease extends Build {
+  constructor(commit: string) {
+    super(join(BUILDS, commit));
+    if (!existsSync(this.directory)) build(commit, this.directory);
+  }
+}
+
+/** The tests of behaviour use this checkout, or the release whose commit `ON_RELEASE` names. */
+export function buildUnderTest(): Build {
+  const commit = process.env["ON_RELEASE"];
+  return commit === undefined ? new Build(ROOT) : new PreviousRelease(commit);
 }
 
 /** Builds a release. `directory` appears atomically, even if two test files build at once. */

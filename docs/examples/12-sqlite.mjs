@@ -6,6 +6,7 @@ import { createReadStream } from "node:fs";
 import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { setImmediate } from "node:timers/promises";
 import { createNode } from "balsa/node";
 
 const { backup, DatabaseSync } = await import("node:sqlite").catch(() => ({}));
@@ -13,14 +14,14 @@ if (backup === undefined) throw new Error(`this program needs Node 24, not ${pro
 
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS notes (title TEXT PRIMARY KEY, body TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS progress (id INTEGER PRIMARY KEY, position TEXT, digest TEXT);
-  INSERT OR IGNORE INTO progress VALUES (1, NULL, '');`;
+  CREATE TABLE IF NOT EXISTS progress (id INTEGER PRIMARY KEY, position TEXT);
+  INSERT OR IGNORE INTO progress (id) VALUES (1);`;
 
 // Every node runs these statements, so they must not use random() or the current time.
 const COMMANDS = new Map([
-  ["add", "INSERT INTO notes VALUES (:title, :body) RETURNING *"],
-  ["edit", "UPDATE notes SET body = :body WHERE title = :title RETURNING *"],
-  ["remove", "DELETE FROM notes WHERE title = :title RETURNING *"],
+  ["add", "INSERT INTO notes VALUES (:title, :body)"],
+  ["edit", "UPDATE notes SET body = :body WHERE title = :title"],
+  ["remove", "DELETE FROM notes WHERE title = :title"],
 ]);
 const SQLITE_CONSTRAINT = 19;
 const CHUNK_BYTES = 512 << 10;
@@ -33,7 +34,7 @@ await mkdir(scratch, { recursive: true });
 let db = open(file);
 
 function open(path) {
-  const database = new DatabaseSync(path, { allowUnknownNamedParameters: true });
+  const database = new DatabaseSync(path);
   // A power failure may undo the last transactions. The node then applies their records again.
   database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL");
   database.exec(SCHEMA);
@@ -44,21 +45,14 @@ function storePosition(database, position) {
   database.prepare("UPDATE progress SET position = ?").run(position);
 }
 
-// Hashing a large database would hold up `apply`, so the digest covers the changes instead.
-function addToDigest(changedRows) {
-  const hash = createHash("sha256").update(stateMachine.stateDigest());
-  hash.update(JSON.stringify(changedRows));
-  db.prepare("UPDATE progress SET digest = ?").run(hash.digest("hex"));
-}
-
 function execute({ key, value }) {
   const [command, ...words] = String(Buffer.from(value ?? "")).split(" ");
   if (!COMMANDS.has(command)) return "refused: unknown command";
   try {
     const statement = db.prepare(COMMANDS.get(command));
-    const rows = statement.all({ title: String(key), body: words.join(" ") });
-    addToDigest(rows);
-    return `changed ${rows.length}`;
+    statement.setAllowUnknownNamedParameters(true);
+    const { changes } = statement.run({ title: String(key), body: words.join(" ") });
+    return `changed ${changes}`;
   } catch (error) {
     // A constraint fails on all nodes alike. Any other error, such as a full disk, ends this node.
     if ((error.errcode & 0xff) !== SQLITE_CONSTRAINT) throw error;
@@ -113,8 +107,17 @@ const stateMachine = {
     return this.restoreChunks([bytes], position);
   },
 
-  stateDigest() {
-    return db.prepare("SELECT digest FROM progress").get().digest;
+  // This reads all rows at each snapshot, and `apply` waits meanwhile.
+  async stateDigest() {
+    const hash = createHash("sha256");
+    const first = db.prepare("SELECT * FROM notes ORDER BY title LIMIT 1");
+    const after = db.prepare("SELECT * FROM notes WHERE title > ? ORDER BY title LIMIT 100");
+    for (let rows = first.all(); rows.length > 0; rows = after.all(rows.at(-1).title)) {
+      hash.update(JSON.stringify(rows));
+      // The node shares this thread, and must send its heartbeats.
+      await setImmediate();
+    }
+    return hash.digest("hex");
   },
 };
 

@@ -3,9 +3,11 @@ import { spawnSync } from "node:child_process";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect } from "../../src/index.ts";
 import { Dialogue } from "../support/dialogue.ts";
+import { eventually } from "../support/until.ts";
 
 const PROGRAM = join(import.meta.dirname, "../../docs/examples/12-sqlite.mjs");
 const hasSqlite =
@@ -25,7 +27,7 @@ describe("The example of a SQLite database", () => {
     return;
   }
 
-  it("applies no record twice after a kill, and restores an old or lost database", async () => {
+  it("applies no record twice after a kill, restores a database, and finds lost rows", async () => {
     const cluster = await ProcessCluster.create();
     const folderOf = (id: string) => `${cluster.node(id).configPath}.notes`;
     const start = (id: string) =>
@@ -56,6 +58,19 @@ describe("The example of a SQLite database", () => {
       n2 = start("n2");
       const nodes = [n1, n2, n3];
       for (const node of nodes) expect(await bodies(node)).toBe('[{"body":"green"}]');
+
+      const { DatabaseSync } = process.getBuiltinModule("node:sqlite");
+      const { leaderId } = await client.admin.status();
+      const [follower, program] = leaderId === "n3" ? ["n2", n2] : ["n3", n3];
+      const database = new DatabaseSync(join(folderOf(follower), "notes.db"), { timeout: 60_000 });
+      database.exec("DELETE FROM notes");
+      database.close();
+      expect(await bodies(program)).toBe("[]");
+      await client.admin.triggerSnapshot();
+      await eventually("check names the node that lacks a row", async () => {
+        const report = await balsaAt(cluster, "check").catch(({ cause }) => cause.stdout);
+        return new RegExp(`${follower}.*the state of its program differs`).test(report);
+      });
       await Promise.all(nodes.map((node) => node.end()));
       expect(nodes.map(({ process: { exitCode } }) => exitCode)).toEqual([0, 0, 0]);
     } finally {

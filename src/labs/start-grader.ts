@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
+import { readLines } from "../cli/lines.ts";
 import { ENGINE_FLAGS } from "./engine-flags.ts";
 import { packagePath } from "../server/package-files.ts";
 import { bundle } from "./bundle.ts";
@@ -50,7 +50,7 @@ export async function* runGrader<Message extends { readonly type: string }>(
   let search: NodeJS.Timeout | undefined;
   const silence = setTimeout(end, SILENT_MS);
   try {
-    for await (const line of createInterface({ input: child.stdout })) {
+    for await (const line of readLines(child.stdout)) {
       silence.refresh();
       const message = parsed(line) as Message | undefined;
       if (message?.type === "wrong") search ??= setTimeout(end, SEARCH_MS);

@@ -1,7 +1,6 @@
 import { createReadStream, createWriteStream, type WriteStream } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../chaos/moment-log.ts";
@@ -25,6 +24,7 @@ import { recordsOfFaults, sceneOfTrace } from "../../view/trace-scene.ts";
 import { RequestError, type ViewSource } from "../../view/server.ts";
 import { mainLogOf, type RecordedRun, sceneOfTest } from "../../view/test-scene.ts";
 import { invalidValue } from "../failure.ts";
+import { readLines } from "../lines.ts";
 
 /** What a page needs to show a recording. */
 interface OpenedRecording {
@@ -74,7 +74,7 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
   const trace = new NodeTrace();
   for (const node of nodes) {
     const input = createReadStream(join(directory, `${node}.ndjson`));
-    for await (const line of createInterface({ input })) trace.add(node, line);
+    for await (const line of readLines(input)) trace.add(node, line);
   }
   const moments = parseMomentLog(readMomentLog(join(directory, MOMENTS_FILE)));
   const events = [...trace.events.map(runEventOf), ...moments].sort((a, b) => a.timeMs - b.timeMs);
@@ -177,7 +177,7 @@ async function linesOf<T>(
   isWanted: (line: Readonly<Record<string, unknown>>) => boolean,
 ): Promise<T[]> {
   const found: T[] = [];
-  for await (const text of createInterface({ input: createReadStream(file) })) {
+  for await (const text of readLines(createReadStream(file))) {
     const line = parseObject(text);
     if (line !== undefined && isWanted(line)) found.push(line as T);
   }
@@ -192,11 +192,9 @@ const MAX_FIRST_LINE_BYTES = 16 << 20;
 async function firstLineOf(file: string): Promise<string> {
   const input = createReadStream(file, { end: MAX_FIRST_LINE_BYTES });
   try {
-    for await (const line of createInterface({ input })) return line;
+    for await (const line of readLines(input)) return line;
     return "";
   } catch (thrown) {
     throw invalidValue(file, (thrown as Error).message);
-  } finally {
-    input.destroy();
   }
 }

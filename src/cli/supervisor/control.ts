@@ -1,10 +1,10 @@
 import { timingSafeEqual } from "node:crypto";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { dirname, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import type { MomentName } from "../../common/moments.ts";
 import { verdictOn } from "../../storage/node-process-identity.ts";
 import { EXIT, Failure, type FailureReport, reportOf } from "../failure.ts";
+import { onLine } from "../lines.ts";
 import {
   type ClusterFile,
   clusterFilePath,
@@ -112,14 +112,14 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
     socket.on("data", () => {
       if (socket.bytesRead > MAX_REQUEST_BYTES) socket.destroy();
     });
-    // The readline interface emits the errors of its input again.
-    const lines = createInterface({ input: socket }).on("error", () => undefined);
-    lines.once("line", (line) => {
+    const interruption = new AbortController();
+    let hasRequest = false;
+    onLine(socket, (line) => {
+      if (hasRequest) return interruption.abort();
+      hasRequest = true;
       socket.setTimeout(0);
       const request = parseRequest(line, token);
       if (request === undefined) return void socket.destroy();
-      const interruption = new AbortController();
-      lines.on("line", () => interruption.abort());
       socket.once("close", () => interruption.abort());
       const progress = (text: string): void => {
         if (request.wantsProgress === true && socket.writable)
@@ -162,8 +162,7 @@ export async function askSupervisor(
     if (requester?.signal.aborted) interrupt();
     else requester?.signal.addEventListener("abort", interrupt);
     let last: Reply | undefined;
-    const lines = createInterface({ input: socket }).on("error", () => undefined);
-    lines.on("line", (line) => {
+    onLine(socket, (line) => {
       last = parseReply(line);
       if (last !== undefined && "progress" in last) requester?.progress(last.progress);
     });

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
 import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line.ts";
+import { onLine } from "../lines.ts";
 import type { ProcessReport, ProcessState } from "./cluster-file.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 import type { LocalFailpoints } from "./local-failpoints.ts";
@@ -225,10 +225,9 @@ export class ManagedNode {
   #read(stream: Readable | null, onText?: (line: string) => void): void {
     // A process that could not be started for lack of file descriptors has no streams.
     if (!stream) return;
-    // The readline interface emits the errors of its input. `#watch` handles the end of the
-    // process.
-    const lines = createInterface({ input: stream }).on("error", () => {});
-    lines.on("line", (raw) => {
+    // `#watch` handles the end of the process.
+    stream.on("error", () => {});
+    onLine(stream, (raw) => {
       this.#log.write(raw);
       const line = parseLogLine(raw);
       if (line.event === undefined) onText?.(raw);

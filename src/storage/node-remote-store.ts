@@ -73,15 +73,21 @@ async function openS3Store(location: string): Promise<RemoteStore> {
       const client = endingWith(shared, signal);
       await client.send(new sdk.DeleteObjectCommand({ Bucket, Key: keyOf(name) }));
     },
-    async list(folder, signal) {
+    async list(folder, signal, renew) {
       const client = endingWith(shared, signal);
       const names: string[] = [];
       const Prefix = keyOf(`${folder}/`);
-      for await (const { Contents = [] } of sdk.paginateListObjectsV2(
+      const tokens = new Set<string | undefined>();
+      for await (const { Contents = [], NextContinuationToken: token } of sdk.paginateListObjectsV2(
         { client },
         { Bucket, Prefix, Delimiter: "/" },
-      ))
+      )) {
         for (const { Key = "" } of Contents) names.push(`${folder}/${Key.slice(Prefix.length)}`);
+        // A server that ignores the token would renew the timeout forever.
+        if (tokens.has(token)) throw new Error(`its listing of ${Prefix} repeats a page`);
+        tokens.add(token);
+        renew?.();
+      }
       return names;
     },
   };

@@ -35,12 +35,21 @@ export interface RemoteStore {
   ): Promise<Uint8Array | undefined>;
   /** Deletes an object. Also succeeds if the object does not exist. */
   delete(name: string, signal?: AbortSignal): Promise<void>;
-  /** Lists the names in the folder of one log, excluding the contents of subfolders. */
-  list(folder: string, signal?: AbortSignal): Promise<readonly string[]>;
+  /**
+   * Lists the names in the folder of one log, excluding the contents of subfolders. A folder may
+   * have any size, so the store calls `renew` after each step.
+   */
+  list(folder: string, signal?: AbortSignal, renew?: RenewTimeout): Promise<readonly string[]>;
 }
+
+/** Starts the timeout of a call again, by default with its original length. */
+type RenewTimeout = (ms?: number) => void;
 
 /** A store that does not answer within this time counts as unavailable. */
 const ANSWER_MS = 10_000;
+
+/** A share lists a folder in one call, which shows no progress and cannot be aborted. */
+const FOLDER_LISTING_MS = 300_000;
 
 /** A call to a network share that takes longer than this counts as hung. */
 const HANGS_MS = 1000;
@@ -99,8 +108,9 @@ export class FolderStore implements RemoteStore {
     await this.#fileSystem.syncDirectory(directoryOf(path));
   }
 
-  async list(folder: string): Promise<readonly string[]> {
+  async list(folder: string, _?: AbortSignal, renew?: RenewTimeout): Promise<readonly string[]> {
     await this.#needFolder();
+    renew?.(FOLDER_LISTING_MS);
     const names = (await this.#fileSystem.list(join(this.place, folder))) ?? [];
     return names.map((name) => `${folder}/${name.replace(PART, "")}`);
   }
@@ -196,7 +206,10 @@ export function uploadMs(bytes: number): number {
 /** Wraps a store so that its calls time out, and fail with a LogError that names the store. */
 export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteStore {
   const { place } = store;
-  const within = <T>(ms: number, call: (signal: AbortSignal) => Promise<T>): Promise<T> =>
+  const within = <T>(
+    ms: number,
+    call: (signal: AbortSignal, renew: RenewTimeout) => Promise<T>,
+  ): Promise<T> =>
     new Promise((resolve, reject) => {
       const fail = (why: string, cause?: unknown) =>
         reject(
@@ -206,13 +219,19 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
           }),
         );
       const late = new AbortController();
-      const cancel = scheduler.after(ms, () => {
-        fail(`did not answer within ${ms / 1000} seconds`);
-        // Abort the call, or it would occupy one of the store's few connections forever.
-        late.abort();
-      });
-      call(late.signal)
-        .finally(cancel)
+      const start = (limitMs: number) =>
+        scheduler.after(limitMs, () => {
+          fail(`did not answer within ${limitMs / 1000} seconds`);
+          // Abort the call, or it would occupy one of the store's few connections forever.
+          late.abort();
+        });
+      let cancel = start(ms);
+      const renew = (limitMs = ms): void => {
+        cancel();
+        cancel = start(limitMs);
+      };
+      call(late.signal, renew)
+        .finally(() => cancel())
         .then(resolve, (thrown: unknown) => {
           const reason = thrown instanceof Error ? thrown.message : String(thrown);
           fail(`failed: ${reason}`, thrown);
@@ -225,6 +244,6 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
     get: (name, position, length) =>
       within(ANSWER_MS, (signal) => store.get(name, position, length, signal)),
     delete: (name) => within(ANSWER_MS, (signal) => store.delete(name, signal)),
-    list: (folder) => within(ANSWER_MS, (signal) => store.list(folder, signal)),
+    list: (folder) => within(ANSWER_MS, (signal, renew) => store.list(folder, signal, renew)),
   };
 }

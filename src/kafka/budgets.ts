@@ -3,7 +3,6 @@ import type { NodeLimits } from "../common/node-limits.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import { Semaphore } from "../common/semaphore.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
-import type { ReaderBudget } from "../service/reader-budget.ts";
 import type { TimeIndex } from "./time-index.ts";
 import { TimeSlicer } from "./time-slicer.ts";
 
@@ -16,8 +15,6 @@ export class KafkaBudgets {
   readonly clock: Clock;
   /** When it is used up, the connections that have been still for the longest time are closed. */
   readonly memory: Budget;
-  /** The budget that fetches share with the readers of the other ports. */
-  readonly readers: ReaderBudget;
   readonly decompressions = new Semaphore(MAX_KAFKA_DECOMPRESSIONS);
   readonly reads: Semaphore;
   readonly lookups: Semaphore;
@@ -29,8 +26,7 @@ export class KafkaBudgets {
   readonly createTimes = new WeakMap<ReplicaApi, TimeIndex>();
   readonly appendTimes = new WeakMap<ReplicaApi, TimeIndex>();
 
-  constructor(limits: NodeLimits, clock: Clock, scheduler: Scheduler, readers: ReaderBudget) {
-    this.readers = readers;
+  constructor(limits: NodeLimits, clock: Clock, scheduler: Scheduler) {
     this.limits = limits;
     this.clock = clock;
     this.memory = new Budget(limits.kafkaMemoryBytes);

@@ -1,7 +1,6 @@
 import type { Holder } from "../common/budget.ts";
 import { LogError } from "../common/errors.ts";
 import type { PendingAppends } from "../service/pending-appends.ts";
-import { ReaderShare } from "../service/reader-budget.ts";
 import type { KafkaBudgets } from "./budgets.ts";
 import type { AdminCall, KafkaCaller, KafkaSession, LastRead, RequestControl } from "./context.ts";
 import { MessageSplitter } from "./message-splitter.ts";
@@ -64,7 +63,6 @@ interface OpenRequest {
 export class KafkaConnection implements KafkaSession, Holder {
   readonly lastReads = new Map<string, LastRead>();
   readonly refusedPartitions = new Set<string>();
-  readonly share: ReaderShare;
   clientId = "";
   token: string | undefined;
   sasl: KafkaSession["sasl"] = "handshake";
@@ -80,12 +78,13 @@ export class KafkaConnection implements KafkaSession, Holder {
   #turn: OpenRequest | undefined;
   #isEnding = false;
   #isPaused = false;
+  /** The bytes of the answers that were written since the caller began to read too slowly. */
+  #unreadBytes = 0;
   #isCounted = false;
   #hasShownRights = false;
 
   constructor(socket: KafkaSocket, serve: Serve, pending: PendingAppends, budgets: KafkaBudgets) {
     this.#budgets = budgets;
-    this.share = new ReaderShare(budgets.readers, () => this.release());
     this.#window = new RequestWindow(budgets.clock, budgets.limits.kafkaOpenRequests);
     this.#socket = socket;
     this.#serve = serve;
@@ -131,14 +130,13 @@ export class KafkaConnection implements KafkaSession, Holder {
 
   /** Called when the caller has read what was written. */
   drained(): void {
-    this.share.sent(this.share.unsentBytes);
+    this.#unreadBytes = 0;
     this.#proceed();
   }
 
   /** Called when the connection has closed, for whatever reason. */
   closed(): void {
     this.#closing.abort(CONNECTION_CLOSED);
-    this.share.close();
     this.drained();
   }
 
@@ -196,7 +194,7 @@ export class KafkaConnection implements KafkaSession, Holder {
   }
 
   #mayBegin(): boolean {
-    if (this.#turn !== undefined || this.share.unsentBytes > 0) return false;
+    if (this.#turn !== undefined || this.#unreadBytes > 0) return false;
     if (this.#open.length >= this.#window.size) return false;
     return this.#openBytes < this.#budgets.limits.streamPendingBytes && this.#hasTime();
   }
@@ -216,7 +214,7 @@ export class KafkaConnection implements KafkaSession, Holder {
   }
 
   #countMemory(): void {
-    const bytes = this.#input.bytes + this.#openBytes + this.share.unsentBytes;
+    const bytes = this.#input.bytes + this.#openBytes + this.#unreadBytes;
     const isCounted = bytes > FREE_CONNECTION_BYTES && !(this.#isEnding && this.signal.aborted);
     if (!isCounted && !this.#isCounted) return;
     this.#isCounted = isCounted;
@@ -256,7 +254,7 @@ export class KafkaConnection implements KafkaSession, Holder {
       this.#open.shift();
       this.#openBytes -= bytes;
       if (answer === undefined || this.signal.aborted) continue;
-      if (!this.#socket.write(answer)) this.share.queued(bytes);
+      if (!this.#socket.write(answer)) this.#unreadBytes += bytes;
     }
     if (!this.#isEnding || this.#open.length > 0 || this.signal.aborted) return;
     // The close would become a reset, which may discard the answers, if requests were left unread.

@@ -3,7 +3,6 @@ import type { Random } from "../common/ports.ts";
 import type { TopicDefaults } from "../runtime/config/config.ts";
 import type { ServiceContext } from "../service/context.ts";
 import type { NodeService } from "../service/handlers.ts";
-import type { ReaderShare } from "../service/reader-budget.ts";
 import type { Brokers } from "./brokers.ts";
 import type { KafkaBudgets } from "./budgets.ts";
 import type { Coordination } from "./groups/coordination.ts";
@@ -56,8 +55,6 @@ export interface LastRead {
 
 /** What the requests of one connection share. */
 export interface KafkaSession {
-  /** Counts the answers that were written since the caller began to read too slowly. */
-  readonly share: ReaderShare;
   /** The caller's `host:port`. */
   readonly remote: string;
   /** Aborts when the connection has closed. */

@@ -138,16 +138,12 @@ class PartitionFetch {
 
   /** Reads new records until the limit of this partition or of the whole response is reached. */
   async read(room: ResponseSpace): Promise<void> {
-    const { readers, reads, turns } = this.#context.budgets;
-    const { share } = this.#call.session;
+    const { reads, turns } = this.#context.budgets;
     const [served, from, before] = [this.#served, this.#next, this.#bytes];
     const ownBytes = Math.max(1, Math.min(this.#asked.maxBytes, DEFAULT_READ_BYTES)) - before;
     if (served === undefined || room.isFull || ownBytes <= 0) return;
-    if (room.bytes >= readers.allowed(Number.POSITIVE_INFINITY)) return;
+    const maxBytes = Math.max(1, Math.min(ownBytes, room.maxBytes - room.bytes));
     try {
-      const turn = readers.beginRead(share);
-      if (turn !== undefined) await turn;
-      const maxBytes = readers.allowed(Math.max(1, Math.min(ownBytes, room.maxBytes - room.bytes)));
       await reads.run(async () => {
         this.#call.session.signal.throwIfAborted();
         const found = await served.log.replica().reader.read(from, maxBytes, "local");
@@ -156,7 +152,6 @@ class PartitionFetch {
     } catch (thrown) {
       this.#fail(thrown);
     }
-    readers.endRead(share);
     // Compaction leaves gaps in the offsets. If this read has found only such a gap, read on. The
     // response would otherwise hold only an empty batch, and the client kafkajs gets stuck on that.
     if (this.#bytes === before && this.#next > from && this.isBehind) await this.read(room);

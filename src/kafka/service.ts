@@ -126,7 +126,7 @@ export class KafkaService {
     this.#context = {
       ...ports,
       brokers: new Brokers(context),
-      budgets: new KafkaBudgets(node.limits, clock, scheduler, context.readers),
+      budgets: new KafkaBudgets(node.limits, clock, scheduler),
       coordination: new Coordination(ports),
     };
   }

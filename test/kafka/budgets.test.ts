@@ -15,7 +15,6 @@ import { FETCH, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { MAX_BATCH_HEADERS } from "../../src/kafka/records/records.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../src/kafka/protocol/fields.ts";
 import { PendingAppends } from "../../src/service/pending-appends.ts";
-import { ReaderBudget } from "../../src/service/reader-budget.ts";
 import { batchAround, bodyOf, bodyWithHeaders } from "../support/kafka-messages.ts";
 import { batchOf, KafkaCluster, produce, produceRequest } from "./kafka-cluster.ts";
 
@@ -39,11 +38,6 @@ class Port {
     NODE_LIMITS,
     { nowMs: () => this.nowMs, wallMs: () => 0 },
     { after: () => () => undefined, defer: (run) => void this.#deferred.push(run) },
-    // This budget is so large that the port's own is reached first.
-    new ReaderBudget(
-      { ...NODE_LIMITS, readerBytes: Infinity },
-      { after: () => () => undefined, defer: () => undefined },
-    ),
   );
 
   connect(serve: Serve = async () => Buffer.alloc(8), rights = ["append"]) {
@@ -134,15 +128,15 @@ describe("the memory of all connections", () => {
     expect(port.budgets.memory.used).toBe(0);
   });
 
-  it("counts an unread answer among those of all readers, until it is read", async () => {
+  it("counts an unread answer until it is read", async () => {
     const port = new Port();
     const { connection, socket } = port.connect(async () => answer);
     socket.reads = false;
     connection.receive(request(10));
     await settled();
-    expect(port.budgets.readers.used).toBe(MIB);
+    expect(port.budgets.memory.used).toBe(MIB);
     connection.drained();
-    expect(port.budgets.readers.used).toBe(0);
+    expect(port.budgets.memory.used).toBe(0);
   });
 
   it("includes the answers that wait behind an append", async () => {

@@ -18,6 +18,7 @@ const LIST_TIMEOUT_MS = 300;
 export async function confirmedLogs(
   logs: readonly LogApi[],
   scheduler: Scheduler,
+  timeoutMs: number = LIST_TIMEOUT_MS,
 ): Promise<ReadonlySet<LogApi>> {
   const confirmed = new Set<LogApi>();
   const asked = logs.map(async (log) => {
@@ -29,7 +30,7 @@ export async function confirmedLogs(
     }
   });
   const { promise, resolve } = deferred<void>();
-  const cancel = scheduler.after(LIST_TIMEOUT_MS, resolve);
+  const cancel = scheduler.after(timeoutMs, resolve);
   await Promise.race([Promise.allSettled(asked), promise]);
   cancel();
   return new Set(confirmed);

@@ -32,8 +32,10 @@ export async function changeTopicSettings(
   const changed = await settings.change(changes);
   const untilMs = clock.nowMs() + PARTITIONS_TIMEOUT_MS;
   if (isDefaultLog(log)) return changed;
+  const confirmed = (logs: readonly LogApi[]): Promise<ReadonlySet<LogApi>> =>
+    confirmedLogs(logs, scheduler, Math.max(0, untilMs - clock.nowMs()));
   // This node may not have heard of the newest partitions.
-  while ((await confirmedLogs([node.defaultLog], scheduler)).size === 0) {
+  while ((await confirmed([node.defaultLog])).size === 0) {
     if (clock.nowMs() >= untilMs)
       throw new LogError(
         "TIMEOUT",
@@ -50,8 +52,7 @@ export async function changeTopicSettings(
     const further = partitionsOf(await node.catalogue.list("local"), log.name).slice(1);
     // A stale replica may show the wanted settings only because it has missed an earlier change.
     const asked = further.flatMap(({ id }) => (caughtUp.has(id) ? [] : (node.find(id) ?? [])));
-    if (asked.length > 0)
-      for (const { id } of await confirmedLogs(asked, scheduler)) caughtUp.add(id);
+    if (asked.length > 0) for (const { id } of await confirmed(asked)) caughtUp.add(id);
     // The partitions are compared with the current settings and not with `changed`, because a later
     // change may have replaced this one.
     const wanted = settings.current() ?? changed;

@@ -130,11 +130,14 @@ function writeHead(response: ServerResponse, type: string): void {
 
 /**
  * Whether a request in HTTP/1.0 comes from a proxy that understands chunks, as nginx does. Without
- * chunks, the death of this node would look like the end of the records. A client that knows only
- * HTTP/1.0 has no use for `Connection: close`, and must get no chunks.
+ * chunks, the death of this node would look like the end of the records. A script on a plain
+ * socket must get no chunks. It may send `Connection: close` too, but a proxy also passes on the
+ * headers of an HTTP library.
  */
 function isFromOldProxy({ httpVersion, headers }: IncomingMessage): boolean {
-  return httpVersion === "1.0" && (headers.connection === "close" || "x-forwarded-for" in headers);
+  if (httpVersion !== "1.0") return false;
+  const isFromLibrary = "accept" in headers || "accept-encoding" in headers;
+  return "x-forwarded-for" in headers || (headers.connection === "close" && isFromLibrary);
 }
 
 /**

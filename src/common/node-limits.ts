@@ -20,7 +20,7 @@ export const NODE_LIMITS = {
    */
   unsentBytes: 2 << 20,
   /**
-   * The bytes of records on their way to the readers and workers of all ports. They take about
+   * The bytes of records on their way to gRPC and HTTP readers and workers. They take about
    * twice as much memory, because a message is copied when it is encoded.
    */
   readerBytes: 64 << 20,

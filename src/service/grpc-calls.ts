@@ -10,12 +10,14 @@ import type {
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type {
+  CallLink,
   CallName,
   ServerCall,
   ServerDuplex,
   ServerListener,
   ServerStream,
 } from "../wire/call-network.ts";
+import { linkOf } from "../wire/grpc/call-links.ts";
 import { CLUSTER_ID_KEY } from "../wire/grpc/grpc-channel.ts";
 import { adminService, logService } from "../wire/protos.ts";
 import { LOG_ID_KEY, logIdIn, namedPath } from "../wire/log-routing.ts";
@@ -128,6 +130,10 @@ class GrpcCall<Call extends CancellableCall> implements ServerCall {
 
   get cancelled(): boolean {
     return this.call.cancelled;
+  }
+
+  get link(): CallLink | undefined {
+    return linkOf(this.call);
   }
 
   onClose(listener: () => void): void {

@@ -45,7 +45,8 @@ export async function read(
 ): Promise<ReadResponse> {
   const consistency = readConsistency(request.consistency);
   const from = request.fromOffset as Offset;
-  const maxBytes = readers.allowed(readBytes(request.maxBytes));
+  // Each answer costs its caller a round trip, so it keeps its size while memory is scarce.
+  const maxBytes = readBytes(request.maxBytes);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
   const { reader } = log.replica();
   const share = readers.shareOf(call);

@@ -4,7 +4,7 @@ import type { NodeLimits } from "../common/node-limits.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
-import type { ServerCall } from "../wire/call-network.ts";
+import type { CallLink, ServerCall } from "../wire/call-network.ts";
 
 /** While memory is scarce, a reader gets this much at a time, or one batch if that is larger. */
 const SCARCE_BYTES = 64 << 10;
@@ -21,13 +21,15 @@ const STALLED_TICKS = 10;
  * otherwise be ended again and again before their first message has arrived.
  */
 const SLOW_LINK_TICKS = 300;
+/** A connection that holds nothing may read until the budget is used this many times. */
+const RESERVE_FACTOR = 1.5;
 
 const READER_GONE = new LogError("ABORTED", "the reader went away");
 
 type Limits = Pick<NodeLimits, "readerBytes" | "reads">;
 
 /**
- * Limits the memory for records on their way to the readers of all logs and ports
+ * Limits the memory for records on their way to the readers of all logs, over gRPC and HTTP
  * (docs/internals/budgets.md). As it fills up, readers first get smaller messages, then wait for
  * room, and at last the stalled ones are ended.
  */
@@ -35,11 +37,13 @@ export class ReaderBudget {
   readonly #limits: Limits;
   readonly #scheduler: Scheduler;
   readonly #held = new Amounts<ReaderShare>();
+  readonly #heldByLink = new Amounts<CallLink>();
   /** The tick at which the amount of each reader last changed. */
   readonly #changedAt = new WeakMap<ReaderShare, number>();
   /** The tick at which each read in progress began. Its size is not known before it ends. */
   readonly #reading = new Map<ReaderShare, number>();
-  readonly #waiting = new Map<ReaderShare, Deferred<void>>();
+  /** The connections take turns, so that one with many readers does not hold up the others. */
+  readonly #waiting = new Map<CallLink, Map<ReaderShare, Deferred<void>>>();
   #evictions = 0;
   #ticks = 0;
   #isTicking = false;
@@ -72,8 +76,8 @@ export class ReaderBudget {
   }
 
   /** Returns a share that lasts as long as the call. */
-  shareOf(call: Pick<ServerCall, "cancelled" | "onClose" | "reset">): ReaderShare {
-    const share = new ReaderShare(this, () => call.reset?.());
+  shareOf(call: Pick<ServerCall, "cancelled" | "link" | "onClose" | "reset">): ReaderShare {
+    const share = new ReaderShare(this, () => call.reset?.(), call.link);
     if (call.cancelled) share.close();
     else call.onClose(() => share.close());
     return share;
@@ -87,9 +91,11 @@ export class ReaderBudget {
   /** Takes a turn to read, which `endRead` gives back. Returns a promise only if it must wait. */
   beginRead(share: ReaderShare): Promise<void> | undefined {
     if (share.isClosed) return Promise.reject(READER_GONE);
-    if (this.#hasRoom) return void this.#reading.set(share, this.#ticks);
+    const { link } = share;
+    if (this.#mayRead(link)) return void this.#reading.set(share, this.#ticks);
     const turn = deferred<void>();
-    this.#waiting.set(share, turn);
+    const turns = this.#waiting.get(link) ?? new Map<ReaderShare, Deferred<void>>();
+    this.#waiting.set(link, turns.set(share, turn));
     this.#keepTicking();
     return turn.promise;
   }
@@ -102,14 +108,16 @@ export class ReaderBudget {
   report(share: ReaderShare, bytes: number): void {
     const counted = bytes > UNCOUNTED_BYTES ? bytes : 0;
     if (counted === 0 && this.#held.amountOf(share) === 0) return;
-    this.#held.set(share, counted);
+    this.#hold(share, counted);
     this.#changedAt.set(share, this.#ticks);
     this.#proceed();
   }
 
   leave(share: ReaderShare): void {
-    this.#waiting.get(share)?.reject(READER_GONE);
-    this.#waiting.delete(share);
+    const turns = this.#waiting.get(share.link);
+    turns?.get(share)?.reject(READER_GONE);
+    turns?.delete(share);
+    if (turns?.size === 0) this.#waiting.delete(share.link);
     this.report(share, 0);
     this.endRead(share);
   }
@@ -122,19 +130,41 @@ export class ReaderBudget {
     return this.used >= this.#limits.readerBytes;
   }
 
-  get #hasRoom(): boolean {
-    return !this.#isFull && this.#reading.size < this.#limits.reads;
+  get #hasReserve(): boolean {
+    return this.used < RESERVE_FACTOR * this.#limits.readerBytes;
+  }
+
+  get #hasTurns(): boolean {
+    return this.#reading.size < this.#limits.reads && this.#hasReserve;
+  }
+
+  #mayRead(link: CallLink): boolean {
+    if (!this.#hasTurns) return false;
+    if (!this.#isFull) return true;
+    if (this.#heldByLink.amountOf(link) > 0) return false;
+    return ![...this.#reading.keys()].some((share) => share.link === link);
+  }
+
+  #hold(share: ReaderShare, bytes: number): void {
+    const ofOthers = this.#heldByLink.amountOf(share.link) - this.#held.amountOf(share);
+    this.#heldByLink.set(share.link, ofOthers + bytes);
+    this.#held.set(share, bytes);
   }
 
   #proceed(): void {
     for (let stalled = this.#nextToEvict(); stalled; stalled = this.#nextToEvict()) {
       this.#evictions++;
-      this.#held.set(stalled, 0);
+      this.#hold(stalled, 0);
       stalled.evict();
     }
-    for (const [share, turn] of this.#waiting) {
-      if (!this.#hasRoom) break;
-      this.#waiting.delete(share);
+    for (const [link, turns] of this.#waiting) {
+      if (!this.#hasTurns) break;
+      const [first] = turns;
+      if (first === undefined || !this.#mayRead(link)) continue;
+      const [share, turn] = first;
+      turns.delete(share);
+      this.#waiting.delete(link);
+      if (turns.size > 0) this.#waiting.set(link, turns);
       this.#reading.set(share, this.#ticks);
       turn.resolve();
     }
@@ -146,11 +176,16 @@ export class ReaderBudget {
     const { readerBytes } = this.#limits;
     // Jobs and answers by key do not wait for room, so only this stops them.
     const isOverdrawn = this.used > 2 * readerBytes;
+    // A connection that holds far less than the others has not caused the shortage.
+    const sparedBytes = this.#hasReserve ? this.used / this.#heldByLink.byParty.size / 2 : 0;
     let olderBytes = 0;
     for (const [share, bytes] of this.#held.byParty) {
       const ticks = this.#ticks - (this.#changedAt.get(share) ?? 0);
       if (ticks <= STALLED_TICKS && !isOverdrawn) break;
-      if (ticks > SLOW_LINK_TICKS || olderBytes >= readerBytes / 2) return share;
+      if (this.#heldByLink.amountOf(share.link) < sparedBytes) continue;
+      if (ticks > SLOW_LINK_TICKS) return share;
+      // A blocked connection would keep the memory. If its peer is frozen, the keepalive ends it.
+      if (olderBytes >= readerBytes / 2 && (isOverdrawn || !share.link.isBlocked())) return share;
       olderBytes += bytes;
     }
     return undefined;
@@ -169,16 +204,22 @@ export class ReaderBudget {
   }
 }
 
-/** What one call or connection holds of a {@link ReaderBudget}. */
+/** What one call holds of a {@link ReaderBudget}. */
 export class ReaderShare {
+  readonly link: CallLink;
   readonly #budget: ReaderBudget;
   readonly #reset: () => void;
   #readBytes = 0;
   #unsentBytes = 0;
   #isClosed = false;
 
-  /** @param reset ends the call or connection at once, and drops what it has not sent */
-  constructor(budget: ReaderBudget, reset: () => void) {
+  /** @param reset ends the call at once, and drops what it has not sent */
+  constructor(
+    budget: ReaderBudget,
+    reset: () => void,
+    link: CallLink = { isBlocked: () => false },
+  ) {
+    this.link = link;
     this.#budget = budget;
     this.#reset = reset;
   }

@@ -99,6 +99,14 @@ export interface ServerCall {
    * no messages in the node's memory needs no such method.
    */
   reset?(): void;
+  /** The same object for all calls of one connection. */
+  readonly link?: CallLink | undefined;
+}
+
+/** The connection that carries a call. */
+export interface CallLink {
+  /** Whether a write waits for the operating system. Until it ends, a reset frees no memory. */
+  isBlocked(): boolean;
 }
 
 export interface ServerStream<Response> extends ServerCall {

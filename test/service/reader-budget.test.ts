@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import { ReaderBudget, ReaderShare } from "../../src/service/reader-budget.ts";
 import { startService } from "../../src/service/server.ts";
+import type { CallLink } from "../../src/wire/call-network.ts";
 import { logService } from "../../src/wire/protos.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { batchOf, observe, RawLogClient } from "../support/raw-log-client.ts";
@@ -11,9 +12,13 @@ import { until } from "../support/until.ts";
 
 const MIB = 1 << 20;
 
+const otherLink = (): CallLink => ({ isBlocked: () => false });
+
 /** A budget of 8 MiB and two reads, whose time belongs to the test. */
 class Readers {
   readonly evicted: ReaderShare[] = [];
+  isBlocked = false;
+  readonly link: CallLink = { isBlocked: () => this.isBlocked };
   readonly timers: (() => void)[] = [];
   readonly budget = new ReaderBudget(
     { readerBytes: 8 * MIB, reads: 2 },
@@ -26,8 +31,8 @@ class Readers {
     },
   );
 
-  add(bytes = 0): ReaderShare {
-    const share: ReaderShare = new ReaderShare(this.budget, () => this.evicted.push(share));
+  add(bytes = 0, link = this.link): ReaderShare {
+    const share: ReaderShare = new ReaderShare(this.budget, () => this.evicted.push(share), link);
     share.queued(bytes);
     return share;
   }
@@ -70,6 +75,34 @@ describe("The budget of all readers", () => {
     readers.tick(300);
     readers.fill(1);
     expect(readers.evicted.map((share) => stalled.indexOf(share))).toEqual([4, 0]);
+  });
+
+  it("keeps counting what a blocked connection holds, and serves the others", () => {
+    const readers = new Readers();
+    readers.isBlocked = true;
+    readers.fill(8);
+    readers.tick(200);
+    expect([readers.budget.used, readers.evicted]).toEqual([8 * MIB, []]);
+    expect(readers.budget.beginRead(readers.add())).toBeInstanceOf(Promise);
+    expect(readers.budget.beginRead(readers.add(0, otherLink()))).toBeUndefined();
+    readers.isBlocked = false;
+    readers.tick(1);
+    expect(readers.budget.used).toBe(7 * MIB);
+  });
+
+  it("does not end a slow reader for what another connection holds", () => {
+    const readers = new Readers();
+    readers.isBlocked = true;
+    readers.fill(8);
+    readers.add(MIB, otherLink());
+    readers.tick(200);
+    expect(readers.evicted).toEqual([]);
+  });
+
+  it("makes every connection wait when the reserve is used up", () => {
+    const readers = new Readers();
+    readers.fill(12);
+    expect(readers.budget.beginRead(readers.add(0, otherLink()))).toBeInstanceOf(Promise);
   });
 
   it("bounds the answers that do not wait for room", () => {

@@ -217,7 +217,7 @@ export function resetStream(call: object): void {
   streamOf(call).close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
 }
 
-function streamOf(call: object): ServerHttp2Stream {
+export function streamOf(call: object): ServerHttp2Stream {
   return (call as { call: { stream: ServerHttp2Stream } }).call.stream;
 }
 

@@ -14,6 +14,7 @@ import type { Scheduler } from "../../common/ports.ts";
 import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
 import { drainBeforeResetLimit } from "./stream-resets.ts";
 import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
+import { addLink } from "./call-links.ts";
 import { ReceiveWindow } from "../ports/receive-window.ts";
 import type { CallQueue } from "../ports/call-queue.ts";
 import { PortCalls } from "../ports/port-calls.ts";
@@ -126,7 +127,9 @@ export class GrpcPort {
       this.#sessions.add(session.once("close", () => this.#sessions.delete(session)));
       this.#widenWindow(session);
       drainBeforeResetLimit(session, this.#options.scheduler);
-      if (accepted !== undefined) this.#keepAlive(accepted, session);
+      if (accepted === undefined) return;
+      addLink(session, accepted.socket);
+      this.#keepAlive(accepted, session);
     });
     this.#guardCalls(http2Server);
     const { listen, purpose } = this.#options;

@@ -15,6 +15,7 @@ export const RELEASES = [
   { commit: "727ea1a4", clusterVersion: 8 },
   { commit: "1a9a60fe", clusterVersion: 9 },
   { commit: "50c5a4a1", clusterVersion: 10 },
+  { commit: "9aa2f0c4", clusterVersion: 11 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -362,6 +362,13 @@ describe("stopping a node", () => {
     expect(mayStop({ ...observed, metrics }, "n1")).toMatchObject([{ level: "unknown" }]);
   });
 
+  it("is allowed with a warning if the caller only lacks the right to the metrics", () => {
+    const denied = new LogError("PERMISSION_DENIED", "this call needs the right read or inspect");
+    const withError = (n3: LogError) => mayStop(cluster({ metrics: { n2: denied, n3 } }), "n1");
+    expect(withError(denied)).toMatchObject([{ level: "warning", advisory: true }]);
+    expect(withError(new LogError("TIMEOUT", "no answer"))).toMatchObject([{ level: "unknown" }]);
+  });
+
   it("is allowed when the node does not vote", () => {
     const observed = cluster({ down: ["n3"], members: { n4: "learner" } });
     expect(mayStop(observed, "n4")).toMatch(/^n4 does not vote/);

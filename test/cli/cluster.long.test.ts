@@ -1,5 +1,12 @@
 import { createServer } from "node:net";
-import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+} from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
 import type { RunningBalsa } from "./run-balsa.ts";
@@ -166,6 +173,11 @@ describe("a detached local cluster", () => {
     process.kill(cluster.file().supervisor.pid, "SIGHUP");
     await appends(cluster, "a");
     expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
+    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
+    writeFileSync(cluster.path("Procfile"), procfile.replace(/^n[23]:/gm, "$& NODE_OPTIONS=--no"));
+    const alone = await cluster.balsa(["cluster", "up", "--detach"]);
+    expect(alone.stderr).toMatch(/n2 is down.*n3 is down/s);
+    expect(cluster.hasFile).toBe(false);
     expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
     expect(readdirSync(cluster.path("data", "n1"))).toEqual([".gitkeep"]);
   });

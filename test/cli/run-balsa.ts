@@ -7,6 +7,8 @@ import { eventually } from "../support/until.ts";
 export const BALSA = fileURLToPath(new URL("../../dist/bin/balsa.js", import.meta.url));
 
 export interface RunOptions {
+  /** The script of another release. The default is this build. */
+  readonly program?: string;
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly input?: string | Uint8Array;
@@ -31,7 +33,8 @@ export class RunningBalsa {
   #stderr = "";
 
   constructor(words: readonly string[], options: RunOptions = {}) {
-    const program = [process.execPath, ...(options.nodeFlags ?? []), BALSA, ...words];
+    const script = options.program ?? BALSA;
+    const program = [process.execPath, ...(options.nodeFlags ?? []), script, ...words];
     const limit = `ulimit -n ${options.openFiles} && exec "$0" "$@"`;
     const [command = "", ...args] =
       options.openFiles === undefined ? program : ["sh", "-c", limit, ...program];

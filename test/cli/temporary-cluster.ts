@@ -18,16 +18,18 @@ import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./ru
 export class TemporaryCluster implements AsyncDisposable {
   readonly directory: string;
   readonly ports: readonly number[];
+  readonly #program: string;
   readonly #running: RunningBalsa[] = [];
   /** Every cluster file that `up` has written. The processes in them must be gone at the end. */
   readonly #seen: ClusterFile[] = [];
 
-  private constructor(directory: string, ports: readonly number[]) {
+  private constructor(directory: string, ports: readonly number[], program: string) {
     this.directory = directory;
     this.ports = ports;
+    this.#program = program;
   }
 
-  static async create(): Promise<TemporaryCluster> {
+  static async create(program = BALSA): Promise<TemporaryCluster> {
     const directory = mkdtempSync(join(tmpdir(), "balsa-cli-"));
     const ports = await freePorts(6);
     const list = (from: number) =>
@@ -40,10 +42,10 @@ export class TemporaryCluster implements AsyncDisposable {
         `node: { id: ${id}, data-dir: data/${id} }\n` +
           `cluster:\n  voters: ${list(0)}\n  clients: ${list(3)}\nlog: { segment.bytes: 64KiB }\n`,
       );
-      return `${id}: exec node ${BALSA} start --config ${path}\n`;
+      return `${id}: exec node ${program} start --config ${path}\n`;
     });
     writeFileSync(join(directory, "Procfile"), procfile.join(""));
-    return new TemporaryCluster(directory, ports);
+    return new TemporaryCluster(directory, ports, program);
   }
 
   /** Makes certificates for the nodes, which then use TLS, and for the client alice. */
@@ -63,12 +65,12 @@ export class TemporaryCluster implements AsyncDisposable {
 
   /** Runs a command in the cluster's directory. */
   balsa(words: readonly string[], options: RunOptions = {}): Promise<Finished> {
-    return balsa(words, { cwd: this.directory, ...options });
+    return balsa(words, { program: this.#program, cwd: this.directory, ...options });
   }
 
   /** Starts a command in the cluster's directory; it is killed at the end of the test. */
   start(...words: readonly string[]): RunningBalsa {
-    const running = new RunningBalsa(words, { cwd: this.directory });
+    const running = new RunningBalsa(words, { program: this.#program, cwd: this.directory });
     this.#running.push(running);
     return running;
   }

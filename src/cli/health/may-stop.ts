@@ -4,7 +4,7 @@ import { majorityOf } from "../../common/membership.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { invalidValue } from "../failure.ts";
-import { critical, type Finding, unknown } from "./finding.ts";
+import { critical, type Finding, unknown, warning } from "./finding.ts";
 import { valueIn } from "./metrics-page.ts";
 import { isDown, lagsOf, type ClusterObservation } from "./observed.ts";
 
@@ -50,7 +50,7 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
   const needed = majorityOf(voters);
   const unseen = ready.filter((one) => metrics.get(one) instanceof LogError);
   if (ready.length >= needed && ready.length - unseen.length < needed)
-    return [unknown(`the disks and entries of ${joinNames(unseen)} could not be checked`)];
+    return [unchecked(unseen, metrics)];
   if (ready.length >= needed) {
     const spare = ready.length - unseen.length - needed;
     const more = spare === 0 ? "no other voter may fail meanwhile" : `${spare} more may fail`;
@@ -60,6 +60,16 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
   if (why === "") return [critical(`without ${nodeId} there is no majority`, moreVoters(members))];
   const stops = critical(`the log would stop without ${nodeId}: ${why}`, "repair that first");
   return [{ ...stops, cause: [...problems.keys()].join() }];
+}
+
+/** A caller without the right to the metrics is only warned, because asking again cannot help. */
+function unchecked(nodeIds: readonly string[], metrics: ClusterObservation["metrics"]): Finding {
+  const what = `the disks and entries of ${joinNames(nodeIds)} could not be checked`;
+  const lacksRight = nodeIds
+    .map((nodeId) => metrics.get(nodeId))
+    .every((page) => page instanceof LogError && page.code === "PERMISSION_DENIED");
+  if (!lacksRight) return unknown(what);
+  return { ...warning(what, "ask with the right `inspect`"), advisory: true };
 }
 
 function moreVoters(members: ClusterObservation["members"]): string {

@@ -1,6 +1,8 @@
-import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
-import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
+import { hasMajority } from "../../common/membership.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { Journals } from "../../storage/recovery/journal-scan.ts";
+import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
+import { stateIn } from "../directories/directory-state.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { ProcessReport } from "./cluster-file.ts";
 import type { ManagedNode } from "./managed-node.ts";
@@ -22,19 +24,17 @@ export async function requireEnoughNodes(nodes: readonly ManagedNode[]): Promise
   const failed = members.filter((node) => node.failed);
   const [first] = failed;
   if (first === undefined) return;
-  const hasMajority = failed.length < members.length / 2;
-  if (hasMajority && (await Promise.all(members.map(hasJoined))).includes(true)) return;
+  const mayRun = (voter: string): boolean => !failed.some(({ spec }) => spec.nodeId === voter);
+  for (const { dataDirectory } of members.map(({ spec }) => spec)) {
+    // The node itself reports a directory that cannot be read.
+    const identity = await storedIdentity(nodeFileSystem, dataDirectory).catch(() => undefined);
+    if (identity?.cluster === undefined) continue;
+    if (failed.length < members.length / 2) return;
+    // The Procfile may name former members, as after a rescue, and voters may run elsewhere.
+    const state = await stateIn(dataDirectory, new Journals(nodeFileSystem)).catch(() => undefined);
+    const founders = { voters: identity.cluster.voters.map(({ nodeId }) => nodeId) };
+    if (hasMajority(state?.configuration?.membership ?? founders, mayRun)) return;
+  }
   const reasons = downLines(failed.map((node) => node.report()));
   throw new Failure(first.exitCode ?? EXIT.error, "IO", reasons.join("\n"));
-}
-
-async function hasJoined({ spec }: ManagedNode): Promise<boolean> {
-  try {
-    const names = (await nodeFileSystem.list(spec.dataDirectory)) ?? [];
-    const pair = await inspectPair(nodeFileSystem, spec.dataDirectory, IDENTITY_FORMAT, names);
-    return winnerOf(pair)?.value.cluster !== undefined;
-  } catch {
-    // The node itself reports a directory that cannot be read.
-    return false;
-  }
 }

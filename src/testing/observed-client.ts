@@ -2,6 +2,7 @@ export interface ClientCall {
   /** A text such as `client.producer().append()`. */
   readonly what: string;
   readonly object: object;
+  readonly method: PropertyKey;
   readonly args: readonly unknown[];
 }
 
@@ -51,7 +52,7 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
         if (key === "work" && time.wrapHandler !== undefined)
           args[0] = time.wrapHandler(`the handler of ${what}()`, args[0]);
         const call = what === path ? path : `${what}()`;
-        const replaced = time.intercept?.({ what: call, object, args });
+        const replaced = time.intercept?.({ what: call, object, method: key, args });
         return replaced ?? follow(Reflect.apply(value, object, args), call, args);
       };
     },

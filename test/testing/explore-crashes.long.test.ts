@@ -42,9 +42,9 @@ describe("exploreCrashes", () => {
 
   it("passes the corrected handler with a crash at every place", async () => {
     const { found, summary, tried } = await exploreCrashes({ nodes: 1 }, billing(true));
-    expect(summary).toBe(
+    expect(summary).toContain(
       `survived all ${found} possible crashes: 5 of nodes, ${found - 5} of the program billing; ` +
-        "no external object was declared, so crashes were tried only around Balsa's calls",
+        "no external object was declared, so crashes were tried only around Balsa's calls; watched",
     );
     expect(tried).toEqual(expect.arrayContaining(["n1 at job.dealt #1", "n1 at job.finished #1"]));
   });
@@ -104,6 +104,17 @@ describe("The guide to failpoints", () => {
   it("has a program whose bug is found, with the output that it shows", () => {
     const output = outputOf(explore);
     for (const line of failure.split("\n")) if (line !== "…") expect(output).toContain(line);
+  });
+
+  it("has a fake that reveals a commit which does not wait for the work", () => {
+    const loop = `const group = client.group("shipping", { codec: codecs.text, autoCommit: false });
+      for await (const order of group) {
+        await Promise.all([parcels.add(order.value), group.commit(order)]);
+      }`;
+    const hasty = explore
+      .replace(/for await.*?\n  }/s, loop)
+      .replace('done.has("order 2")', 'shipped.has("order 2")');
+    expect(outputOf(hasty)).toContain("a crash of shipping during parcels.add() #1");
   });
 
   it("has tests that pass", () => {

@@ -126,18 +126,38 @@ describe("An explored program", () => {
     ["uses a file with readFile() of fs/promises", () => readFile("package.json")],
     ["makes an asynchronous call of crypto", () => promisify(pbkdf2)("a", "b", 1, 8, "sha1")],
     ["makes an asynchronous call of crypto or zlib", () => promisify(gzip)("a")],
-  ])("is refused if it %s", async (deed, work) => {
+  ])("gets a warning if it %s", async (deed, work) => {
     const verdict = await verdictAfter(work);
-    expect(verdict).toContain(`Error: the program app ${deed}`);
+    expect(verdict).toContain(`the program app ${deed}`);
     expect(verdict).toMatch(/explore-programs\.long\.test\.ts:\d+/);
   });
 
-  it("is refused if it calls fetch", async () => {
+  it("gets a warning if it calls fetch", async () => {
     const server = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
     onTestFinished(() => void server.close());
     await once(server, "listening");
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     expect(await verdictAfter(() => fetch(url))).toMatch(/app calls fetch\(\).* cluster\.external/);
+  });
+
+  it("is watched for a time that the summary names, with its synchronous fakes", async () => {
+    const poller = async (cluster: TestCluster): Promise<void> => {
+      const sent = cluster.external<string[]>("sent", []);
+      const due = cluster.external("due", ["mail"]);
+      cluster.start("app", async () => {
+        for (;;) {
+          await cluster.sleep(20_000);
+          if (due.length > 0) sent.push("mail");
+          due.pop();
+        }
+      });
+      await cluster.until(() => sent.length > 0, { timeoutMs: 60_000 });
+      assert.equal(sent.length, 1);
+    };
+    const { summary } = await exploreCrashes({ nodes: 1 }, poller);
+    expect(summary).toMatch(/synchronous calls of sent and due .* at least 1500\d ms after/);
+    const longer = exploreCrashes({ nodes: 1, recoveryMs: 25_000 }, poller);
+    await expect(longer).rejects.toThrow(/after sent\.push.*because of recoveryMs/s);
   });
 
   it("may print, and compute synchronously", async () => {
@@ -153,19 +173,10 @@ describe("A careless exploration", () => {
     return cluster.start("app", () => send()).done;
   };
   const tests: Record<string, (cluster: TestCluster) => unknown> = {
-    "uses the test's client for client.offsets()": async (cluster) => {
-      const client = await cluster.connect();
-      await cluster.start("app", () => client.offsets()).done.catch(() => undefined);
-    },
     "keeps state from one run to the next": async (cluster) => {
       const add = cluster.external("add", () => void kept.add("a"));
       await cluster.start("app", () => add()).done;
       assert.equal(kept.size, 1);
-    },
-    "no program has called the external object db": async (cluster) => {
-      const fake = new Set<string>();
-      cluster.external("db", fake);
-      await cluster.start("app", () => fake.add("a")).done;
     },
     "ends before the program app has begun": (cluster) => cluster.start("app", () => undefined),
     "ends while cluster.until() still waits": async (cluster) => {
@@ -177,8 +188,6 @@ describe("A careless exploration", () => {
       await cluster.start("app", () => void cluster.sleep(100).then(() => (isDone = true))).done;
       return isDone;
     },
-    "waits for a promise or a timer of its own": (cluster) =>
-      new Promise((resolve) => cluster.start("app", resolve)),
     "calls such as poll() without a pause": async (cluster) => {
       const poll = cluster.external("poll", async () => true);
       await cluster.start("app", async () => {
@@ -189,8 +198,39 @@ describe("A careless exploration", () => {
 
   it.each(Object.entries(tests))("fails with the words: %s", async (cause, test) => {
     const verdict = await verdictOf(test);
-    expect(verdict).toMatch(/^Error: /);
+    expect(verdict).toMatch(/^(Log)?Error: /);
     expect(verdict).toContain(cause);
+  });
+
+  const doubtful: typeof tests = {
+    "uses the test's client for client.offsets()": async (cluster) => {
+      const client = await cluster.connect();
+      await cluster.start("app", () => client.offsets()).done.catch(() => undefined);
+    },
+    "no program has called the external object db": async (cluster) => {
+      const fake = new Set<string>();
+      cluster.external("db", fake);
+      await cluster.start("app", () => fake.add("a")).done;
+    },
+    "Write await before it": async (cluster) => {
+      await cluster.append("order");
+      void cluster.until(() => false);
+    },
+  };
+
+  it.each(Object.entries(doubtful))("passes with the warning: %s", async (cause, test) => {
+    using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    const verdict = await verdictOf(test);
+    expect(verdict).toMatch(/^survived all/);
+    expect(verdict).toContain(cause);
+    expect(String(warn.mock.calls.at(-1)?.[0])).toContain(cause);
+  });
+
+  it("gets a warning while it waits for a promise of its own", async () => {
+    using warn = vi.spyOn(process, "emitWarning");
+    const warned = new Promise((resolve) => warn.mockImplementation(resolve));
+    await verdictOf(() => warned);
+    expect(await warned).toContain("waits for a promise or a timer of its own");
   });
 
   it("always runs the programs of a test without external objects", async () => {

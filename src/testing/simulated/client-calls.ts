@@ -2,8 +2,9 @@ import type { GroupOptions } from "../../client/groups/group.ts";
 import type { CallWatcher, ClientCall } from "../observed-client.ts";
 import { never, type ProgramProcess } from "./program-process.ts";
 import { ignoreRejectionsOfCrashed, type TestTime } from "./time.ts";
+import { WRITES } from "./writing-calls.ts";
 
-const APPEND = /^client.*\.producer\(\)\.append(Batch)?\(\)$/;
+const AWAITS_WRITES = new Set<PropertyKey>(["flush", "drain", "close", Symbol.asyncDispose]);
 const CLOSE_OF_CLIENT = /^client(\.close\(\))?$/;
 
 /** Watches the calls of one simulated client. */
@@ -11,6 +12,7 @@ export class ClientCalls implements CallWatcher {
   readonly #time: TestTime;
   /** The process that has connected the client. Undefined if the test has. */
   readonly #owner: ProgramProcess | undefined;
+  #commitsAutomatically = false;
 
   constructor(time: TestTime) {
     this.#time = time;
@@ -26,23 +28,30 @@ export class ClientCalls implements CallWatcher {
   }
 
   /** Keeps a call from being made if its program has crashed, or if the call must hang. */
-  intercept({ args, object, what }: ClientCall): Promise<never> | undefined {
+  intercept({ args, method, object, what }: ClientCall): Promise<never> | undefined {
     const { program } = this.#time;
     if (program?.program.run === undefined) return undefined;
     if (!program.isAlive) {
       ignoreRejectionsOfCrashed();
       return never();
     }
-    if (program !== this.#owner && what.startsWith("client")) this.#refuse(program, what);
+    if (program !== this.#owner && what.startsWith("client")) this.#warn(program, what);
     if (what.endsWith(".group()")) {
       const { autoCommit } = { ...(args[1] as GroupOptions | undefined) };
+      this.#commitsAutomatically ||= autoCommit !== false;
       if (typeof autoCommit === "object") program.commitsEvery(autoCommit?.everyMs);
     }
-    // A producer keeps its records in order, and `close` waits for them.
-    const stuck = program.hanging?.producer;
-    if (stuck !== undefined && (stuck === object || CLOSE_OF_CLIENT.test(what))) return never();
-    if (!APPEND.test(what)) return undefined;
-    if (!program.hangs({ when: `during ${what}`, site: program.site() }, object)) return undefined;
+    const isWrite = what.startsWith("client") && WRITES.test(what);
+    // A producer, view or group keeps its writes in order, and `close` waits for them.
+    const stuck = program.hanging?.writer;
+    if (stuck === object && (isWrite || AWAITS_WRITES.has(method))) return never();
+    if (stuck !== undefined && CLOSE_OF_CLIENT.test(what)) return never();
+    if (!isWrite) return undefined;
+    const place = { when: `during ${what}`, site: program.site() };
+    // An automatic commit cannot overtake a write of its own group, so that crash comes at once.
+    if (this.#commitsAutomatically && what.includes(".group()."))
+      return program.survives(place) ? undefined : never();
+    if (!program.hangs(place, object)) return undefined;
     program.program.recorder.called(what, args);
     return never();
   }
@@ -73,12 +82,12 @@ export class ClientCalls implements CallWatcher {
     };
   }
 
-  #refuse(caller: ProgramProcess, what: string): void {
+  #warn(caller: ProgramProcess, what: string): void {
     const owner = this.#owner?.program;
     let whose = "the test's client";
     if (owner === caller.program) whose = "the client from before its crash";
     else if (owner !== undefined) whose = `the client of the program ${owner.name}`;
-    caller.refuse(
+    caller.warn(
       `uses ${whose} for ${what}`,
       "That client does not crash and restart with the program. Use the client that the " +
         `program is given: cluster.start(${JSON.stringify(caller.program.name)}, (client) => …)`,

@@ -156,7 +156,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     this.#recorder = recorderOfSimulation(simulation);
     this.#time = new TestTime({
       time: simulation.time,
-      forbidsRealIo: run !== undefined,
+      isExplored: run !== undefined,
       check: () => this.#nodes.checkHalts(),
       describe: () => this.#describe(),
       threw: (call, thrown) => this.#recorder.threw(call, thrown),
@@ -246,13 +246,6 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     const hint = 'write const db = cluster.external("db", fakeDb) before cluster.start';
     if (typeof name !== "string" || name === "" || !isObject(fake) || fake instanceof Promise)
       throw invalid("external needs a name, and an object or a function", hint);
-    if (!this.#time.isTestCalling)
-      throw invalid(
-        `the external object ${name} must be declared by the test, not a program`,
-        hint,
-      );
-    if (this.#run?.externals.has(name) === true)
-      throw invalid(`there are two external objects named ${name}`, "give each its own name");
     this.#run?.externals.set(name, fake);
     return new External(name, this.#time, this.#run).wrap(fake);
   }
@@ -304,7 +297,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     usageWarnings.checkOptions("cluster.read()", options, READ_OPTIONS);
     const run = this.#runOfTest;
     // A test that never calls `sleep` or `until` has no other wait that could be lengthened.
-    if (run?.plan.pauses === 0 && run.hasCrashed) await this.#awaitRecovery(run);
+    if (run?.plan.pauses === 0 && run.isRecovering) await this.#awaitRecovery(run);
     const hosts =
       node === undefined ? this.#simulation.hosts : [this.#nodes.resolve(node, options.log)];
     return this.#time.wait(
@@ -502,8 +495,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
 
   /** Lets a restarted program repeat its work, so that the test's assertions see the result. */
   async #awaitRecovery(run: ExploredRun): Promise<void> {
-    const ms = Math.ceil(run.recoveryLeftMs);
-    if (ms === 0 || run.unfinishedPrograms === 0) return;
+    const ms = run.takeRecoveryMs();
+    if (ms === 0) return;
     this.#time.hold(ms);
     await this.#time.wait("the recovery", this.#own.sleep(ms));
   }

@@ -1,5 +1,5 @@
 import { joinNames } from "../../common/event-text.ts";
-import { type CrashPlace, EARLY_MS, type ExploredRun } from "./explored-run.ts";
+import type { CrashPlace, ExploredRun } from "./explored-run.ts";
 
 interface Coverage {
   /** The run without a crash. */
@@ -7,15 +7,14 @@ interface Coverage {
   readonly found: number;
   readonly kinds: number;
   readonly tried: readonly string[];
-  /** The number of runs that have ended before their programs could recover. */
-  readonly earlyEnds: number;
-  /** True if the test has also passed with its programs skipped. */
-  readonly needsNoProgram: boolean;
+  /** The shortest time for which a run with unfinished programs went on after its crash. */
+  readonly watchedMs: number;
+  readonly warnings: ReadonlySet<string>;
 }
 
 /** Says which crashes an exploration has tried, and what it has left untested. */
 export function coverageText(coverage: Coverage): string {
-  const { earlyEnds, first, found, kinds, needsNoProgram, tried } = coverage;
+  const { first, found, kinds, tried, warnings, watchedMs } = coverage;
   const places = tried.flatMap((name) => first.places.get(name) ?? []);
   const ofPrograms = places.filter(({ isNode }) => !isNode);
   const counts = [
@@ -35,14 +34,20 @@ export function coverageText(coverage: Coverage): string {
   for (const name of first.externals.keys())
     if (!places.some(({ external }) => external === name))
       parts.push(`no crash was tried around ${name}`);
-  if (earlyEnds > 0)
+  const synchronous = new Set<string>();
+  for (const { external, wasPossible } of first.places.values())
+    if (external !== undefined && wasPossible?.() === false) synchronous.add(external);
+  if (synchronous.size > 0)
     parts.push(
-      `the test ended within ${EARLY_MS} ms of ${earlyEnds} of the crashes, ` +
-        "so it may miss repeated work",
+      `synchronous calls of ${joinNames([...synchronous])} are never in flight, which hides a ` +
+        "missing await or an early commit: make the methods async if the real ones are",
     );
-  if (needsNoProgram)
-    parts.push("the test also passes if its programs do nothing, so it cannot notice lost work");
-  return parts.join("; ");
+  if (watchedMs < Infinity)
+    parts.push(
+      `watched for at least ${Math.round(watchedMs)} ms after each crash, ` +
+        "so it may miss work that is repeated later (see recoveryMs)",
+    );
+  return [...parts, ...warnings].join("; ");
 }
 
 function programText(name: string, places: readonly CrashPlace[]): string {

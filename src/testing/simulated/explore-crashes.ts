@@ -6,8 +6,8 @@ import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings
 import { invalid } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
 import { coverageText } from "./coverage-text.ts";
-import { type CrashPlace, ExploredRun, type RunPlan } from "./explored-run.ts";
-import { forbidRealIo, STANDSTILL_TICKS, watchStandstill } from "./real-io-checks.ts";
+import { type CrashPlace, ExploredRun, OPEN_UNTIL, type RunPlan } from "./explored-run.ts";
+import { watchRealIo, watchStandstill } from "./real-io-checks.ts";
 
 export interface CrashOptions {
   /** The number of nodes. Default 3. */
@@ -20,7 +20,8 @@ export interface CrashOptions {
   readonly only?: string | undefined;
   /**
    * The test's last wait lasts until this long after the crash, so that its assertions see work
-   * that is done twice. Default 15 000, which is longer than a worker's default lease.
+   * that is done twice. The default is 0 without an external object. With one it is 15 000, which
+   * is longer than a worker's default lease.
    */
   readonly recoveryMs?: number | undefined;
 }
@@ -49,6 +50,13 @@ export interface Exploration<Cluster extends ExploredCluster> {
   readonly test: (cluster: Cluster) => unknown;
 }
 
+/** An exploration that is under way, with what its runs have shown so far. */
+interface Progress<Cluster extends ExploredCluster> extends Exploration<Cluster> {
+  readonly warnings: Set<string>;
+  /** True if the test fails after the default time for recovery, even without a crash. */
+  hasResultThatExpires: boolean;
+}
+
 interface Outcome {
   readonly run: ExploredRun;
   readonly failure: { readonly thrown: unknown; readonly explain: () => string } | undefined;
@@ -63,6 +71,8 @@ const OPTIONS = {
 } as const;
 const MAX_CRASHES = 200;
 const RECOVERY_MS = 15_000;
+/** These three seconds are less than the five that test runners wait. */
+const STANDSTILL_TICKS = 30;
 /** Even a right test may wait in vain for a skipped program, so such a run is given up early. */
 const SKIPPED_STANDSTILL_TICKS = 5;
 
@@ -76,10 +86,31 @@ export async function explore<Cluster extends ExploredCluster>(
   exploration: Exploration<Cluster>,
 ): Promise<CrashCoverage> {
   checkArguments(exploration);
-  using _ = forbidRealIo();
-  const { maxCrashes, only, seed = 1 } = exploration.options;
-  if (only !== undefined) return await repeat(exploration, only);
-  const { first, needsNoProgram } = await runWithoutCrash(exploration);
+  using _ = watchRealIo();
+  const { only } = exploration.options;
+  const warnings = new Set<string>();
+  const progress = { ...exploration, warnings, hasResultThatExpires: false };
+  try {
+    return await (only === undefined ? tryCrashes(progress) : repeat(progress, only));
+  } catch (thrown) {
+    if (thrown instanceof Error && warnings.size > 0) addWarnings(thrown, warnings);
+    throw thrown;
+  }
+}
+
+/** A warning may name the cause of a failure. Some test runners print only the stack. */
+function addWarnings(error: Error, warnings: ReadonlySet<string>): void {
+  const { message, stack = "" } = error;
+  for (const text of warnings) if (text !== message) error.message += `\nWarning: ${text}.`;
+  error.stack = stack.replace(message, () => error.message);
+}
+
+async function tryCrashes<Cluster extends ExploredCluster>(
+  exploration: Progress<Cluster>,
+): Promise<CrashCoverage> {
+  const { options, warnings } = exploration;
+  const { maxCrashes, seed = 1 } = options;
+  const first = await runWithoutCrash(exploration);
   const kinds = kindsOf(first.places);
   const crashes = inTurns(kinds.map(spread));
   const found = crashes.length;
@@ -90,7 +121,7 @@ export async function explore<Cluster extends ExploredCluster>(
     );
   const tried = crashes.slice(0, maxCrashes ?? MAX_CRASHES);
   const called = new Set(first.calledExternals);
-  let earlyEnds = 0;
+  let watchedMs = Infinity;
   for (const [survived, crash] of tried.entries()) {
     const { failure, run } = await runWithCrash(exploration, crash, first);
     if (!run.hasCrashed) throw notRepeated(crash, failure?.thrown);
@@ -103,20 +134,18 @@ export async function explore<Cluster extends ExploredCluster>(
         "To repeat that run and see its timeline, add to the options: " +
           `seed: ${seed}, only: ${JSON.stringify(crash)}`,
       );
-    if (run.hasEndedEarly) earlyEnds++;
+    watchedMs = Math.min(watchedMs, run.watchedMs);
     for (const name of run.calledExternals) called.add(name);
   }
-  checkExternalsCalled(first, called);
-  const summary = coverageText({
-    earlyEnds,
-    first,
-    found,
-    kinds: kinds.length,
-    needsNoProgram,
-    tried,
-  });
+  for (const name of first.externals.keys())
+    if (!called.has(name))
+      warnings.add(
+        `no program has called the external object ${name}. If one should, give it the wrapper ` +
+          "that cluster.external returns, not the fake itself",
+      );
+  const summary = coverageText({ first, found, kinds: kinds.length, tried, warnings, watchedMs });
   // The user has not chosen these gaps, and may never print the summary.
-  if (needsNoProgram || (tried.length < found && maxCrashes === undefined))
+  if (warnings.size > 0 || (tried.length < found && maxCrashes === undefined))
     usageWarnings.notify(`exploreCrashes() ${summary}.`);
   return { found, tried, summary };
 }
@@ -126,66 +155,72 @@ export async function explore<Cluster extends ExploredCluster>(
  * programs skipped. If it passes that way only afterwards, it sees the work of an earlier run.
  */
 async function runWithoutCrash<Cluster extends ExploredCluster>(
-  exploration: Exploration<Cluster>,
-): Promise<{ readonly first: ExploredRun; readonly needsNoProgram: boolean }> {
+  exploration: Progress<Cluster>,
+): Promise<ExploredRun> {
   const before = await runTest(exploration, { skipsPrograms: true });
-  const isPlain = !before.run.hasSkipped && before.run.mistake === undefined;
+  const isPlain = before.run.hasSkipped !== true;
   const { failure, run: first } = isPlain ? before : await runTest(exploration, {});
   if (first.mistake !== undefined) throw first.mistake;
   if (failure !== undefined)
     throw failed("the test fails even without a crash", failure.thrown, ...first.notes);
   for (const name of first.startedPrograms)
     if (!first.connectedPrograms.has(name))
-      throw new Error(
+      exploration.warnings.add(
         `the test ends before the program ${name} has begun. ` +
           "Wait for its work with await cluster.until(() => …), and then check the result",
       );
-  if (isPlain || before.run.mistake !== undefined) return { first, needsNoProgram: false };
-  const needsNoProgram = before.failure === undefined;
-  if (needsNoProgram && first.openUntils > 0)
-    throw new Error("the test ends while cluster.until() still waits. Write await before it");
-  if (needsNoProgram) return { first, needsNoProgram };
+  if (isPlain || before.run.mistake !== undefined) return first;
+  if (before.failure === undefined) {
+    if (first.openUntils > 0) throw new Error(OPEN_UNTIL);
+    exploration.warnings.add(
+      "the test also passes if its programs do nothing, so it cannot notice lost work",
+    );
+    return first;
+  }
   const after = await runTest(exploration, { skipsPrograms: true });
   if (after.failure === undefined)
     throw new Error(
       "the test keeps state from one run to the next: after one run, it passes even if its " +
         `programs do nothing. ${CREATE_INSIDE}`,
     );
-  return { first, needsNoProgram };
+  return first;
 }
 
 async function runWithCrash<Cluster extends ExploredCluster>(
-  exploration: Exploration<Cluster>,
+  exploration: Progress<Cluster>,
   crash: string,
   first: ExploredRun,
 ): Promise<Outcome> {
-  const { recoveryMs = RECOVERY_MS } = exploration.options;
-  const outcome = await runTest(exploration, { crash, pauses: first.pauses, recoveryMs });
-  const { externals, mistake } = outcome.run;
+  const { hasResultThatExpires, options, warnings } = exploration;
+  const defaultMs = first.externals.size === 0 || hasResultThatExpires ? 0 : RECOVERY_MS;
+  const wait = { pauses: first.pauses, recoveryMs: options.recoveryMs ?? defaultMs };
+  const outcome = await runTest(exploration, { crash, ...wait });
+  const { addedMs, externals, mistake } = outcome.run;
   if (mistake !== undefined) throw mistake;
   for (const [name, fake] of externals)
     if (typeof fake !== "function" && fake === first.externals.get(name))
-      throw new Error(`the external object ${name} is the same in two runs. ${CREATE_INSIDE}`);
-  return outcome;
-}
-
-function checkExternalsCalled(first: ExploredRun, called: ReadonlySet<string>): void {
-  for (const name of first.externals.keys())
-    if (!called.has(name))
-      throw new Error(
-        `no program has called the external object ${name}, so no crash was tried around it. ` +
-          "Give the code in cluster.start the wrapper that cluster.external returns, not the " +
-          "fake itself. Do not wrap a fake that no program should call",
-      );
+      warnings.add(`the external object ${name} is the same in two runs. ${CREATE_INSIDE}`);
+  if (outcome.failure === undefined || addedMs === 0 || options.recoveryMs !== undefined)
+    return outcome;
+  // The test has not asked for the longer wait, so that wait alone must not fail it.
+  if ((await runTest(exploration, wait)).failure === undefined) return outcome;
+  exploration.hasResultThatExpires = true;
+  warnings.add(
+    `even without a crash, the test fails if its last wait lasts ${RECOVERY_MS} ms longer, so ` +
+      "it did not wait for the recovery. Set recoveryMs to a time for which its result holds",
+  );
+  return runWithCrash(exploration, crash, first);
 }
 
 /** Explains what the name of a crash does not tell. */
-function notesOn({ hasEndedEarly, places, plan }: ExploredRun): readonly string[] {
+function notesOn({ addedMs, hasEndedEarly, places, plan }: ExploredRun): readonly string[] {
   const notes: string[] = [];
   if (places.get(plan.crash ?? "")?.when.startsWith("during") === true)
     notes.push("That call was slow, so whatever did not await it, such as a commit, came first.");
   if (hasEndedEarly)
     notes.push("If work is only missing because the test checks too soon, use cluster.until().");
+  if (addedMs > 0)
+    notes.push(`The test's last wait went on for ${addedMs} ms more, because of recoveryMs.`);
   return notes;
 }
 
@@ -210,7 +245,7 @@ function checkArguments<Cluster extends ExploredCluster>({
 }
 
 async function repeat<Cluster extends ExploredCluster>(
-  exploration: Exploration<Cluster>,
+  exploration: Progress<Cluster>,
   crash: string,
 ): Promise<CrashCoverage> {
   // Only a run without a crash tells which of the test's waits is the last.
@@ -226,22 +261,26 @@ async function repeat<Cluster extends ExploredCluster>(
       `the test never came to the crash ${JSON.stringify(crash)}`,
       "if the test, its program or the seed has changed, remove the option only",
     );
-  return { found: 1, tried: [crash], summary: `survived a crash of ${crash}, and tried no other` };
+  const parts = [`survived a crash of ${crash}, and tried no other`, ...exploration.warnings];
+  return { found: 1, tried: [crash], summary: parts.join("; ") };
 }
 
 async function runTest<Cluster extends ExploredCluster>(
-  { create, options: { nodes = 3, seed = 1 }, test }: Exploration<Cluster>,
+  { create, options: { nodes = 3, seed = 1 }, test, warnings }: Progress<Cluster>,
   plan: RunPlan,
 ): Promise<Outcome> {
   const run = new ExploredRun(plan);
   const cluster = await create(nodes, seed, run);
   const stuck = deferred<never>();
-  const ticks = plan.skipsPrograms === true ? SKIPPED_STANDSTILL_TICKS : STANDSTILL_TICKS;
-  const giveUp = (): void => {
+  const ticks = (): number =>
+    run.hasSkipped === true ? SKIPPED_STANDSTILL_TICKS : STANDSTILL_TICKS;
+  const onStandstill = (): void => {
+    if (run.hasSkipped !== true)
+      return usageWarnings.report("exploreCrashes():", STANDSTILL, () => STANDSTILL);
     run.refuse(STANDSTILL);
     stuck.reject(run.mistake);
   };
-  using _ = watchStandstill(() => cluster.nowMs, ticks, giveUp);
+  using _ = watchStandstill(() => cluster.nowMs, ticks, onStandstill);
   run.begin(cluster);
   try {
     if ((await Promise.race([test(cluster), stuck.promise])) === false)
@@ -250,6 +289,8 @@ async function runTest<Cluster extends ExploredCluster>(
   } catch (thrown) {
     return { run, failure: { thrown, explain: () => cluster.explain() } };
   } finally {
+    run.end();
+    if (run.hasSkipped !== true) for (const text of run.warnings) warnings.add(text);
     await cluster.close();
   }
 }

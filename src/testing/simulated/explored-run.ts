@@ -20,12 +20,14 @@ export interface RunPlan {
   readonly skipsPrograms?: boolean | undefined;
   /** How often the test has called `sleep` and `until` in the run without a crash. */
   readonly pauses?: number | undefined;
-  /** The last of those calls lasts until this long after the crash. */
+  /** The last of those calls lasts until this long after the crash, or this long without one. */
   readonly recoveryMs?: number | undefined;
 }
 
 /** An election, or the retry of a job, takes about this long. */
-export const EARLY_MS = 2000;
+const EARLY_MS = 2000;
+
+export const OPEN_UNTIL = "the test ends while cluster.until() still waits. Write await before it";
 
 /** One run of a test under `exploreCrashes`. It says where to crash, and takes notes. */
 export class ExploredRun {
@@ -34,13 +36,19 @@ export class ExploredRun {
   readonly places = new Map<string, CrashPlace>();
   readonly startedPrograms = new Set<string>();
   unfinishedPrograms = 0;
-  hasSkipped = false;
+  /** Undefined until the first program begins. */
+  hasSkipped: boolean | undefined;
   /** The programs that have connected, so that their code could begin. */
   readonly connectedPrograms = new Set<string>();
   readonly externals = new Map<string, object>();
   readonly calledExternals = new Set<string>();
   /** Sentences that may explain a failure of the run. */
   readonly notes = new Set<string>();
+  /** Likely mistakes, which a correct test may also show. */
+  readonly warnings = new Set<string>();
+  readonly onEnd: (() => void)[] = [];
+  /** The time that was added to the test's last wait. */
+  addedMs = 0;
   /** The number of the test's calls of `sleep` and `until`. */
   pauses = 0;
   /** The number of the test's calls of `until` that have not returned. */
@@ -63,16 +71,33 @@ export class ExploredRun {
     return this.crashedMs !== undefined;
   }
 
-  /** The time that the programs and nodes still get to recover from the crash. */
-  get recoveryLeftMs(): number {
-    if (this.crashedMs === undefined || this.#clock === undefined) return 0;
-    return Math.max(0, this.crashedMs + (this.plan.recoveryMs ?? 0) - this.#clock.nowMs);
+  /** False while the planned crash is still to come. */
+  get isRecovering(): boolean {
+    return this.hasCrashed || this.plan.crash === undefined;
+  }
+
+  /** The time since the crash. It is infinite if no program is left that could repeat work. */
+  get watchedMs(): number {
+    if (this.unfinishedPrograms === 0 || this.#clock === undefined) return Infinity;
+    return this.crashedMs === undefined ? this.addedMs : this.#clock.nowMs - this.crashedMs;
   }
 
   /** True if the test has ended so soon after the crash that a program may have work to repeat. */
   get hasEndedEarly(): boolean {
-    if (this.crashedMs === undefined || this.#clock === undefined) return false;
-    return this.unfinishedPrograms > 0 && this.#clock.nowMs < this.crashedMs + EARLY_MS;
+    return this.watchedMs < EARLY_MS;
+  }
+
+  /** Returns the time that the programs still get to recover, and counts it as added. */
+  takeRecoveryMs(): number {
+    if (!this.isRecovering) return 0;
+    const ms = Math.max(0, Math.ceil((this.plan.recoveryMs ?? 0) - this.watchedMs));
+    this.addedMs += ms;
+    return ms;
+  }
+
+  end(): void {
+    if (this.openUntils > 0) this.warnings.add(OPEN_UNTIL);
+    for (const call of this.onEnd.splice(0)) call();
   }
 
   begin(clock: Pick<VirtualTime, "nowMs">): void {
@@ -96,7 +121,7 @@ export class ExploredRun {
    * from an earlier release, and may not bear a run that fails, as with `expect.soft`.
    */
   skipsProgram(): boolean {
-    this.hasSkipped ||= this.plan.skipsPrograms === true && this.externals.size > 0;
+    this.hasSkipped ??= this.plan.skipsPrograms === true && this.externals.size > 0;
     return this.hasSkipped;
   }
 

@@ -10,7 +10,7 @@ import { ignoreRejectionsOfCrashed, responsibleProgram, type TestTime } from "./
 type Method = (...args: unknown[]) => unknown;
 
 /** A program that makes this many calls while no simulated time passes is assumed to spin. */
-const MAX_CALLS_AT_ONCE = 20_000;
+const MAX_CALLS_AT_ONCE = 100_000;
 /** A crashed program that has caught this many errors is assumed to be retrying forever. */
 const MAX_THROWS = 100;
 
@@ -77,9 +77,9 @@ export class External {
     const caller = this.#caller;
     if (caller === undefined) {
       if (this.#time.hasEnded && this.#time.isTestCalling)
-        responsibleProgram()?.refuse(
-          `calls ${what} on the wrapper from an earlier run`,
-          "Create the fake and its wrapper inside the test's function",
+        responsibleProgram()?.program.run?.refuse(
+          `a program calls ${what} on the wrapper from an earlier run. ` +
+            "Create the fake and its wrapper inside the test's function",
         );
       // The test may pass a handle, such as a connection, on to a program.
       const result = Reflect.apply(method, self, args.map(originalOf));

@@ -33,8 +33,8 @@ export function never<T>(): Promise<T> {
 export class ProgramProcess {
   readonly program: Supervisor;
   readonly client: ClientProcess;
-  /** The call that hangs until the crash, and the producer that it belongs to, if any. */
-  hanging: { readonly producer: object | undefined } | undefined;
+  /** The call that hangs until the crash, and the object that it belongs to, if any. */
+  hanging: { readonly writer: object | undefined } | undefined;
   /** The calls of the client and the cluster that have not returned. */
   readonly openCalls = new Set<{ readonly what: string }>();
   #hangMs = MIN_HANG_MS;
@@ -65,9 +65,9 @@ export class ProgramProcess {
    * Whatever does not wait for the call, such as an automatic commit, overtakes it meanwhile.
    * Returns true if the call must hang.
    */
-  hangs(place: ProgramPlace, producer?: object): boolean {
+  hangs(place: ProgramPlace, writer?: object): boolean {
     if (!this.#isChosen(place)) return false;
-    this.hanging = { producer };
+    this.hanging = { writer };
     this.program.crashAndRestart(place, this.#hangMs + COMMIT_MS);
     return true;
   }
@@ -77,11 +77,14 @@ export class ProgramProcess {
     if (ms > this.#hangMs) this.#hangMs = Math.min(ms, MAX_HANG_MS);
   }
 
-  /** Fails the exploration, if there is one, because of what the program has just done. */
-  refuse(deed: string, advice: string, site = callSite()): void {
+  /** Tells the exploration, if there is one, that what the program has done weakens its verdict. */
+  warn(deed: string, advice: string, site = callSite()): void {
     const { name, run } = this.program;
+    // One example is enough for each piece of advice.
+    if (run === undefined || [...run.warnings].some((text) => text.endsWith(advice))) return;
     const line = sourceLineOf(site);
-    run?.refuse(`the program ${name} ${deed}${line === undefined ? "" : ` at ${line}`}. ${advice}`);
+    const where = line === undefined ? "" : ` at ${line}`;
+    run.warnings.add(`the program ${name} ${deed}${where}. ${advice}`);
   }
 
   #isChosen({ external, wasPossible, when }: ProgramPlace): boolean {

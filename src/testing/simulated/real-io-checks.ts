@@ -1,8 +1,9 @@
-// Under `exploreCrashes`, real I/O in a program is an error: a crash could not stop it, and the
-// verdict would depend on the machine's speed. So it is caught when it begins, not when it ends.
+// A crash cannot stop a program's real I/O, so a verdict of `exploreCrashes` may depend on the
+// machine's speed. That is only a warning, because a log file or a heartbeat does no harm.
 import { createHook } from "node:async_hooks";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { type CallSite, callSite } from "../call-site.ts";
+import type { ProgramProcess } from "./program-process.ts";
 import { responsibleProgram } from "./time.ts";
 
 const USE_SLEEP = "Use await cluster.sleep(ms), or the option timeoutMs of a call";
@@ -10,7 +11,7 @@ const USE_FAKE =
   "Give the program a fake in memory, wrapped with cluster.external(name, fake), " +
   "or test it on real nodes with startCluster";
 
-/** The types of Node's asynchronous resources that mean real I/O, with what the error says. */
+/** The types of Node's asynchronous resources that mean real I/O, with what the warning says. */
 const DEEDS: readonly (readonly [types: RegExp, deed: string, advice: string])[] = [
   [/^Timeout$/, "starts a real timer (setTimeout or setInterval)", USE_SLEEP],
   [/^Immediate$/, "starts a real timer (setImmediate)", USE_SLEEP],
@@ -28,19 +29,17 @@ const PRINTING = /node:internal\/console|\bsend(Log|Stdout|Stderr)\b/;
 const FETCH_CHANNEL = "undici:request:create";
 const STACK_FRAMES = 50;
 
-/** The test may stand still for 30 ticks, which is less than the 5 s that test runners wait. */
-export const STANDSTILL_TICKS = 30;
 const TICK_MS = 100;
 const PENDING_IO = /^(TCPSocket|Connect|GetAddrInfo|FSReq|Process)/;
 
 /** Keeps the real timers, even if a user's test installs fake ones later. */
 const { setInterval, clearInterval } = globalThis;
 
-/** Fails the run of each explored program that begins real I/O, until the result is disposed. */
-export function forbidRealIo(): Disposable {
+/** Warns of each explored program that begins real I/O, until the result is disposed. */
+export function watchRealIo(): Disposable {
   const hook = createHook({ init: (_, type, __, resource) => check(type, resource) }).enable();
   // A request on a connection that is already open creates no resource.
-  const fetches = (): void => refuse("calls fetch()", USE_FAKE, deepCallSite());
+  const fetches = (): void => warn("calls fetch()", USE_FAKE, deepCallSite());
   subscribe(FETCH_CHANNEL, fetches);
   return {
     [Symbol.dispose]: () => {
@@ -54,7 +53,6 @@ export function forbidRealIo(): Disposable {
 interface Resource {
   readonly ondone?: unknown;
   readonly cb?: unknown;
-  unref?(): void;
 }
 
 function check(type: string, resource: Resource): void {
@@ -64,19 +62,33 @@ function check(type: string, resource: Resource): void {
   const site = deepCallSite();
   // An error in a hook would end the process, and the resource is not complete yet.
   void Promise.resolve().then(() => {
-    // The timer of a refused program must not keep the test's process alive.
-    if (type === "Timeout") resource.unref?.();
-    if (found !== undefined) refuse(found[1], found[2], site);
-    else if (typeof (resource.ondone ?? resource.cb) === "function")
-      refuse("makes an asynchronous call of crypto or zlib", "Use the synchronous form", site);
+    if (PRINTING.test(String(site.stack))) return;
+    if (found === undefined) {
+      if (typeof (resource.ondone ?? resource.cb) === "function")
+        warn("makes an asynchronous call of crypto or zlib", "Use the synchronous form", site);
+    } else if (type === "Timeout")
+      watchTimer(resource as NodeJS.Timeout, (program) => warn(found[1], found[2], site, program));
+    else warn(found[1], found[2], site);
   });
 }
 
-function refuse(deed: string, advice: string, site: CallSite): void {
-  const stack = String(site.stack);
-  if (PRINTING.test(stack)) return;
-  const [, call, module] = [...stack.matchAll(NODE_CALL)].at(-1) ?? [];
-  responsibleProgram()?.refuse(
+/** Reports a timer at the end of the run, unless the program has cleared or unref'ed it. */
+function watchTimer(timer: NodeJS.Timeout, report: (program: ProgramProcess) => void): void {
+  const owner = responsibleProgram();
+  const run = owner?.program.run;
+  if (owner === undefined || run === undefined) return;
+  run.onEnd.push(() => {
+    // Node has no public way to tell a cleared timer from one that has fired.
+    if (!timer.hasRef() || Reflect.get(timer, "_onTimeout") === null) return;
+    // A crashed program cannot clear its watchdog, which must not fire in a later run.
+    clearInterval(timer);
+    if (!run.hasCrashed) report(owner);
+  });
+}
+
+function warn(deed: string, advice: string, site: CallSite, program = responsibleProgram()): void {
+  const [, call, module] = [...String(site.stack).matchAll(NODE_CALL)].at(-1) ?? [];
+  program?.warn(
     call === undefined ? deed : `${deed} with ${call}() of ${module}`,
     `Simulated time does not wait for that, and a crash cannot stop it. ${advice}`,
     site,
@@ -96,7 +108,11 @@ function deepCallSite(): CallSite {
  * Calls `stuck` if simulated time stands still for some ticks, in which the test has no file,
  * connection or child process to wait for. Ticks are counted, so a stalled machine adds only one.
  */
-export function watchStandstill(nowMs: () => number, ticks: number, stuck: () => void): Disposable {
+export function watchStandstill(
+  nowMs: () => number,
+  ticks: () => number,
+  stuck: () => void,
+): Disposable {
   const pendingIo = (): number =>
     process.getActiveResourcesInfo().filter((name) => PENDING_IO.test(name)).length;
   let unrelatedIo = pendingIo();
@@ -107,7 +123,9 @@ export function watchStandstill(nowMs: () => number, ticks: number, stuck: () =>
     unrelatedIo = Math.min(unrelatedIo, pending);
     idleTicks = nowMs() === lastMs && pending === unrelatedIo ? idleTicks + 1 : 0;
     lastMs = nowMs();
-    if (idleTicks === ticks) stuck();
+    if (idleTicks < ticks()) return;
+    clearInterval(timer);
+    stuck();
   }, TICK_MS);
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }

@@ -4,6 +4,7 @@ import type { ClientProcess } from "../../sim/calls/client-process.ts";
 import { yieldToEventLoop, stepByStep, type VirtualTime } from "../../sim/virtual-time.ts";
 import type { ProgramProcess } from "./program-process.ts";
 import { RealIoDetector } from "./real-io.ts";
+import { WRITES } from "./writing-calls.ts";
 
 /** Tracks across every `await` which program is running. It is empty while the test's code runs. */
 const running = new AsyncLocalStorage<{
@@ -38,8 +39,6 @@ export function ignoreRejectionsOfCrashed(): void {
 
 /** These calls can take any time: the wait for a record, and a sleep, which stands for work. */
 const MAY_HANG = /(\.next|^cluster\.sleep)\(\)$/;
-/** The timeline shows these calls of a program. */
-const WRITES = /\.(append|appendBatch|commit|seek)\(\)$/;
 
 /** The event loop runs after this many steps, so that the test runner can time out. */
 const STEPS_PER_TURN = 5000;
@@ -54,8 +53,8 @@ interface Wait {
 
 interface TestTimeOptions {
   readonly time: VirtualTime;
-  /** True if real I/O in a program has an error of its own. */
-  readonly forbidsRealIo: boolean;
+  /** True under `exploreCrashes`, which reports real I/O by itself. */
+  readonly isExplored: boolean;
   /** Called after each step. It throws if the run cannot continue. */
   readonly check: () => void;
   /** Describes the seed and the state of the run, for error messages. */
@@ -104,7 +103,7 @@ export class TestTime {
 
   /** The end of an error about a timeout, which real I/O may have caused. */
   get ioAdvice(): string {
-    return this.#options.forbidsRealIo ? "" : `; ${this.realIo.advice}`;
+    return this.#options.isExplored ? "" : `; ${this.realIo.advice}`;
   }
 
   get isTestCalling(): boolean {
@@ -247,7 +246,7 @@ export class TestTime {
   #endWait(wait: Wait): boolean {
     if (!this.#waits.delete(wait)) return false;
     this.realIo.pause();
-    this.realIo.warnIfUsed();
+    if (!this.#options.isExplored) this.realIo.warnIfUsed();
     return true;
   }
 

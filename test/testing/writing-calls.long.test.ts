@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { describe, expect, it } from "vitest";
+import type { Client } from "../../src/client/log-client.ts";
+import { createTestCluster, exploreCrashes } from "../../src/testing/index.ts";
+
+const HANDLES: Record<string, (client: Client) => object> = {
+  "producer()": (client) => client.producer(),
+  "view()": (client) => client.view(),
+  "group()": (client) => client.group("g"),
+  "queue()": (client) => client.queue("q"),
+  "log().admin": (client) => client.log("default").admin,
+  logs: (client) => client.logs,
+};
+
+/** Every other method counts as a write, so a new one cannot be forgotten. */
+const NO_WRITES = `constructor close flush drain sinceCongested get entry entries watch ready batches
+  work status settings members names segments snapshots queues describeQueue list describe`;
+
+function writesOf(handle: object): readonly string[] {
+  const parent: unknown = Object.getPrototypeOf(handle);
+  const members = Object.getOwnPropertyDescriptors(parent === Object.prototype ? handle : parent);
+  return Object.entries(members)
+    .filter(
+      ([name, { value }]) => typeof value === "function" && !NO_WRITES.split(/\s+/).includes(name),
+    )
+    .map(([name]) => name);
+}
+
+describe("A writing call of the client", () => {
+  it("has a crash at its start, during it and after it", async () => {
+    await using plain = await createTestCluster(1, { seed: 1 });
+    const sample = await plain.connect();
+    const calls = Object.entries(HANDLES).flatMap(([path, open]) =>
+      writesOf(open(sample)).map((method) => ({ method, open, path })),
+    );
+    expect(calls.length).toBeGreaterThanOrEqual(31);
+    const { tried } = await exploreCrashes({ nodes: 1 }, async (cluster) => {
+      // A call has its crashes even if it rejects for lack of arguments.
+      await cluster.start("app", async (client) => {
+        for (const { method, open } of calls) {
+          const call = Reflect.get(open(client), method) as () => Promise<unknown>;
+          await call().catch(() => undefined);
+        }
+      }).done;
+    });
+    for (const { method, path } of calls)
+      for (const when of ["at the start of", "during", "after"])
+        expect(tried).toContain(`app ${when} client.${path}.${method}() #1`);
+  });
+
+  it("is overtaken by a commit if the program does not await it", async () => {
+    const exploring = exploreCrashes(
+      { nodes: 1, settings: { keyIndex: true } },
+      async (cluster) => {
+        await cluster.append("order");
+        cluster.start("app", async (client) => {
+          for await (const { offset } of client.group("g"))
+            if (offset === 0) void client.view().put("state", Buffer.from("paid"));
+        });
+        await cluster.sleep(5000);
+        assert.ok((await cluster.read()).length > 1);
+      },
+    );
+    await expect(exploring).rejects.toThrow("a crash of app during client.view().put() #1");
+  });
+});

@@ -36,22 +36,18 @@ async function handleOrder(cluster: TestCluster, work: (client: Client) => unkno
   await cluster.until(() => isDone);
 }
 
-/** Checks a hold on a seat, which a second program ends after `holdMs`. */
-async function holdSeat(
-  cluster: TestCluster,
-  seat: { isHeld: boolean },
-  holdMs = 10_000,
-): Promise<void> {
+/** Checks a hold on a seat, which a second program ends after ten seconds. */
+async function holdSeat(cluster: TestCluster, seat: { isHeld: boolean }): Promise<void> {
   let expiresMs = Infinity;
   await cluster.append("order");
   cluster.start("app", async (client) => {
     for await (const _ of client.group("g")) {
-      expiresMs = cluster.nowMs + holdMs;
+      expiresMs = cluster.nowMs + 10_000;
       seat.isHeld = true;
     }
   });
   cluster.start("expiry", async () => {
-    while (cluster.nowMs < expiresMs) await cluster.sleep(holdMs / 4);
+    while (cluster.nowMs < expiresMs) await cluster.sleep(2500);
     seat.isHeld = false;
   });
   await cluster.until(() => seat.isHeld);

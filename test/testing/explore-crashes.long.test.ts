@@ -112,6 +112,7 @@ describe("The guide to failpoints", () => {
         await Promise.all([parcels.add(order.value), group.commit(order)]);
       }`;
     const hasty = explore
+      .replace("seed: 1", "nodes: 1, recoveryMs: 0")
       .replace(/for await.*?\n  }/s, loop)
       .replace('done.has("order 2")', 'shipped.has("order 2")');
     expect(outputOf(hasty)).toContain("a crash of shipping during parcels.add() #1");

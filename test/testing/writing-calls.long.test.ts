@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, expect, it } from "vitest";
 import type { Client } from "../../src/client/log-client.ts";
-import { createTestCluster, exploreCrashes } from "../../src/testing/index.ts";
+import { exploreCrashes } from "../../src/testing/index.ts";
+import { TestCluster } from "../../src/testing/simulated/cluster.ts";
+import { ExploredRun } from "../../src/testing/simulated/explored-run.ts";
 
 const HANDLES: Record<string, (client: Client) => object> = {
   "producer()": (client) => client.producer(),
@@ -28,24 +30,26 @@ function writesOf(handle: object): readonly string[] {
 
 describe("A writing call of the client", () => {
   it("has a crash at its start, during it and after it", async () => {
-    await using plain = await createTestCluster(1, { seed: 1 });
-    const sample = await plain.connect();
+    // The run that only finds the crashes is enough here.
+    const run = new ExploredRun({});
+    await using cluster = new TestCluster(1, { seed: 1 }, run);
+    await cluster.restart("n1");
+    run.begin(cluster);
+    const sample = await cluster.connect();
     const calls = Object.entries(HANDLES).flatMap(([path, open]) =>
       writesOf(open(sample)).map((method) => ({ method, open, path })),
     );
     expect(calls.length).toBeGreaterThanOrEqual(31);
-    const { tried } = await exploreCrashes({ nodes: 1 }, async (cluster) => {
-      // A call has its crashes even if it rejects for lack of arguments.
-      await cluster.start("app", async (client) => {
-        for (const { method, open } of calls) {
-          const call = Reflect.get(open(client), method) as () => Promise<unknown>;
-          await call().catch(() => undefined);
-        }
-      }).done;
-    });
+    // A call has its crashes even if it rejects for lack of arguments.
+    await cluster.start("app", async (client) => {
+      for (const { method, open } of calls) {
+        const call = Reflect.get(open(client), method) as () => Promise<unknown>;
+        await call().catch(() => undefined);
+      }
+    }).done;
     for (const { method, path } of calls)
       for (const when of ["at the start of", "during", "after"])
-        expect(tried).toContain(`app ${when} client.${path}.${method}() #1`);
+        expect([...run.places.keys()]).toContain(`app ${when} client.${path}.${method}() #1`);
   });
 
   it("is overtaken by a commit if the program does not await it", async () => {

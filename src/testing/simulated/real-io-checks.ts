@@ -1,6 +1,6 @@
 // A crash cannot stop a program's real I/O, so a verdict of `exploreCrashes` may depend on the
 // machine's speed. That is only a warning, because a log file or a heartbeat does no harm.
-import { createHook } from "node:async_hooks";
+import { createHook, executionAsyncResource } from "node:async_hooks";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { type CallSite, callSite } from "../call-site.ts";
 import type { ProgramProcess } from "./program-process.ts";
@@ -35,9 +35,14 @@ const PENDING_IO = /^(TCPSocket|Connect|GetAddrInfo|FSReq|Process)/;
 /** Keeps the real timers, even if a user's test installs fake ones later. */
 const { setInterval, clearInterval } = globalThis;
 
+const unfiredTimers = new WeakSet<object>();
+
 /** Warns of each explored program that begins real I/O, until the result is disposed. */
 export function watchRealIo(): Disposable {
-  const hook = createHook({ init: (_, type, __, resource) => check(type, resource) }).enable();
+  const hook = createHook({
+    init: (_, type, __, resource) => check(type, resource),
+    before: () => void unfiredTimers.delete(executionAsyncResource()),
+  }).enable();
   // A request on a connection that is already open creates no resource.
   const fetches = (): void => warn("calls fetch()", USE_FAKE, deepCallSite());
   subscribe(FETCH_CHANNEL, fetches);
@@ -77,9 +82,11 @@ function watchTimer(timer: NodeJS.Timeout, report: (program: ProgramProcess) => 
   const owner = responsibleProgram();
   const run = owner?.program.run;
   if (owner === undefined || run === undefined) return;
+  unfiredTimers.add(timer);
   run.onEnd.push(() => {
-    // Node has no public way to tell a cleared timer from one that has fired.
-    if (!timer.hasRef() || Reflect.get(timer, "_onTimeout") === null) return;
+    // Node has no public way to ask whether a timer is still pending.
+    const isCleared = unfiredTimers.has(timer) && Reflect.get(timer, "_destroyed") === true;
+    if (isCleared || !timer.hasRef()) return;
     // A crashed program cannot clear its watchdog, which must not fire in a later run.
     clearInterval(timer);
     if (!run.hasCrashed) report(owner);

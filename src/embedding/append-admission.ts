@@ -12,22 +12,23 @@ const UNMEASURED_APPENDS = 16;
 const BACKLOG_SHARE = 0.25;
 /** An append is held for this share of its time at most. It needs the rest to be committed. */
 const HOLDING_SHARE = 0.9;
-/** A smaller sample may show only a pause of the process, so it refuses nothing at once. */
-const RELIABLE = { records: 8, ms: 500 };
+/** After a pause of this length the sample begins anew, because other commands may follow. */
+const IDLE_MS = 1000;
 /** Beyond this size the sample is halved, so that it follows a change of speed. */
 const RECENT = { records: 1024, ms: 4000 };
 
 /**
- * Keeps appends out of the log that `apply` would not reach in time. They are held back in order
- * until the backlog is short enough, and are refused if that takes too long.
+ * Paces appends to the speed of `apply`. They are held back in order until the backlog is short
+ * enough. One is refused only after it has waited for most of its time.
  */
 export class AppendAdmission {
   readonly #context: StateContext;
   readonly #backlog: () => number;
   readonly #held: WaitingCallers<HeldAppend>;
-  readonly #sample = { records: 0, ms: 0 };
+  #sample = { records: 0, ms: 0 };
+  #measuredAtMs = 0;
 
-  /** @param backlog returns how many records `apply` would get before a new one */
+  /** @param backlog returns how many records `apply` needs to reach this node's last append */
   constructor(context: StateContext, backlog: () => number) {
     this.#context = context;
     this.#backlog = backlog;
@@ -36,6 +37,9 @@ export class AppendAdmission {
 
   /** Notes how long one call of `apply` has taken. */
   measure(tookMs: number): void {
+    const nowMs = this.#context.clock.nowMs();
+    if (nowMs - tookMs - this.#measuredAtMs > IDLE_MS) this.#sample = { records: 0, ms: 0 };
+    this.#measuredAtMs = nowMs;
     const sample = this.#sample;
     if (sample.records > RECENT.records || sample.ms > RECENT.ms) {
       sample.records /= 2;
@@ -55,12 +59,7 @@ export class AppendAdmission {
    * @throws LogError BACKPRESSURE or TIMEOUT if it was not called
    */
   hold<T>(timeoutMs: number, write: () => Promise<T>): Promise<T> {
-    const { calls, clock } = this.#context;
-    const { ms, records } = this.#sample;
-    const isReliable = records >= RELIABLE.records && ms >= RELIABLE.ms;
-    const ahead = this.#backlog() + this.#held.all.size;
-    if ((isReliable ? this.#timeFor(ahead) : calls.runningMs) > timeoutMs)
-      return Promise.reject(this.#refusal(timeoutMs));
+    const { clock } = this.#context;
     return new Promise((resolve, reject) => {
       this.#held.add({
         endMs: clock.nowMs() + timeoutMs * HOLDING_SHARE,
@@ -103,7 +102,7 @@ export class AppendAdmission {
       return new LogError(
         "TIMEOUT",
         `the record is not written, because the earlier appends of ${node.nodeId} are still ` +
-          "waiting for a leader of the default log",
+          "waiting to be committed to the default log",
         { hint: "a majority of the nodes must be up; run `balsa check`" },
       );
     const busy = calls.whyBusy === undefined ? "" : `, and ${calls.whyBusy}`;

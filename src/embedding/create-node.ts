@@ -2,7 +2,7 @@
 import "../common/dispose-symbols.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { checkIsGiven, kindOf } from "../client/producer/append-arguments.ts";
+import { checkIsGiven, classOf, kindOf } from "../client/producer/append-arguments.ts";
 import { type ClientOptions, connectThrough } from "../client/client.ts";
 import { usageWarnings } from "../client/client-warnings.ts";
 import type { Names } from "../client/usage-warnings.ts";
@@ -14,6 +14,7 @@ import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
 import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
+import { DivergenceFile } from "./divergence-file.ts";
 import { checkMachine } from "./machine-check.ts";
 import { ReplicatedState } from "./replicated-state.ts";
 import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
@@ -93,19 +94,13 @@ export async function createNode<Result>(
   options: NodeOptions<Result, Saved>,
 ): Promise<EmbeddedNode<Result>> {
   checkArgument(options);
-  usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
-  const { config: file, settings = {}, stateMachine, onFatal = throwUncaught } = options;
+  const { config: file, settings = {}, stateMachine } = options;
+  const onFatal = typeof options.onFatal === "function" ? options.onFatal : throwUncaught;
   for (const name of Object.keys(settings))
     if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name))
       throw new LogError("INVALID_ARGUMENT", `there is no setting ${JSON.stringify(name)}`, {
         hint: "the names are the flags of `balsa start --help`, without dashes",
       });
-  if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log))
-    throw new LogError("INVALID_ARGUMENT", `log is ${JSON.stringify(options.log)}`, {
-      hint:
-        `it is the format of the node's messages: ${LOG_FORMATS.join(", ")}; ` +
-        "a state machine follows the default log",
-    });
   const resolved = await loadConfig(file === undefined ? settings : { config: file, ...settings });
   const { nodeId } = resolved.config.node;
   const { tls } = resolved.config;
@@ -146,6 +141,7 @@ export async function createNode<Result>(
       snapshotEveryBytes: options.snapshotEveryBytes ?? SNAPSHOT_EVERY_BYTES,
       pieceBytes: PIECE_BYTES,
       fail: onFatal,
+      divergenceFile: new DivergenceFile(config.node.dataDirectory),
     });
     const close = async () => {
       await state.close();
@@ -158,8 +154,8 @@ export async function createNode<Result>(
       append: (input, call) => state.append(input, call),
       readable: (call) => state.readable(call),
       snapshot: (call) => state.snapshot(call),
-      leadership: () => state.leadership(),
-      close,
+      leadership: withoutOptions("node.leadership()", () => state.leadership()),
+      close: withoutOptions("node.close()", close),
       [Symbol.asyncDispose]: close,
     };
   } catch (thrown) {
@@ -168,16 +164,52 @@ export async function createNode<Result>(
   }
 }
 
+/** Describes the values that do not have the effect that their author expects. */
+function* ignoredValuesIn(options: NodeOptions<unknown, Saved>): Generator<string> {
+  const { client, config, log, onFatal, settings, snapshotEveryBytes } = options;
+  for (const [name, value] of Object.entries({ client, settings }))
+    if (value && classOf(value) !== "Object")
+      yield `ignores ${kindOf(value)} as "${name}". Give a plain object.`;
+  if (config !== undefined && (settings?.["config"] ?? config) !== config)
+    yield 'ignores "config", because "settings.config" is given. Give only one.';
+  if (log !== undefined && typeof log !== "string")
+    yield `reads ${kindOf(log)} as log: "json". Give ${LOG_FORMATS.join(", ")}, or leave it out.`;
+  if (onFatal !== undefined && typeof onFatal !== "function")
+    yield `ignores ${kindOf(onFatal)} as "onFatal". Give a function.`;
+  const bytes: unknown = snapshotEveryBytes ?? 0;
+  if (Number.isNaN(Number(bytes)))
+    yield 'cannot read "snapshotEveryBytes", so the log keeps growing. Give a number of bytes.';
+}
+
+/** Warns of options only, because an event passes its own arguments to a listener. */
+function withoutOptions<T>(call: string, method: () => T): () => T {
+  return (given?: object) => {
+    if (given?.constructor === Object)
+      for (const name of Object.keys(given))
+        usageWarnings.report(call, name, () => `has no options, and ignores "${name}".`);
+    return method();
+  };
+}
+
 function throwUncaught(error: Error): void {
   queueMicrotask(() => {
     throw error;
   });
 }
 
-/** @throws LogError INVALID_ARGUMENT if the options are missing, or `config` is not a string */
+/** @throws LogError INVALID_ARGUMENT if the options are missing, or `config` or `log` is wrong */
 function checkArgument(options: NodeOptions<unknown, Saved>): void {
   const hint = 'write createNode({ stateMachine, config: "n1.yaml" })';
   checkIsGiven("the argument of createNode()", options, hint);
   if (options.config !== undefined && typeof options.config !== "string")
     throw invalid(`config is ${kindOf(options.config)}, not the path of a file`, hint);
+  usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
+  for (const mistake of ignoredValuesIn(options))
+    usageWarnings.report("createNode()", mistake, () => mistake);
+  if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log))
+    throw new LogError("INVALID_ARGUMENT", `log is ${JSON.stringify(options.log)}`, {
+      hint:
+        `it is the format of the node's messages: ${LOG_FORMATS.join(", ")}; ` +
+        "a state machine follows the default log",
+    });
 }

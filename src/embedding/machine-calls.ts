@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { kindOf } from "../client/producer/append-arguments.ts";
 import type { LogRecord } from "../client/record.ts";
 import type { Clock } from "../common/ports.ts";
-import { FIRST_STATE_VERSION } from "./state-versions.ts";
+import { FIRST_STATE_VERSION, isStateVersion } from "./state-versions.ts";
 import type { AnyStateMachine } from "./state-machine.ts";
 
 /** A fault of the user's state machine, after which the node cannot continue. */
@@ -42,7 +42,9 @@ export class MachineCalls<Result> {
     this.#machine = machine;
     this.#clock = clock;
     this.#warn = warn;
-    this.version = machine.stateVersion ?? FIRST_STATE_VERSION;
+    this.version = isStateVersion(machine.stateVersion)
+      ? machine.stateVersion
+      : FIRST_STATE_VERSION;
     this.isStored = typeof machine.storedPosition === "function";
   }
 
@@ -150,8 +152,13 @@ export class MachineCalls<Result> {
     if (typeof this.#machine.stateDigest !== "function") return undefined;
     return this.#call("stateDigest()", "compute its digest", async () => {
       const digest = await this.#timed("stateDigest()", () => this.#machine.stateDigest?.());
-      if (typeof digest !== "string")
-        throw new Error(`it returned ${kindOf(digest)}: return a string, as hash.digest("hex")`);
+      if (typeof digest !== "string") {
+        this.#warn(
+          `stateDigest() of the state machine returned ${kindOf(digest)}, so the states are not ` +
+            'compared: return a string, as hash.digest("hex")',
+        );
+        return undefined;
+      }
       const isPlain = digest.length <= MAX_DIGEST_LENGTH && /^[ -~]*$/.test(digest);
       return isPlain ? digest : createHash("sha256").update(digest).digest("hex");
     });

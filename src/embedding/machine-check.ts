@@ -2,7 +2,7 @@ import { usageWarnings } from "../client/client-warnings.ts";
 import { kindOf } from "../client/producer/append-arguments.ts";
 import { invalid } from "../common/errors.ts";
 import { editDistance } from "../common/nearest.ts";
-import { checkStateVersion } from "./state-versions.ts";
+import { isStateVersion } from "./state-versions.ts";
 
 const REQUIRED = ["apply", "snapshot", "restore"];
 const METHODS = [...REQUIRED, "restoreChunks", "storedPosition", "stateDigest"];
@@ -21,8 +21,6 @@ export function checkMachine(given: unknown): void {
       "give an object with the methods apply, snapshot and restore",
     );
   const machine = given as Record<string, unknown>;
-  if (machine["stateVersion"] !== undefined)
-    checkStateVersion("stateVersion", machine["stateVersion"]);
   for (const name of MEMBERS) {
     const mistake = mistakeIn(machine, name);
     if (mistake !== undefined) usageWarnings.report("the state machine", mistake, () => mistake);
@@ -32,6 +30,8 @@ export function checkMachine(given: unknown): void {
 function mistakeIn(machine: Record<string, unknown>, name: string): string | undefined {
   const member = machine[name];
   if (member !== undefined) {
+    if (name === "stateVersion" && !isStateVersion(member))
+      return 'has a "stateVersion" that is ignored. Give a whole number, such as 2.';
     if (typeof member === "function" || !METHODS.includes(name)) return undefined;
     return `has ${kindOf(member)} as "${name}". Make it a method.`;
   }

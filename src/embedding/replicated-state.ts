@@ -10,12 +10,7 @@ import { MachineCalls } from "./machine-calls.ts";
 import { checkMachine } from "./machine-check.ts";
 import { StateAppends } from "./state-appends.ts";
 import { StateApplier } from "./state-applier.ts";
-import {
-  DEFAULT_TIMEOUT_MS,
-  PAUSE_MS,
-  type ReplicatedStateOptions,
-  type StateContext,
-} from "./state-context.ts";
+import { PAUSE_MS, type ReplicatedStateOptions, type StateContext } from "./state-context.ts";
 import { StateLog } from "./state-log.ts";
 import {
   type Leadership,
@@ -27,7 +22,7 @@ import {
 } from "./state-machine.ts";
 import { StateProgress } from "./state-progress.ts";
 import { StateSaver } from "./state-saver.ts";
-import { withTimeLimit } from "./time-limit.ts";
+import { timeoutIn, withTimeLimit } from "./time-limit.ts";
 
 const SNAPSHOT_TIMEOUT_MS = 600_000;
 const TRIM_POLL_MS = 500;
@@ -98,13 +93,13 @@ export class ReplicatedState<Result> implements StateNode<Result> {
 
   async readable(options: StateCallOptions = {}): Promise<void> {
     usageWarnings.checkOptions("node.readable()", options, STATE_CALL_OPTIONS);
-    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const timeoutMs = timeoutIn("node.readable()", options);
     await this.#context.progress.wait(this.#committedEnd(timeoutMs), timeoutMs);
   }
 
   async snapshot(options: StateCallOptions = {}): Promise<SavedState> {
     usageWarnings.checkOptions("node.snapshot()", options, STATE_CALL_OPTIONS);
-    const { timeoutMs = SNAPSHOT_TIMEOUT_MS } = options;
+    const timeoutMs = timeoutIn("node.snapshot()", options, SNAPSHOT_TIMEOUT_MS);
     const saved = within(this.#stopping.signal, this.#saveOnLeader(timeoutMs));
     return this.#limited(saved, timeoutMs, "the state is not saved");
   }

@@ -1,5 +1,6 @@
 import { usageWarnings } from "../client/client-warnings.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
+import { classOf } from "../client/producer/append-arguments.ts";
 import {
   CONDITION_OPTIONS,
   conditionIn,
@@ -10,15 +11,17 @@ import type { Names } from "../client/usage-warnings.ts";
 import { LogError } from "../common/errors.ts";
 import { AppendAdmission } from "./append-admission.ts";
 import { NotAppliedError } from "./not-applied-error.ts";
-import { DEFAULT_TIMEOUT_MS, type StateContext } from "./state-context.ts";
+import type { StateContext } from "./state-context.ts";
 import { STATE_CALL_OPTIONS, type StateAppendOptions } from "./state-machine.ts";
 import { needingVersion } from "./state-versions.ts";
+import { timeoutIn } from "./time-limit.ts";
 
 const APPEND_OPTIONS: Names<StateAppendOptions> = {
   ...CONDITION_OPTIONS,
   ...STATE_CALL_OPTIONS,
   needsState: true,
 };
+const RECORD_FIELDS = ["key", "value", "headers", "createTime"];
 
 /** Appends the program's records, and answers each with what `apply` returned for it. */
 export class StateAppends<Result> {
@@ -36,17 +39,17 @@ export class StateAppends<Result> {
 
   constructor(context: StateContext<Result>) {
     this.#context = context;
-    this.#admission = new AppendAdmission(context, () => {
-      const end = Math.max(context.log.highWatermark, this.#acknowledgedTo);
-      return Math.max(0, end - this.#next) + this.#unacknowledged;
-    });
+    // Later records of other clients do not count, or those clients could starve this program.
+    const backlog = () => Math.max(0, this.#acknowledgedTo - this.#next) + this.#unacknowledged;
+    this.#admission = new AppendAdmission(context, backlog);
   }
 
   async append(input: AppendInput, options: StateAppendOptions): Promise<Result> {
     refuseOtherLog(options);
     usageWarnings.checkOptions("node.append()", options, APPEND_OPTIONS);
     const expect = conditionIn("node.append()", { ...options }, [input], usageWarnings);
-    const { needsState, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const { needsState } = options;
+    const timeoutMs = timeoutIn("node.append()", options);
     const { calls, clock, progress } = this.#context;
     const record =
       needsState === undefined ? input : needingVersion(input, needsState, calls.version);
@@ -118,7 +121,10 @@ export class StateAppends<Result> {
 function copyOf<T>(given: T, depth: number = 2): T {
   if (given instanceof Uint8Array) return Buffer.from(given) as T;
   if (given instanceof Map) return new Map(given) as T;
-  if (depth === 0 || (given as object | undefined)?.constructor !== Object) return given;
-  const fields: [string, unknown][] = Object.entries(given as object);
+  if (depth === 0 || typeof given !== "object" || given === null) return given;
+  // The record itself may be of the program's own class, whose fields may be getters.
+  if (depth === 2 ? classOf(given) !== "Object" : given.constructor !== Object) return given;
+  const names = [...Object.keys(given), ...RECORD_FIELDS.filter((name) => name in given)];
+  const fields = names.map((name): [string, unknown] => [name, Reflect.get(given, name)]);
   return Object.fromEntries(fields.map(([name, value]) => [name, copyOf(value, depth - 1)])) as T;
 }

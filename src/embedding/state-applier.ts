@@ -95,6 +95,7 @@ export class StateApplier<Result> {
     // This fails until the node knows what is committed, and so where the log begins.
     await log.end("local");
     const stored = await this.#positions.find();
+    if (stored === undefined) await this.#digests.forget();
     this.#last = stored?.place;
     this.#storedTo = stored?.next ?? 0;
     this.#continueAtLogStart();
@@ -125,7 +126,7 @@ export class StateApplier<Result> {
       await calls.restore(snapshot, this.#restorer.piecesOf(snapshot), this.#positions.at(place));
       stopping.throwIfAborted();
       await this.#positions.checkRestore(place);
-      this.#digests.restored(covered);
+      await this.#digests.restored(covered);
     }
     stopping.throwIfAborted();
     this.#last = place;
@@ -184,6 +185,7 @@ export class StateApplier<Result> {
   #applied(record: LogRecord, result: Result, startMs: number): Promise<void> | undefined {
     const { clock, observer, stopping } = this.#context;
     this.#parts.appends.applied(record.offset, result, clock.nowMs() - startMs);
+    this.#parts.saver.noteApplied(record);
     observer?.applied?.(record, result);
     if (!this.#checksFirstApply || stopping.aborted) return undefined;
     this.#checksFirstApply = false;
@@ -196,7 +198,7 @@ export class StateApplier<Result> {
     const snapshot = this.#snapshots.read(record);
     if (snapshot !== undefined) {
       saver.noteSnapshot(snapshot);
-      this.#digests.compare(snapshot);
+      await this.#digests.compare(snapshot);
     }
     // An earlier release writes the count into every piece, and has its snapshot by the first one.
     if (piece > 0 || pieces > 0 || record.offset < this.#storedTo) return;

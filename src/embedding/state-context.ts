@@ -3,12 +3,12 @@ import type { AppendInput, LogRecord } from "../client/record.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
+import type { DivergenceFile } from "./divergence-file.ts";
 import type { MachineCalls } from "./machine-calls.ts";
 import type { StateLog } from "./state-log.ts";
 import type { AnyStateMachine } from "./state-machine.ts";
 import type { StateProgress } from "./state-progress.ts";
 
-export const DEFAULT_TIMEOUT_MS = 30_000;
 /** The pause before a call to the node is repeated. */
 export const PAUSE_MS = 20;
 
@@ -60,6 +60,8 @@ export interface ReplicatedStateOptions<Result> {
   readonly pieceBytes: number;
   /** Called when the state machine has thrown, so that the node cannot continue. */
   readonly fail: (error: Error) => void;
+  /** If omitted, a restart forgets that a state on disk has diverged. */
+  readonly divergenceFile?: DivergenceFile;
   readonly observer?: StateObserver | undefined;
 }
 

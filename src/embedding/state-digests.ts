@@ -1,5 +1,6 @@
+import { LogError } from "../common/errors.ts";
 import type { StateContext } from "./state-context.ts";
-import type { StateSnapshot } from "./state-snapshots.ts";
+import type { SavedDigest, StateSnapshot } from "./state-snapshots.ts";
 
 /**
  * Detects states that differ. Every node computes its digest at the first piece of a snapshot, and
@@ -16,8 +17,15 @@ export class StateDigests {
     this.#context = context;
   }
 
-  restored(covered: number): void {
+  /** Drops the last comparison, because the state is a new one. */
+  forget(): Promise<void> {
+    this.#context.embedded.comparison = undefined;
+    return this.#store(false);
+  }
+
+  restored(covered: number): Promise<void> {
     this.#restoredAt = covered;
+    return this.forget();
   }
 
   /** Computes the digest of the state, which includes exactly the records before `offset`. */
@@ -27,13 +35,15 @@ export class StateDigests {
   }
 
   /** Reports a difference, and does not stop the node, because the leader may be the wrong one. */
-  compare({ covered: offset, digest: saved }: StateSnapshot): void {
+  async compare({ covered: offset, digest: saved }: StateSnapshot): Promise<void> {
     const { calls, embedded, node, observer, warn } = this.#context;
-    const digest = this.#own?.offset === offset ? this.#own.digest : undefined;
+    if (this.#own?.offset !== offset) return saved && this.#recall(offset, saved);
+    const { digest } = this.#own;
     if (digest === undefined || saved?.version !== calls.version) return;
     const isRestored = this.#restoredAt === offset;
     const { nodeId: savedBy, text: savedDigest } = saved;
     embedded.comparison = { offset, digest, savedDigest, savedBy, isRestored };
+    await this.#store(digest !== savedDigest);
     const isNew = digest !== savedDigest && !this.#hasWarned;
     this.#hasWarned = digest !== savedDigest;
     if (!isNew) return;
@@ -46,5 +56,30 @@ export class StateDigests {
       `${offset}: its digest is ${digest}, not ${savedDigest}. ${advice}`;
     warn(text);
     observer?.diverged?.(text);
+  }
+
+  /** Recovers the result of a comparison that a state on disk made before its restart. */
+  async #recall(
+    offset: number,
+    { nodeId: savedBy, text: savedDigest }: SavedDigest,
+  ): Promise<void> {
+    const { divergenceFile, embedded, node } = this.#context;
+    const known = { offset, savedDigest, savedBy, isRestored: false };
+    if ((await divergenceFile?.exists()) === true)
+      embedded.comparison = { ...known, digest: undefined };
+    else if (savedBy === node.nodeId) embedded.comparison = { ...known, digest: savedDigest };
+  }
+
+  /** The file only serves a report, so a failed write does not stop the state. */
+  async #store(hasDiverged: boolean): Promise<void> {
+    const { calls, divergenceFile, warn } = this.#context;
+    try {
+      if (calls.isStored) await divergenceFile?.set(hasDiverged);
+    } catch (thrown) {
+      warn(
+        `cannot store whether the state has diverged: ${LogError.from(thrown).message}. ` +
+          "After a restart, run `balsa snapshot trigger` to compare the states again.",
+      );
+    }
   }
 }

@@ -1,3 +1,4 @@
+import type { LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
@@ -12,10 +13,7 @@ import type { SavedState } from "./state-machine.ts";
 import type { SnapshotFacts, StateSnapshot } from "./state-snapshots.ts";
 import { withTimeLimit } from "./time-limit.ts";
 
-/**
- * The pause after a snapshot could not be written. It keeps doubling, because each failure leaves
- * its pieces in the log.
- */
+/** The shortest pause after a snapshot could not be written. It doubles with each failure. */
 const SAVE_AGAIN_MS = { first: 2000, longest: 86_400_000 };
 /** A snapshot fails if its iterator has given no chunk between two checks this far apart. */
 const STALL_MS = 60_000;
@@ -23,6 +21,8 @@ const STALL_MS = 60_000;
 const RELEASE_MS = 5000;
 /** After the last piece, the leader may lag this much longer. Then another one can trim the log. */
 const CATCH_UP_MS = 10_000;
+/** A record takes about this many bytes of the log besides its key and value. */
+const RECORD_OVERHEAD = 16;
 
 /** One attempt to save the state, or only to trim the log. */
 interface Attempt {
@@ -31,6 +31,8 @@ interface Attempt {
   /** Resolves when the state has reached the first piece, and the machine has frozen its view. */
   readonly frozen: Deferred<{ readonly facts: SnapshotFacts; readonly chunks: SnapshotChunks }>;
   chunks?: Promise<SnapshotChunks>;
+  /** The size of the pieces so far, while the snapshot is incomplete. */
+  incompleteBytes: number;
 }
 
 /** On the leader, appends snapshots of the state, and trims the records that they cover. */
@@ -39,6 +41,11 @@ export class StateSaver {
   readonly #terms: LeaderTerms;
   #newest: SavedState = { offset: 0, bytes: 0 };
   #bytesSinceSnapshot = 0;
+  /**
+   * A failed snapshot is repeated only after as many bytes of records as it has left in the log. So
+   * the retries at most double the growth of the log, and an idle log does not grow.
+   */
+  #bytesUntilRetry = 0;
   /** The end of the leader's log at the time when a snapshot became due. */
   #due: { readonly term: number; readonly at: number } | undefined;
   #attempt: Attempt | undefined;
@@ -62,11 +69,16 @@ export class StateSaver {
     this.#bytesSinceSnapshot += bytes;
   }
 
+  noteApplied({ key, value }: LogRecord): void {
+    if (this.#bytesUntilRetry > 0)
+      this.#bytesUntilRetry -= RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
+  }
+
   noteSnapshot({ bytes, covered }: StateSnapshot): void {
     if (covered < this.#newest.offset) return;
     const { embedded } = this.#context;
     this.#newest = { offset: covered, bytes };
-    this.#bytesSinceSnapshot = 0;
+    this.#bytesSinceSnapshot = this.#bytesUntilRetry = 0;
     this.#due = undefined;
     this.#pauseMs = SAVE_AGAIN_MS.first;
     this.#endPause();
@@ -95,7 +107,7 @@ export class StateSaver {
     }
     if (this.#attempt !== undefined || !progress.isReadable) return;
     if (this.#request !== undefined) return this.#begin(true);
-    if (this.#cancelPause !== undefined) return;
+    if (this.#cancelPause !== undefined || this.#bytesUntilRetry > 0) return;
     const { bytes, offset } = this.#newest;
     // A leader without a state machine may have deleted records that no snapshot covers.
     const isMissing = offset < log.start;
@@ -136,7 +148,7 @@ export class StateSaver {
     const request = this.#request;
     this.#request = undefined;
     this.#endPause();
-    this.#attempt = { id, ending: new AbortController(), frozen: deferred() };
+    this.#attempt = { id, ending: new AbortController(), frozen: deferred(), incompleteBytes: 0 };
     this.#ended = this.#run(this.#attempt, saves, request).then(() => {
       this.#attempt = undefined;
       this.consider();
@@ -156,24 +168,29 @@ export class StateSaver {
     } catch (thrown) {
       const error = thrown instanceof LogError ? thrown : chunksFailed(thrown);
       request?.reject(error);
-      if (!signal.aborted) this.#pauseAfter(error);
+      if (!signal.aborted) this.#pauseAfter(error, attempt);
     }
     await this.#release(attempt);
   }
 
   /** Appends a snapshot, and returns the offset of its last piece. */
-  async #write({ ending: { signal }, frozen, id }: Attempt): Promise<number> {
+  async #write(attempt: Attempt): Promise<number> {
+    const { frozen, id } = attempt;
+    const { signal } = attempt.ending;
     const { embedded, observer, scheduler } = this.#context;
     const writer = new PieceWriter(this.#context, id, signal);
     await writer.begin();
+    attempt.incompleteBytes = RECORD_OVERHEAD;
     const { chunks, facts } = await within(signal, frozen.promise);
     const observed: Uint8Array[] = [];
     await this.#forEachChunk(chunks, signal, (chunk) => {
       if (observer?.saved !== undefined) observed.push(chunk.slice());
+      attempt.incompleteBytes += chunk.length;
       return writer.write(chunk);
     });
     observer?.saved?.(this.#observed(facts, observed));
     const lastOffset = await writer.end(facts);
+    attempt.incompleteBytes = 0;
     void sleep(scheduler, CATCH_UP_MS, signal).then(
       () => (embedded.isSaving = false),
       () => undefined,
@@ -225,7 +242,7 @@ export class StateSaver {
     }
   }
 
-  #pauseAfter({ code, message }: LogError): void {
+  #pauseAfter({ code, message }: LogError, { incompleteBytes }: Attempt): void {
     const { embedded, node, scheduler, warn } = this.#context;
     this.#cancelPause = scheduler.after(this.#pauseMs, () => {
       this.#endPause();
@@ -234,6 +251,7 @@ export class StateSaver {
     // A leader that is handing over refuses appends, which is no fault.
     const isLeading = node.defaultLog.recoveredReplica?.proposals.open === true;
     if (code === "NOT_LEADER" || (!isLeading && code !== "STORAGE_FULL")) return;
+    this.#bytesUntilRetry = incompleteBytes;
     this.#pauseMs = Math.min(2 * this.#pauseMs, SAVE_AGAIN_MS.longest);
     if (embedded.saveFailure !== message)
       warn(`${node.nodeId} could not save its state, so the default log keeps growing: ${message}`);

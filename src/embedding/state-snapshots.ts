@@ -19,7 +19,7 @@ export interface SnapshotFacts {
   readonly digest: SavedDigest | undefined;
 }
 
-interface SavedDigest {
+export interface SavedDigest {
   readonly version: number;
   readonly nodeId: string;
   readonly text: string;

@@ -14,11 +14,8 @@ export function versionNeededBy({ headers }: LogRecord): number {
   return text !== undefined && /^\d{1,16}$/.test(text) ? Number(text) : 0;
 }
 
-/** @throws LogError INVALID_ARGUMENT */
-export function checkStateVersion(name: string, version: unknown): void {
-  if (Number.isSafeInteger(version) && (version as number) >= 0) return;
-  const shown = typeof version === "number" ? version : kindOf(version);
-  throw invalid(`${name} is ${shown}`, "give a whole number, such as 2");
+export function isStateVersion(version: unknown): version is number {
+  return Number.isSafeInteger(version) && (version as number) >= 0;
 }
 
 /**
@@ -26,7 +23,10 @@ export function checkStateVersion(name: string, version: unknown): void {
  * @throws LogError INVALID_ARGUMENT if it would pause the very machine that appends it
  */
 export function needingVersion(input: AppendInput, needed: number, own: number): AppendInput {
-  checkStateVersion("needsState", needed);
+  if (!isStateVersion(needed)) {
+    const shown = typeof needed === "number" ? String(needed) : kindOf(needed);
+    throw invalid(`needsState is ${shown}`, "give a whole number, such as 2");
+  }
   if (needed > own)
     throw invalid(
       `needsState is ${needed}, but the stateVersion of this state machine is ${own}`,

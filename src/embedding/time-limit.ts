@@ -1,6 +1,23 @@
+import { usageWarnings } from "../client/client-warnings.ts";
 import { LogError } from "../common/errors.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { within } from "../common/scope.ts";
+import type { StateCallOptions } from "./state-machine.ts";
+
+const DEFAULT_TIMEOUT_MS = 30_000;
+
+/** Returns the time limit of a call. Plain JavaScript may give the number as a string. */
+export function timeoutIn(
+  call: string,
+  options: StateCallOptions,
+  defaultMs: number = DEFAULT_TIMEOUT_MS,
+): number {
+  const given: unknown = options.timeoutMs ?? defaultMs;
+  if (!Number.isNaN(Number(given))) return Number(given);
+  const text = `ignores "timeoutMs", and waits for ${defaultMs} ms. Give a number of milliseconds.`;
+  usageWarnings.report(call, "timeoutMs", () => text);
+  return defaultMs;
+}
 
 /**
  * Waits for `work`, which goes on if it takes too long.

@@ -17,6 +17,18 @@ describe("A slow apply", () => {
     expect(await run(append())).toBe(written);
   });
 
+  it("is forgotten after a pause, so that a quick burst is not paced by it", async () => {
+    const { run, sleep, start } = await stateCluster();
+    const state = await start(
+      journal({ apply: ({ offset }) => (offset === 0 ? sleep(3000).then(() => 0) : offset) }),
+    );
+    await run(state.append({ value: "slow" }).then(() => sleep(2000)));
+    const burst = Array.from({ length: 300 }, () =>
+      state.append({ value: "a" }, { timeoutMs: 300 }),
+    );
+    expect((await run(Promise.all(burst))).at(-1)).toBe(300);
+  });
+
   it("does not delay the answer for the record before it", async () => {
     const { run, sleep, start } = await stateCluster();
     const never = deferred<number>().promise;

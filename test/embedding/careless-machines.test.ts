@@ -16,21 +16,24 @@ describe("A state machine in plain JavaScript", () => {
     [{ snapshot: undefined, snapShot: () => 0 }, 'Did you mean "snapshot"?'],
     [{ storedPositon: () => "" }, 'Did you mean "storedPosition"?'],
     [{ stateDigest: "a" }, "Make it a method"],
+    [{ stateVersion: "2" }, "a whole number"],
   ])("is warned of %o at the start", (changes, text) => {
     using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
     checkMachine({ ...METHODS, ...changes });
     expect(report.mock.calls.map((call) => call[2]())).toEqual([expect.stringContaining(text)]);
   });
 
-  it("is refused if it is a class, or its version is no number", () => {
+  it("is refused if it is a class", () => {
     expect(() => checkMachine(Map)).toThrow("give an object");
-    expect(() => checkMachine({ ...METHODS, stateVersion: "2" })).toThrow("a whole number");
   });
 
   it("learns what its methods must return", async () => {
-    const calls = callsOf({ snapshot: () => ["a"], stateDigest: () => 1, storedPosition: () => 1 });
+    const warnings: string[] = [];
+    const wrong = { snapshot: () => ["a"], stateDigest: () => 1, storedPosition: () => 1 };
+    const calls = callsOf(wrong, undefined, (text) => warnings.push(text));
     await expect((await calls.snapshot()).next()).rejects.toThrow("yield a Uint8Array");
-    await expect(calls.digest()).rejects.toThrow("return a string");
+    expect(await calls.digest()).toBeUndefined();
+    expect(warnings).toEqual([expect.stringContaining("return a string")]);
     await expect(calls.storedPosition()).rejects.toThrow("the string that apply() got");
   });
 

@@ -1,8 +1,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { usageWarnings } from "../../src/client/client-warnings.ts";
 import {
   createNode,
   type LogRecord,
@@ -115,6 +116,22 @@ describe("A node inside a program", () => {
     expect(fatal?.message).toBe(
       "the state machine failed to apply the record at offset 1: no number",
     );
+  });
+
+  it("warns of each option that has no effect, and goes on", async () => {
+    using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
+    const wrong: object = { client: new Map(), onFatal: "exit", snapshotEveryBytes: "1MiB" };
+    await using node = await createNode({ settings: alone(), stateMachine: new Sum(), ...wrong });
+    expect(await node.append({ value: "1" }, { timeoutMs: "5s" as never })).toBe(1);
+    const untyped: { leadership(options: object): Promise<unknown> } = node;
+    await untyped.leadership({ signal: new AbortController().signal });
+    expect(report.mock.calls.map((call) => /"(\w+)"/.exec(call[2]())?.[1])).toEqual([
+      "client",
+      "onFatal",
+      "snapshotEveryBytes",
+      "timeoutMs",
+      "signal",
+    ]);
   });
 
   it.each<[string, Partial<NodeOptions<number>>, string]>([

@@ -16,6 +16,20 @@ class Counter {
   stateDigest = (): string => String(this.count);
 }
 
+/** Stands for a state on disk, if the test gives the same object to the restarted node. */
+class StoredCounter extends Counter {
+  position: string | undefined;
+  storedPosition = (): string | undefined => this.position;
+  override apply = (_?: unknown, position?: string): number => {
+    this.position = position;
+    return ++this.count;
+  };
+  override restore = (bytes: Uint8Array, position?: string): void => {
+    this.position = position;
+    this.count = Number(Buffer.from(bytes).toString());
+  };
+}
+
 let directory: string;
 const running: EmbeddedNode<number>[] = [];
 beforeEach(() => {
@@ -26,8 +40,11 @@ afterEach(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-async function start(folder: string, more: Readonly<Record<string, string>> = {}) {
-  const stateMachine = new Counter();
+async function start(
+  folder: string,
+  more: Readonly<Record<string, string>> = {},
+  stateMachine = new Counter(),
+) {
   const settings = { "data-dir": join(directory, folder), "listen-client": "127.0.0.1:0", ...more };
   const node = await createNode({ stateMachine, settings });
   running.push(node);
@@ -97,31 +114,47 @@ describe("a node inside a program", () => {
     expect(await restored.node.append({ value: "x" })).toBe(21);
   });
 
-  it("is named by `check` if its state is the odd one, as leader or as follower", async () => {
+  it("is named by `check` if its state is the odd one, also after a restart", async () => {
     const addresses = (await freePorts(6)).map((port) => `127.0.0.1:${port}`);
     const list = (from: number) => [1, 2, 3].map((n) => `n${n}=${addresses[from + n - 1]}`).join();
-    const member = (n: number) =>
-      start(`n${n}`, {
-        "node-id": `n${n}`,
-        voters: list(0),
-        clients: list(3),
-        "listen-client": addresses[n + 2] as string,
-      });
+    const member = (n: number, machine: Counter = new StoredCounter()) =>
+      start(
+        `n${n}`,
+        {
+          "node-id": `n${n}`,
+          voters: list(0),
+          clients: list(3),
+          "listen-client": addresses[n + 2] as string,
+        },
+        machine,
+      );
     const all = await Promise.all([member(1), member(2), member(3)]);
     const [{ node, run, stateMachine }] = all;
     const readable = () => Promise.all(all.map((one) => one.node.readable()));
     await node.append({ value: "x" });
     await readable();
-    const namedUnder = async (leader: string) => {
-      await run("leader", "transfer", "--to", leader);
-      expect(await run("snapshot", "trigger")).toContain(`${leader} freed`);
+    const named = async () => {
       await readable();
       return (await run("check", "--json")).match(/n\d(?=: the state of its program differs)/g);
     };
+    const namedAfterRestart = async (machine: Counter) => {
+      await all[0].node.append({ value: "later" });
+      await running.splice(running.indexOf(all[0].node), 1)[0]?.close();
+      all[0] = await member(1, machine);
+      return named();
+    };
+    const namedUnder = async (leader: string) => {
+      await run("leader", "transfer", "--to", leader);
+      expect(await run("snapshot", "trigger")).toContain(`${leader} freed`);
+      return named();
+    };
     stateMachine.count++;
-    expect(await namedUnder("n1")).toEqual(["n1"]);
-    expect(await namedUnder("n2")).toEqual(["n1"]);
+    for (const leader of ["n1", "n2"]) {
+      expect(await namedUnder(leader)).toEqual(["n1"]);
+      expect(await namedAfterRestart(stateMachine)).toEqual(["n1"]);
+    }
     stateMachine.count--;
     expect(await namedUnder("n2")).toBeNull();
+    expect(await namedAfterRestart(stateMachine)).toBeNull();
   });
 });

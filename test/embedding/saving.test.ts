@@ -73,6 +73,26 @@ describe("A snapshot in chunks", () => {
     expect([logOf().problems(), failures]).toEqual([[], []]);
   });
 
+  it("is repeated after a failure only when as many bytes of records have come", async () => {
+    const { cluster, logOf, run, sleep, start } = await stateCluster(1, 1, 1000);
+    let attempts = 0;
+    const state = await start(
+      journal({
+        *snapshot() {
+          yield Buffer.from(JSON.stringify(this.values));
+          if (++attempts === 1) throw new Error("a bad row");
+        },
+      }),
+    );
+    for (const value of [LONG, "short"]) {
+      await run(state.append({ value }).then(() => sleep(5000)));
+      expect(attempts).toBe(1);
+    }
+    await run(state.append({ value: LONG }));
+    await cluster.until("it is saved", () => logOf().status().logStartOffset > 0);
+    expect(attempts).toBe(2);
+  });
+
   it.each(["NOT_LEADER", "CLOSED"])("is released when it ends with %s", async (code) => {
     const { cluster, follower, logOf, run, sleep, start, warnings } = await stateCluster(2);
     let views = 0;

@@ -41,8 +41,8 @@ export function journal(
   return Object.assign(new Journal(), changes);
 }
 
-/** Simulated nodes on which a test starts state machines one by one. They save only on request. */
-export async function stateCluster(nodes = 1, seed = 1) {
+/** Simulated nodes on which a test starts state machines one by one. */
+export async function stateCluster(nodes = 1, seed = 1, snapshotEveryBytes = 1 << 30) {
   const embedded = new Map<string, EmbeddedState>();
   const states = new Map<string, ReplicatedState<number>>();
   const warnings: string[] = [];
@@ -92,7 +92,7 @@ export async function stateCluster(nodes = 1, seed = 1) {
       clock: simulation.time.clock(() => 0),
       scheduler: schedulerOf(nodeId),
       random: simulation.fork(),
-      snapshotEveryBytes: 1 << 30,
+      snapshotEveryBytes,
       pieceBytes: 512,
       fail: ({ message }) => failures.push(message),
     });

@@ -52,7 +52,8 @@ export interface SavedState {
 /** The digest of this node's state, and the one that a snapshot of the same offset carries. */
 export interface DigestComparison {
   readonly offset: number;
-  readonly digest: string;
+  /** Undefined if the node knows only that its digest differed before it restarted. */
+  readonly digest: string | undefined;
   readonly savedDigest: string;
   /** The node that saved the snapshot. That node compares with itself. */
   readonly savedBy: string;
@@ -152,7 +153,9 @@ export function addEmbeddedGauges(
 ): void {
   // A restore that differs from its snapshot says nothing about which node is the odd one.
   const compared = (): DigestComparison | undefined =>
-    state.comparison?.isRestored === false ? state.comparison : undefined;
+    state.comparison?.isRestored === false && state.comparison.digest !== undefined
+      ? state.comparison
+      : undefined;
   metrics.gauge(
     "balsa_embedded_state_lost",
     "1 if the state of this node's program cannot be rebuilt from the log.",

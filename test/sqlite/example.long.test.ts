@@ -60,7 +60,7 @@ describe("The example of a SQLite database", () => {
       for (const node of nodes) expect(await bodies(node)).toBe('[{"body":"green"}]');
 
       const { DatabaseSync } = process.getBuiltinModule("node:sqlite");
-      const { leaderId } = await client.admin.status();
+      const { leader: leaderId } = await client.admin.status();
       const [follower, program] = leaderId === "n3" ? ["n2", n2] : ["n3", n3];
       const database = new DatabaseSync(join(folderOf(follower), "notes.db"), { timeout: 60_000 });
       database.exec("DELETE FROM notes");

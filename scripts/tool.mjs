@@ -66,7 +66,11 @@ const TOOLS = {
   },
   year: {
     summary: "plays years of an operator, with backups, restores and rescues",
-    run: ["scripts/year.mjs"],
+    run: ["scripts/sim-tool.mjs", "year"],
+  },
+  pairs: {
+    summary: "checks that a majority serves under every pair of lasting faults",
+    run: ["scripts/sim-tool.mjs", "pairs"],
   },
   python: { summary: "tests the examples that need python3", run: [...VITEST, "python"] },
   go: { summary: "tests the example that needs go and protoc", run: [...VITEST, "go"] },

@@ -1,8 +1,9 @@
-// Plays an operator's year. It is test code, which the build does not compile.
+// Runs test/sim/NAME/main.ts. It is test code, which the build does not compile.
 import { resolve } from "node:path";
 import { build } from "esbuild";
 
-const outfile = resolve(import.meta.dirname, "../dist/scripts/year.js");
+const [name] = process.argv.splice(2, 1);
+const outfile = resolve(import.meta.dirname, `../dist/scripts/${name}.js`);
 
 /**
  * Takes the product from the build, because esbuild translates `using` in a loop wrongly.
@@ -18,7 +19,7 @@ const builtSource = {
 };
 
 await build({
-  entryPoints: [resolve(import.meta.dirname, "../test/sim/year/main.ts")],
+  entryPoints: [resolve(import.meta.dirname, `../test/sim/${name}/main.ts`)],
   outfile,
   bundle: true,
   platform: "node",

@@ -1,9 +1,7 @@
 import { withFile } from "../storage/disk/file-system.ts";
 import { exists } from "../storage/disk/files.ts";
-import { directoryOf, join } from "../storage/disk/layout.ts";
+import { directoryOf, DIVERGENCE_FILE, join } from "../storage/disk/layout.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
-
-const DIVERGENCE_FILE = "state-diverged";
 
 /**
  * An empty file that exists while a state on disk is known to have diverged. Such a state cannot

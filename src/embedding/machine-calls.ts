@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { kindOf } from "../client/producer/append-arguments.ts";
 import type { LogRecord } from "../client/record.ts";
 import type { Clock } from "../common/ports.ts";
-import { FIRST_STATE_VERSION, isStateVersion } from "./state-versions.ts";
+import { versionOf } from "./state-versions.ts";
 import type { AnyStateMachine } from "./state-machine.ts";
 
 /** A fault of the user's state machine, after which the node cannot continue. */
@@ -42,9 +42,7 @@ export class MachineCalls<Result> {
     this.#machine = machine;
     this.#clock = clock;
     this.#warn = warn;
-    this.version = isStateVersion(machine.stateVersion)
-      ? machine.stateVersion
-      : FIRST_STATE_VERSION;
+    this.version = versionOf(machine);
     this.isStored = typeof machine.storedPosition === "function";
   }
 

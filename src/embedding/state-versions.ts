@@ -3,7 +3,7 @@ import type { AppendInput, LogRecord } from "../client/record.ts";
 import { invalid } from "../common/errors.ts";
 
 /** The version of a state machine that declares none. */
-export const FIRST_STATE_VERSION = 1;
+const FIRST_STATE_VERSION = 1;
 
 /** The lowest `stateVersion` that understands a record or a snapshot. */
 export const NEEDS_HEADER = "balsa.needs-state";
@@ -16,6 +16,11 @@ export function versionNeededBy({ headers }: LogRecord): number {
 
 export function isStateVersion(version: unknown): version is number {
   return Number.isSafeInteger(version) && (version as number) >= 0;
+}
+
+/** A machine may use the name `stateVersion` for something else. Then it has the first version. */
+export function versionOf({ stateVersion }: { readonly stateVersion?: unknown }): number {
+  return isStateVersion(stateVersion) ? stateVersion : FIRST_STATE_VERSION;
 }
 
 /**

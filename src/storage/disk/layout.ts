@@ -24,6 +24,8 @@ export const REMOTE_CACHE_DIRECTORY = "remote-cache";
 export const KEYS_DIRECTORY = "keys";
 /** This file reserves disk space, and is deleted when the disk is nearly full. */
 export const RESERVE_FILE = "RESERVE";
+/** This empty file exists while a program's state on disk is known to have diverged. */
+export const DIVERGENCE_FILE = "state-diverged";
 
 /** The two files of a paired record, in the order in which they are written. */
 export function pairOf(name: string): readonly [string, string] {
@@ -43,6 +45,7 @@ const OURS: ReadonlySet<string> = new Set([
   REMOTE_CACHE_DIRECTORY,
   KEYS_DIRECTORY,
   RESERVE_FILE,
+  DIVERGENCE_FILE,
   // This name exists if the directory is a mount point.
   "lost+found",
 ]);

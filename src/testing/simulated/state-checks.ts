@@ -4,7 +4,7 @@ import type { LogRecord } from "../../client/record.ts";
 import { withOwnBytes } from "../../embedding/state-applier.ts";
 import type { StateObserver } from "../../embedding/state-context.ts";
 import type { AnyStateMachine } from "../../embedding/state-machine.ts";
-import { FIRST_STATE_VERSION } from "../../embedding/state-versions.ts";
+import { versionOf } from "../../embedding/state-versions.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
 import { type Command, NOT_DETERMINISTIC, StateTrial } from "./state-trials.ts";
@@ -144,10 +144,6 @@ export class StateChecks {
       return undefined;
     }
   }
-}
-
-function versionOf(machine: AnyStateMachine): number {
-  return machine.stateVersion ?? FIRST_STATE_VERSION;
 }
 
 function warn(mistake: string, text: string): void {

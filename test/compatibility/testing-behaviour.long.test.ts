@@ -148,6 +148,23 @@ describe("An explored test", () => {
   it.each(Object.entries(tests))("passes if it %s", async (_, test) => {
     expect(await summaryOf(test)).toMatch(/^survived all/);
   });
+
+  // Release 0.4.0 does not wait for the recovery.
+  it.skipIf(process.env["ON_RELEASE"] === "50c5a4a1")("may rely on the recovery", async () => {
+    const summary = await summaryOf(async (cluster) => {
+      const seen: number[] = [];
+      for (const value of ["a", "b"]) await cluster.append(value);
+      cluster.start("app", async (client) => {
+        for await (const { offset } of client.group("g")) {
+          await cluster.sleep(10);
+          seen.push(offset);
+        }
+      });
+      await cluster.until(() => seen.length >= 2);
+      assert.equal(new Set(seen).size, 2);
+    });
+    expect(summary).toMatch(/^survived all/);
+  });
 });
 
 describe("A simulated cluster", () => {

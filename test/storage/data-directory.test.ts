@@ -52,6 +52,7 @@ describe("an empty data directory", () => {
   it("may contain the messages that a supervisor writes", async () => {
     const disk = new SimDisk();
     disk.put("data/n1/node.ndjson", new Uint8Array(3));
+    disk.put("data/n1/state-diverged", new Uint8Array(0));
     await open(disk);
   });
 

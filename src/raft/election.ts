@@ -4,7 +4,7 @@ import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
 import { type Candidate, isUpToDate, whyNoVote } from "./rules/vote.ts";
-import { recordGrant, recordRival } from "./slow-disks.ts";
+import { SLOW_TRANSFER_MS } from "./slow-disks.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";
 import {
   becomeCandidate,
@@ -47,6 +47,16 @@ export function startElection(state: RaftState, transfer = false): void {
     facts: { term, transfer: transfer || undefined },
   });
   requestVotes(state, term, false, transfer);
+}
+
+/**
+ * Whether this node is a candidate that no majority has answered yet. It could not win a pre-vote
+ * either, and would lose the votes that slow disks are still saving.
+ */
+export function lacksAnswers(state: RaftState): boolean {
+  const { role } = state;
+  if (role.role !== "candidate") return false;
+  return !hasQuorum(state, (voter) => role.votes.has(voter) || role.refusals.has(voter));
 }
 
 /** Waits for another election timeout. A candidate asks again, in case a message was lost. */
@@ -92,9 +102,9 @@ export function recvRequestVoteResult(
 ): void {
   const { hardState, peers, role } = state;
   if (preVote && role.role === "preCandidate") role.yielding.delete(from);
+  if (!preVote && !voteGranted && role.role === "candidate") role.refusals.add(from);
   if (!voteGranted) return observeTerm(state, term);
   if (peers.get(from)?.admitted !== true) return;
-  if (term === hardState.currentTerm) recordGrant(state, from, preVote);
   const wanted = preVote ? "preCandidate" : "candidate";
   const askedFor = preVote ? hardState.currentTerm + 1 : hardState.currentTerm;
   if (role.role === wanted && term === askedFor) countVote(state, from);
@@ -140,7 +150,7 @@ export function recvRequestVote(state: RaftState, request: RequestVote): void {
   if (refusal === undefined && request.preVote) giveWay(state);
   else if (refusal === undefined) castVote(state, request.candidateId);
   answer(state, request, refusal);
-  recordRival(state, request);
+  if (refusal === undefined && request.transfer === true) state.voteBackoffMs = SLOW_TRANSFER_MS;
 }
 
 /** Returns the reason why this node refuses its vote, or undefined if it grants the vote. */

@@ -19,6 +19,7 @@ import {
 import type { Effect } from "./effects.ts";
 import {
   countOwnVote,
+  lacksAnswers,
   prolongElection,
   recvRequestVote,
   recvRequestVoteResult,
@@ -37,10 +38,11 @@ import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
 import { firstProbe, isStorageFull, recordSent, sendHeartbeats } from "./replication.ts";
 import { heardAtRest, leaderRests, restIfIdle, wake } from "./rest.ts";
 import {
-  allowForVotes,
   awaitsVotes,
+  backOffAfterVote,
   observeFollowers,
   shouldYieldToFasterDisks,
+  VOTE_BACKOFF,
 } from "./slow-disks.ts";
 import {
   discard,
@@ -252,8 +254,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     appliedIndex: commitIndex,
     settledIndex: larger(commitIndex, settled),
     installing: undefined,
-    votesRequestedMs: undefined,
-    lateVoteMs: 0,
+    voteBackoffMs: VOTE_BACKOFF.firstMs,
     armedMs: undefined,
   };
 }
@@ -338,7 +339,7 @@ function dispatch(state: RaftState, from: NodeId, message: ReceivedMessage): voi
 
 function hardStatePersisted(state: RaftState, hardState: HardState): void {
   state.outbox.hardStatePersisted(hardState);
-  allowForVotes(state);
+  backOffAfterVote(state);
   countOwnVote(state);
 }
 
@@ -504,6 +505,7 @@ function mayForgetLeader({ installing }: RaftState, { leader }: FollowerState): 
 function campaign(state: RaftState): void {
   if (awaitsVotes(state)) return prolongElection(state);
   const isAble = !diskStalled(state) && !hasCause(state.unfitness, "stopping");
+  if (isAble && lacksAnswers(state)) return prolongElection(state);
   if (isAble && state.installing === undefined) return startPreVote(state);
   if (state.role.role !== "follower") stepDown(state);
   if (state.role.role === "follower")

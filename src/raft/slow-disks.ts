@@ -1,29 +1,23 @@
 /**
  * An election cannot cure disks that are all slow, and it needs several syncs itself. These rules
- * keep a leader in that case, and give an election the time that its votes take. They only delay
- * elections, so no read and no commit relies on them (docs/internals/raft.md).
+ * keep a leader in that case, and let elections back off. They only delay elections, so no read and
+ * no commit relies on them (docs/internals/raft.md).
  */
-import type { NodeId } from "../common/brand.ts";
-import type { RequestVote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { diskStalled, hasQuorum, type LeaderState, type RaftState } from "./state.ts";
 
-/** A write may take this many times as long as another on an equal disk, as at a new segment. */
-const WRITE_SPREAD = 10;
 /** A disk that is late by this much hangs, whatever the other disks do. */
 const HUNG_MS = 30_000;
-/**
- * How many writes of a vote a node allows for after its own. The voter saves its vote, and then the
- * candidate saves its mark of the voter's disk. Each may have to wait for an earlier write.
- */
-const VOTE_WRITES = { candidate: 5, voter: 3 };
-/** A node waits at most this long for a slow election. */
-const MAX_VOTE_WAIT_MS = 120_000;
+/** The extra time for a transfer between slow disks, and for its election. */
+export const SLOW_TRANSFER_MS = 16_000;
+/** The wait after a saved vote. It grows with each election until a leader is known. */
+export const VOTE_BACKOFF = { firstMs: 1000, factor: 4, maxMs: 64_000 } as const;
 
-/** Times the entries that a leader has sent and that its followers have not yet synced. */
-export function observeFollowers({ nowMs, role }: RaftState): void {
+/** Notes which followers are late with the entries that the leader has sent them. */
+export function observeFollowers({ config, nowMs, role }: RaftState): void {
   if (role.role !== "leader") return;
-  for (const follower of role.followers.values()) follower.observeWrites(nowMs);
+  for (const follower of role.followers.values())
+    follower.observeWrites(nowMs, config.electionTimeoutMsMax / 2);
 }
 
 /**
@@ -32,70 +26,44 @@ export function observeFollowers({ nowMs, role }: RaftState): void {
  */
 export function shouldYieldToFasterDisks(state: RaftState, leader: LeaderState): boolean {
   if (!diskStalled(state)) return false;
-  const { disk, nowMs } = state;
-  if (disk.stalled(nowMs, HUNG_MS + WRITE_SPREAD * disk.entries.lastMs)) return true;
+  if (state.disk.stalled(state.nowMs, HUNG_MS)) return true;
   return hasQuorum(state, (voter) => {
     const follower = leader.followers.get(voter);
     return follower !== undefined && !isSlowToo(state, follower);
   });
 }
 
-function isSlowToo(state: RaftState, follower: Progress): boolean {
+/** Whether the follower answers, and was late with its last write or during the leader's. */
+function isSlowToo(state: RaftState, { lateMs, silentSinceMs, writes }: Progress): boolean {
   const { config, disk, nowMs } = state;
-  if (nowMs - follower.silentSinceMs > config.electionTimeoutMsMax) return false;
-  const latencyMs = follower.writes.latencyMs(nowMs);
-  return isSlow(state, latencyMs) && !disk.stalled(nowMs, WRITE_SPREAD * latencyMs);
-}
-
-/** Returns the extra time that a leadership transfer needs if the disks are all slow, or zero. */
-export function transferAllowanceMs(state: RaftState, leader: LeaderState): number {
-  const { config, disk, nowMs } = state;
-  let fastestMs = disk.entries.lastMs;
-  for (const { silentSinceMs, writes } of leader.followers.values())
-    if (nowMs - silentSinceMs <= config.electionTimeoutMsMax)
-      fastestMs = Math.min(fastestMs, writes.latencyMs(nowMs));
-  return isSlow(state, fastestMs) ? Math.min(HUNG_MS, WRITE_SPREAD * fastestMs) : 0;
+  if (nowMs - silentSinceMs > config.electionTimeoutMsMax) return false;
+  return isSlow(state, writes.lastMs) || nowMs - lateMs <= disk.entries.waitedMs(nowMs);
 }
 
 function isSlow({ config }: RaftState, writeMs: number): boolean {
   return writeMs >= config.electionTimeoutMsMax / 2;
 }
 
-/** Gives the other voters time to save their votes, after this node has saved its own. */
-export function allowForVotes(state: RaftState): void {
-  const { disk, hardState, lateVoteMs, nowMs, outbox, role } = state;
-  if (hardState.votedFor === undefined || !outbox.isDurable(hardState)) return;
-  const ownMs = disk.hardState.waitedMs(nowMs);
-  if (role.role === "candidate") {
-    const waitMs = Math.max(VOTE_WRITES.candidate * ownMs, 2 * lateVoteMs);
-    role.votesDueMs = nowMs + Math.min(MAX_VOTE_WAIT_MS, waitMs);
-    state.votesRequestedMs = nowMs;
-  } else if (role.role === "follower" && role.leader === undefined) {
-    role.votesDueMs = nowMs + Math.min(MAX_VOTE_WAIT_MS, VOTE_WRITES.voter * ownMs);
-  }
+/** Returns the extra time for a transfer, which only a slow leader gives to a slow successor. */
+export function transferAllowanceMs(state: RaftState, successor: Progress | undefined): number {
+  if (successor === undefined || !isSlow(state, state.disk.entries.lastMs)) return 0;
+  return isSlowToo(state, successor) ? SLOW_TRANSFER_MS : 0;
 }
 
 /**
- * Records a vote or pre-vote for this term. If a vote comes after this node gave up, its next
- * election waits longer.
+ * Gives an election more time after this node has saved its vote. Two such writes may remain: a
+ * voter's, and the candidate's mark of that voter's disk. So a quick disk hardly waits.
  */
-export function recordGrant(state: RaftState, voter: NodeId, preVote: boolean): void {
-  const { nowMs, role, votesRequestedMs = nowMs } = state;
-  if (role.role === "candidate") role.supporters.add(voter);
-  else if (!preVote) state.lateVoteMs = nowMs - votesRequestedMs;
+export function backOffAfterVote(state: RaftState): void {
+  const { disk, hardState, nowMs, outbox, role, voteBackoffMs } = state;
+  if (hardState.votedFor === undefined || !outbox.isDurable(hardState)) return;
+  if (role.role !== "candidate" && (role.role !== "follower" || role.leader !== undefined)) return;
+  role.votesDueMs = nowMs + Math.min(voteBackoffMs, 3 * disk.hardState.waitedMs(nowMs));
+  state.voteBackoffMs = Math.min(VOTE_BACKOFF.maxMs, VOTE_BACKOFF.factor * voteBackoffMs);
 }
 
-/** A candidate does not wait for the vote of another candidate of its term. */
-export function recordRival({ hardState, role }: RaftState, request: RequestVote): void {
-  if (role.role === "candidate" && !request.preVote && request.term === hardState.currentTerm)
-    role.supporters.delete(request.candidateId);
-}
-
-/** Whether this node's vote, or the other votes of that election, may still be on their way. */
-export function awaitsVotes(state: RaftState): boolean {
-  const { hardState, nowMs, outbox, role } = state;
+/** Whether this node is saving its vote, or is backing off after that. */
+export function awaitsVotes({ hardState, nowMs, outbox, role }: RaftState): boolean {
   if (hardState.votedFor !== undefined && !outbox.isDurable(hardState)) return true;
-  if (role.role === "leader" || role.role === "preCandidate") return false;
-  if (nowMs >= (role.votesDueMs ?? nowMs)) return false;
-  return role.role === "follower" || hasQuorum(state, (voter) => role.supporters.has(voter));
+  return "votesDueMs" in role && nowMs < role.votesDueMs;
 }

@@ -60,8 +60,8 @@ export interface PreCandidateState {
 export interface CandidateState {
   readonly role: "candidate";
   readonly votes: Set<NodeId>;
-  /** The voters whose votes may come: they granted the pre-vote, and do not campaign themselves. */
-  readonly supporters: Set<NodeId>;
+  /** The voters that have refused their votes. */
+  readonly refusals: Set<NodeId>;
   /** Until this time the voters may still be saving their votes (`slow-disks.ts`). */
   votesDueMs?: number;
   electionDeadlineMs: number;
@@ -158,10 +158,8 @@ export interface RaftState {
   readonly settledIndex: LogIndex;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
-  /** When this node last began to wait for votes. Undefined once it knows a leader. */
-  votesRequestedMs: number | undefined;
-  /** How long the last vote took that came too late. Zero once this node knows a leader. */
-  lateVoteMs: number;
+  /** The longest wait after the next vote that this node saves (`slow-disks.ts`). */
+  voteBackoffMs: number;
   /** The deadline last requested from the runner, until it has passed. */
   armedMs: number | undefined;
 }

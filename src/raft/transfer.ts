@@ -26,7 +26,7 @@ export function requestTransfer(state: RaftState, wanted: NodeId | undefined): v
   if (!role.ready) return fail(state, `${config.nodeId} is not ready yet`);
   const to = wanted ?? bestSuccessor(state, role)?.peer;
   if (to === undefined) return fail(state, "no follower can take over");
-  const allowanceMs = transferAllowanceMs(state, role);
+  const allowanceMs = transferAllowanceMs(state, role.followers.get(to));
   const untilMs = nowMs + config.electionTimeoutMsMax + allowanceMs;
   role.transfer = { to, untilMs, allowanceMs, requested: false };
   state.outbox.push({ type: "trace", event: "transfer.started", facts: { to } });

@@ -4,6 +4,7 @@ import { randomInteger } from "../common/ports.ts";
 import { next, ZERO_INDEX } from "./log.ts";
 import { Progress } from "./progress.ts";
 import { rejectReads } from "./reads.ts";
+import { VOTE_BACKOFF } from "./slow-disks.ts";
 import {
   type FollowedLeader,
   ForwardedReads,
@@ -102,13 +103,9 @@ export function becomeCandidate(state: RaftState): void {
   const electionDeadlineMs = randomElectionDeadlineMs(state);
   const currentTerm = Term(state.hardState.currentTerm + 1);
   const votedFor = state.config.nodeId;
-  const { role: left } = state;
-  const supporters = new Set(
-    left.role === "preCandidate" ? left.votes : [votedFor, ...otherVoters(state)],
-  );
   enter(
     state,
-    { role: "candidate", votes: new Set(), supporters, electionDeadlineMs },
+    { role: "candidate", votes: new Set(), refusals: new Set(), electionDeadlineMs },
     { currentTerm, votedFor },
   );
 }
@@ -155,8 +152,9 @@ export function castVote(state: RaftState, candidateId: NodeId): void {
   const { role, hardState } = state;
   assert(role.role === "follower", "only a follower votes for another");
   assert(hardState.votedFor === undefined || hardState.votedFor === candidateId, "one vote a term");
-  role.electionDeadlineMs = randomElectionDeadlineMs(state);
+  // A candidate that hears no answers keeps asking, which must not hold up the next election.
   if (hardState.votedFor === candidateId) return;
+  role.electionDeadlineMs = randomElectionDeadlineMs(state);
   const writable: Writable = state;
   writable.hardState = { ...hardState, votedFor: candidateId };
 }
@@ -176,10 +174,7 @@ function enter(state: RaftState, role: RoleState, hardState: HardState): void {
   writable.hardState = hardState;
   const { currentTerm: term } = hardState;
   const leaderId = leaderIdOf(state);
-  if (leaderId !== undefined) {
-    state.votesRequestedMs = undefined;
-    state.lateVoteMs = 0;
-  }
+  if (leaderId !== undefined) state.voteBackoffMs = VOTE_BACKOFF.firstMs;
   if (left.role !== role.role || before.term !== term || before.leaderId !== leaderId)
     state.outbox.push({ type: "stateChanged", role: role.role, term, leaderId });
   if (left.role === "leader")

@@ -23,9 +23,4 @@ export class WriteTimer {
   waitedMs(nowMs: number): number {
     return Math.max(0, nowMs - (this.#sinceMs ?? nowMs));
   }
-
-  /** Estimates the time of a write from the last one and the pending one. */
-  latencyMs(nowMs: number): number {
-    return Math.max(this.lastMs, this.waitedMs(nowMs));
-  }
 }

@@ -169,6 +169,7 @@ describe("an old message", () => {
     solo.timeOut();
     solo.receive("n2", vote(1, { preVote: true }));
     solo.sync();
+    solo.receive("n3", vote(1, { voteGranted: false }));
     solo.timeOut();
     solo.receive("n2", vote(2, { preVote: true }));
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2 });

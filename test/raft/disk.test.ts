@@ -67,30 +67,40 @@ describe("a disk that hangs", () => {
 });
 
 describe("a disk that stores terms and votes slowly", () => {
-  it.each([
-    [["n2"], "preCandidate"],
-    [["n2", "n3"], "candidate"],
-  ])("makes a node with the pre-votes %j a %s when n2 campaigns too", (voters, role) => {
+  it("waits four times as long after each lost election", () => {
     const solo = new Solo();
     solo.timeOut();
-    for (const voter of voters) solo.receive(voter, vote(1, { preVote: true }));
-    passTime(solo, 24_000);
-    solo.sync();
-    solo.receive("n2", requestVote(1, "n2"));
-    passTime(solo, 300);
-    expect(solo.status.role).toBe(role);
+    for (const [at, waitMs] of [1000, 4000, 16_000].entries()) {
+      solo.receive("n2", vote(at + 1, { preVote: true }));
+      passTime(solo, 24_000);
+      solo.sync();
+      solo.receive("n2", vote(at + 1, { voteGranted: false }));
+      passTime(solo, waitMs - 1);
+      expect(solo.status.role).toBe("candidate");
+      passTime(solo, 301);
+      expect(solo.status.role).toBe("preCandidate");
+    }
   });
 
-  it("gets more time from a fast candidate after its vote came too late", () => {
+  it("elects a fast candidate, however late its vote comes", () => {
     const solo = new Solo();
     solo.timeOut();
-    for (const term of [1, 2]) {
-      solo.receive("n2", vote(term, { preVote: true }));
-      solo.sync();
-      passTime(solo, 2_000);
-      solo.receive("n2", vote(term));
+    solo.receive("n2", vote(1, { preVote: true }));
+    solo.sync();
+    passTime(solo, 200_000);
+    solo.receive("n2", vote(1));
+    expect(solo.status).toMatchObject({ role: "leader", currentTerm: 1 });
+  });
+
+  it("campaigns although its candidate keeps asking", () => {
+    const solo = new Solo();
+    solo.receive("n2", requestVote(1, "n2"));
+    solo.sync();
+    for (let count = 0; count < 3; count++) {
+      solo.receive("n2", requestVote(1, "n2"));
+      passTime(solo, 100);
     }
-    expect(solo.status).toMatchObject({ role: "leader", currentTerm: 2 });
+    expect(solo.status.role).toBe("preCandidate");
   });
 
   it("does not hang as long as it makes progress", () => {

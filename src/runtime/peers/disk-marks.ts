@@ -226,6 +226,11 @@ export class DiskMarks {
     if (!this.isSettled(nodeId)) this.#events.handshakeNeeded(nodeId);
   }
 
+  /** Whether an answer of the peer waits to be counted. */
+  isWaiting(nodeId: NodeId): boolean {
+    return this.#waiting.has(nodeId);
+  }
+
   /**
    * Records that the peer has lost the entry at `index`, which it had acknowledged to this node.
    */

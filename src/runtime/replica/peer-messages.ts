@@ -1,4 +1,4 @@
-import type { NodeId, Term } from "../../common/brand.ts";
+import { type NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { Message } from "../../raft/index.ts";
 import { byteLengthOf } from "../../storage/disk/file-system.ts";
@@ -70,9 +70,13 @@ export class PeerMessages {
     const answeredIn = countedIn(message.message);
     // Only an answer in this node's term waits for the disk mark. An answer from a newer term
     // counts for nothing and ends this node's term at once.
-    if (answeredIn !== leader.term) return this.#deliver(from, message);
+    const counts = answeredIn === leader.term;
+    // A voter's next pre-vote must not overtake its vote, or a slow disk could win no election.
+    const followsVote =
+      leader.role === "candidate" && asksPreVote(message) && validation.marks.isWaiting(from);
+    if (!counts && !followsVote) return this.#deliver(from, message);
     let refusal: string | undefined;
-    validation.marks.whenMarked(from, answeredIn, () => {
+    validation.marks.whenMarked(from, answeredIn ?? Term(0), () => {
       refusal = this.#deliver(from, message);
     });
     return refusal;
@@ -141,6 +145,10 @@ export class PeerMessages {
  */
 function isOutdated({ message }: PeerMessage, term: Term): boolean {
   return message.type === "AppendEntries" && message.term < term;
+}
+
+function asksPreVote({ message }: PeerMessage): boolean {
+  return message.type === "RequestVote" && message.preVote;
 }
 
 /** Returns the term in which this answer counts for a leader or candidate, if it counts at all. */

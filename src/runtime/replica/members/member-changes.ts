@@ -380,10 +380,11 @@ export class MemberChanges implements MembersApi {
         mayTakeOver(peer.unfitness, unfitness),
     );
     const next = this.#preference.choose(nowMs, better, able, commitIndex);
-    // If the voter fails to take over, it must be healthy for the full time again before the next
-    // try.
     if (next === undefined) return;
-    this.#context.policy.handOver(() => this.#transfer.request(next).catch(() => undefined));
+    this.#context.policy.handOver(async () => {
+      await this.#transfer.request(next).catch(() => undefined);
+      this.#preference.handedOver(clock.nowMs());
+    });
   }
 }
 

@@ -123,12 +123,21 @@ export class LeadershipTransfer {
  * does not change often.
  */
 const HEALTHY_MS = 10_000;
+/** That wait doubles, up to this time, whenever a handover has not lasted for this time. */
+const LASTING_MS = 300_000;
 
 /** Decides when a leader transfers the leadership to a preferred voter. */
 export class PreferredLeader {
   readonly #healthySinceMs = new Map<NodeId, number>();
   /** The commit index at the previous call of `choose`. */
   #commitIndex = LogIndex(0);
+  #waitMs = HEALTHY_MS;
+  #handedOverMs: number | undefined;
+
+  /** Records the end of a handover. If `choose` is called again, it has failed or was undone. */
+  handedOver(nowMs: number): void {
+    this.#handedOverMs = nowMs;
+  }
 
   /**
    * Returns the voter that should take over now, if there is one.
@@ -141,6 +150,11 @@ export class PreferredLeader {
     peers: readonly PeerProgressStatus[],
     commitIndex: LogIndex,
   ): NodeId | undefined {
+    if (this.#handedOverMs !== undefined) {
+      const hasLasted = nowMs - this.#handedOverMs >= LASTING_MS;
+      this.#waitMs = hasLasted ? HEALTHY_MS : Math.min(LASTING_MS, 2 * this.#waitMs);
+      this.#handedOverMs = undefined;
+    }
     const healthy = new Set(
       peers
         .filter(({ admitted, matchIndex, state }) => {
@@ -158,7 +172,7 @@ export class PreferredLeader {
       if (healthy.has(nodeId) && !this.#healthySinceMs.has(nodeId))
         this.#healthySinceMs.set(nodeId, nowMs);
     const next = better.find(
-      (nodeId) => nowMs - (this.#healthySinceMs.get(nodeId) ?? nowMs) >= HEALTHY_MS,
+      (nodeId) => nowMs - (this.#healthySinceMs.get(nodeId) ?? nowMs) >= this.#waitMs,
     );
     if (next !== undefined) this.#healthySinceMs.clear();
     return next;

@@ -169,14 +169,15 @@ export class SnapshotReceiving {
   #queuedBytes = 0;
   #totalBytes = 0;
   #position = 0;
+  #reported: StagedSnapshot | undefined;
   #sink: SnapshotSink | undefined;
 
   constructor(from: NodeId, ports: ReceivingPorts) {
     this.#from = from;
     this.#ports = ports;
     this.#job(async () => {
-      const staged = await ports.handler().snapshotStaged(from);
-      if (this.#open) ports.write({ kind: "staged", staged });
+      this.#reported = await ports.handler().snapshotStaged(from);
+      if (this.#open) ports.write({ kind: "staged", staged: this.#reported });
     });
   }
 
@@ -212,6 +213,9 @@ export class SnapshotReceiving {
     this.#sink = await this.#ports.handler().snapshotOffered(this.#from, offer);
     this.#totalBytes = offer.totalBytes;
     this.#position = this.#sink.position;
+    // The sender skips the reported bytes, so each side could wait for the other.
+    if (this.#reported?.hash === offer.hash && this.#position < this.#reported.bytes)
+      throw new LogError("ABORTED", "the staged part of the snapshot was deleted meanwhile");
     if (this.#open) await this.#finishIfWhole(this.#sink);
   }
 

@@ -102,6 +102,16 @@ describe("a snapshot", () => {
     expect(staging.content.equals(LARGE)).toBe(true);
   });
 
+  it("fails at once if the receiver has deleted the part that it reported", async () => {
+    await using peers = new TestPeers("n1", "n2");
+    const { n1, n2 } = await twoNodes(peers);
+    const source = new MemorySource(LARGE);
+    const { hash, totalBytes: bytes } = source.offer;
+    n2.handler.snapshotStaged = () => Promise.resolve({ hash, bytes });
+    const sending = n1.transport.installSnapshot("n2", source, never);
+    await expect(sending).rejects.toThrow("was deleted meanwhile");
+  });
+
   it("is finished without a chunk when all of it was received before", async () => {
     await using peers = new TestPeers("n1", "n2");
     const { n1, staging } = await twoNodes(peers);

@@ -96,7 +96,7 @@ export class SnapshotReceiver {
    * @throws LogError (rejects) if this node cannot receive a snapshot now
    */
   async staged(): Promise<StagedSnapshot | undefined> {
-    this.#checkFree();
+    await this.#untilFree();
     return this.#run(({ staged }) => {
       return Promise.resolve(staged && { hash: staged.offer.hash, bytes: staged.bytes });
     });
@@ -107,7 +107,7 @@ export class SnapshotReceiver {
    * @throws LogError (rejects) if the offer is refused
    */
   async offered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink> {
-    this.#checkFree();
+    await this.#untilFree();
     const { currentTerm } = this.#context.core.status();
     if (offer.term < currentTerm)
       throw this.#refused(from, new LogError("ABORTED", `term ${offer.term} is over`));
@@ -314,6 +314,16 @@ export class SnapshotReceiver {
     if (isAllowed && freeBytes >= 2 * totalBytes - stagedBytes) return;
     const reason = `no room for a snapshot of ${totalBytes} bytes`;
     throw this.#refused(from, new LogError("STORAGE_FULL", reason));
+  }
+
+  /**
+   * Waits for a running verification. The core then installs or discards the staged files, and the
+   * next transfer must not rely on them.
+   */
+  async #untilFree(): Promise<void> {
+    this.#checkFree();
+    await this.#jobs.run(() => Promise.resolve());
+    this.#checkFree();
   }
 
   #checkFree(): void {

@@ -54,9 +54,11 @@ function bench(disk = new SimDisk()) {
       return Promise.resolve();
     },
   };
+  const core = { decide: (): void => undefined };
   const post = (event: RaftEvent) => {
     posted.push(event);
     steps.push(event.type);
+    if (event.type === "received") core.decide();
   };
   const context = testReplicaContext({
     options: { dataDirectory: "data" },
@@ -86,7 +88,7 @@ function bench(disk = new SimDisk()) {
   );
   const holdInstall = (until: Promise<void>) => (onInstall = () => until);
   const seen = { steps, posted, failed, disk, space, raft, installed, faulty };
-  return { receiver, compacted, ...seen, holdInstall };
+  return { receiver, compacted, core, ...seen, holdInstall };
 }
 
 /** Sends all of it, or up to `until`. */
@@ -156,6 +158,40 @@ describe("the snapshot receiver", () => {
     expect(await receiver.staged()).toBeUndefined();
     expect(disk.files()).toEqual([]);
     expect(steps).toEqual(["snapshot.received", "received"]);
+  });
+
+  describe("while it verifies the snapshot of an earlier leader", () => {
+    const again = sourceOf(someCheckpoint(9), [COMPACTED], "n2", 5);
+
+    /** Calls `ask` when the verification has begun. */
+    async function during<T>(receiver: SnapshotReceiver, ask: () => Promise<T>): Promise<T> {
+      const source = sourceOf(someCheckpoint(9));
+      const sink = await receiver.offered("n1", source.offer);
+      await send({ ...sink, finish: () => Promise.resolve() }, source);
+      return (await Promise.all([sink.finish(), ask()]))[1];
+    }
+
+    it("does not report bytes that the core then discards", async () => {
+      const { receiver, core } = bench();
+      core.decide = () => receiver.discard();
+      expect(await during(receiver, () => receiver.staged())).toBeUndefined();
+    });
+
+    it("takes the same snapshot again if the core discards the first", async () => {
+      const { receiver, core, failed, posted } = bench();
+      core.decide = () => receiver.discard();
+      await send(await during(receiver, () => receiver.offered("n2", again.offer)), again);
+      expect(failed).toEqual([]);
+      expect(posted).toMatchObject([{ from: "n1" }, { from: "n2" }]);
+    });
+
+    it("refuses another snapshot if the core installs the first", async () => {
+      const { receiver, core } = bench();
+      core.decide = () => receiver.install({ last: again.offer.last, keepSuffix: false });
+      const { offer } = sourceOf(someCheckpoint(12), [COMPACTED], "n2", 5);
+      const offering = during(receiver, () => receiver.offered("n2", offer));
+      expect(await codeOf(offering)).toBe("BACKPRESSURE");
+    });
   });
 
   it("refuses a follower's snapshot during another transfer", async () => {

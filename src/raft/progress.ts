@@ -17,6 +17,7 @@ export interface PeerProgressStatus {
   readonly inflightMessages: number;
   readonly inflightBytes: number;
   readonly lastContactMs: number | undefined;
+  readonly readRound: number;
   /** True if the follower runs on its known disk and has lost nothing that it acknowledged. */
   readonly admitted: boolean;
   readonly diskLow: boolean;

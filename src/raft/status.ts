@@ -68,6 +68,7 @@ function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgre
       inflightMessages: follower.inflightMessages,
       inflightBytes: follower.inflightBytes,
       lastContactMs: follower.lastContactMs,
+      readRound: follower.readRound,
       admitted: countsForQuorum(state, peer),
       diskLow: follower.diskLow,
       unfitness: follower.unfitness,

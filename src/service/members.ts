@@ -86,6 +86,8 @@ export async function changeMember(
 ): Promise<ChangeMemberResponse> {
   const replica = log.replica();
   await confirmLeader(log);
+  const { voters } = replica.members.present();
+  await replica.members.awaitAnswers(voters.filter((voter) => voter !== request.nodeId));
   const isLost = await losesVoter(replica.members, request);
   const present = replica.members.present();
   const down = new Set(replica.members.unavailable());

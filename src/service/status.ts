@@ -60,7 +60,7 @@ export function ownStatus(
     durableIndex: raft?.durableIndex ?? 0,
     commitIndex: raft?.commitIndex ?? 0,
     appliedIndex: raft?.appliedIndex ?? 0,
-    peers: (raft?.peers ?? []).map(({ peer, lastContactMs, ...progress }) => ({
+    peers: (raft?.peers ?? []).map(({ peer, lastContactMs, readRound: _, ...progress }) => ({
       nodeId: peer,
       lastContactUs: microseconds(lastContactMs),
       ...progress,

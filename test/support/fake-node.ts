@@ -106,6 +106,7 @@ export class FakeNode implements NodeApi, LogApi {
     present: () => this.membership,
     change: async (wanted) => void (this.membership = wanted),
     left: async () => undefined,
+    awaitAnswers: async () => undefined,
     unavailable: () => this.down,
     isAt: async (_nodeId, address) => !this.deserted.includes(address),
     learners: () => this.progress,

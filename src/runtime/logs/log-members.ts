@@ -135,12 +135,14 @@ export class LogMembers {
   }
 
   async #step(replica: Replica): Promise<void> {
+    const { core, members, reader, transfer } = replica;
+    await reader.gate.pass();
+    await members.awaitAnswers(this.#next(replica)?.voters ?? members.present().voters);
     // Catch up on the default log first. With a stale copy, this leader could undo a change that an
     // earlier leader made.
     await this.#defaultLog.replica().reader.gate.pass();
     const next = this.#next(replica);
     if (next === undefined) return;
-    const { core, members, transfer } = replica;
     const down = members.unavailable();
     const { unfitness, peers } = core.status();
     const isAble = (voter: NodeId): boolean =>

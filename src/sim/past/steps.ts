@@ -1,7 +1,7 @@
 // The steps of a past follow the guide. A step that adds a voter ends when the cluster has accepted
 // the command, which is before the new disk has caught up.
 import type { NewMember } from "../../client/admin/members.ts";
-import { isLeader, type SimHost } from "../cluster/host.ts";
+import type { SimHost } from "../cluster/host.ts";
 import type { Watcher } from "../cluster/simulation.ts";
 import type { PastOperator } from "./operator.ts";
 
@@ -56,15 +56,6 @@ export async function replaceDisk(operator: PastOperator): Promise<void> {
     await writer.write();
     operator.giveNewDisk(host);
     simulation.start(host);
-    await operator.until(
-      `${host.nodeId} runs without a vote`,
-      () => host.node?.defaultLog.recoveredReplica !== undefined,
-    );
-    // A simulated restart can be so quick that the leader has not missed the old process yet.
-    await operator.until(`the leader has met the new disk of ${host.nodeId}`, () => {
-      const leader = simulation.running.find(isLeader)?.node?.defaultLog.recoveredReplica;
-      return leader?.members.unavailable().has(host.nodeId) ?? true;
-    });
     await admin.replaceMember(host.nodeId);
     host.joins = true;
   });

@@ -44,6 +44,7 @@ export const PEER: PeerProgressStatus = {
   inflightMessages: 1,
   inflightBytes: 10,
   lastContactMs: 0,
+  readRound: 0,
   admitted: true,
   diskLow: false,
   unfitness: 0,

@@ -2,6 +2,7 @@ import { assert } from "../../../common/assert.ts";
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { copyError, LogError } from "../../../common/errors.ts";
 import {
+  majorityOf,
   type Membership,
   membersOf,
   promoted,
@@ -11,6 +12,7 @@ import {
 } from "../../../common/membership.ts";
 import type { Cancel } from "../../../common/ports.ts";
 import { type Deferred, deferred } from "../../../common/promises.ts";
+import { sleep } from "../../../common/scope.ts";
 import {
   changeTo,
   mayTakeOver,
@@ -32,6 +34,13 @@ const LOOK_EVERY_MS = 100;
 
 /** How long a member may take to answer at a new address. */
 const CONTACT_MS = 1000;
+
+/**
+ * For how many election timeouts a change waits for a needed voter whose node is reachable. A voter
+ * with a slow disk is silent until it has saved the term of a new leader.
+ */
+const NEEDED_VOTER_TIMEOUTS = 8;
+const ANSWERS_EVERY_MS = 10;
 
 /** A change whose last entry is not applied yet. */
 interface Ending {
@@ -57,6 +66,7 @@ export class MemberChanges implements MembersApi {
   readonly #awaited = new Map<Deferred<void>, NodeId>();
   #ending: Ending | undefined;
   #isPromoting = false;
+  #isStopped = false;
   /**
    * Set when a named log is created, because the entry for the first one may not be applied yet.
    */
@@ -218,6 +228,7 @@ export class MemberChanges implements MembersApi {
   }
 
   stop(error: LogError): void {
+    this.#isStopped = true;
     this.#cancel?.();
     const unknown = copyError(error, { outcome: "unknown" });
     this.#ending?.done.reject(unknown);
@@ -248,6 +259,25 @@ export class MemberChanges implements MembersApi {
     if (catchUp === undefined || !isConnected(peer, nowMs, options.electionTimeoutMsMax))
       return false;
     return catchUp.isClose(nowMs, options.electionTimeoutMsMin);
+  }
+
+  async awaitAnswers(needed: readonly NodeId[]): Promise<void> {
+    const { clock, core, members, options, scheduler, validation } = this.#context;
+    const longestMs = NEEDED_VOTER_TIMEOUTS * options.electionTimeoutMsMax;
+    const endMs = clock.nowMs() + longestMs;
+    const round = Math.max(...core.status().peers.map(({ readRound }) => readRound));
+    while (!this.#isStopped && clock.nowMs() < endMs) {
+      const missing = core.status().peers.filter((one) => !one.admitted || one.readRound < round);
+      const answered = needed.filter((voter) => !missing.some(({ peer }) => peer === voter));
+      const hasMajority = answered.length >= majorityOf(needed);
+      const mayAnswer = (one: PeerProgressStatus): boolean => {
+        const isPatient = !hasMajority && validation.handshakes.isReachable(one.peer);
+        const silentMsMax = isPatient ? longestMs : options.electionTimeoutMsMax;
+        return one.admitted && isConnected(one, clock.nowMs(), silentMsMax);
+      };
+      if (!missing.some((one) => members.voters.includes(one.peer) && mayAnswer(one))) return;
+      await sleep(scheduler, ANSWERS_EVERY_MS);
+    }
   }
 
   unavailable(): ReadonlySet<NodeId> {

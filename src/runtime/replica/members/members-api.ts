@@ -12,6 +12,12 @@ export interface MembersApi {
   change(wanted: Membership): Promise<void>;
   /** Resolves when a removed member has left all named logs, and thus the cluster. */
   left(nodeId: NodeId): Promise<void>;
+  /**
+   * Waits until each voter has answered the linearizable read that the caller has just made, or has
+   * been silent for an election timeout. Until then, `unavailable` misses a voter that has just
+   * died, and on a new leader every dead one. The wait is longer while `needed` lack a majority.
+   */
+  awaitAnswers(needed: readonly NodeId[]): Promise<void>;
   /** Returns the other members that do not answer, or whose disk does not count for a majority. */
   unavailable(): ReadonlySet<NodeId>;
   /** Returns whether this member answers at the peer address `address`. */

@@ -1,0 +1,81 @@
+import { describe, expect, it } from "vitest";
+import type { SimHost } from "../../../../src/sim/cluster/host.ts";
+import { DEGREES, FAULTS } from "../../../sim/pairs/faults.ts";
+import { ServedCluster } from "../../../sim/pairs/served-cluster.ts";
+
+async function started() {
+  const cluster = new ServedCluster(1);
+  const leader = await cluster.start();
+  const { simulation } = cluster;
+  const [next, third] = simulation.hosts.filter((host) => host !== leader) as [SimHost, SimHost];
+  const strike = (fault: string) => {
+    const target = { simulation, host: third, peer: leader, degree: DEGREES.usual };
+    expect(FAULTS.find(({ name }) => name === fault)?.begin(target)).toBeDefined();
+  };
+  const expectServed = async () =>
+    expect((await cluster.serves(5000, 2000)).failure).toBeUndefined();
+  const { admin } = cluster.client;
+  return { admin, cluster, expectServed, leader, next, simulation, strike, third };
+}
+
+describe("the removal of one of three voters", () => {
+  it.each(["dead", "paused", "hung-disk"])(
+    "is refused by a new leader if another voter has the fault %s",
+    async (fault) => {
+      const { admin, cluster, expectServed, leader, next, strike, third } = await started();
+      strike(fault);
+      await cluster.simulation.runFor(3000);
+      await cluster.result(admin.transferLeadership(next.nodeId));
+      const removal = cluster.result(admin.removeMember(leader.nodeId));
+      await expect(removal).rejects.toThrow(`${third.nodeId} is down`);
+      await expectServed();
+    },
+  );
+
+  it("is refused if another voter has just died", async () => {
+    const { admin, cluster, expectServed, next, strike, third } = await started();
+    strike("dead");
+    const removal = cluster.result(admin.removeMember(next.nodeId));
+    await expect(removal).rejects.toThrow(`${third.nodeId} is down`);
+    await expectServed();
+  });
+
+  it.each(["slow-disk", "slow-cpu", "distant"])(
+    "is made by a new leader if another voter has the fault %s",
+    async (fault) => {
+      const { admin, cluster, leader, next, simulation, strike } = await started();
+      strike(fault);
+      await simulation.runFor(3000);
+      await cluster.result(admin.transferLeadership(next.nodeId));
+      await cluster.result(admin.removeMember(leader.nodeId));
+      for (const log of simulation.logs)
+        expect(log.configuration.membership.voters).not.toContain(leader.nodeId);
+    },
+  );
+
+  it("is not begun in a named log that another voter has just stopped answering", async () => {
+    const { admin, cluster, next, simulation, third } = await started();
+    simulation.watchers.push({
+      traced: () => {
+        const { outgoing, voters } = simulation.membership;
+        if (outgoing !== undefined || voters.length === 3) return;
+        for (const log of simulation.liveLogs)
+          third.node?.find(log.id)?.recoveredReplica?.core.hold();
+      },
+    });
+    admin.removeMember(next.nodeId).catch(() => undefined);
+    await simulation.runFor(3000);
+    expect(simulation.membership.leaving).toEqual([next.nodeId]);
+    await cluster.result(cluster.orders.producer().append({ value: "x" }));
+  });
+});
+
+it.each(["leader", "third"] as const)("replaces a disk just after a kill (%s)", async (role) => {
+  const { admin, cluster, simulation, [role]: host } = await started();
+  simulation.kill(host);
+  expect(await cluster.result(admin.replaceMember(host.nodeId))).toMatchObject({ changes: true });
+  host.disk.wipe();
+  simulation.start(host);
+  const votes = () => simulation.membership.voters.length === 3 && simulation.areMembersSettled;
+  await cluster.until("the new disk votes in all logs", votes);
+});

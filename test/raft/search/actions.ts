@@ -4,6 +4,7 @@ import { receiveReply, replyOf } from "../support/fetches.ts";
 import { namedDisk } from "../support/test-disk.ts";
 import type { TestNode } from "../support/test-node.ts";
 import type { Kind } from "./bounds.ts";
+import type { Budget } from "./budget.ts";
 import type { Input, NodeState } from "./node-states.ts";
 
 export interface Action {
@@ -25,30 +26,49 @@ interface Actor extends NodeState {
   readonly nodes: readonly NodeState[];
 }
 
-/** Everything that can happen next at the node at `at`, of the kinds that `may` allows. */
+export interface Cluster {
+  readonly nodes: readonly NodeState[];
+  /** The highest commit that any core has reported, so that a client may know of it. */
+  readonly reported: number;
+  readonly budget: Budget;
+}
+
+/** Everything that can happen next at the node at `at`, of the kinds that the budget allows. */
 export function actionsOf(
   state: NodeState,
   at: number,
-  nodes: readonly NodeState[],
-  may: (kind: Kind) => boolean,
+  { budget, nodes, reported }: Cluster,
 ): Action[] {
   const { id: stateId, node, status, transitions, view } = state;
   const actor = { id: stateId, node, status, view, transitions, at, nodes };
-  const { applied, disk, nodeId: id } = node;
+  const { nodeId: id } = node;
+  const may = (kind: Kind): boolean => budget.allows(kind);
   const actions = status.firstFaulty === undefined ? [] : requests(actor);
-  const add = (kind: Kind, command: string, run: Input["run"]): void =>
-    void actions.push({ kind, inputs: [input(at, [command], run)] });
   if (may("elections")) actions.push(election(actor));
   if (may("heartbeats") && status.role === "leader")
     actions.push({ kind: "heartbeats", inputs: [heartbeat(at, id)] });
-  if (may("proposals") && status.ready)
-    add("proposals", `propose ${id}`, (one) => one.propose(["v"]));
+  if (may("proposals") && status.ready) actions.push(proposal(actor));
+  if (may("reads") && status.leaderId !== undefined) actions.push(read(actor, reported));
+  if (may("transfers") && status.ready) actions.push(...transfers(actor));
   if (may("changes") && status.ready) actions.push(...changes(actor));
+  actions.push(...diskActions(actor, may));
+  return actions;
+}
+
+function diskActions(actor: Actor, may: (kind: Kind) => boolean): Action[] {
+  const { applied, disk, nodeId: id } = actor.node;
+  const actions: Action[] = [];
+  const add = (kind: Kind, command: string, run: Input["run"], ...then: Input[]): void =>
+    void actions.push({ kind, inputs: [input(actor.at, [command], run), ...then] });
   if (may("snapshots"))
     for (let index = disk.prev.index + 1; index <= Math.min(applied, disk.synced.length); index++)
       add("snapshots", `trim ${id} ${index}`, (one) => one.truncatePrefix(index));
   if (may("hangs")) add("hangs", `hang ${id}`, (one) => void (one.disk.hangs = true));
+  if (may("recoveries") && disk.hangs)
+    add("recoveries", `unhang ${id}`, (one) => void (one.disk.hangs = false));
   if (may("crashes")) actions.push({ kind: "crashes", inputs: [restart(actor, `crash ${id}`)] });
+  if (may("restarts") && !disk.hangs)
+    add("restarts", `save-commit ${id}`, (one) => one.saveCommit(), restart(actor, `crash ${id}`));
   if (may("newDisks")) actions.push(newDisk(actor));
   if (may("corruptions")) actions.push(...corruptions(actor));
   return actions;
@@ -80,6 +100,29 @@ function election({ at, nodes, status }: Actor): Action {
     return [input(other, [`close ${nodeId} ${peer}`], close)];
   });
   return { kind: "elections", before, inputs: [expire(at, status.nodeId)] };
+}
+
+function proposal({ at, node: { nodeId } }: Actor): Action {
+  return {
+    kind: "proposals",
+    inputs: [input(at, [`propose ${nodeId}`], (node) => node.propose(["v"]))],
+  };
+}
+
+function read({ at, node: { nodeId, readFloors } }: Actor, floor: number): Action {
+  const commands = [`read ${nodeId} ${readFloors.length}`];
+  return {
+    kind: "reads",
+    inputs: [input(at, commands, (node) => node.read(floor), `read ${floor}`)],
+  };
+}
+
+function transfers({ at, nodes, status }: Actor): Action[] {
+  return nodes.flatMap(({ view: { nodeId: to } }, peer): Action[] => {
+    const run = (node: TestNode): void => node.step({ type: "transferRequested", to });
+    const inputs = [input(at, [`transfer ${status.nodeId} ${to}`], run)];
+    return peer === at ? [] : [{ kind: "transfers", inputs, peer }];
+  });
 }
 
 /** One node gets another part, a node replaces a voter, or a learner's new disk is recorded. */

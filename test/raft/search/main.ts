@@ -1,8 +1,9 @@
 /** `npm run tool -- search [--small] [--planted] [--only TEXT] [--states N]` */
 import { parseArgs } from "node:util";
 import { CORE_BUGS, type PlantedBug } from "../support/planted-bugs.ts";
-import { type Bound, LARGE_BOUNDS, SMALL_BOUNDS } from "./bounds.ts";
+import { type Bound, BOUNDS, SMALL_BOUNDS } from "./bounds.ts";
 import { scenarioOf } from "./counterexample.ts";
+import { boundFor, keyOf, OUT_OF_REACH } from "./coverage.ts";
 import { loadSearch } from "./load.ts";
 
 const { values: flags } = parseArgs({
@@ -39,11 +40,12 @@ async function searchCore(bounds: readonly Bound[]): Promise<void> {
   }
 }
 
-/** The invariant checker is off, so that a bug counts only if it does harm or stops a node. */
-async function findingOf({ edits }: PlantedBug): Promise<string | undefined> {
-  const Search = await loadSearch(edits);
-  for (const bound of SMALL_BOUNDS) {
-    const { states, violation } = new Search(bound, { checked: false, maxStates }).run();
+/** A bug that is not listed yet is tried in each small bound. */
+async function findingOf(bug: PlantedBug): Promise<string | undefined> {
+  const Search = await loadSearch(bug.edits);
+  const named = boundFor(bug);
+  for (const bound of named === undefined ? SMALL_BOUNDS : [named]) {
+    const { states, violation } = new Search(bound, { checked: true, maxStates }).run();
     if (violation !== undefined) return `${violation.message} (${bound.name}, ${states} states)`;
   }
   return undefined;
@@ -52,12 +54,14 @@ async function findingOf({ edits }: PlantedBug): Promise<string | undefined> {
 async function searchPlanted(bugs: readonly PlantedBug[]): Promise<void> {
   let found = 0;
   for (const bug of bugs) {
-    const finding = await findingOf(bug);
+    const reason = OUT_OF_REACH[keyOf(bug)];
+    const finding = reason === undefined ? await findingOf(bug) : undefined;
     if (finding !== undefined) found++;
-    console.log(`${bug.title}\n    ${finding ?? "not found"}`);
+    else if (reason === undefined) process.exitCode = 1;
+    console.log(`${bug.title}\n    ${finding ?? reason ?? "not found"}`);
   }
   console.log(`The search found ${found} of ${bugs.length} bugs.`);
 }
 
 if (flags.planted) await searchPlanted(chosen(CORE_BUGS, ({ title }) => title));
-else await searchCore(chosen(flags.small ? SMALL_BOUNDS : LARGE_BOUNDS, ({ name }) => name));
+else await searchCore(chosen(flags.small ? SMALL_BOUNDS : BOUNDS, ({ name }) => name));

@@ -1,9 +1,10 @@
 import type { NodeId } from "../../../src/common/brand.ts";
 import type { RaftStatus } from "../../../src/raft/index.ts";
+import { checkRead } from "../support/cluster-properties.ts";
 import { type View, viewOf } from "../support/history.ts";
 import { ENTRY_BYTES, raftConfig } from "../support/raft-config.ts";
 import { TestDisk } from "../support/test-disk.ts";
-import { type Packet, TestNode } from "../support/test-node.ts";
+import { type Packet, type Simulation, TestNode } from "../support/test-node.ts";
 import { type Bound, entriesPerMessageOf, foundersOf, idsOf } from "./bounds.ts";
 import { cloneNode, fingerprintOf } from "./reflection.ts";
 
@@ -53,10 +54,14 @@ export class NodeStates {
     this.#ids = idsOf(bound);
     const founders = foundersOf(bound);
     const limits = { maxAppendEntriesBytes: entriesPerMessageOf(bound) * ENTRY_BYTES };
-    const simulation = {
+    const simulation: Simulation = {
       nowMs: () => 0,
       send: (packet: Packet) => void this.#sent.push(this.#deliveryOf(packet)),
-      stepped: () => undefined,
+      stepped: ({ nodeId, readFloors }, _event, effects) => {
+        for (const effect of effects)
+          if (effect.type === "readReady")
+            checkRead(nodeId, effect.index, readFloors[effect.requestId]);
+      },
     };
     this.initial = this.#ids.map((id) => {
       const config = raftConfig(id, founders.includes(id) ? founders : [], limits);

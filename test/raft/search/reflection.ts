@@ -25,13 +25,14 @@ const NOT_STATE = [
 /** Nothing changes these in place. */
 const SHARED = new Set([...NOT_STATE, "membership", "prev", "$prev"]);
 
-/** The moves decide when a node times out, and none of them forwards a read. */
+/** The moves decide when a node times out. */
 const IGNORED = new Set([
   ...NOT_STATE,
   "deadlineMs",
   "electionDeadlineMs",
   "armedMs",
   "$aheadMs",
+  // This is random. No path uses an id twice, because each read changes `readFloors`.
   "$nextId",
   // Only the congestion window reads these, and it does not apply to a single log.
   "$congestion",
@@ -44,6 +45,7 @@ const IGNORED = new Set([
   "allowanceMs",
   "supporters",
   "votesDueMs",
+  "voteBackoffMs",
   "votesRequestedMs",
   "lateVoteMs",
 ]);

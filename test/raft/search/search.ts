@@ -5,8 +5,8 @@
  */
 import { assert } from "../../../src/common/assert.ts";
 import { History } from "../support/history.ts";
-import { type Action, actionsOf } from "./actions.ts";
-import { type Bound, foundersOf, type Kind } from "./bounds.ts";
+import { type Action, actionsOf, type Cluster } from "./actions.ts";
+import { type Bound, foundersOf } from "./bounds.ts";
 import { Budget } from "./budget.ts";
 import { type Delivery, type Input, type NodeState, NodeStates } from "./node-states.ts";
 
@@ -45,13 +45,11 @@ export interface Result {
 }
 
 /** A cluster between two moves. */
-interface State {
-  readonly nodes: readonly NodeState[];
+interface State extends Cluster {
   readonly history: History;
   readonly held: readonly Delivery[];
   /** The side of the partition that has the first node, as bits. */
   readonly partition: number;
-  readonly budget: Budget;
   /** Bit `i` is set while no move has told the nodes `i` and `i + 1` apart. */
   readonly twins: number;
   readonly last: Move | undefined;
@@ -88,7 +86,6 @@ function twinsAfter(
 }
 
 export class Search {
-  readonly #bound: Bound;
   readonly #maxStates: number;
   readonly #nodeStates: NodeStates;
   readonly #everyone: number;
@@ -99,13 +96,13 @@ export class Search {
   #violation: Violation | undefined;
 
   constructor(bound: Bound, { checked, maxStates = Number.POSITIVE_INFINITY }: SearchOptions) {
-    this.#bound = bound;
     this.#maxStates = maxStates;
     this.#nodeStates = new NodeStates(bound, checked);
     this.#everyone = 2 ** (bound.voters + bound.joiners) - 1;
     this.#frontier.push({
       nodes: this.#nodeStates.initial,
       history: new History(foundersOf(bound)),
+      reported: 0,
       held: [],
       partition: this.#everyone,
       budget: Budget.of(bound),
@@ -133,14 +130,13 @@ export class Search {
 
   #expand(state: State): void {
     const { budget, held, nodes, partition } = state;
-    const may = (kind: Kind): boolean => budget.allows(kind);
     for (const [at, node] of nodes.entries()) {
-      const actions = actionsOf(node, at, nodes, may);
+      const actions = actionsOf(node, at, state);
       if (held.some(({ from }) => from === at)) actions.push({ kind: "release", inputs: [] });
       const present = has(partition, at) ? partition : this.#everyone ^ partition;
       for (const action of actions) {
         const isLocal = this.#play(state, at, action, present) === "local";
-        if (isLocal || !may("partitions")) continue;
+        if (isLocal || !budget.allows("partitions")) continue;
         for (let side = 1; side <= this.#everyone; side++)
           if (side !== present && has(side, at)) this.#play(state, at, action, side);
       }
@@ -156,7 +152,7 @@ export class Search {
     const twins = twinsAfter(state.twins, actor, action, side);
     if (twins === undefined || !has(side, peer)) return undefined;
     const partition = has(side, 0) ? side : this.#everyone ^ side;
-    let { budget, history, nodes } = state;
+    let { budget, history, nodes, reported } = state;
     if (kind !== "request" && kind !== "release") budget = budget.spend(kind);
     if (partition !== state.partition) budget = budget.spend("partitions");
     const released = kind === "release" ? state.held : [];
@@ -170,10 +166,19 @@ export class Search {
       return { previous: state.last, commands, side, hops, rest };
     };
     const visit = (left: Budget, delayed: readonly Delivery[]): void => {
-      if (!this.#isNew(nodes, history, delayed, partition, left)) return;
-      if (this.#depth === this.#bound.depth) return;
+      if (!this.#isNew({ nodes, history, reported, held: delayed, partition, budget: left }))
+        return;
       const last = move(delayed === held ? "drop" : "hold");
-      this.#frontier.push({ nodes, history, held: delayed, partition, budget: left, twins, last });
+      this.#frontier.push({
+        nodes,
+        history,
+        reported,
+        held: delayed,
+        partition,
+        budget: left,
+        twins,
+        last,
+      });
     };
     try {
       for (let inputs: readonly Input[] = first; ; hops++) {
@@ -185,6 +190,7 @@ export class Search {
           next.map(({ view }) => view),
         );
         nodes = next;
+        reported = Math.max(reported, ...nodes.map(({ view }) => view.commitIndex));
         inputs = sent.filter(({ at, from }) => has(side, at) && has(side, from));
         if (sent.length > 0 && budget.allows("delays"))
           visit(budget.spend("delays"), [...held, ...sent]);
@@ -212,14 +218,9 @@ export class Search {
   }
 
   /** Records a visit, unless an earlier one could afford everything that this one can. */
-  #isNew(
-    nodes: readonly NodeState[],
-    history: History,
-    held: readonly Delivery[],
-    partition: number,
-    budget: Budget,
-  ): boolean {
-    const parts: (number | string)[] = [history.key];
+  #isNew(state: Omit<State, "last" | "twins">): boolean {
+    const { budget, held, history, nodes, partition, reported } = state;
+    const parts: (number | string)[] = [history.key, budget.allows("reads") ? reported : 0];
     for (const { id } of nodes) parts.push(id);
     for (const { key } of held) parts.push(key);
     const key = parts.join();

@@ -170,10 +170,11 @@ export class ClusterProperties {
   }
 
   #answers({ nodeId }: TestNode, requestId: number, index: number): void {
-    const asked = this.#readsAskedAt.get(`${nodeId}/${requestId}`) ?? 0;
-    assert(
-      index >= asked,
-      `Linearizable Reads: ${nodeId} answers ${index}, committed was ${asked}`,
-    );
+    checkRead(nodeId, index, this.#readsAskedAt.get(`${nodeId}/${requestId}`));
   }
+}
+
+/** `floor` is the highest commit that any core had reported when the read began. */
+export function checkRead(nodeId: NodeId, index: number, floor = 0): void {
+  assert(index >= floor, `Linearizable Reads: ${nodeId} answers ${index}, committed was ${floor}`);
 }

@@ -41,6 +41,8 @@ export interface View {
   readonly term: number;
   readonly leads: boolean;
   readonly commitIndex: number;
+  /** The index of the configuration in use. Undefined if a corrupt entry may hide a newer one. */
+  readonly configurationIndex: number | undefined;
 }
 
 export function viewOf({ disk, nodeId, status }: TestNode): View {
@@ -52,6 +54,7 @@ export function viewOf({ disk, nodeId, status }: TestNode): View {
     term: status.currentTerm,
     leads: status.role === "leader",
     commitIndex: status.commitIndex,
+    configurationIndex: disk.firstFaulty === undefined ? status.configuration.index : undefined,
   };
 }
 
@@ -107,6 +110,7 @@ export class History {
     }
     views.forEach((view, at) => {
       if (view !== before[at] || commits !== this.#commits) checkKept(commits, before[at], view);
+      checkConfiguration(view);
     });
     if (commits === this.#commits && leaders === this.#leaders) return this;
     return new History(this.#founding.voters, commits, leaders);
@@ -145,6 +149,12 @@ export class History {
       2 * holders.filter(({ nodeId }) => voters.includes(nodeId)).length > voters.length;
     return agree(members.voters) && (members.outgoing === undefined || agree(members.outgoing));
   }
+}
+
+function checkConfiguration({ configurationIndex: used, log, nodeId }: View): void {
+  const newest = log.at(-1)?.configuration?.index ?? 0;
+  if (used !== undefined && used !== newest)
+    failInvariant(`Membership: ${nodeId} uses configuration ${used}, but its newest is ${newest}`);
 }
 
 function checkKept(commits: readonly Commit[], before: View | undefined, view: View): void {

@@ -4,10 +4,11 @@ import type { Edit } from "../../../scripts/mutants/mutant.ts";
 const IN_CORE = /^(common|raft)\//;
 
 /**
- * Bugs that other implementations had, planted into the core one at a time. The properties of
- * Figure 3, or an assertion of the core, must find each; the invariant checker is off.
+ * A bug that another implementation had, as edits to the core. `search/coverage.ts` must list it.
  */
 export interface PlantedBug {
+  /** Its name in `scripts/mutants`, if it is one of those. */
+  readonly name?: string;
   readonly title: string;
   readonly edits: readonly Edit[];
 }
@@ -17,7 +18,7 @@ export function mutant(wanted: string): PlantedBug {
   const found = findMutant(wanted);
   const edits = found?.edits.filter(({ file }) => IN_CORE.test(file)) ?? [];
   if (found === undefined || edits.length === 0) throw new Error(`${wanted} is no bug of the core`);
-  return { title: `${wanted}, ${found.title}`, edits };
+  return { name: found.name, title: `${wanted}, ${found.title}`, edits };
 }
 
 export const votesBeforeTheyAreStored: PlantedBug = {

@@ -62,6 +62,7 @@ export class Scenario {
     read: ([id = "", request = "0"]) =>
       this.#cluster.node(id).step({ type: "readRequested", requestId: Number(request) }),
     transfer: ([id = "", to]) => this.#cluster.node(id).step({ type: "transferRequested", to }),
+    "save-commit": (ids) => this.#each(ids, (id) => this.#cluster.node(id).saveCommit()),
     crash: (ids) => this.#each(ids, (id) => this.#cluster.crash(id)),
     wipe: (ids) => this.#each(ids, (id) => this.#cluster.wipe(id)),
     rot: ([id = "", index = "0"]) => this.#cluster.rot(id, Number(index)),

@@ -79,6 +79,8 @@ export class TestDisk {
   prev = NOTHING;
   /** Last entry of the newest checkpoint. */
   checkpoint = LogIndex(0);
+  /** The commit that was saved last. The entries after the checkpoint must be applied again. */
+  knownCommit = LogIndex(0);
   /** While set, it accepts writes and does not finish them. */
   hangs = false;
   readonly #faulty = new Set<Entry>();
@@ -216,6 +218,7 @@ export class TestDisk {
   forget(lastIndex: number): void {
     this.synced.length = Math.max(lastIndex, this.prev.index);
     this.checkpoint = LogIndex(Math.min(this.checkpoint, this.synced.length));
+    this.knownCommit = LogIndex(Math.min(this.knownCommit, this.synced.length));
     this.crash();
   }
 
@@ -225,6 +228,7 @@ export class TestDisk {
     this.synced = [];
     this.prev = NOTHING;
     this.checkpoint = LogIndex(0);
+    this.knownCommit = LogIndex(0);
     this.hardState = { currentTerm: Term(0), votedFor: undefined };
     this.crash();
   }

@@ -101,6 +101,8 @@ export class TestNode {
   readonly sent: Sent[] = [];
   /** Transfers whose end has not been reported to the core. */
   readonly transfers: SnapshotSent[] = [];
+  /** The lowest correct answer to each `read` of this boot and earlier ones, by its request id. */
+  readFloors: readonly number[] = [];
   #staged: readonly Entry[] = [];
   #firstFaulty: LogIndex | undefined;
   #incoming: readonly Entry[] = [];
@@ -142,15 +144,18 @@ export class TestNode {
   /** The next boot on the same disk. */
   restarted(): TestNode {
     this.disk.crash();
-    return new TestNode({ ...this.#options, disk: this.disk, peerDisks: this.#peerDisks });
+    const next = new TestNode({ ...this.#options, disk: this.disk, peerDisks: this.#peerDisks });
+    next.readFloors = this.readFloors;
+    return next;
   }
 
   start(): void {
-    const { checkpoint: committed, firstFaulty, hardState } = this.disk;
+    const { checkpoint: committed, firstFaulty, hardState, knownCommit: settled } = this.disk;
     this.committed = committed;
     this.applied = committed;
     this.#firstFaulty = firstFaulty;
-    this.step({ type: "started", hardState, log: this.disk.terms(), firstFaulty, committed });
+    const log = this.disk.terms();
+    this.step({ type: "started", hardState, log, firstFaulty, committed, settled });
     for (const peer of membersOf(this.status.configuration.membership))
       if (peer !== this.nodeId) this.#admitted.set(peer, true);
     this.#reviewAdmissions();
@@ -193,6 +198,20 @@ export class TestNode {
     this.#proposed = values;
     const proposals = values.map(() => ({ bytes: ENTRY_BYTES, makesRoom }));
     this.step({ type: "proposed", proposals, manyLogsBusy });
+  }
+
+  /** Begins a linearizable read, which must see the entries up to `floor`. */
+  read(floor: number): void {
+    const requestId = this.readFloors.length;
+    this.readFloors = [...this.readFloors, floor];
+    this.step({ type: "readRequested", requestId });
+  }
+
+  /** Lets the next boot know what is committed, as far as it is on disk. */
+  saveCommit(): void {
+    const { commitIndex, durableIndex } = this.status;
+    const index = Math.min(commitIndex, durableIndex);
+    this.disk.knownCommit = Math.max(this.disk.knownCommit, index) as LogIndex;
   }
 
   /** @returns whether a write was waiting. */

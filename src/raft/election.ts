@@ -4,7 +4,6 @@ import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
 import { type Candidate, isUpToDate, whyNoVote } from "./rules/vote.ts";
-import { SLOW_TRANSFER_MS } from "./slow-disks.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";
 import {
   becomeCandidate,
@@ -150,7 +149,6 @@ export function recvRequestVote(state: RaftState, request: RequestVote): void {
   if (refusal === undefined && request.preVote) giveWay(state);
   else if (refusal === undefined) castVote(state, request.candidateId);
   answer(state, request, refusal);
-  if (refusal === undefined && request.transfer === true) state.voteBackoffMs = SLOW_TRANSFER_MS;
 }
 
 /** Returns the reason why this node refuses its vote, or undefined if it grants the vote. */

@@ -6,6 +6,9 @@
  */
 import type { LeaderState, RaftState } from "./state.ts";
 
+/** Without a leader, only this share of the lag is excused: maybe no other node can win. */
+const LEADERLESS_SHARE = 0.8;
+
 /**
  * Extends every timeout for a peer or the disk by `ms`, the time for which the process did not run.
  */
@@ -17,7 +20,7 @@ export function extendTimeouts(state: RaftState, ms: number): void {
   // If the connection to the leader has closed, the leader is probably gone, and its silence is not
   // due to this node's pause. So the election is not postponed.
   if (leader?.streamOpen === false) return;
-  role.electionDeadlineMs += ms;
+  role.electionDeadlineMs += leader === undefined ? LEADERLESS_SHARE * ms : ms;
   if (leader === undefined) return;
   leader.contactMs = Math.min(state.nowMs, leader.contactMs + ms);
   leader.reads.postpone(ms);

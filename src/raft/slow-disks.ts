@@ -8,10 +8,10 @@ import { diskStalled, hasQuorum, type LeaderState, type RaftState } from "./stat
 
 /** A disk that is late by this much hangs, whatever the other disks do. */
 const HUNG_MS = 30_000;
-/** The extra time for a transfer between slow disks, and for its election. */
-export const SLOW_TRANSFER_MS = 16_000;
-/** The wait after a saved vote. It grows with each election until a leader is known. */
-export const VOTE_BACKOFF = { firstMs: 1000, factor: 4, maxMs: 64_000 } as const;
+/** The extra time for a transfer between slow disks. */
+const SLOW_TRANSFER_MS = 16_000;
+/** The time for an election on slow disks. It grows with each vote until a leader is known. */
+export const VOTE_BACKOFF = { firstMs: 10_000, factor: 3, maxMs: 120_000 } as const;
 
 /** Notes which followers are late with the entries that the leader has sent them. */
 export function observeFollowers({ config, nowMs, role }: RaftState): void {
@@ -51,14 +51,15 @@ export function transferAllowanceMs(state: RaftState, successor: Progress | unde
 }
 
 /**
- * Gives an election more time after this node has saved its vote. Two such writes may remain: a
- * voter's, and the candidate's mark of that voter's disk. So a quick disk hardly waits.
+ * Gives an election the rest of its time after this node has saved its vote. Only about three such
+ * writes remain, for the other votes and the marks of their disks, so a quick disk hardly waits.
  */
 export function backOffAfterVote(state: RaftState): void {
   const { disk, hardState, nowMs, outbox, role, voteBackoffMs } = state;
   if (hardState.votedFor === undefined || !outbox.isDurable(hardState)) return;
   if (role.role !== "candidate" && (role.role !== "follower" || role.leader !== undefined)) return;
-  role.votesDueMs = nowMs + Math.min(voteBackoffMs, 3 * disk.hardState.waitedMs(nowMs));
+  const savedInMs = disk.hardState.waitedMs(nowMs);
+  role.votesDueMs = nowMs + Math.min(voteBackoffMs - savedInMs, 3 * savedInMs);
   state.voteBackoffMs = Math.min(VOTE_BACKOFF.maxMs, VOTE_BACKOFF.factor * voteBackoffMs);
 }
 

@@ -158,7 +158,7 @@ export interface RaftState {
   readonly settledIndex: LogIndex;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
-  /** The longest wait after the next vote that this node saves (`slow-disks.ts`). */
+  /** The longest time for the next election in which this node votes (`slow-disks.ts`). */
   voteBackoffMs: number;
   /** The deadline last requested from the runner, until it has passed. */
   armedMs: number | undefined;

@@ -67,15 +67,15 @@ describe("a disk that hangs", () => {
 });
 
 describe("a disk that stores terms and votes slowly", () => {
-  it("waits four times as long after each lost election", () => {
+  it("gives each election three times as long as the last, the write included", () => {
     const solo = new Solo();
     solo.timeOut();
-    for (const [at, waitMs] of [1000, 4000, 16_000].entries()) {
+    for (const [at, waitMs] of [0, 6000, 66_000].entries()) {
       solo.receive("n2", vote(at + 1, { preVote: true }));
       passTime(solo, 24_000);
       solo.sync();
       solo.receive("n2", vote(at + 1, { voteGranted: false }));
-      passTime(solo, waitMs - 1);
+      passTime(solo, Math.max(0, waitMs - 1));
       expect(solo.status.role).toBe("candidate");
       passTime(solo, 301);
       expect(solo.status.role).toBe("preCandidate");
@@ -96,10 +96,10 @@ describe("a disk that stores terms and votes slowly", () => {
     const solo = new Solo();
     solo.receive("n2", requestVote(1, "n2"));
     solo.sync();
-    for (let count = 0; count < 3; count++) {
-      solo.receive("n2", requestVote(1, "n2"));
-      passTime(solo, 100);
-    }
+    const { electionDeadlineMs } = solo.status;
+    passTime(solo, 140);
+    solo.receive("n2", requestVote(1, "n2"));
+    passTime(solo, electionDeadlineMs - solo.nowMs);
     expect(solo.status.role).toBe("preCandidate");
   });
 

@@ -35,6 +35,12 @@ describe("A majority", () => {
     expect((await tryPair(pair, variant)).failure).toBeUndefined();
   });
 
+  it("elects a node that is short of CPU time if only its log can win", async () => {
+    const pair = PAIRS.find(({ name }) => name === "hung-disk@follower slow-cpu@leader");
+    const variant = { seed: seedOf(pair, 2), nodes: 3, degree: DEGREES.severe };
+    expect((await tryPair(pair, variant)).failure).toBeUndefined();
+  });
+
   it("is missed by the probes when two of three nodes are dead", async () => {
     const { cluster, simulation, followers } = await started();
     for (const host of followers) simulation.kill(host);
@@ -59,7 +65,7 @@ describe("A majority", () => {
     simulation.kill(leader);
     await simulation.runFor(12_000);
     for (const release of releases) release();
-    expect((await cluster.serves(3000)).failure).toBeUndefined();
+    expect((await cluster.serves(2000)).failure).toBeUndefined();
   });
 });
 

@@ -144,7 +144,9 @@ export class SlowLinkDetector {
    * the other voters, and reports which of them are fast.
    */
   async report(asker: NodeId, { survey }: LinkProbe): Promise<LinkReport> {
-    if (!survey || !this.#others.includes(asker)) return { fastPeers: [], wasSlow: this.#wasSlow };
+    // A node that is short of CPU time answers late over any link, so its report would mislead.
+    const isAble = survey && !this.#context.budgets.processor.isShort;
+    if (!isAble || !this.#others.includes(asker)) return { fastPeers: [], wasSlow: this.#wasSlow };
     const atMs = this.#context.clock.nowMs();
     const last = this.#surveys.get(asker);
     if (last !== undefined && atMs - last.atMs < PAUSE_MS_MIN) return last.report;

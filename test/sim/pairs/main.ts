@@ -1,12 +1,13 @@
 // `npm run tool -- pairs` tries every ordered pair of lasting faults on the simulator.
 import { parseArgs } from "node:util";
 import { yieldToEventLoop } from "../../../src/sim/virtual-time.ts";
+import { deadLeaderTrials } from "./dead-leader.ts";
 import { DEGREES } from "./faults.ts";
 import { PAIRS, seedOf, tryPair } from "./table.ts";
 
 const USAGE =
   "usage: npm run tool -- pairs [--seed N] [--nodes 3|5] [--degree mild|usual|severe] " +
-  "[--only PATTERN] [--verbose] [--trace]";
+  "[--dead-leader] [--only PATTERN] [--verbose] [--trace]";
 
 const { values } = parseArgs({
   options: {
@@ -14,6 +15,7 @@ const { values } = parseArgs({
     nodes: { type: "string", default: "3" },
     degree: { type: "string", default: "usual" },
     only: { type: "string", default: "" },
+    "dead-leader": { type: "boolean", default: false },
     verbose: { type: "boolean", default: false },
     trace: { type: "boolean", default: false },
   },
@@ -37,7 +39,8 @@ const pairTrials = PAIRS.map((pair) => ({
   },
 }));
 
-const trials = pairTrials.filter(({ name }) => new RegExp(values.only).test(name));
+const all = values["dead-leader"] ? deadLeaderTrials(nodes) : pairTrials;
+const trials = all.filter(({ name }) => new RegExp(values.only).test(name));
 let failed = 0;
 for (const trial of trials) {
   const failure = await trial.run(seed);

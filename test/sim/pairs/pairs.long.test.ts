@@ -35,8 +35,11 @@ describe("A majority", () => {
     expect((await tryPair(pair, variant)).failure).toBeUndefined();
   });
 
-  it("elects a node that is short of CPU time if only its log can win", async () => {
-    const pair = PAIRS.find(({ name }) => name === "hung-disk@follower slow-cpu@leader");
+  it.each([
+    ["only its log can win", "hung-disk@follower slow-cpu@leader"],
+    ["its delays look like a slow link", "slow-cpu@leader cut-in@follower"],
+  ])("serves with a node that is short of CPU time if %s", async (_, wanted) => {
+    const pair = PAIRS.find(({ name }) => name === wanted);
     const variant = { seed: seedOf(pair, 2), nodes: 3, degree: DEGREES.severe };
     expect((await tryPair(pair, variant)).failure).toBeUndefined();
   });

@@ -43,11 +43,8 @@ const IGNORED = new Set([
   "$timedIndex",
   "lastMs",
   "allowanceMs",
-  "supporters",
   "votesDueMs",
   "voteBackoffMs",
-  "votesRequestedMs",
-  "lateVoteMs",
 ]);
 
 export function cloneNode(node: TestNode): TestNode {

@@ -5,8 +5,6 @@ import { CampaignGate, type GateContext } from "./campaign-gate.ts";
 
 /** How long a pre-vote holds its turn before other logs may campaign. It writes nothing to disk. */
 const PRE_VOTE_MS = 50;
-/** Each election without a winner adds one election timeout to the next wait, up to this many. */
-const MAX_EXTRA_TIMEOUTS = 8;
 
 /** The parts of a replica that its timeouts use. */
 export interface TimeoutsContext extends GateContext {
@@ -44,8 +42,6 @@ export class StaggeredTimeouts implements Timeouts {
   #awaitsTurn = false;
   /** True while this node, as the preferred leader, need not wait for its election timeout. */
   #goesFirst = false;
-  /** The latest term that had a leader, or in which this node started. */
-  #ledTerm: number | undefined;
   /**
    * Cancels the timer of a campaign that was postponed although the election timeout has expired.
    */
@@ -72,7 +68,7 @@ export class StaggeredTimeouts implements Timeouts {
     if (leader.role !== "leader" && this.#isDue) core.post({ type: "woken" });
     if (leader.role === "leader" || !this.#isDue)
       return core.post({ type: "timedOut", ...(early && { early }) });
-    const waitMs = Math.max(this.#backoffMs(), this.#gate.waitMs());
+    const waitMs = this.#gate.waitMs();
     if (waitMs < 1) return this.#getInLine();
     // Postpone the campaign, but check again after at most one election timeout. A leader may be
     // elected and fail during a longer wait, and this node would notice that too late.
@@ -135,17 +131,6 @@ export class StaggeredTimeouts implements Timeouts {
   }
 
   /**
-   * Returns how much longer to wait before the next election. On a busy disk, the votes may take
-   * longer than one timeout.
-   */
-  #backoffMs(): number {
-    const { clock, core, leader, options } = this.#context;
-    const lost = leader.term - (this.#ledTerm ?? leader.term) - 1;
-    const extraMs = Math.min(lost, MAX_EXTRA_TIMEOUTS) * options.electionTimeoutMsMin;
-    return lost > 0 ? (core.status().electionDeadlineMs ?? 0) + extraMs - clock.nowMs() : 0;
-  }
-
-  /**
    * Tells the core if the disk is busy but making progress. Writes that wait behind those of other
    * logs, or for room in the journal, do not mean that the disk hangs.
    */
@@ -171,7 +156,6 @@ export class StaggeredTimeouts implements Timeouts {
   /** Updates the turn. An election keeps its turn until the winner's first entry is committed. */
   #leaderChanged(): void {
     const { budgets, leader, options } = this.#context;
-    if (this.#ledTerm === undefined || leader.leaderId !== undefined) this.#ledTerm = leader.term;
     if (leader.leaderId !== undefined) this.#goesFirst = false;
     if (leader.role === "follower" || this.#isReady()) return this.#endTurn();
     if (leader.role === "preCandidate" || this.#stopping.signal.aborted) return;

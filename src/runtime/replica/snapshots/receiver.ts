@@ -117,6 +117,8 @@ export class SnapshotReceiver {
     if (offer.leaderId !== from && this.#receiving !== undefined)
       throw this.#refused(from, new LogError("BACKPRESSURE", "another one is on its way"));
     return this.#run(async (incoming) => {
+      // The previous transfer may have ended meanwhile, and `begin` would delete its files.
+      this.#checkFree();
       await this.#checkRoom(from, offer);
       const position = await incoming.begin(offer);
       const receiving: Receiving = { from, offer, bytes: position };

@@ -194,6 +194,18 @@ describe("the snapshot receiver", () => {
     });
   });
 
+  it("keeps a snapshot whose verification begins while another offer waits", async () => {
+    const { receiver, core, failed } = bench();
+    const source = sourceOf(someCheckpoint(9));
+    core.decide = () => receiver.install({ last: source.offer.last, keepSuffix: false });
+    const sink = await receiver.offered("n1", source.offer);
+    await send({ ...sink, finish: () => Promise.resolve() }, source);
+    const { offer } = sourceOf(someCheckpoint(12), [COMPACTED], "n2", 5);
+    const [code] = await Promise.all([codeOf(receiver.offered("n2", offer)), sink.finish()]);
+    expect(code).toBe("BACKPRESSURE");
+    expect(failed).toEqual([]);
+  });
+
   it("refuses a follower's snapshot during another transfer", async () => {
     const { receiver, posted } = bench();
     const leaders = sourceOf(someCheckpoint(9));

@@ -13,11 +13,10 @@ const SLOW_TRANSFER_MS = 16_000;
 /** The time for an election on slow disks. It grows with each vote until a leader is known. */
 export const VOTE_BACKOFF = { firstMs: 10_000, factor: 3, maxMs: 120_000 } as const;
 
-/** Notes which followers are late with the entries that the leader has sent them. */
-export function observeFollowers({ config, nowMs, role }: RaftState): void {
+/** Times the entries that a leader has sent and that its followers have not yet synced. */
+export function observeFollowers({ nowMs, role }: RaftState): void {
   if (role.role !== "leader") return;
-  for (const follower of role.followers.values())
-    follower.observeWrites(nowMs, config.electionTimeoutMsMax / 2);
+  for (const follower of role.followers.values()) follower.observeWrites(nowMs);
 }
 
 /**
@@ -33,11 +32,11 @@ export function shouldYieldToFasterDisks(state: RaftState, leader: LeaderState):
   });
 }
 
-/** Whether the follower answers, and was late with its last write or during the leader's. */
-function isSlowToo(state: RaftState, { lateMs, silentSinceMs, writes }: Progress): boolean {
-  const { config, disk, nowMs } = state;
+/** Whether the follower answers, and its last write or its pending one is slow. */
+function isSlowToo(state: RaftState, { silentSinceMs, writes }: Progress): boolean {
+  const { config, nowMs } = state;
   if (nowMs - silentSinceMs > config.electionTimeoutMsMax) return false;
-  return isSlow(state, writes.lastMs) || nowMs - lateMs <= disk.entries.waitedMs(nowMs);
+  return isSlow(state, Math.max(writes.lastMs, writes.waitedMs(nowMs)));
 }
 
 function isSlow({ config }: RaftState, writeMs: number): boolean {

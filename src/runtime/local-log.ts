@@ -288,6 +288,7 @@ export class LocalLog implements LogApi {
       logName: this.name,
       received: (from, message) => {
         this.context.metrics.peers.received(from, message);
+        if (message.message.type === "TimeoutNow") this.#replica?.transfer.preference.handedBack();
         return this.#replica?.messages.received(from, message);
       },
       streamOpened: (peer) => {

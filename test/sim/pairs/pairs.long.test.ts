@@ -73,6 +73,28 @@ describe("A majority", () => {
 });
 
 describe("A named log", () => {
+  it("is created soon if the leader's disk hangs and a follower's disk stalled once", async () => {
+    const { cluster, simulation, leader, followers } = await started();
+    leader.disk.hold();
+    const release = followers[0].disk.hold();
+    await simulation.runFor(1500);
+    release();
+    await simulation.runFor(1000);
+    const fromMs = simulation.time.nowMs;
+    const log = await cluster.result(cluster.client.logs.create("payments"));
+    await cluster.result(log.producer().append({ value: "x" }));
+    expect(simulation.time.nowMs - fromMs).toBeLessThan(5000);
+  });
+
+  it("returns to its preferred leader equally soon after each planned transfer", async () => {
+    const { cluster, simulation, leader, followers } = await started();
+    for (let round = 0; round < 2; round++) {
+      await cluster.result(cluster.orders.admin.transferLeadership(followers[0].nodeId));
+      await simulation.runFor(13_000);
+      expect(leader.leads.has(cluster.orders.id)).toBe(true);
+    }
+  });
+
   it("stays away from a preferred leader that keeps failing, and returns later", async () => {
     const { cluster, simulation, leader, followers } = await started();
     const leads = () => leader.leads.has(cluster.orders.id);

@@ -27,7 +27,7 @@ import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { correctedMembers, describeMembers, diskOf, voterProblem } from "./member-details.ts";
 import type { LearnerProgress, MembersApi } from "./members-api.ts";
-import { type LeadershipTransfer, PreferredLeader } from "./transfer.ts";
+import type { LeadershipTransfer } from "./transfer.ts";
 
 /** How often a leader checks its learners, and the voters that should lead instead of it. */
 const LOOK_EVERY_MS = 100;
@@ -61,7 +61,6 @@ export class MemberChanges implements MembersApi {
   readonly #transfer: LeadershipTransfer;
   readonly #sending: { transfers(): SnapshotStatus["transfers"] };
   readonly #learners = new Map<NodeId, CatchUp>();
-  readonly #preference = new PreferredLeader();
   /** The callers that wait until a member has left, each with that member. */
   readonly #awaited = new Map<Deferred<void>, NodeId>();
   #ending: Ending | undefined;
@@ -409,11 +408,11 @@ export class MemberChanges implements MembersApi {
         !budgets.peerDelays.isLate(peer.peer) &&
         mayTakeOver(peer.unfitness, unfitness),
     );
-    const next = this.#preference.choose(nowMs, better, able, commitIndex);
+    const next = this.#transfer.preference.choose(nowMs, better, able, commitIndex);
     if (next === undefined) return;
     this.#context.policy.handOver(async () => {
       await this.#transfer.request(next).catch(() => undefined);
-      this.#preference.handedOver(clock.nowMs());
+      this.#transfer.preference.handedOver(clock.nowMs());
     });
   }
 }

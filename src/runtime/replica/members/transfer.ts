@@ -24,6 +24,7 @@ interface Running {
 
 /** Transfers the leadership to another node (thesis 3.10). Appends wait during the transfer. */
 export class LeadershipTransfer {
+  readonly preference = new PreferredLeader();
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   #running: Running | undefined;
@@ -137,6 +138,11 @@ export class PreferredLeader {
   /** Records the end of a handover. If `choose` is called again, it has failed or was undone. */
   handedOver(nowMs: number): void {
     this.#handedOverMs = nowMs;
+  }
+
+  /** A leader that hands over by itself, as for a planned restart, has not failed. */
+  handedBack(): void {
+    this.#handedOverMs = undefined;
   }
 
   /**

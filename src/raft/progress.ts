@@ -55,6 +55,8 @@ export class Progress {
   answeredMs = Number.NEGATIVE_INFINITY;
   /** Times how long the follower takes to acknowledge entries. */
   readonly writes = new WriteTimer();
+  /** When the follower was last seen to be late with an acknowledgement. */
+  lateMs = Number.NEGATIVE_INFINITY;
   #timedIndex = ZERO_INDEX;
   /** The highest ReadIndex round that the follower has echoed. */
   readRound = 0;
@@ -149,7 +151,8 @@ export class Progress {
     this.silentSinceMs = Math.max(this.silentSinceMs, atMs + lagMs);
   }
 
-  observeWrites(nowMs: number): void {
+  observeWrites(nowMs: number, limitMs: number): void {
+    if (this.writes.waitedMs(nowMs) >= limitMs) this.lateMs = nowMs;
     if (this.matchIndex > this.#timedIndex) this.writes.finished(nowMs);
     this.#timedIndex = this.matchIndex;
     this.writes.observe(nowMs, this.#inflight.length > 0);

@@ -8,15 +8,18 @@ import { diskStalled, hasQuorum, type LeaderState, type RaftState } from "./stat
 
 /** A disk that is late by this much hangs, whatever the other disks do. */
 const HUNG_MS = 30_000;
+/** A late follower counts as slow for this long, as it may finish a new segment first. */
+const STILL_SLOW_MS = 3000;
 /** The extra time for a transfer between slow disks. */
 const SLOW_TRANSFER_MS = 16_000;
 /** The time for an election on slow disks. It grows with each vote until a leader is known. */
 export const VOTE_BACKOFF = { firstMs: 10_000, factor: 3, maxMs: 120_000 } as const;
 
-/** Times the entries that a leader has sent and that its followers have not yet synced. */
-export function observeFollowers({ nowMs, role }: RaftState): void {
+/** Notes which followers are late with the entries that the leader has sent them. */
+export function observeFollowers({ config, nowMs, role }: RaftState): void {
   if (role.role !== "leader") return;
-  for (const follower of role.followers.values()) follower.observeWrites(nowMs);
+  for (const follower of role.followers.values())
+    follower.observeWrites(nowMs, config.electionTimeoutMsMax / 2);
 }
 
 /**
@@ -32,11 +35,11 @@ export function shouldYieldToFasterDisks(state: RaftState, leader: LeaderState):
   });
 }
 
-/** Whether the follower answers, and its last write or its pending one is slow. */
-function isSlowToo(state: RaftState, { silentSinceMs, writes }: Progress): boolean {
+/** Whether the follower answers, and was late with its last write or a moment ago. */
+function isSlowToo(state: RaftState, { lateMs, silentSinceMs, writes }: Progress): boolean {
   const { config, nowMs } = state;
   if (nowMs - silentSinceMs > config.electionTimeoutMsMax) return false;
-  return isSlow(state, Math.max(writes.lastMs, writes.waitedMs(nowMs)));
+  return isSlow(state, writes.lastMs) || nowMs - lateMs <= STILL_SLOW_MS;
 }
 
 function isSlow({ config }: RaftState, writeMs: number): boolean {

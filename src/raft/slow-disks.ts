@@ -35,11 +35,12 @@ export function shouldYieldToFasterDisks(state: RaftState, leader: LeaderState):
   });
 }
 
-/** Whether the follower answers, and was late with its last write or a moment ago. */
+/** Whether a follower answers, and was late with its last write or lately during the leader's. */
 function isSlowToo(state: RaftState, { lateMs, silentSinceMs, writes }: Progress): boolean {
-  const { config, nowMs } = state;
+  const { config, disk, nowMs } = state;
   if (nowMs - silentSinceMs > config.electionTimeoutMsMax) return false;
-  return isSlow(state, writes.lastMs) || nowMs - lateMs <= STILL_SLOW_MS;
+  if (isSlow(state, writes.lastMs)) return true;
+  return nowMs - lateMs <= Math.min(STILL_SLOW_MS, disk.entries.waitedMs(nowMs));
 }
 
 function isSlow({ config }: RaftState, writeMs: number): boolean {

@@ -7,6 +7,7 @@ import {
   type Outcome,
   withoutHint,
 } from "../common/errors.ts";
+import { isError, messageOf } from "../common/realms.ts";
 
 /** The error codes of a command: those of the cluster, and its own. */
 export type FailureCode =
@@ -85,10 +86,10 @@ export function reportOf(thrown: unknown): FailureReport {
     const { exitCode, message } = thrown;
     return { exitCode, code, message, hint: undefined, retryable: false, outcome: "failed" };
   }
-  if (thrown instanceof Error && thrown.name === "ConfigError")
+  if (isError(thrown) && thrown.name === "ConfigError")
     return plain(EXIT.invalidValue, "INVALID_ARGUMENT", thrown.message);
   if (isSystemError(thrown)) return plain(EXIT.io, "IO", thrown.message);
-  const message = thrown instanceof Error ? thrown.message : String(thrown);
+  const message = messageOf(thrown);
   return plain(EXIT.error, "INTERNAL", message);
 }
 
@@ -134,7 +135,7 @@ function hintOf(error: LogError): string | undefined {
 }
 
 function isSystemError(thrown: unknown): thrown is NodeJS.ErrnoException {
-  return thrown instanceof Error && "syscall" in thrown && "code" in thrown;
+  return isError(thrown) && "syscall" in thrown && "code" in thrown;
 }
 
 /** Exit codes. Scripts depend on the numbers (docs/reference/cli.md). */

@@ -1,6 +1,7 @@
 import { AssertionError } from "../common/assert.ts";
 import type { FatalError } from "../common/errors.ts";
 import { deferred } from "../common/promises.ts";
+import { isError } from "../common/realms.ts";
 import type { NodeLogger } from "../server/node-logger.ts";
 import { EXIT, reportOf } from "./failure.ts";
 import { say } from "./output/terminal.ts";
@@ -18,7 +19,7 @@ export function exitOnUnexpected(logger: NodeLogger): void {
     logger.fatal(thrown);
     const { message, exitCode } = reportOf(thrown);
     say(`balsa: unexpected: ${message}`);
-    if (process.env["BALSA_DEBUG"] && thrown instanceof Error) say(thrown.stack ?? "");
+    if (process.env["BALSA_DEBUG"] && isError(thrown)) say(thrown.stack ?? "");
     process.exit(thrown instanceof AssertionError ? EXIT.invariant : exitCode);
   };
   process.on("uncaughtException", exit).on("unhandledRejection", exit);

@@ -1,5 +1,6 @@
 import { hostname } from "node:os";
 import { invalid, LogError } from "../common/errors.ts";
+import { isPromise } from "../common/realms.ts";
 import {
   backgroundScheduler,
   systemClock,
@@ -89,7 +90,7 @@ function checkedToken(token: Identity["token"]): Identity["token"] {
   if (typeof token !== "function") return token;
   return () => {
     const newest: unknown = token();
-    if (newest instanceof Promise) {
+    if (isPromise(newest)) {
       newest.catch(() => undefined);
       const advice = "Renew the token in the background, and return the newest one.";
       const text = () => `does not wait for the promise that "token" returns. ${advice}`;

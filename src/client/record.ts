@@ -2,6 +2,7 @@ import { withReason } from "../common/error-reasons.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import type { Frame, ProducerStamp } from "../common/frame.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/limits.ts";
+import { classOf, isBytes, isDate, isPromise, messageOf } from "../common/realms.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { frameBatch } from "../wire/records/frame-records.ts";
 import {
@@ -12,7 +13,7 @@ import {
   recordSize,
   withRunAt,
 } from "../wire/records/record-batch.ts";
-import { classOf, kindOf } from "./producer/append-arguments.ts";
+import { kindOf } from "./producer/append-arguments.ts";
 import type { UsageWarnings, Names } from "./usage-warnings.ts";
 
 /** A record of the log. */
@@ -159,7 +160,7 @@ export function toBatchRecord<V>(
   codec: Codec<V>,
   mistakes?: UsageWarnings,
 ): BatchRecord {
-  if (typeof input === "string" || input instanceof Uint8Array)
+  if (typeof input === "string" || isBytes(input))
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
   if (Array.isArray(input))
     throw invalid("the record is an array", "appendBatch(records) appends several records");
@@ -192,7 +193,7 @@ export function toBatchRecord<V>(
 }
 
 function noValue(input: object): LogError {
-  if (input instanceof Promise)
+  if (isPromise(input))
     return invalid("the record is a Promise", "await it, or several with Promise.all(records)");
   if ("value" in input)
     return invalid("the value is undefined", "give a value; null deletes the key");
@@ -210,7 +211,7 @@ function encode<V>(value: V, codec: Codec<V>): Uint8Array {
     const message = `the codec cannot encode the value: ${messageOf(cause)}`;
     throw new LogError("INVALID_ARGUMENT", message, { cause });
   }
-  if (encoded instanceof Uint8Array) return encoded;
+  if (isBytes(encoded)) return encoded;
   throw invalid(
     `the codec made ${kindOf(encoded)} of the value`,
     "encode must return a Uint8Array",
@@ -230,19 +231,15 @@ export function decode<V>(value: Uint8Array, codec: Codec<V>, offset: number): V
   }
 }
 
-function messageOf(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
-}
-
 const BYTES_HINT = "bytes are a Uint8Array or a Buffer: new Uint8Array(arrayBuffer)";
 
 function isOtherBytes(value: unknown): boolean {
-  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
+  return ArrayBuffer.isView(value) || classOf(value) === "ArrayBuffer";
 }
 
 /** @param what names the value in an error message, such as `the key` */
 function bytesOf(given: unknown, what: string, hint = "convert it with String()"): Uint8Array {
-  if (given instanceof Uint8Array) return given;
+  if (isBytes(given)) return given;
   if (typeof given === "string") return Buffer.from(wellFormed(given, what));
   const message = `${what} is ${kindOf(given)}, neither a string nor bytes`;
   throw invalid(message, isOtherBytes(given) ? BYTES_HINT : hint);
@@ -353,7 +350,7 @@ export const plainValues: Codec<string | Uint8Array> = bytes;
 
 /** Returns a codec that stores strings and bytes as they are, and uses `codec` for other values. */
 export function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
-  const isPlain = (value: unknown) => typeof value === "string" || value instanceof Uint8Array;
+  const isPlain = (value: unknown) => typeof value === "string" || isBytes(value);
   return {
     encode: (value) => (isPlain(value) ? plainValues.encode(value) : codec.encode(value)),
     decode: (encoded) => codec.decode(encoded),
@@ -381,7 +378,7 @@ function isKeptByJson(value: unknown, holder: Record<string, unknown>, name: str
   if (typeof value === "string" || typeof value === "boolean") return true;
   if (typeof value === "number") return Number.isFinite(value);
   if (value === undefined) return name !== "" && !Array.isArray(holder);
-  if (value === null) return !(holder[name] instanceof Date);
+  if (value === null) return !isDate(holder[name]);
   return typeof value === "object" && JSON_CLASSES.has(classOf(value));
 }
 

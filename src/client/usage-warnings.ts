@@ -1,6 +1,7 @@
 import { invalid } from "../common/errors.ts";
 import { nearest } from "../common/nearest.ts";
-import { classOf, kindOf } from "./producer/append-arguments.ts";
+import { classOf, isDate } from "../common/realms.ts";
+import { kindOf } from "./producer/append-arguments.ts";
 
 /**
  * The valid names in options of the type `T`, each with the rule for checking its value. The
@@ -264,7 +265,7 @@ export function rejectUnknownOptions(
  * is a date after 2001 when read as seconds, but in early 1970 when read as milliseconds.
  */
 export function looksLikeSeconds(time: unknown): boolean {
-  const number = time instanceof Date ? time.getTime() : time;
+  const number = isDate(time) ? time.getTime() : time;
   return typeof number === "number" && number >= 1e9 && number < 1e10;
 }
 

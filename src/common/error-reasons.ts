@@ -1,3 +1,5 @@
+import { isError } from "./realms.ts";
+
 /**
  * A cause of an error that Balsa's own code must tell apart from other causes with the same code.
  * Reasons are internal: they are not fields of the error, and they are not sent over the network.
@@ -28,7 +30,7 @@ export function withReason<E extends Error>(reason: ErrorReason | undefined, err
 export function reasonOf(thrown: unknown): ErrorReason | undefined {
   // An application's error can be its own cause.
   const seen = new Set<Error>();
-  for (let error = thrown; error instanceof Error && !seen.has(error); error = error.cause) {
+  for (let error = thrown; isError(error) && !seen.has(error); error = error.cause) {
     const reason = reasons.get(error);
     if (reason !== undefined) return reason;
     seen.add(error);

@@ -1,4 +1,5 @@
 import { reasonOf, withReason } from "./error-reasons.ts";
+import { isError, messageOf } from "./realms.ts";
 
 /** All error codes; each tells the caller what to do next. */
 export const ERROR_CODES = [
@@ -104,11 +105,11 @@ export class LogError extends Error {
   /** Converts anything that was thrown to a LogError. A LogError is returned unchanged. */
   static from(thrown: unknown): LogError {
     if (thrown instanceof LogError) return thrown;
-    if (thrown instanceof Error && thrown.name === "TimeoutError")
+    if (isError(thrown) && thrown.name === "TimeoutError")
       return new LogError("TIMEOUT", "the time allowed for the call ran out", { cause: thrown });
-    if (thrown instanceof Error && thrown.name === "AbortError")
+    if (isError(thrown) && thrown.name === "AbortError")
       return new LogError("ABORTED", "the call was aborted", { cause: thrown });
-    const message = thrown instanceof Error ? thrown.message : String(thrown);
+    const message = messageOf(thrown);
     const error = new LogError("UNAVAILABLE", message, { cause: thrown });
     return withReason(reasonOf(thrown) ?? "unexpected", error);
   }

@@ -1,8 +1,9 @@
 // oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
 import "../common/dispose-symbols.ts";
 import { invalid, LogError } from "../common/errors.ts";
+import { classOf, isObjectLiteral } from "../common/realms.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
-import { checkIsGiven, classOf, kindOf } from "../client/producer/append-arguments.ts";
+import { checkIsGiven, kindOf } from "../client/producer/append-arguments.ts";
 import { type ClientOptions, connectThrough } from "../client/client.ts";
 import { usageWarnings } from "../client/client-warnings.ts";
 import type { Names } from "../client/usage-warnings.ts";
@@ -184,7 +185,7 @@ function* ignoredValuesIn(options: NodeOptions<unknown, Saved>): Generator<strin
 /** Warns of options only, because an event passes its own arguments to a listener. */
 function withoutOptions<T>(call: string, method: () => T): () => T {
   return (given?: object) => {
-    if (given?.constructor === Object)
+    if (isObjectLiteral(given))
       for (const name of Object.keys(given))
         usageWarnings.report(call, name, () => `has no options, and ignores "${name}".`);
     return method();

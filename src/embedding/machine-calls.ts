@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { kindOf } from "../client/producer/append-arguments.ts";
 import type { LogRecord } from "../client/record.ts";
 import type { Clock } from "../common/ports.ts";
+import { messageOf } from "../common/realms.ts";
 import { versionOf } from "./state-versions.ts";
 import type { AnyStateMachine } from "./state-machine.ts";
 
@@ -232,6 +233,6 @@ function applying(offset: number): string {
 }
 
 function failure(what: string, cause: unknown): MachineError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = messageOf(cause);
   return new MachineError(`the state machine failed to ${what}: ${reason}`, { cause });
 }

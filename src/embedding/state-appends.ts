@@ -1,6 +1,5 @@
 import { usageWarnings } from "../client/client-warnings.ts";
 import { refuseOtherLog } from "../client/log-option.ts";
-import { classOf } from "../client/producer/append-arguments.ts";
 import {
   CONDITION_OPTIONS,
   conditionIn,
@@ -9,6 +8,7 @@ import {
 import type { AppendInput } from "../client/record.ts";
 import type { Names } from "../client/usage-warnings.ts";
 import { LogError } from "../common/errors.ts";
+import { classOf, isBytes, isMap, isObjectLiteral } from "../common/realms.ts";
 import { AppendAdmission } from "./append-admission.ts";
 import { NotAppliedError } from "./not-applied-error.ts";
 import type { StateContext } from "./state-context.ts";
@@ -119,11 +119,11 @@ export class StateAppends<Result> {
 
 /** Copies a record that is held back, because the caller may reuse its objects and buffers. */
 function copyOf<T>(given: T, depth: number = 2): T {
-  if (given instanceof Uint8Array) return Buffer.from(given) as T;
-  if (given instanceof Map) return new Map(given) as T;
+  if (isBytes(given)) return Buffer.from(given) as T;
+  if (isMap(given)) return new Map(given) as T;
   if (depth === 0 || typeof given !== "object" || given === null) return given;
   // The record itself may be of the program's own class, whose fields may be getters.
-  if (depth === 2 ? classOf(given) !== "Object" : given.constructor !== Object) return given;
+  if (depth === 2 ? classOf(given) !== "Object" : !isObjectLiteral(given)) return given;
   const names = [...Object.keys(given), ...RECORD_FIELDS.filter((name) => name in given)];
   const fields = names.map((name): [string, unknown] => [name, Reflect.get(given, name)]);
   return Object.fromEntries(fields.map(([name, value]) => [name, copyOf(value, depth - 1)])) as T;

@@ -1,6 +1,7 @@
 import type { LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { LogError } from "../common/errors.ts";
+import { isBytes } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
 import type { StatePiece } from "../wire/records/state-pieces.ts";
 import type { LeaderTerms } from "./leader-terms.ts";
@@ -254,6 +255,6 @@ export class StateApplier<Result> {
 /** Copies a record's bytes, because the state machine may keep and change them. */
 export function withOwnBytes(record: LogRecord): LogRecord {
   const { key, value } = record;
-  const ownKey = key instanceof Uint8Array ? Buffer.from(key) : key;
+  const ownKey = isBytes(key) ? Buffer.from(key) : key;
   return { ...record, key: ownKey, value: value && Buffer.from(value) };
 }

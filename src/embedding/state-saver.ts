@@ -4,6 +4,7 @@ import { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Cancel, randomHex } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
+import { messageOf } from "../common/realms.ts";
 import { sleep, within } from "../common/scope.ts";
 import type { LeaderTerms } from "./leader-terms.ts";
 import { MachineCalls, MachineError, type SnapshotChunks } from "./machine-calls.ts";
@@ -286,6 +287,6 @@ function notLeader(nodeId: string): LogError {
 }
 
 function chunksFailed(cause: unknown): LogError {
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = messageOf(cause);
   return new LogError("ABORTED", `the chunks of snapshot() failed: ${reason}`, { cause });
 }

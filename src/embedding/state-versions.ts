@@ -1,6 +1,7 @@
 import { kindOf } from "../client/producer/append-arguments.ts";
 import type { AppendInput, LogRecord } from "../client/record.ts";
 import { invalid } from "../common/errors.ts";
+import { isBytes, isMap } from "../common/realms.ts";
 
 /** The version of a state machine that declares none. */
 const FIRST_STATE_VERSION = 1;
@@ -37,10 +38,10 @@ export function needingVersion(input: AppendInput, needed: number, own: number):
       `needsState is ${needed}, but the stateVersion of this state machine is ${own}`,
       `give it stateVersion = ${needed} if it understands the record`,
     );
-  const isValue = typeof input === "string" || input instanceof Uint8Array;
+  const isValue = typeof input === "string" || isBytes(input);
   const record: AppendInput = isValue ? { value: input } : { ...input };
   const given = record.headers ?? {};
-  const headers = new Map<string, string>(given instanceof Map ? given : Object.entries(given));
+  const headers = new Map<string, string>(isMap(given) ? given : Object.entries(given));
   return { ...record, headers: headers.set(NEEDS_HEADER, String(needed)) };
 }
 

@@ -1,5 +1,6 @@
 // Builds the warnings that a node prints for refused requests, because many Kafka clients do not
 // show why a request was refused.
+import { isBytes } from "../common/realms.ts";
 import type { KafkaCode } from "./errors.ts";
 
 /** These codes are part of normal operation, such as finding the leader, and are not logged. */
@@ -28,7 +29,7 @@ const MAX_REFUSAL_LENGTH = 500;
  * `message` and the `name` of the enclosing topic or resource.
  */
 export function refusalIn(part: unknown, outerName?: unknown): string | undefined {
-  if (typeof part !== "object" || part === null || part instanceof Uint8Array) return undefined;
+  if (typeof part !== "object" || part === null || isBytes(part)) return undefined;
   const { error, message, name = outerName } = part as Record<string, unknown>;
   if (typeof error === "string" && !ROUTINE.has(error) && message !== DURING_ELECTION) {
     const subject = typeof name === "string" ? ` for "${name}"` : "";

@@ -3,6 +3,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { type Frame, frameLength } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { deferred, type Deferred } from "../common/promises.ts";
+import { messageOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
@@ -132,6 +133,6 @@ export class CommandApplier {
 
 function asFatal(thrown: unknown): FatalError {
   if (thrown instanceof FatalError) return thrown;
-  const message = thrown instanceof Error ? thrown.message : String(thrown);
+  const message = messageOf(thrown);
   return new FatalError("config", `the state machines cannot follow the log: ${message}`, thrown);
 }

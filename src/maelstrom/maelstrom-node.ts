@@ -1,5 +1,6 @@
 import { FatalError } from "../common/errors.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { messageOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
 import {
   type BadLine,
@@ -198,7 +199,7 @@ export class MaelstromNode {
   }
 
   #cannotStart(init: WorkbenchMessage, thrown: unknown): void {
-    const message = thrown instanceof Error ? thrown.message : String(thrown);
+    const message = messageOf(thrown);
     this.#refuse(init, new WorkbenchError(CODES.abort, message));
     const known = thrown instanceof FatalError;
     this.#ports.halt(known ? thrown : new FatalError("invariant", message, thrown));
@@ -239,7 +240,7 @@ export class MaelstromNode {
   #refuse(to: Pick<WorkbenchMessage, "src" | "dest" | "msgId">, thrown: unknown): void {
     if (!(thrown instanceof WorkbenchError)) this.#ports.complain(String(thrown));
     const code = thrown instanceof WorkbenchError ? thrown.code : CODES.crash;
-    const text = thrown instanceof Error ? thrown.message : String(thrown);
+    const text = messageOf(thrown);
     this.#reply(to, "error", { code, text });
   }
 

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { isPlainObject } from "../common/json-fields.ts";
+import { isBytes } from "../common/realms.ts";
 import type { Message } from "../raft/index.ts";
 import type {
   FetchAnswer,
@@ -22,7 +23,7 @@ export function toJson(message: object): Body {
 }
 
 function json(value: unknown): unknown {
-  if (value instanceof Uint8Array)
+  if (isBytes(value))
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64");
   if (Array.isArray(value)) return value.map(json);
   return isPlainObject(value) ? toJson(value) : value;

@@ -3,6 +3,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { messageAbout } from "../common/log-hints.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef } from "../common/log-id.ts";
 import type { Scheduler } from "../common/ports.ts";
+import { messageOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { inlineWorkers } from "../storage/compaction/index.ts";
@@ -141,7 +142,7 @@ export function asFatal(thrown: unknown, log = DEFAULT_LOG.name): FatalError {
   if (thrown instanceof FatalError) return thrown;
   if (thrown instanceof LogError && thrown.code === "CORRUPT")
     return new FatalError("corruption", thrown.message, thrown);
-  const message = thrown instanceof Error ? thrown.message : String(thrown);
+  const message = messageOf(thrown);
   const kind = thrown instanceof AssertionError ? "a safety invariant does not hold" : "a bug";
   return new FatalError("invariant", `${kind}: ${message}`, thrown);
 }

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import type { Clock } from "../common/ports.ts";
+import { isError } from "../common/realms.ts";
 import { isOwnError } from "../wire/call-network.ts";
 import type { NodeMetrics, Series } from "./metrics/metrics.ts";
 import { type Problem, problemsOf } from "./problems.ts";
@@ -70,5 +71,5 @@ export class UnexpectedErrors {
 /** Returns the original exception, without the LogErrors that were wrapped around it. */
 function exceptionIn(thrown: unknown): Error {
   if (thrown instanceof LogError && thrown.cause !== undefined) return exceptionIn(thrown.cause);
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
+  return isError(thrown) ? thrown : new Error(String(thrown));
 }

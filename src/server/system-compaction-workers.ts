@@ -2,6 +2,7 @@ import { Worker } from "node:worker_threads";
 import { AssertionError } from "../common/assert.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { FatalError, type FatalKind, LogError } from "../common/errors.ts";
+import { isError } from "../common/realms.ts";
 import { codeOf, IoError } from "../storage/disk/file-system.ts";
 import type {
   CompactionResult,
@@ -170,7 +171,7 @@ export function failureOf(thrown: unknown): Failure {
     return { type: "fatal", kind: thrown.kind, message: thrown.message };
   if (thrown instanceof AssertionError) return { type: "assertion", message: thrown.message };
   const error = LogError.from(thrown);
-  if (thrown instanceof Error && reasonOf(error) === "unexpected")
+  if (isError(thrown) && reasonOf(error) === "unexpected")
     return { type: "unexpected", exception: thrown };
   return { type: "log", code: error.code, message: error.message };
 }

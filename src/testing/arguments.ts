@@ -1,6 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { shownOption } from "../client/producer/append-arguments.ts";
+import { isPromise } from "../common/realms.ts";
 import type { StateCallOptions } from "../embedding/state-machine.ts";
 
 /**
@@ -24,7 +25,7 @@ export function checkSize(nodes: number): void {
 
 export function checkNode(node: string, nodes: readonly string[]): void {
   if (nodes.includes(node)) return;
-  if ((node as unknown) instanceof Promise)
+  if (isPromise(node))
     throw new LogError("INVALID_ARGUMENT", "the name of the node is a promise", {
       hint: "write await cluster.leader()",
     });

@@ -1,3 +1,5 @@
+import { isPromise } from "../common/realms.ts";
+
 export interface ClientCall {
   /** A text such as `client.producer().append()`. */
   readonly what: string;
@@ -35,7 +37,7 @@ const CLOSING: ReadonlySet<PropertyKey> = new Set(["close", "return", Symbol.asy
 export function withTime<T extends object>(time: CallWatcher, path: string, object: T): T {
   const follow = (value: unknown, what: string, args?: readonly unknown[]): unknown => {
     if (value === object) return proxy;
-    if (value instanceof Promise) return time.wait(what, followHandle(value, what), args);
+    if (isPromise(value)) return time.wait(what, followHandle(value, what), args);
     const isData = typeof value !== "object" || value === null || Array.isArray(value);
     return isData ? value : withTime(time, what, value);
   };

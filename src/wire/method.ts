@@ -2,6 +2,7 @@ import type { MethodDefinition } from "@grpc/grpc-js";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import { SETTINGS } from "../common/log-settings.ts";
+import { isBytes } from "../common/realms.ts";
 import { isCreateTime } from "./records/create-time.ts";
 
 /** A call of a service. Its handler receives a checked message, or an error if that is invalid. */
@@ -74,7 +75,7 @@ function check(value: unknown, field: string): void {
       throw new LogError("INVALID_ARGUMENT", `${field} is beyond ${max}`);
   } else if (Array.isArray(value)) {
     for (const item of value) check(item, field);
-  } else if (typeof value === "object" && value !== null && !(value instanceof Uint8Array)) {
+  } else if (typeof value === "object" && value !== null && !isBytes(value)) {
     checkNumbers(value);
   }
 }

@@ -4,6 +4,7 @@ import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef, sequenceOf } from "../../common/log-id.ts";
+import { isError } from "../../common/realms.ts";
 import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
 import type { QueuesResponse } from "../../wire/messages/log-messages.ts";
 import type { Method } from "../../wire/method.ts";
@@ -107,7 +108,7 @@ class BundleFiles {
       return undefined;
     } catch (thrown) {
       this.missing.push(`${what}: ${reportOf(thrown).message}`);
-      return thrown instanceof Error ? thrown : new Error(String(thrown));
+      return isError(thrown) ? thrown : new Error(String(thrown));
     }
   }
 

@@ -1,4 +1,5 @@
 import type { Log, LogRecord, TailOptions } from "../../client/index.ts";
+import { isError } from "../../common/realms.ts";
 import { commandLogOf } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
@@ -201,7 +202,7 @@ async function printAsMember(
   try {
     await printGroup(log, name, { write }, { ...reading, ...signals });
   } catch (thrown) {
-    if (thrown instanceof Error && "syscall" in thrown) exitOnOutputError(thrown as Error);
+    if (isError(thrown) && "syscall" in thrown) exitOnOutputError(thrown as Error);
     // Exit explicitly, because the unfinished write would keep the process alive.
     if (isWriting) process.exit(printFailure(thrown, process.argv, commandLogOf(args)));
     throw thrown;

@@ -1,3 +1,4 @@
+import { isError } from "../../common/realms.ts";
 import { type FailureReport, reportOf } from "../failure.ts";
 import { type CommandLog, withOriginOfLog } from "../arguments/log-flag.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
@@ -12,7 +13,7 @@ export function printFailure(thrown: unknown, words: readonly string[], log?: Co
   const report = withOriginOfLog(reportOf(thrown), log);
   if (wantsJson(words)) say(withLogFlag(asJson(report, log), log?.name));
   else for (const line of asText(report, log)) process.stderr.write(`${line}\n`);
-  if (wantsStack(words) && thrown instanceof Error) say(withLogFlag(stackOf(thrown), log?.name));
+  if (wantsStack(words) && isError(thrown)) say(withLogFlag(stackOf(thrown), log?.name));
   return report.exitCode;
 }
 
@@ -50,6 +51,6 @@ function wantsStack(words: readonly string[]): boolean {
 }
 
 function stackOf(error: Error): string {
-  const cause = error.cause instanceof Error ? `\ncaused by ${stackOf(error.cause)}` : "";
+  const cause = isError(error.cause) ? `\ncaused by ${stackOf(error.cause)}` : "";
   return `${error.stack ?? error.message}${cause}`;
 }

@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { messageOf } from "../../common/realms.ts";
 import { certificateName } from "../../wire/tls/certificates.ts";
 import { LineOutput, missingLines } from "../../server/line-output.ts";
 import { clockTime, type LogLine, describeLine } from "../../server/log-line.ts";
@@ -134,7 +135,7 @@ export class WriteErrorReporter {
   failed(error: unknown): void {
     if (this.#failing) return;
     this.#failing = true;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     this.#say(`cannot write ${this.#path} (${reason}); the nodes go on without it`);
   }
 

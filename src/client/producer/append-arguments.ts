@@ -1,4 +1,5 @@
 import { invalid } from "../../common/errors.ts";
+import { classOf, isBytes, isDate } from "../../common/realms.ts";
 
 // These checks are for callers in plain JavaScript, where no compiler finds an argument that has
 // the wrong type or position.
@@ -19,15 +20,10 @@ const MAX_SHOWN_LENGTH = 40;
 export function shownOption(value: unknown): string {
   if (typeof value === "bigint") return `the bigint ${value}n`;
   if (typeof value === "boolean") return String(value);
-  if (value instanceof Date && Number.isNaN(value.getTime())) return "an invalid Date";
+  if (isDate(value) && Number.isNaN(value.getTime())) return "an invalid Date";
   if (typeof value !== "string") return kindOf(value);
   const isLong = value.length > MAX_SHOWN_LENGTH;
   return `the string ${JSON.stringify(isLong ? `${value.slice(0, MAX_SHOWN_LENGTH)}…` : value)}`;
-}
-
-/** Returns the built-in class of an object, which is `Object` for a program's own classes. */
-export function classOf(value: object): string {
-  return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
 function isObject(value: unknown): boolean {
@@ -61,7 +57,7 @@ export function checkCodec(codec: unknown, needed: "encode" | "decode"): void {
 /** @throws LogError INVALID_ARGUMENT */
 export function checkAppendOptions(options: unknown): void {
   const example = "append({ key, value, headers }, { sequence, expect, signal, timeoutMs })";
-  if (!isObject(options) || options instanceof Uint8Array)
+  if (!isObject(options) || isBytes(options))
     throw invalid(`the options of the append are ${kindOf(options)}`, example);
   const { key, value, headers, signal } = options as Record<string, unknown>;
   if ((key ?? value ?? headers) !== undefined)

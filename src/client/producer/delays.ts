@@ -4,13 +4,14 @@ import { elapsedText } from "../../common/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import type { Clock } from "../../common/ports.ts";
+import { classOf } from "../../common/realms.ts";
 import { beyondRetention, runAtOf } from "../../common/run-at.ts";
 import {
   decodeRecordBatch,
   encodeRecordBatch,
   withRunAt,
 } from "../../wire/records/record-batch.ts";
-import { classOf, kindOf } from "./append-arguments.ts";
+import { kindOf } from "./append-arguments.ts";
 import { callCluster, type ClientContext } from "../connection/calls.ts";
 import type { Names } from "../usage-warnings.ts";
 import { isTransient } from "../connection/retries.ts";
@@ -63,7 +64,7 @@ export function runAtIn(options: DelayOptions, clock: Clock): number | undefined
 
 function checkedTime(runAt: unknown, clock: Clock): number {
   const hint = "give a Date, or milliseconds since 1970; delayMs takes a duration";
-  const isDate = classOf(Object(runAt)) === "Date";
+  const isDate = classOf(runAt) === "Date";
   if (!isDate && typeof runAt !== "number") throw invalid(`runAt is ${kindOf(runAt)}`, hint);
   const givenMs = Math.ceil(Number(runAt));
   if (isDate && Number.isNaN(givenMs)) throw invalid("runAt is an invalid Date", hint);

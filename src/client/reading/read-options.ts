@@ -1,8 +1,9 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { timeText } from "../../common/event-text.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
+import { isBytes, isDate } from "../../common/realms.ts";
 import type { OffsetsResponse } from "../../wire/messages/log-messages.ts";
-import { checkCodec, classOf, kindOf, shownOption } from "../producer/append-arguments.ts";
+import { checkCodec, kindOf, shownOption } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
   callCluster,
@@ -157,10 +158,6 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
     throw invalid(`to.timestamp is ${Number(timestamp)}, which looks like seconds`, TIME_HINT);
 }
 
-function isDate(value: unknown): boolean {
-  return classOf(Object(value)) === "Date";
-}
-
 /**
  * Whether `from` is `{ lastOfKey }`, without an `offset`, `timestamp` or `last` that overrides it.
  */
@@ -179,7 +176,7 @@ export function timeOf(place: TailOptions["from" | "to"]): number | undefined {
 export function checkReadOptions<V>(options: ReadOptions<V>): void {
   checkCodec(options.codec, "decode");
   const key: unknown = options.key ?? "";
-  if (typeof key !== "string" && !(key instanceof Uint8Array))
+  if (typeof key !== "string" && !isBytes(key))
     throw invalid(`key is ${kindOf(key)}`, "give a string or bytes: convert it with String()");
   const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
   for (const [name, type] of Object.entries(types)) {
@@ -214,7 +211,7 @@ export function keyFilter({
   const bytes = Buffer.from(key);
   const wanted = readKey(bytes);
   const isWanted = (found: LogRecord["key"]) =>
-    found instanceof Uint8Array ? Buffer.compare(found, bytes) === 0 : found === wanted;
+    isBytes(found) ? Buffer.compare(found, bytes) === 0 : found === wanted;
   return {
     prefix: bytes,
     key: bytes,

@@ -1,5 +1,6 @@
 // This file holds what the handlers of groups share: the coordinator, topics, rights and errors.
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { messageOf } from "../../common/realms.ts";
 import { grants, type RightKind } from "../../runtime/config/rights.ts";
 import { isGroupName } from "../../runtime/replica/cursors/kafka-groups-api.ts";
 import { isOwnError } from "../../wire/call-network.ts";
@@ -118,7 +119,7 @@ export function unknownGroup(): KafkaError {
 
 /** Converts an exception from a group request into an error code and a message. */
 export function failureOf(thrown: unknown, context: KafkaContext, group: string): Outcome {
-  const cause = thrown instanceof Error ? thrown.message : String(thrown);
+  const cause = messageOf(thrown);
   return { error: groupCodeOf(thrown, context), message: `the group ${group}: ${cause}` };
 }
 

@@ -1,4 +1,5 @@
 import { snappyUncompressor } from "hysnappy";
+import { messageOf } from "../../common/realms.ts";
 import { BoundedOutput, type Decoding, tooLarge, undecodable } from "./bounded-output.ts";
 
 /** Java's stream begins with these bytes and two version numbers. No raw block can begin so. */
@@ -46,6 +47,6 @@ function decodeBlock(block: Uint8Array, length: number): Uint8Array {
   try {
     return uncompress(block, length);
   } catch (error) {
-    throw undecodable("snappy", error instanceof Error ? error.message : String(error));
+    throw undecodable("snappy", messageOf(error));
   }
 }

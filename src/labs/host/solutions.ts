@@ -1,5 +1,6 @@
 // The two solutions run with the same globals as under their judges.
 import { crc32 } from "node:zlib";
+import { isError } from "../../common/realms.ts";
 import { ADVICE } from "../log/advice.ts";
 import type { Disk, Log } from "../log/starter.ts";
 import { Program } from "../raft/program.ts";
@@ -36,6 +37,6 @@ export function withTimeLimit<Result>(work: () => Result): Result {
 
 /** Returns an error's message with its lines in the solutions. */
 export function explain({ raft, log }: Solutions, thrown: unknown): string {
-  if (!(thrown instanceof Error)) return `the code threw ${String(thrown)}`;
+  if (!isError(thrown)) return `the code threw ${String(thrown)}`;
   return `${thrown.message}${placeOf(log, thrown)}${placeOf(raft, thrown)}`;
 }

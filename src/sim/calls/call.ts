@@ -1,5 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { isBytes } from "../../common/realms.ts";
 import {
   type CallName,
   type ClientListener,
@@ -251,7 +252,7 @@ function sizeOf(message: object | undefined): number {
 
 function fieldBytes(value: unknown): number {
   if (value === undefined || value === null) return 0;
-  if (typeof value === "string" || value instanceof Uint8Array) return FIELD_BYTES + value.length;
+  if (typeof value === "string" || isBytes(value)) return FIELD_BYTES + value.length;
   if (typeof value !== "object") return FIELD_BYTES;
   let bytes = 0;
   for (const field of Object.values(value)) bytes += fieldBytes(field);

@@ -2,6 +2,7 @@ import { assert } from "../../common/assert.ts";
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { EntryType } from "../../common/frame.ts";
+import { isError } from "../../common/realms.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
 import { dumpFrames } from "../../storage/recovery/dump.ts";
@@ -227,7 +228,7 @@ async function acknowledged(
     const batch = { payload: payloadOf(value, key), recordCount: 1, producer: undefined };
     leader?.replica().proposals.append(batch, (result) => {
       answered = true;
-      done ||= !(result instanceof Error);
+      done ||= !isError(result);
     });
     await simulation.runUntil(() => answered && leader !== undefined, leader ? LIMIT_MS : 100);
   }

@@ -1,4 +1,5 @@
 import { FatalError } from "../../common/errors.ts";
+import { isError } from "../../common/realms.ts";
 
 /**
  * The disk operations that the log needs. `node-file-system.ts` is the only implementation that
@@ -140,7 +141,7 @@ export function ioError(
   cause?: unknown,
 ): FatalError {
   const known = code === undefined ? undefined : REASONS[code];
-  const why = cause instanceof Error ? cause.message : "the reason is not known";
+  const why = isError(cause) ? cause.message : "the reason is not known";
   const [reason, fix] = known ?? [why, "check the disk, then start the node again"];
   const suffix = known === undefined ? "" : ` (${code})`;
   const from = cause ?? (code === undefined ? undefined : Object.assign(new Error(code), { code }));
@@ -149,7 +150,7 @@ export function ioError(
 
 /** Returns the system's code for an error, such as `ENOSPC`. */
 export function codeOf(error: unknown): string | undefined {
-  if (!(error instanceof Error) || !("code" in error)) return undefined;
+  if (!isError(error) || !("code" in error)) return undefined;
   return typeof error.code === "string" ? error.code : undefined;
 }
 

@@ -1,5 +1,6 @@
 import { FatalError, LogError } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
+import { messageOf } from "../../common/realms.ts";
 import { corruptionIn } from "../disk/corruption.ts";
 import type { LogListener } from "../types.ts";
 
@@ -44,7 +45,7 @@ export class LogHalt {
   /** Stops the log for good and reports the first failure. */
   readonly fail = (thrown: unknown): void => {
     if (this.#failure !== undefined) return;
-    const message = thrown instanceof Error ? thrown.message : String(thrown);
+    const message = messageOf(thrown);
     this.#failure =
       thrown instanceof FatalError ? thrown : new FatalError("invariant", message, thrown);
     this.#halted.resolve();

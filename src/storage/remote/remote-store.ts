@@ -1,6 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import type { Clock, Scheduler } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
+import { messageOf } from "../../common/realms.ts";
 import { systemClock } from "../../common/system-ports.ts";
 import { type File, type FileSystem, isAbsent, withFile } from "../disk/file-system.ts";
 import { readAt, removeIfPresent, replaceFile } from "../disk/files.ts";
@@ -233,7 +234,7 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
       call(late.signal, renew)
         .finally(() => cancel())
         .then(resolve, (thrown: unknown) => {
-          const reason = thrown instanceof Error ? thrown.message : String(thrown);
+          const reason = messageOf(thrown);
           fail(`failed: ${reason}`, thrown);
         });
     });

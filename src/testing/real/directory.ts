@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { JOURNAL_FILE } from "../../chaos/failpoint-journal.ts";
 import { MOMENTS_FILE } from "../../chaos/moment-log.ts";
 import { FatalError, invalid, LogError } from "../../common/errors.ts";
+import { isError } from "../../common/realms.ts";
 import { TEST_RECORDING_FILE } from "../../common/scene/test-recording.ts";
 import { parseObject } from "../../sim/campaign/trace-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
@@ -69,7 +70,7 @@ function namesOf(nodes: number): readonly string[] {
 }
 
 function explain(directory: string, thrown: unknown): unknown {
-  if (thrown instanceof LogError || !(thrown instanceof Error)) return thrown;
+  if (thrown instanceof LogError || !isError(thrown)) return thrown;
   return invalid(
     `startCluster() cannot use ${directory}: ${thrown.message}`,
     thrown instanceof FatalError

@@ -5,6 +5,7 @@ import { usageWarnings } from "../../client/client-warnings.ts";
 import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
+import { isError, messageOf } from "../../common/realms.ts";
 import { coverageText } from "./coverage-text.ts";
 import { type CrashPlace, ExploredRun, OPEN_UNTIL, type RunPlan } from "./explored-run.ts";
 import { watchRealIo, watchStandstill } from "./real-io-checks.ts";
@@ -93,7 +94,7 @@ export async function explore<Cluster extends ExploredCluster>(
   try {
     return await (only === undefined ? tryCrashes(progress) : repeat(progress, only));
   } catch (thrown) {
-    if (thrown instanceof Error && warnings.size > 0) addWarnings(thrown, warnings);
+    if (isError(thrown) && warnings.size > 0) addWarnings(thrown, warnings);
     throw thrown;
   }
 }
@@ -346,7 +347,7 @@ function spread(items: readonly string[]): readonly string[] {
 }
 
 function failed(what: string, cause: unknown, ...advice: readonly string[]): Error {
-  const why = (cause instanceof Error ? cause.message : String(cause)).trimEnd();
+  const why = messageOf(cause).trimEnd();
   return new Error([`${what}:`, why, ...advice].join("\n"), { cause });
 }
 

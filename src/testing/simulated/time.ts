@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { promiseHooks } from "node:v8";
+import { messageOf } from "../../common/realms.ts";
 import type { ClientProcess } from "../../sim/calls/client-process.ts";
 import { yieldToEventLoop, stepByStep, type VirtualTime } from "../../sim/virtual-time.ts";
 import type { ProgramProcess } from "./program-process.ts";
@@ -228,7 +229,7 @@ export class TestTime {
   /** Ends the run. All pending and later calls of the test fail with the cause and the seed. */
   fail(thrown: unknown, context = ""): void {
     this.realIo.pause();
-    const message = thrown instanceof Error ? thrown.message : String(thrown);
+    const message = messageOf(thrown);
     const described = `${context}${message}; ${this.#options.describe()}`;
     this.#ended ??= new Error(described, { cause: thrown });
     for (const { reject } of this.#waits) reject(this.#ended);

@@ -1,6 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { type AddressInfo, createServer, isIP, type Server } from "node:net";
 import { FatalError } from "../../common/errors.ts";
+import { isError, messageOf } from "../../common/realms.ts";
 import type { Connection, Connections } from "./connections.ts";
 
 /** Where a port listens. */
@@ -134,12 +135,12 @@ function explain({ listen, purpose }: PortOptions, thrown: unknown): FatalError 
       return new FatalError("config", `${place}: ${cause}; ${fix}`, thrown);
     }
     default: {
-      const reason = thrown instanceof Error ? thrown.message : String(thrown);
+      const reason = messageOf(thrown);
       return new FatalError("config", `${place}: ${reason}`, thrown);
     }
   }
 }
 
 function codeOf(thrown: unknown): unknown {
-  return thrown instanceof Error && "code" in thrown ? thrown.code : undefined;
+  return isError(thrown) && "code" in thrown ? thrown.code : undefined;
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { readTree } from "../support/tidy/source-file.ts";
 import { NOT_RUN, RUN_ELSEWHERE } from "./exceptions.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { blockWith, FAULTS, isTemplate, shellBlocks, WITH_OUTPUT } from "./pages.ts";
+import { blockWith, FAULTS, markedBlocks, shellBlocks, WITH_OUTPUT } from "./pages.ts";
 import { runLines } from "../support/surface/command-lines.ts";
 
 /** The pages that a reader follows in one folder, in their order. */
@@ -43,11 +43,12 @@ const PAGES = ["README.md", ...readTree(".", "docs").map(({ path }) => path)].fi
 function runnableBlocks(page: string): readonly string[] {
   const exceptions = Object.keys({ ...RUN_ELSEWHERE[page], ...NOT_RUN[page] });
   const named = exceptions.map((words) => blockWith(page, words));
-  return shellBlocks(page).filter((block) => !isTemplate(block) && !named.includes(block));
+  const leftOut = new Set([...named, ...markedBlocks(page, "template")]);
+  return shellBlocks(page).filter((block) => !leftOut.has(block));
 }
 
-/** Such a block continues the cluster with TLS, although its page is about the plain one. */
-const needsTls = (block: string): boolean => block.startsWith("# With TLS");
+/** These blocks continue the cluster with TLS, although their pages are about the plain one. */
+const NEED_TLS = PLAIN.flatMap((page) => markedBlocks(page, "with-tls"));
 
 /** Runs the blocks in one shell, which ends at the first failure. */
 async function follow(blocks: readonly string[]): Promise<string> {
@@ -59,13 +60,15 @@ async function follow(blocks: readonly string[]): Promise<string> {
 
 /** Returns the words after `balsa` of each command in a block. */
 function balsaCommands(block: string): readonly (readonly string[])[] {
-  const lines = block.replaceAll("\\\n", " ").matchAll(/^balsa ([^#\n]*)/gm);
+  const lines = block.replaceAll("\\\n", " ").matchAll(/^balsa (.*)/gm);
   return [...lines].map(([, words = ""]) => words.trim().split(/\s+/));
 }
 
 describe("the commands of the manual", () => {
   it("lead from an empty folder to replaced members and a compacted log", async () => {
-    const printed = await follow(PLAIN.flatMap(runnableBlocks).filter((block) => !needsTls(block)));
+    const printed = await follow(
+      PLAIN.flatMap(runnableBlocks).filter((block) => !NEED_TLS.includes(block)),
+    );
     expect(printed).toMatch(/^hello, raft\n42$/m);
     expect(printed).toMatch(/^n\d freed .*: it (deleted|keeps) \d segments \(3\.5 MB\)/m);
     expect(printed).toMatch(/^3499 k$/m);
@@ -81,10 +84,7 @@ describe("the commands of the manual", () => {
   });
 
   it("lead to a cluster with TLS, its backup, its restore and a replaced member", async () => {
-    const printed = await follow([
-      ...WITH_TLS.flatMap(runnableBlocks),
-      ...PLAIN.flatMap(runnableBlocks).filter(needsTls),
-    ]);
+    const printed = await follow([...WITH_TLS.flatMap(runnableBlocks), ...NEED_TLS]);
     expect(printed).toMatch(/^hello, TLS$/m);
     expect(printed).toContain('"value":"hello, HTTPS"');
     expect(printed).toMatch(/^n1 +voter .*\nn2 +voter .*\nn4 +voter /m);
@@ -102,7 +102,7 @@ describe("the commands of the manual", () => {
   });
 
   it("use only existing commands and flags in the templates", async () => {
-    const commands = PAGES.flatMap(shellBlocks).filter(isTemplate).flatMap(balsaCommands);
+    const commands = PAGES.flatMap((page) => markedBlocks(page, "template")).flatMap(balsaCommands);
     expect(commands).not.toEqual([]);
     const nameOf = (words: readonly string[]) =>
       /^[a-z]+( [a-z]+(?= |$))?/.exec(words.join(" "))?.[0] ?? "";

@@ -6,9 +6,9 @@ import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
 const KEPT = /^verdict +every promise was kept$/gm;
 const REPAIRED = /n3 entry \d+ is repaired, from n[12]$/m;
 
-/** Runs one line of the guide to faults as its comment says, and returns what it has printed. */
+/** Runs one line of the guide to faults as the guide says, and returns what it has printed. */
 async function type(folder: GuideFolder, line: string): Promise<string> {
-  if (line.includes("until Ctrl-C")) {
+  if (/^balsa view | --view\b/.test(line)) {
     const shell = folder.start(`exec ${line}`);
     const address = await waitForOutput(shell, /^http:\/\/127\.0\.0\.1:\S+(?=\n)/m);
     expect(await (await fetch(address)).text()).toContain("<title>");
@@ -23,7 +23,7 @@ async function type(folder: GuideFolder, line: string): Promise<string> {
   }
   // An election on a busy machine may take longer than the default timeout.
   const patient = line.replace(/^balsa (append|wait|tail|segments roll)/, "$& --timeout 4m");
-  return folder.run(patient, { exitCode: Number(/exits with (\d+)/.exec(line)?.[1] ?? 0) });
+  return folder.run(patient, { exitCode: line.startsWith("balsa verify ") ? 8 : 0 });
 }
 
 async function typeAll(folder: GuideFolder, script: string): Promise<string> {

@@ -20,18 +20,30 @@ export const FAULTS = "docs/guide/faults.md";
 
 export interface Block {
   readonly language: string;
+  /**
+   * The word after the language, which a reader does not see. A `template` has values to replace,
+   * `until-ctrl-c` keeps running, and `with-tls` continues the cluster with TLS.
+   */
+  readonly mark: string | undefined;
   readonly text: string;
   /** The content of the `text` block that follows at once, if there is one. */
   readonly output: string | undefined;
 }
 
 export function blocksOf(page: string): readonly Block[] {
-  const fenced = /^```(\w*)\n([^]*?)^```\n(?:\n```text\n([^]*?)^```\n)?/gm;
+  const fenced = /^```(\w*)(?: (.+))?\n([^]*?)^```\n(?:\n```text\n([^]*?)^```\n)?/gm;
   const blocks = readFileSync(page, "utf8").matchAll(fenced);
-  return [...blocks].map(([, language = "", text = "", output]) => ({ language, text, output }));
+  return [...blocks].map(([, language = "", mark, text = "", output]) => ({
+    language,
+    mark,
+    text,
+    output,
+  }));
 }
 
-export const isTemplate = (commands: string): boolean => commands.startsWith("# Template: ");
+export function markedBlocks(page: string, wanted: string): readonly string[] {
+  return blocksOf(page).flatMap(({ mark, text }) => (mark === wanted ? text : []));
+}
 
 export function shellBlocks(page: string): readonly string[] {
   return blocksOf(page).flatMap(({ language, text }) => (language === "sh" ? text : []));

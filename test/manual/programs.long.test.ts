@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, type Shell, waitForOutput } from "./guide-folder.ts";
-import { adapted, type Block, blocksOf, blockWith, isTemplate, WITH_OUTPUT } from "./pages.ts";
+import { adapted, type Block, blocksOf, blockWith, WITH_OUTPUT } from "./pages.ts";
 
 /** A whole program begins with a comment that names its file. */
 const FILE_NAME = /^(?:\/\/|#) (\S+\.(?:mjs|py))\n/;
@@ -29,8 +29,8 @@ async function follow(folder: GuideFolder, page: string): Promise<void> {
   for (const block of blocksOf(page)) {
     const fileName = FILE_NAME.exec(block.text)?.[1];
     if (fileName !== undefined) folder.save(fileName, block.text);
-    else if (block.language !== "sh" || isTemplate(block.text)) continue;
-    else if (block.text.includes("until Ctrl-C")) running.push(await keepRunning(folder, block));
+    else if (block.language !== "sh" || block.mark === "template") continue;
+    else if (block.mark === "until-ctrl-c") running.push(await keepRunning(folder, block));
     else await runToEnd(folder, block);
   }
   for (const shell of running) await pressCtrlC(shell);

@@ -6,6 +6,7 @@ import type { NodeLogger } from "../server/node-logger.ts";
 import { EXIT, reportOf } from "./failure.ts";
 import { say } from "./output/terminal.ts";
 import { onHangup } from "./hangup.ts";
+import { onStopSignal } from "./stop-signals.ts";
 
 /** Ends the process at once, without cleaning up: recovery does that at the next start. */
 export function exitBecause(error: FatalError): never {
@@ -37,8 +38,7 @@ export function stopRequests(): Promise<number> {
     if (++count > 1) process.exit(exitCode);
     requested.resolve(exitCode);
   };
-  process.on("SIGINT", () => request(EXIT.interrupted));
-  process.on("SIGTERM", () => request(EXIT.terminated));
+  onStopSignal(request);
   onHangup(() => requested.resolve(EXIT.terminated));
   if (process.env["BALSA_SUPERVISED"] !== undefined) {
     // The supervisor holds the other end and never writes, so the end of stdin means that it is

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { eventually } from "../support/until.ts";
 import type { RunningBalsa } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
+import { SAME_SIGNAL_MS } from "../../src/cli/stop-signals.ts";
 
 let node: SingleNode;
 
@@ -158,7 +159,7 @@ describe("balsa queue work", () => {
     stopped.child.kill("SIGTERM");
     await stopped.says("waiting for 1 command");
     // A signal that follows another one at once counts as the same.
-    await sleep(100);
+    await sleep(5 * SAME_SIGNAL_MS);
     stopped.child.kill("SIGTERM");
     await untilExited(first);
     expect(await stopped.finished).toMatchObject({ code: 143 });

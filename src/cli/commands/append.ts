@@ -17,12 +17,13 @@ import { OutageNotice, startWhenUp } from "../records/outage.ts";
 import { InvalidValue, parseDurationMs } from "../../runtime/config/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
-import { EXIT, Failure, invalidValue } from "../failure.ts";
+import { Failure, invalidValue } from "../failure.ts";
 import { sizeText } from "../../common/event-text.ts";
 import { pluralize, formatCount } from "../output/numbers.ts";
 import { parseKeyOffset } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";
 import { say } from "../output/terminal.ts";
+import { onStopSignal } from "../stop-signals.ts";
 
 const positionals = {
   value: { many: true, describe: "Values; after -- also those that begin with a dash" },
@@ -216,7 +217,6 @@ const PROGRESS_INTERVAL_MS = 250;
  * signal first and closes the pipe then, and the lines in the pipe exist nowhere else.
  */
 const LAST_LINES_MS = 2_000;
-const EXIT_OF_SIGNAL = { SIGINT: EXIT.interrupted, SIGTERM: EXIT.terminated } as const;
 
 /** Connects an import to the input, output and signals of the process. */
 class AppendRun {
@@ -376,16 +376,12 @@ class AppendRun {
  */
 function interruption(delayMs: number): AbortSignal {
   const controller = new AbortController();
-  let isSignalled = false;
-  for (const [name, exitCode] of Object.entries(EXIT_OF_SIGNAL))
-    process.on(name, () => {
-      if (isSignalled) process.exit(exitCode);
-      isSignalled = true;
-      const abort = () =>
-        controller.abort(new Failure(exitCode, "ABORTED", `interrupted by ${name}`));
-      if (delayMs === 0) abort();
-      else setTimeout(abort, delayMs).unref();
-    });
+  onStopSignal((exitCode, name) => {
+    const abort = () =>
+      controller.abort(new Failure(exitCode, "ABORTED", `interrupted by ${name}`));
+    if (delayMs === 0) abort();
+    else setTimeout(abort, delayMs).unref();
+  });
   return controller.signal;
 }
 

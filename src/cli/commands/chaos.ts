@@ -15,6 +15,7 @@ import { say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";
 import { type ProgramOptions, programPath, TestedProgram } from "../tested-program.ts";
 import { onHangup } from "../hangup.ts";
+import { onStopSignal } from "../stop-signals.ts";
 
 /** Segments are small, so that a run seals many of them. */
 const SEGMENT_BYTES = "256KiB";
@@ -89,28 +90,23 @@ export const run = defineCommand({
     const stop = (exitCode: number) => {
       interrupted.abort(new Failure(exitCode, "ABORTED", "the run was interrupted: not judged"));
     };
-    const [onInt, onTerm] = [() => stop(EXIT.interrupted), () => stop(EXIT.terminated)];
-    process.on("SIGINT", onInt).on("SIGTERM", onTerm);
-    using _hangup = onHangup(onTerm);
+    using _signals = onStopSignal(stop, stop);
+    using _hangup = onHangup(() => stop(EXIT.terminated));
     const log = (line: string) => say(`${clockTime(Date.now())} ${line}`);
     const options = { scenario, seed, durationMs, signal: interrupted.signal, log };
     const redirectsStdout = writeOut === "json" || writeOut === "ndjson";
     const command = words && { words, timeoutMs, redirectsStdout, signal: interrupted.signal, log };
-    try {
-      log(`${scenario.name}, seed ${seed}: ${scenario.summary}`);
-      const result = own
-        ? await runOnOwnCluster(options, keep, command)
-        : await runOnLocalCluster(options, procfile, keep);
-      const report = reportOf({ ...result, scenario: scenario.name, seed });
-      if (report.kept !== null) {
-        const json = JSON.stringify(report, undefined, 2);
-        writeFileSync(join(report.kept, "report.json"), `${json}\n`);
-      }
-      await printObject(writeOut, report, reportText(report));
-      requirePassed(report);
-    } finally {
-      process.off("SIGINT", onInt).off("SIGTERM", onTerm);
+    log(`${scenario.name}, seed ${seed}: ${scenario.summary}`);
+    const result = own
+      ? await runOnOwnCluster(options, keep, command)
+      : await runOnLocalCluster(options, procfile, keep);
+    const report = reportOf({ ...result, scenario: scenario.name, seed });
+    if (report.kept !== null) {
+      const json = JSON.stringify(report, undefined, 2);
+      writeFileSync(join(report.kept, "report.json"), `${json}\n`);
     }
+    await printObject(writeOut, report, reportText(report));
+    requirePassed(report);
   },
 });
 

@@ -26,6 +26,7 @@ import { procfileFlag, readLocalCluster } from "../supervisor/local-cluster.ts";
 import { readNodeLog } from "../supervisor/node-output.ts";
 import { requireNoOtherTool } from "../supervisor/other-tool.ts";
 import { say, sayWhileWaiting } from "../output/terminal.ts";
+import { onCtrlC } from "../stop-signals.ts";
 
 export const status = defineCommand({
   details: "The answer of the supervisor. `balsa status` asks the nodes themselves.",
@@ -176,7 +177,7 @@ async function harm(
   // runs the nodes) disarms the failpoint in both cases, but this way its answer can tell the user
   // whether the failpoint had already fired.
   const interruption = new AbortController();
-  process.once("SIGINT", () => interruption.abort());
+  onCtrlC(() => interruption.abort());
   const answer = await requireAnswer(
     procfile,
     { ...request, nodes, log: log && givenLog({ log }), at },
@@ -315,7 +316,7 @@ export const restart = defineCommand({
 function terminalRequester(): Requester {
   const interruption = new AbortController();
   let hasProgress = false;
-  process.once("SIGINT", () => {
+  onCtrlC(() => {
     if (!hasProgress) {
       say("interrupted; if the supervisor runs an earlier release, it finishes the restart");
       process.exit(EXIT.interrupted);

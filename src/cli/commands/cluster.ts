@@ -37,6 +37,7 @@ import { Supervisor } from "../supervisor/supervisor.ts";
 import { confirm, say, sayWhileWaiting } from "../output/terminal.ts";
 import { onHangup } from "../hangup.ts";
 import { downLines } from "../supervisor/failed-start.ts";
+import { onCtrlC, onStopSignal } from "../stop-signals.ts";
 
 export const up = defineCommand({
   details:
@@ -92,9 +93,9 @@ export const up = defineCommand({
       network: proxies ? new LocalNetwork(cluster.directory) : undefined,
       failpoints: failpoints ? new LocalFailpoints(cluster.directory) : undefined,
     });
-    process.on("SIGINT", () => supervisor.stop(EXIT.interrupted));
-    process.on("SIGTERM", () => supervisor.stop(EXIT.terminated));
-    onHangup(() => supervisor.stop(EXIT.terminated));
+    const stop = (exitCode: number): void => supervisor.stop(exitCode);
+    onStopSignal(stop, stop);
+    onHangup(() => stop(EXIT.terminated));
     // Remove the file after an unexpected exit too. The nodes notice the exit when their stdin
     // closes.
     process.on("exit", () => removeClusterFile(clusterFilePath(cluster.directory)));
@@ -148,7 +149,7 @@ async function startDetached(
   closeSync(log);
   child.unref();
   using _notice = sayWhileWaiting(() => `no node leads yet; see ${path}`);
-  process.once("SIGINT", () => {
+  onCtrlC(() => {
     say("interrupted; the cluster goes on starting, and `balsa cluster down` stops it");
     process.exit(EXIT.interrupted);
   });

@@ -12,6 +12,7 @@ import { EXIT } from "../failure.ts";
 import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
 import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { logFormatFlag } from "./start.ts";
+import { onStopSignal } from "../stop-signals.ts";
 
 /**
  * A line can hold the largest message between nodes in base64, which is more than a client needs.
@@ -81,8 +82,7 @@ function inputEnds(take: (chunk: Buffer) => void): Promise<number> {
   process.stdin.on("data", take);
   process.stdin.on("end", () => ended.resolve(EXIT.ok));
   process.stdin.on("error", () => ended.resolve(EXIT.ok));
-  process.once("SIGINT", () => ended.resolve(EXIT.interrupted));
-  process.once("SIGTERM", () => ended.resolve(EXIT.terminated));
+  onStopSignal((exitCode) => ended.resolve(exitCode));
   return ended.promise;
 }
 

@@ -7,6 +7,7 @@ import { noteOn } from "../members/member-text.ts";
 import { untilLeft, untilVoter } from "../members/until-changed.ts";
 import { asTable, printObject, printRows } from "../output/output.ts";
 import { say, sayWhileWaiting } from "../output/terminal.ts";
+import { onCtrlC } from "../stop-signals.ts";
 
 const nodePositional = {
   node: { required: true, describe: "Name of the node, such as n4" },
@@ -59,7 +60,7 @@ async function change(
 ): Promise<void> {
   await withClient(args, async (client) => {
     const { admin } = client;
-    if (!args.dryRun) process.once("SIGINT", () => leaveChange(nodeId));
+    if (!args.dryRun) onCtrlC(() => leaveChange(nodeId));
     const notice = sayWhileWaiting(() => "`balsa members list` shows how far the change is");
     const done = await make(admin, { dryRun: args.dryRun }).finally(notice[Symbol.dispose]);
     for (const warning of done.warnings) say(`warning: ${warning}`);

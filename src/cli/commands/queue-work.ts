@@ -21,7 +21,7 @@ import { JsonRecords } from "../../wire/records/json-records.ts";
 import { chosenLog, logNameIn } from "../arguments/log-flag.ts";
 import { type ArgumentsOf, defineCommand, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
-import { EXIT, invalidValue } from "../failure.ts";
+import { invalidValue } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
 import { say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";
@@ -31,6 +31,7 @@ import { reportLeftJobs, untilEmpty } from "../queues/until-empty.ts";
 import { batchesOfLines } from "../records/append-input.ts";
 import { parseFrom } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";
+import { onStopSignal } from "../stop-signals.ts";
 
 const positionals = {
   queue: { required: true, describe: "Name of the queue; a new one is created" },
@@ -336,16 +337,10 @@ async function resultsIn(stdout: Buffer, args: Arguments): Promise<readonly Appe
   return results;
 }
 
-/** `npx` and `timeout` pass on a signal that the worker has received too. It counts once. */
-const SAME_SIGNAL_MS = 30;
-
 /** The first signal stops the worker, the second ends its commands, and the third exits at once. */
 function stopAtSignals(stop: AbortController, processes: JobProcesses): void {
   let signals = 0;
-  let lastMs = Number.NEGATIVE_INFINITY;
-  const stopWith = (exitCode: number) => (): void => {
-    if (performance.now() - lastMs < SAME_SIGNAL_MS) return;
-    lastMs = performance.now();
+  const stopWith = (exitCode: number): void => {
     process.exitCode = exitCode;
     stop.abort();
     const commands = pluralize(processes.running, "command");
@@ -356,5 +351,5 @@ function stopAtSignals(stop: AbortController, processes: JobProcesses): void {
       );
     if (signals === 2) void processes.endAll();
   };
-  process.on("SIGINT", stopWith(EXIT.interrupted)).on("SIGTERM", stopWith(EXIT.terminated));
+  onStopSignal(stopWith, stopWith);
 }

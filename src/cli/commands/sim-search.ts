@@ -13,6 +13,7 @@ import {
   simulationFlags,
   violated,
 } from "./sim-verdict.ts";
+import { onCtrlC } from "../stop-signals.ts";
 
 /**
  * The number of simulations in one message to a worker. It is large enough to make messages cheap,
@@ -47,7 +48,7 @@ export const search = defineCommand({
     const { addUp, EMPTY_SUMMARY, neverReached } = await import("../../sim/campaign/summary.ts");
     const { faultCountTable } = await import("../../sim/campaign/fault-counts.ts");
     let endMs = performance.now() + budget;
-    process.once("SIGINT", () => {
+    onCtrlC(() => {
       endMs = 0;
       process.exitCode = EXIT.interrupted;
     });

@@ -23,6 +23,7 @@ import { pluralize, transferText } from "../output/numbers.ts";
 import { asTable, type Column, printObject, printRows, wrapped, write } from "../output/output.ts";
 import { Screen } from "../output/screen.ts";
 import { replacedUpTo, stillKeptText } from "../output/snapshot-text.ts";
+import { onCtrlC } from "../stop-signals.ts";
 
 export const status = defineCommand({
   details:
@@ -120,7 +121,7 @@ async function watchStatus(
   const intervalMs = Math.max(MIN_INTERVAL_MS, wantedIntervalMs);
   const answerMs = Math.max(intervalMs, Math.min(args.timeout, MAX_ANSWER_MS));
   const screen = new Screen(process.stdout);
-  process.once("SIGINT", () => process.exit(EXIT.interrupted));
+  onCtrlC(() => process.exit(EXIT.interrupted));
   for (;;) {
     let text: string;
     let json: object;

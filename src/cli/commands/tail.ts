@@ -5,7 +5,7 @@ import { addressOfNode } from "../connection/cluster-client.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
-import { EXIT, invalidValue } from "../failure.ts";
+import { invalidValue } from "../failure.ts";
 import { BufferedOutput } from "../output/buffered-output.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
@@ -13,6 +13,7 @@ import { parseTemplate } from "../records/record-text.ts";
 import { forStdout, exitOnOutputError, say } from "../output/terminal.ts";
 import { printFailure } from "../output/print-failure.ts";
 import { parseFrom, parseUntil } from "../records/read-position.ts";
+import { onStopSignal } from "../stop-signals.ts";
 
 const flags = {
   offset: {
@@ -180,13 +181,11 @@ async function printAsMember(
 ): Promise<void> {
   const { count, key, keyPrefix, onTrimmed } = args;
   const [stop, abandon] = [new AbortController(), new AbortController()];
-  const stopWith = (exitCode: number) => () => {
-    if (stop.signal.aborted) process.exit(exitCode);
+  onStopSignal((exitCode) => {
     process.exitCode = exitCode;
     stop.abort();
     setTimeout(() => abandon.abort(), LAST_WRITE_MS).unref();
-  };
-  process.on("SIGINT", stopWith(EXIT.interrupted)).on("SIGTERM", stopWith(EXIT.terminated));
+  });
   // Ignore the error event, because the failing write reports the same error.
   process.stdout.on("error", () => {}).off("error", exitOnOutputError);
   let isWriting = false;

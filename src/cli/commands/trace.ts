@@ -1,4 +1,3 @@
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Term } from "../../common/brand.ts";
@@ -26,6 +25,7 @@ import { BEFORE_MS, findNodes } from "../page/live-page.ts";
 import { printRows, write } from "../output/output.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
+import { onCtrlC } from "../stop-signals.ts";
 
 const positionals = {
   source: { read: parsePath, describe: "A node (n1), or a trace file; default: all nodes" },
@@ -126,7 +126,7 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
   );
   if (args.follow) {
     say("Ctrl-C ends the recording");
-    await Promise.race([recorder.written, once(process, "SIGINT")]);
+    await Promise.race([recorder.written, new Promise<number>(onCtrlC)]);
   } else
     while (recorder.nodesTold < nodes.length)
       await Promise.race([recorder.written, sleep(LOOK_EVERY_MS)]);

@@ -1,5 +1,4 @@
 import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { isLoopback, portOf } from "../../common/address.ts";
 import { InvalidValue, parseAddress, parsePath } from "../../runtime/config/quantity.ts";
 import { ViewServer, type ViewSource } from "../../view/server.ts";
@@ -14,6 +13,7 @@ import { write } from "../output/output.ts";
 import { askSupervisor, findSupervisor, type PageAddresses } from "../supervisor/control.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { say } from "../output/terminal.ts";
+import { onStopSignal } from "../stop-signals.ts";
 
 export const view = defineCommand({
   details:
@@ -82,10 +82,7 @@ export async function servePage(
   const server = await startServer({ source, ports, shown });
   await show(server.addresses(), open);
   say("Ctrl-C ends it");
-  process.exitCode = await Promise.race([
-    once(process, "SIGINT").then(() => EXIT.interrupted),
-    once(process, "SIGTERM").then(() => EXIT.terminated),
-  ]);
+  process.exitCode = await new Promise<number>((resolve) => onStopSignal(resolve));
   await server.close();
   await source.close?.();
 }

@@ -1,6 +1,6 @@
-import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, codecs, connect, LogError, type LogRecord } from "../client/index.ts";
+import { allowManyListeners } from "../common/many-listeners.ts";
 import { type Random, randomInteger, seededRandom } from "../common/ports.ts";
 import type { ReadOperation } from "../sim/observations/history.ts";
 import { answerOf } from "../sim/observations/read-log.ts";
@@ -108,7 +108,7 @@ export class Workload implements Disposable {
   constructor(load: Load, log: Omit<LoadContext, "closing" | "endpoints">, seed: number) {
     const stopping = this.#stopping.signal;
     const closing = this.#closing.signal;
-    setMaxListeners(0, stopping, closing);
+    allowManyListeners(stopping, closing);
     this.#load = load;
     this.#context = { ...log, endpoints: log.nodes.map(({ client }) => client), closing };
     const idlesFromMs = load.idles === true ? driverNowMs() : undefined;

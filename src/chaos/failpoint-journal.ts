@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
+import { clearInterval, setInterval } from "node:timers";
 import {
   ArmedFailpoints,
   FailpointCounter,

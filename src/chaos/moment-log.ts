@@ -34,7 +34,7 @@ export class MomentLog {
   add(moment: Moment): void {
     const event = eventOfMoment(moment, Date.now());
     if (event === undefined) return;
-    if (this.#lines++ === 0) setTimeout(() => this.#endRound(), ROUND_MS).unref();
+    if (this.#lines++ === 0) setTimeout(() => this.#endRound(), ROUND_MS).unref?.();
     if (this.#lines <= LINES_PER_ROUND) return this.#write([event]);
     const key = `${moment.name} ${moment.log}`;
     this.#merged.set(key, mergedWith(this.#merged.get(key), event));

@@ -1,8 +1,8 @@
-import { setMaxListeners } from "node:events";
 import { isFailure } from "../common/connection-failures.ts";
 import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
+import { allowManyListeners } from "../common/many-listeners.ts";
 import { randomInteger } from "../common/ports.ts";
 import { Scope, sleep, within } from "../common/scope.ts";
 import { OTHER_ENDPOINTS_MS } from "../wire/answers/superseded.ts";
@@ -84,7 +84,7 @@ export async function openClient(
   const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1));
   const closing = new AbortController();
   // Every pending call adds a listener, so a large number of them is not a leak.
-  setMaxListeners(0, closing.signal);
+  allowManyListeners(closing.signal);
   const end = (error: LogError): void => {
     closing.abort(error);
     network.close();

@@ -23,7 +23,9 @@ export const systemScheduler: Scheduler = {
 /** Timers that do not keep the process alive. */
 export const backgroundScheduler: Pick<Scheduler, "after"> = {
   after(delayMs, run) {
-    const timer = setTimeout(run, Math.min(delayMs, MAX_DELAY_MS)).unref();
+    const timer = setTimeout(run, Math.min(delayMs, MAX_DELAY_MS));
+    // Under jsdom, a timer is a number and has no `unref`.
+    timer.unref?.();
     return () => clearTimeout(timer);
   },
 };

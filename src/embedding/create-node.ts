@@ -1,5 +1,5 @@
 // oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
-import "../common/dispose-symbols.ts";
+import "../common/missing-globals.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { classOf, isObjectLiteral } from "../common/realms.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";

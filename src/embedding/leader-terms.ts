@@ -1,5 +1,5 @@
-import { setMaxListeners } from "node:events";
 import { LogError } from "../common/errors.ts";
+import { allowManyListeners } from "../common/many-listeners.ts";
 import type { StateContext } from "./state-context.ts";
 import type { Leadership } from "./state-machine.ts";
 
@@ -53,7 +53,7 @@ export class LeaderTerms {
     // Only a ready leader knows that the records of earlier terms are committed.
     if (this.#current === undefined && term !== undefined && raft?.ready === true) {
       const ending = new AbortController();
-      setMaxListeners(0, ending.signal);
+      allowManyListeners(ending.signal);
       this.#current = { term, signal: ending.signal, ending, from: highWatermark };
     }
     this.wake();

@@ -1,8 +1,8 @@
-import { setMaxListeners } from "node:events";
 import { usageWarnings } from "../client/client-warnings.ts";
 import type { AppendInput } from "../client/record.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { allowManyListeners } from "../common/many-listeners.ts";
 import { sleep, within } from "../common/scope.ts";
 import { STILL_SAVING } from "../runtime/replica/embedded-state.ts";
 import { LeaderTerms } from "./leader-terms.ts";
@@ -53,7 +53,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const { clock, node, embedded = { savedTo: 0, isLost: false } } = options;
     const stopping = this.#stopping.signal;
     // Waiting calls add listeners, so a large number of them is not a leak.
-    setMaxListeners(0, stopping);
+    allowManyListeners(stopping);
     const warn = (text: string) => embedded.warn?.(text);
     const whyBehind = () => this.#applier.whyBehind;
     const context: StateContext<Result> = {

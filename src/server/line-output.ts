@@ -110,7 +110,7 @@ export class LineOutput {
       this.#state = "idle";
       this.#advance();
     }, RETRY_MS);
-    timer.unref();
+    timer.unref?.();
   }
 
   /** Puts the next bytes to write into `rest`. Returns false if there are none. */

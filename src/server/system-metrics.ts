@@ -1,3 +1,4 @@
+import { performance } from "node:perf_hooks";
 import { FRAME_VERSION } from "../common/frame.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { diskSizeOf } from "../storage/node-disk-space.ts";

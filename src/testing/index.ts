@@ -1,5 +1,5 @@
 // oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
-import "../common/dispose-symbols.ts";
+import "../common/missing-globals.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";

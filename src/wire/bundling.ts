@@ -3,7 +3,7 @@
  * this module before any other.
  */
 // oxlint-disable-next-line import/no-unassigned-import -- It must run before any class is defined.
-import "../common/dispose-symbols.ts";
+import "../common/missing-globals.ts";
 import { createRequire } from "node:module";
 import * as openTelemetry from "@opentelemetry/api";
 import { traceWith } from "./tracing.ts";

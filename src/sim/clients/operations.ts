@@ -1,5 +1,5 @@
-import { setMaxListeners } from "node:events";
 import type { LogError } from "../../common/errors.ts";
+import { allowManyListeners } from "../../common/many-listeners.ts";
 import type {
   AppendOperation,
   KeyRead,
@@ -39,7 +39,7 @@ export class Operations {
     this.simulation = simulation;
     this.log = log;
     // A program that crashes leaves its listener behind.
-    setMaxListeners(0, this.#stop.signal);
+    allowManyListeners(this.#stop.signal);
   }
 
   get history(): Pick<RunRecord, "appends" | "reads" | "keyReads" | "programs"> {

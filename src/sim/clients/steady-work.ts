@@ -1,6 +1,6 @@
-import { setMaxListeners } from "node:events";
 import { LogError } from "../../common/errors.ts";
 import { isDefaultLog, type LogId } from "../../common/log-id.ts";
+import { allowManyListeners } from "../../common/many-listeners.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { ClientProgress } from "../observations/progress-record.ts";
@@ -35,7 +35,7 @@ export class SteadyWork {
 
   constructor(workload: Workload) {
     this.#workload = workload;
-    setMaxListeners(0, this.#stop.signal);
+    allowManyListeners(this.#stop.signal);
   }
 
   /** The progress of all clients, except the clients of logs that may have been deleted. */

@@ -40,7 +40,7 @@ async function askClusterTime({ args }: BackupAccess): Promise<number | undefine
   const { connection, endpoints, timeout } = args;
   const request = { consistency: "CONSISTENCY_LOCAL", withTime: true } as const;
   try {
-    const leader = leaderOf(await connection.askStatus(resolveEndpoints(endpoints), timeout));
+    const leader = leaderOf(await connection.askStatus(await resolveEndpoints(endpoints), timeout));
     if (leader === undefined) return undefined;
     const caller = await connection.access();
     const { Offsets } = logService();
@@ -137,7 +137,7 @@ export async function findSources(
     new NodeFiles(node, firstIndex, logRef.id, connections, args);
   do {
     const all = await args.connection.askFullStatus(
-      resolveEndpoints(endpoints),
+      await resolveEndpoints(endpoints),
       timeout,
       logRef.id,
     );

@@ -40,6 +40,30 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(await cluster.balsa(["append", "hello"], { env })).toMatchObject({ code: 0 });
   });
 
+  it("uses a client port that was changed in the config files, also from a subfolder", async () => {
+    await using cluster = await TemporaryCluster.create();
+    writeFileSync(cluster.path(".env"), "BALSA_SEGMENT_BYTES=1MiB\n");
+    await (await cluster.up()).says(".env sets BALSA_SEGMENT_BYTES");
+    const address = `127.0.0.1:${(await freePorts(1)).join()}`;
+    for (const name of ["n1", "n2", "n3"]) {
+      const path = cluster.path("cluster", `${name}.yaml`);
+      const text = readFileSync(path, "utf8");
+      writeFileSync(path, text.replace(`127.0.0.1:${cluster.ports[5]}`, address));
+    }
+    expect(await cluster.balsa(["cluster", "restart", "n3"])).toMatchObject({ code: 0 });
+    expect(cluster.file().endpoints[2]).toBe(address);
+    await eventually("n3 leads", async () => {
+      const { code } = await cluster.balsa(["leader", "transfer", "--to", "n3"]);
+      return code === 0;
+    });
+    const cwd = cluster.path("cluster");
+    expect(await cluster.balsa(["append", "a"], { cwd })).toMatchObject({ code: 0 });
+    expect(await cluster.balsa(["cluster", "kill", "leader"])).toMatchObject({ code: 0 });
+    await cluster.balsa(["cluster", "down"]);
+    const { stderr } = await cluster.balsa(["status"], { cwd });
+    expect(stderr).toContain(address);
+  });
+
   it("logs to a new file when the data directory was deleted meanwhile", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();

@@ -22,6 +22,13 @@ describe("a table", () => {
     );
   });
 
+  it("leaves out a further table unless one of its cells has a text", () => {
+    const note = { header: "NOTE", value: (name: string) => (name === "n2" ? "slow" : "") };
+    const noted = columns.with(3, note);
+    expect(asTable(["n1"], noted, 20)).toBe("NODE  ROLE      END\nn1    follower   42\n");
+    expect(asTable(["n1", "n2"], noted, 20)).toContain("\nNODE  NOTE\nn1\nn2    slow\n");
+  });
+
   it("escapes characters that would control a terminal or begin a row", () => {
     expect(asTable(["a\n\t\u001B[2J\u009B\u202E"], columns.slice(0, 2), 80)).toBe(
       `${"NODE".padEnd(26)}  ROLE\n${String.raw`a\n\t\u001b[2J\u009b\u202e`}  follower\n`,

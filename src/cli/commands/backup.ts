@@ -102,7 +102,10 @@ async function backUp(
     // The backup must have every log that was created before this time.
     const wallMs = Date.now();
     const listed = await logsToCopy({ client, connections, args, wanted: args.fromNode }, notes);
-    const nodes = await args.connection.askStatus(resolveEndpoints(args.endpoints), args.timeout);
+    const nodes = await args.connection.askStatus(
+      await resolveEndpoints(args.endpoints),
+      args.timeout,
+    );
     // A corrupt default log has no leader.
     const node = leaderOf(nodes) ?? nodes.find(({ clusterId }) => clusterId === client.clusterId);
     if (node === undefined) throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });

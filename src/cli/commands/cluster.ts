@@ -13,6 +13,7 @@ import { askSupervisor, findSupervisor } from "../supervisor/control.ts";
 import {
   type ClusterFile,
   clusterFilePath,
+  lastRunPath,
   readClusterFile,
   removeClusterFile,
 } from "../supervisor/cluster-file.ts";
@@ -27,17 +28,13 @@ import { LocalNetwork } from "../supervisor/local-network.ts";
 import { setupCommands } from "../supervisor/messages.ts";
 import { requireNoOtherTool } from "../supervisor/other-tool.ts";
 import { stopOrphans, untilExited } from "../supervisor/processes.ts";
-import {
-  lastRunPath,
-  removeData,
-  requireAsLastRun,
-  requireNamedOrKnown,
-} from "../supervisor/remove-data.ts";
+import { removeData, requireAsLastRun, requireNamedOrKnown } from "../supervisor/remove-data.ts";
 import { Supervisor } from "../supervisor/supervisor.ts";
 import { confirm, say, sayWhileWaiting } from "../output/terminal.ts";
 import { onHangup } from "../hangup.ts";
 import { downLines } from "../supervisor/failed-start.ts";
 import { onCtrlC, onStopSignal } from "../stop-signals.ts";
+import { envFileNotice } from "../supervisor/env-file.ts";
 
 export const up = defineCommand({
   details:
@@ -80,6 +77,9 @@ export const up = defineCommand({
     for (const { place, name, doubt, dataDirectory } of cluster.processes)
       if (doubt !== undefined)
         say(`${place}: ${doubt}; assuming that ${name} uses ${dataDirectory}`);
+    const commands = cluster.processes.map(({ command }) => command);
+    const notice = envFileNotice(cluster.directory, commands);
+    if (notice !== undefined) say(notice);
     if (fresh) {
       requireNamedOrKnown(cluster);
       await removeData(cluster);

@@ -49,7 +49,9 @@ export const add = defineCommand({
     // Reject unusable credentials before they are stored.
     args.connection.identity(args);
     const given: ReadonlyMap<string, unknown> = new Map(Object.entries(args));
-    const context: Record<string, string> = { endpoints: resolveEndpoints(args.endpoints).join() };
+    const context: Record<string, string> = {
+      endpoints: (await resolveEndpoints(args.endpoints)).join(),
+    };
     for (const flag of Object.keys(flags)) {
       const path = given.get(argumentName(flag));
       if (flag === "endpoints" || typeof path !== "string") continue;

@@ -16,7 +16,7 @@ import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { reportOf } from "../failure.ts";
 import { printObject } from "../output/output.ts";
-import { clusterFilePath, readClusterFile } from "../supervisor/cluster-file.ts";
+import { findProject } from "../connection/project.ts";
 import { nodeLogPath } from "../supervisor/node-output.ts";
 import { packageVersion } from "../../server/package-files.ts";
 import { askTraces, traceFile } from "./trace.ts";
@@ -47,7 +47,7 @@ export const bundle = defineCommand({
     const time = new Date().toISOString().replaceAll(/[-:]|\..*/g, "");
     const files = new BundleFiles(`balsa-debug-${time}`);
     const failure = await addCluster(files, args);
-    const directories = directory.length > 0 ? directory : localDirectories(args.endpoints);
+    const directories = directory.length > 0 ? directory : await localDirectories(args.endpoints);
     for (const [at, one] of directories.entries())
       await files.collect(one, () => addDirectory(files, `directory-${at + 1}`, one));
     if (failure !== undefined && files.isEmpty) throw failure;
@@ -126,7 +126,7 @@ class BundleFiles {
 /** Adds the answers of the nodes to the bundle. Returns the error if no node answers. */
 function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error | undefined> {
   return files.collect("the cluster", async () => {
-    await requireReachable(resolveEndpoints(args.endpoints));
+    await requireReachable(await resolveEndpoints(args.endpoints));
     await addLog(files, args, DEFAULT_LOG);
     await files.collect("the other logs", async () => {
       const { hidden, logs } = await askLogs(args, "local");
@@ -148,7 +148,7 @@ async function addLog(
   // The name of a log may be too long for a path in the archive, so it is stored in `log.json`.
   const folder = isDefaultLog(log) ? "" : `logs/${sequenceOf(log.id)}/`;
   if (!isDefaultLog(log)) files.add(`${folder}log.json`, { id: log.id, name: log.name });
-  const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout, log.id);
+  const nodes = await connection.askFullStatus(await resolveEndpoints(endpoints), timeout, log.id);
   files.add(`${folder}status.json`, nodes);
   const access = await connection.access(log.id);
   const up = nodes.filter(({ role }) => role !== "down");
@@ -204,9 +204,9 @@ async function withoutNames(answer: Promise<QueuesResponse>): Promise<readonly o
 /**
  * Returns the data directories of the local cluster, or none if the endpoints name another cluster.
  */
-function localDirectories(endpoints: string | undefined): readonly string[] {
-  const file = readClusterFile(clusterFilePath("."));
-  const isMeant = file?.endpoints.join() === resolveEndpoints(endpoints).join();
+async function localDirectories(endpoints: string | undefined): Promise<readonly string[]> {
+  const file = findProject()?.file;
+  const isMeant = file?.endpoints.join() === (await resolveEndpoints(endpoints)).join();
   return isMeant ? file.nodes.map(({ dataDirectory }) => dataDirectory) : [];
 }
 

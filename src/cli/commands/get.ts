@@ -60,7 +60,7 @@ export const get = defineCommand({
 async function locate(args: LogCommandArguments, request: LocateRequest): Promise<LocateResponse> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   const access = await logAccess(args);
   const leader = leaderOf(await args.connection.askStatus(endpoints, args.timeout, access.logId));
   const address = leader?.clientAddress ?? endpoints[0] ?? "";

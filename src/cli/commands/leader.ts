@@ -23,7 +23,7 @@ export const show = defineCommand({
   flags: logFlags,
   examples: [["leader show", "exit code 7 when no node leads"]],
   async run(args) {
-    const endpoints = resolveEndpoints(args.endpoints);
+    const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const nodes = await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args));
     const leader = leaderOf(nodes);
@@ -134,7 +134,7 @@ export interface Leadership {
 }
 
 async function historyOf(args: LogCommandArguments): Promise<readonly Leadership[]> {
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const access = await logAccess(args);
   const { originMs, events } = await askTraces(endpoints, args.timeout, access, chosenLog(args));

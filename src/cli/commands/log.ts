@@ -205,7 +205,7 @@ async function statusOfOnlyLog({
   endpoints,
   timeout,
 }: ClusterArguments): Promise<Pick<WireListedLog, "bytes" | "status">> {
-  const nodes = await connection.askFullStatus(resolveEndpoints(endpoints), timeout);
+  const nodes = await connection.askFullStatus(await resolveEndpoints(endpoints), timeout);
   const status = leaderOf(nodes) ?? nodes.find(({ role }) => role !== "down") ?? null;
   const local = status?.segments.filter(({ state }) => state !== "remote") ?? [];
   return { status, bytes: local.reduce((sum, { bytes }) => sum + bytes, 0) };

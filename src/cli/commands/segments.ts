@@ -86,7 +86,7 @@ const FILE_COLUMN: Column<SegmentView> = { header: "FILE", value: ({ file }) => 
 
 /** Describes the size of the log, and the reason why its oldest segment is kept. */
 function summaryOf({ where, segments, live }: FoundSegments): readonly string[] {
-  const ends = live && `, offsets ${live.logStartOffset} to ${live.highWatermark}`;
+  const ends = live && `, ${offsetsText(live.logStartOffset, live.highWatermark)}`;
   const count = ({ length }: readonly unknown[]) => pluralize(length, "segment");
   const lines = [`${where}: ${count(segments)}, ${sizeText(sizeOf(segments))}${ends ?? ""}`];
   const compressed = segments.filter(({ storedBytes }) => storedBytes !== undefined);
@@ -104,6 +104,12 @@ function summaryOf({ where, segments, live }: FoundSegments): readonly string[] 
   if (kept?.reason !== undefined)
     lines.push(`kept by: ${kept.reason}: ${kept.explanation} (segment ${kept.baseOffset})`);
   return lines;
+}
+
+/** Names the first and the last offset, as `append` does. */
+function offsetsText(start: number, end: number): string {
+  if (end <= start) return `no records, the next offset is ${formatCount(end)}`;
+  return `offsets ${formatCount(start)} to ${formatCount(end - 1)}`;
 }
 
 function sizeOf(

@@ -48,7 +48,7 @@ export const status = defineCommand({
   async run({ watch, writeOut, ...args }) {
     const asJson = writeOut === "json" || writeOut === "ndjson";
     if (watch !== undefined) return watchStatus(args, watch, asJson);
-    const endpoints = resolveEndpoints(args.endpoints);
+    const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const { log, nodes } = await askStatusOfLog(args);
     if (writeOut === "table") await write(statusText(nodes, log) + (await otherLogs(args, nodes)));
@@ -72,7 +72,7 @@ async function askStatusOfLog(
 ): Promise<{ readonly nodes: Nodes; readonly log: string | undefined }> {
   const logId = await logIdOf(args);
   const nodes = await args.connection.askFullStatus(
-    resolveEndpoints(args.endpoints),
+    await resolveEndpoints(args.endpoints),
     args.timeout,
     logId,
   );
@@ -125,7 +125,7 @@ async function watchStatus(
   for (;;) {
     let text: string;
     let json: object;
-    const endpoints = resolveEndpoints(args.endpoints);
+    const endpoints = await resolveEndpoints(args.endpoints);
     try {
       const { log, nodes } = await askStatusOfLog({ ...args, timeout: answerMs });
       text = statusText(nodes, log);

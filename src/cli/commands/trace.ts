@@ -108,7 +108,7 @@ async function printFile(file: string, args: Arguments): Promise<void> {
 
 /** Writes a scene file with the events that the nodes remember and with their current state. */
 async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): Promise<void> {
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const { SceneRecorder } = await import("../page/recording.ts");
   const nodes = await findNodes(args.connection, endpoints, args.timeout);
@@ -137,7 +137,7 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
 async function printLive(args: Arguments): Promise<void> {
   const { source, timeout, writeOut, last } = args;
   for (const name of args.event?.split(",") ?? []) requireEvent(name);
-  const all = resolveEndpoints(args.endpoints);
+  const all = await resolveEndpoints(args.endpoints);
   await requireReachable(all);
   const endpoints = source === undefined ? all : [await addressOfNode("[source]", source, args)];
   const access = await logAccess(args);

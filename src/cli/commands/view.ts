@@ -114,7 +114,7 @@ async function pageOfSupervisor(procfile: string): Promise<PageAddresses | undef
 }
 
 async function liveSource(args: ClusterArguments, managesQueues: boolean): Promise<ViewSource> {
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const find = () => findNodes(args.connection, endpoints, args.timeout);
   return new LiveLogs(args.connection, find, undefined, managesQueues);

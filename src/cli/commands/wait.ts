@@ -60,7 +60,7 @@ export const wait = defineCommand({
       const leftMs = Math.max(1, deadlineMs - Date.now());
       // Resolve the endpoints each time, because a starting cluster writes them to
       // data/cluster.json.
-      const endpoints = resolveEndpoints(args.endpoints);
+      const endpoints = await resolveEndpoints(args.endpoints);
       const seen = await look(endpoints, condition, catchUp, {
         ...args,
         timeout: Math.min(leftMs, QUESTION_MS),

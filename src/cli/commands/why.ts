@@ -52,7 +52,7 @@ export const why = defineCommand({
     const { what, node = what } = args;
     if (isAboutNode(args.question) && what !== undefined && node !== what)
       say(`warning: --node has no effect, because the question names the node ${what}`);
-    const endpoints = resolveEndpoints(args.endpoints);
+    const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const history = await historyOf(endpoints, args, await logAccess(args));
     const question = questionOf(args, history);

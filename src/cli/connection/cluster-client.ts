@@ -19,7 +19,7 @@ export const clusterFlags = {
     group: "Cluster:",
     describe:
       "Client addresses, host:port,… (default: $BALSA_ENDPOINTS, else `balsa context`, " +
-      "else the local cluster of data/cluster.json, else 127.0.0.1:7101-7103)",
+      "else this project's local cluster, else 127.0.0.1:7101-7103)",
   },
   timeout: {
     read: parseDurationMs,
@@ -61,7 +61,7 @@ export async function withClient<T>(
   use: (client: Client) => Promise<T>,
   usedLog: () => LogId | undefined = () => undefined,
 ): Promise<T> {
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const { connection } = args;
   const { connect } = await import("../../client/index.ts");
@@ -125,7 +125,7 @@ export async function addressOfNode(
   args: ClusterArguments,
 ): Promise<string> {
   if (node.includes(":")) return parseAddress(node);
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const nodes = await args.connection.askStatus(endpoints, args.timeout);
   const found = nodes.find(({ nodeId }) => nodeId === node);

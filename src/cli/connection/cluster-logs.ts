@@ -149,7 +149,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
   request: Omit<Request, "consistency">,
   wanted?: CatalogueConsistency,
 ): Promise<{ readonly answer: Response; readonly isLocal: boolean }> {
-  const endpoints = resolveEndpoints(flag);
+  const endpoints = await resolveEndpoints(flag);
   await requireReachable(endpoints);
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const access = await connection.access();

@@ -1,23 +1,27 @@
-import { readFileSync } from "node:fs";
 import { InvalidValue, parseAddress } from "../../runtime/config/quantity.ts";
-import { invalidValue } from "../failure.ts";
-
-/**
- * The supervisor of a local cluster writes this file, relative to the directory of its Procfile.
- */
-const CLUSTER_FILE = "data/cluster.json";
+import { invalidValue, reportOf } from "../failure.ts";
+import { say } from "../output/terminal.ts";
+import { findProject } from "./project.ts";
 
 const DEFAULT_ENDPOINTS = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"];
 
+/** The endpoints by project folder. A command that polls reads the Procfile, and warns, once. */
+const ofProcfiles = new Map<string, Promise<readonly string[]>>();
+
 /**
- * Returns the endpoints from the first source that has them: the flag, `BALSA_ENDPOINTS`, the file
- * of the local cluster, or the default ports.
+ * Returns the endpoints from the first source that has them: the flag, `BALSA_ENDPOINTS`, the
+ * project's running cluster, its Procfile, or the default ports.
  */
-export function resolveEndpoints(flag: string | undefined): readonly string[] {
+export async function resolveEndpoints(flag: string | undefined): Promise<readonly string[]> {
   if (flag !== undefined) return parseEndpoints("--endpoints", flag);
   const variable = process.env["BALSA_ENDPOINTS"];
   if (variable !== undefined && variable !== "") return parseEndpoints("BALSA_ENDPOINTS", variable);
-  return endpointsOfLocalCluster() ?? DEFAULT_ENDPOINTS;
+  const project = findProject();
+  if (project?.procfile === undefined) return project?.file?.endpoints ?? DEFAULT_ENDPOINTS;
+  const { directory, procfile } = project;
+  const endpoints = ofProcfiles.get(directory) ?? endpointsOfProcfile(directory, procfile);
+  ofProcfiles.set(directory, endpoints);
+  return endpoints;
 }
 
 function parseEndpoints(name: string, text: string): readonly string[] {
@@ -29,24 +33,23 @@ function parseEndpoints(name: string, text: string): readonly string[] {
   }
 }
 
-function endpointsOfLocalCluster(): readonly string[] | undefined {
-  const { endpoints = [] } = localClusterFile();
-  return endpoints.length > 0 ? endpoints : undefined;
-}
-
-/** Returns the node names of the local cluster, for shell completion. */
-export function localNodeNames(): readonly string[] {
-  return (localClusterFile().nodes ?? []).map(({ name }) => name);
-}
-
-function localClusterFile(): {
-  readonly endpoints?: readonly string[];
-  readonly nodes?: readonly { readonly name: string }[];
-} {
+async function endpointsOfProcfile(directory: string, text: string): Promise<readonly string[]> {
+  // This is loaded late, because a command beside a running supervisor does not need it.
+  const { clientAddressesIn } = await import("../supervisor/local-cluster.ts");
   try {
-    return JSON.parse(readFileSync(CLUSTER_FILE, "utf8")) as object;
-  } catch {
-    // No cluster was started here.
-    return {};
+    return await clientAddressesIn(text, directory);
+  } catch (thrown) {
+    // Another tool may run these lines on the default ports, with variables that only it knows.
+    say(
+      `warning: cannot tell the ports from the Procfile in ${directory}: ` +
+        `${reportOf(thrown).message}\n` +
+        "trying the default ports, which may be another cluster's; BALSA_ENDPOINTS names yours",
+    );
+    return DEFAULT_ENDPOINTS;
   }
+}
+
+/** Returns the node names of the project's running cluster. */
+export function localNodeNames(): readonly string[] {
+  return (findProject()?.file?.nodes ?? []).map(({ name }) => name);
 }

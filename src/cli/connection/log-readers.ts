@@ -83,7 +83,7 @@ export async function askAllReaders(
   const { ListLogs, Names, Queues } = logService();
   const timeoutMs = Math.min(timeout, TIMEOUT_MS);
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
-  const lists = resolveEndpoints(endpoints).map(async (address) => {
+  const lists = (await resolveEndpoints(endpoints)).map(async (address) => {
     const { logs } = await callNode(
       address,
       ListLogs,

@@ -5,7 +5,7 @@ import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { lookUp } from "../../wire/name-lookup.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { localNodeNames } from "./endpoints.ts";
+import { findProject, projectAbove } from "./project.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 
@@ -25,13 +25,17 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
     await Promise.any(attempts);
   } catch (thrown) {
     const reasons = (thrown as AggregateError).errors.map((error) => (error as Error).message);
+    const above = projectAbove();
+    const where = above === undefined ? "" : `in ${above}, `;
+    const step =
+      findProject()?.file !== undefined
+        ? "`balsa cluster restart` starts nodes that are down; --endpoints names another cluster"
+        : "`balsa cluster up` starts a cluster; --endpoints names another one";
     throw new Failure(
       EXIT.cannotConnect,
       "UNAVAILABLE",
       `cannot connect to ${reasons.join("; ")}`,
-      localNodeNames().length > 0
-        ? "`balsa cluster restart` starts nodes that are down; --endpoints names another cluster"
-        : "`balsa cluster up` starts a cluster; --endpoints names another one",
+      where + step,
     );
   }
 }

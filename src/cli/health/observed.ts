@@ -91,7 +91,7 @@ export function lagsOf({ nodes }: ClusterObservation): ReadonlyMap<string, numbe
 
 /** Asks all nodes. A node that does not answer becomes a finding, not an error. */
 export async function observe(args: Asking): Promise<ClusterObservation> {
-  const endpoints = resolveEndpoints(args.endpoints);
+  const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const nodes = await args.connection.askStatus(endpoints, args.timeout);
   return args.connection.sharing(() => observeLogs(nodes, args));

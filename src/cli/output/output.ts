@@ -68,7 +68,7 @@ export function wrapped(parts: readonly string[], maxWidth = terminalWidth()): s
 
 /**
  * Rows as the table that {@link printRows} prints. Columns that do not fit into the terminal follow
- * in further tables, which begin with the first column again.
+ * in further tables, which begin with the first column again. An empty one is left out.
  */
 export function asTable<Row>(
   rows: readonly Row[],
@@ -96,7 +96,11 @@ export function asTable<Row>(
     tables.at(-1)?.push(at);
     used += needed;
   }
-  return tables.map((chosen) => drawTable(lines, columns, widths, chosen)).join("\n");
+  const hasContent = (at: number): boolean => at > 0 && cells.some((line) => line[at] !== "");
+  return tables
+    .filter((chosen, nth) => nth === 0 || chosen.some(hasContent))
+    .map((chosen) => drawTable(lines, columns, widths, chosen))
+    .join("\n");
 }
 
 /** Draws one table with the chosen columns. */

@@ -51,6 +51,11 @@ export function clusterFilePath(directory: string): string {
   return join(directory, "data", "cluster.json");
 }
 
+/** Returns the path of the file that records each node's data directory in the last run. */
+export function lastRunPath(directory: string): string {
+  return join(directory, "data", "last-run.json");
+}
+
 export function readClusterFile(path: string): ClusterFile | undefined {
   try {
     const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile;

@@ -12,6 +12,7 @@ import {
   readClusterFile,
 } from "./cluster-file.ts";
 import { requireNoOtherTool } from "./other-tool.ts";
+import { projectAbove } from "../connection/project.ts";
 
 const CONTROL_VERBS = [
   "ping",
@@ -263,12 +264,15 @@ export async function requireAnswer(
   const answer = file && (await askSupervisor(file, request, requester));
   if (answer !== undefined) return answer;
   await requireNoOtherTool(procfile);
+  const above = projectAbove();
   throw new Failure(
     EXIT.cannotConnect,
     "UNAVAILABLE",
     file === undefined
       ? "no cluster runs here"
       : `no cluster runs here: its supervisor (process ${file.supervisor.pid}) is gone`,
-    "`balsa cluster up` starts one; run this in the same directory, or give --procfile",
+    above !== undefined
+      ? `run this in ${above}, which has a cluster, or give --procfile`
+      : "`balsa cluster up` starts one; run this in the same directory, or give --procfile",
   );
 }

@@ -12,7 +12,8 @@ import { configFlagsIn } from "../arguments/config-flags.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { packagePath, PROGRAM } from "../../server/package-files.ts";
 import { shellWord } from "../output/shell-path.ts";
-import type { NodeStart } from "./shell-line.ts";
+import type { NodeInput, NodeStart } from "./shell-line.ts";
+import type { ResolvedConfig } from "../../runtime/config/config.ts";
 
 const DEFAULT_PROCFILE = "Procfile";
 
@@ -80,8 +81,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
     isDefault && !existsSync(path) ? undefined : readTextFileSync(path, { shown: procfile, hint });
   // This is loaded late, because many commands import this module only for its flag.
   const { readNodeStart, startsNode } = await import("./shell-line.ts");
-  const commands = text?.split("\n").map((line) => LINE.exec(line)?.[2] ?? line);
-  const isForeign = commands !== undefined && !commands.some(startsNode);
+  const isForeign = text !== undefined && !commandsIn(text).some(startsNode);
   if (isForeign && !isDefault)
     throw misread(`${procfile}: no line starts a node`, "a line is such as `n1: balsa start …`");
   const lines =
@@ -105,6 +105,34 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
     processes.push(node);
   }
   return { directory, processes, isProcfileForeign: isForeign, isBuiltIn: lines === BUILT_IN };
+}
+
+/**
+ * Returns the client addresses of a Procfile's nodes, as far as the files alone tell them.
+ * @throws the error of the first node if they tell none
+ */
+export async function clientAddressesIn(
+  text: string,
+  directory: string,
+): Promise<readonly string[]> {
+  const { literalNodeStart, startsNode } = await import("./shell-line.ts");
+  const addressOf = async (command: string): Promise<string> => {
+    const { config } = await configOf(literalNodeStart(command, directory));
+    // A certificate never names the address that stands for all interfaces.
+    return config.listenClient.replace(/^(0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
+  };
+  const addresses = commandsIn(text).filter(startsNode).map(addressOf);
+  const results = await Promise.allSettled(addresses);
+  const known = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+  return known.length > 0 ? [...new Set(known)] : Promise.all(addresses);
+}
+
+function commandsIn(text: string): readonly string[] {
+  return text.split(/\r?\n/).map((line) => LINE.exec(line)?.[2] ?? line);
+}
+
+function configOf({ words, directory, environment }: NodeInput): Promise<ResolvedConfig> {
+  return loadConfig(configFlagsIn(readArguments("start", start, words)), directory, environment);
 }
 
 /** The nodes of `cluster/` in this package. Their data directories are relative. */
@@ -139,8 +167,7 @@ async function nodeProcess(
   { command, directory, environment, words, doubt }: NodeStart,
 ): Promise<NodeProcess> {
   if (command.includes("\uFFFD")) throw misread("it is not UTF-8 text", "save the file as UTF-8");
-  const flags = configFlagsIn(readArguments("start", start, words));
-  const { config } = await loadConfig(flags, directory, environment);
+  const { config } = await configOf({ words, directory, environment });
   // This is loaded late, because many commands import this module only for its flag.
   const { listenAddresses } = await import("../../runtime/config/config.ts");
   const inherits = Object.keys(process.env).some((name) =>

@@ -7,11 +7,7 @@ import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
-
-/** Returns the path of the file that records each node's data directory in the last run. */
-export function lastRunPath(directory: string): string {
-  return join(directory, "data", "last-run.json");
-}
+import { lastRunPath } from "./cluster-file.ts";
 
 /** Records the nodes' data directories as relative paths, so that the folder may be moved. */
 export async function writeLastRun(

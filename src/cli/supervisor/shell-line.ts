@@ -1,10 +1,11 @@
 import { execFile } from "node:child_process";
-import { delimiter, dirname } from "node:path";
+import { delimiter, dirname, resolve } from "node:path";
 import { promisify } from "node:util";
 import { type Command, forEachChild, parse, type SyntaxNode, type Word } from "unbash";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
 import { BIN, shellWord } from "../output/shell-path.ts";
 import { checkSyntax, shellErrorIn } from "./bash-syntax.ts";
+import { mentionsNode } from "../connection/project.ts";
 
 /*
  * What a line of a Procfile gives to its node. `unbash` finds the parts of the line. The shell then
@@ -23,6 +24,9 @@ export interface NodeStart {
   /** Why the node may really get other values. Undefined if they are certain. */
   readonly doubt: string | undefined;
 }
+
+/** What decides a node's configuration. */
+export type NodeInput = Pick<NodeStart, "directory" | "environment" | "words">;
 
 /** These commands change the shell itself, so the dry run executes them. */
 const OF_THE_SHELL: ReadonlySet<string> = new Set(["cd", "export", "unset"]);
@@ -54,8 +58,7 @@ export function shellEnvironment(): NodeJS.ProcessEnv {
 
 /** Whether a command seems to run `balsa start`, also in a way that cannot be read. */
 export function startsNode(command: string): boolean {
-  const mentions = /^[^#]*\b(?:balsa(?:\.js)?|cli\/main\.js)["']?\s+start\b/.test(command);
-  return mentions || partsOf(parse(command)).some(isNode);
+  return mentionsNode(command) || partsOf(parse(command)).some(isNode);
 }
 
 /**
@@ -91,6 +94,34 @@ export async function readNodeStart(command: string, directory: string): Promise
     ...start,
     command: needsExec ? `${command.slice(0, pos)}exec ${command.slice(pos)}` : command,
     doubt: unknown ? `\`${source(unknown)}\` may change what the node gets` : start.doubt,
+  };
+}
+
+/**
+ * Reads a command without a shell, and leaves `$NAME` as it is. This is for a line that the user
+ * has not asked to run: even a dry run would obey its variables, such as `LD_PRELOAD`.
+ * @throws InvalidValue if the node's arguments cannot be determined
+ */
+export function literalNodeStart(command: string, directory: string): NodeInput {
+  const { before, conditional, node } = splitAtNode(command);
+  const at = programIn(node);
+  const environment: Record<string, string> = { HOME: process.env["HOME"] ?? "" };
+  const steps = before.filter((part) => changesShell(part) && !conditional.has(part));
+  const folders = steps.flatMap((step) =>
+    step.type === "Command" && step.name?.value === "cd" ? wordsOf(step).slice(-1) : [],
+  );
+  const setters = [...steps, ...node.prefix, ...wordsOf(node).slice(0, at)];
+  for (const { type, pos, end } of setters.flatMap((part) => partsOf(part))) {
+    if (type !== "Word" && type !== "Assignment") continue;
+    const [, name, , value] = /^(BALSA_\w+)=(["']?)(.*)\2$/.exec(command.slice(pos, end)) ?? [];
+    if (name !== undefined) environment[name] = value ?? "";
+  }
+  return {
+    directory: resolve(directory, ...folders.map(({ value }) => value)),
+    environment,
+    words: wordsOf(node)
+      .slice(at + 2)
+      .map(({ value }) => value),
   };
 }
 

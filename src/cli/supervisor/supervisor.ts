@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import { exactName } from "../../common/partition-name.ts";
 import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/node-process-identity.ts";
@@ -312,16 +313,15 @@ export class Supervisor {
   }
 
   /**
-   * If the node's line has changed, this stops the node and returns a new one that is not started
-   * yet.
+   * If the node's line, directory or addresses have changed, this stops the node and returns a new
+   * one that is not started yet.
    */
   async #renewed(old: ManagedNode, specs: readonly NodeProcess[]): Promise<ManagedNode> {
     const spec = specs.find(({ name }) => name === old.name) ?? old.spec;
     // The node's proxies are started or updated, because the node may be new, or its config file
     // may give it another address.
     if (specs.includes(spec)) await this.#tools.network?.add(spec);
-    if (old.spec.command === spec.command && old.spec.dataDirectory === spec.dataDirectory)
-      return old;
+    if (isDeepStrictEqual({ ...old.spec, place: spec.place }, spec)) return old;
     await requireFreePorts([spec], old.spec);
     await old.stop();
     const node = this.#manage(spec);

@@ -1,0 +1,102 @@
+import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { resolveEndpoints } from "../../src/cli/connection/endpoints.ts";
+import { envFileNotice } from "../../src/cli/supervisor/env-file.ts";
+
+const DEFAULTS = "127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103";
+const OWN = "127.0.0.1:8101";
+const START = "balsa start --data-dir d";
+const LINE = `n1: ${START} --listen-client ${OWN}`;
+let folder: string;
+let said: string[];
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-project-"));
+  vi.stubEnv("BALSA_ENDPOINTS", "");
+  said = [];
+  vi.spyOn(process.stderr, "write").mockImplementation((text) => said.push(String(text)) > 0);
+});
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.unstubAllEnvs();
+  rmSync(folder, { recursive: true });
+});
+
+function save(name: string, text: string): void {
+  mkdirSync(dirname(join(folder, name)), { recursive: true });
+  writeFileSync(join(folder, name), text);
+}
+
+async function endpointsIn(subfolder: string, flag?: string): Promise<string> {
+  vi.spyOn(process, "cwd").mockReturnValue(join(folder, subfolder));
+  return (await resolveEndpoints(flag)).join();
+}
+
+describe("the endpoints of a command in a project", () => {
+  it.each([
+    [LINE, OWN],
+    [`web: node app.js\r\n${LINE}\r\n`, OWN],
+    [`${LINE}\nn2: balsa start --config absent.yaml`, OWN],
+    ["n1: cd conf && exec balsa start --config 'n1.yaml' > out", OWN],
+    [`n1: BALSA_LISTEN_CLIENT="${OWN}" ${START}`, OWN],
+    [`n1: env BALSA_LISTEN_CLIENT=${OWN} ${START}`, OWN],
+    [`n1: export BALSA_LISTEN_CLIENT=${OWN}; ${START}`, OWN],
+    [`n1: balsa start --data-dir $DATA/n1 --listen-client ${OWN}`, OWN],
+    [`n1: ${START} --listen-client 0.0.0.0:8101 --insecure --advertise-client ${OWN}`, OWN],
+    ["web: node app.js", DEFAULTS],
+    [`# ${LINE}`, DEFAULTS],
+  ])("with the Procfile %j are %s", async (procfile, expected) => {
+    save("Procfile", procfile);
+    save("conf/n1.yaml", `node: { data-dir: d }\nlisten: { client: ${OWN} }`);
+    const found = [await endpointsIn("src/deep"), await endpointsIn(".")];
+    expect(said).toEqual([]);
+    expect(found).toEqual([expected, expected]);
+  });
+
+  it("are the default ones, with one warning, if only foreman knows the port", async () => {
+    save("Procfile", `n1: ${START} --listen-client 127.0.0.1:$PORT`);
+    expect([await endpointsIn("."), await endpointsIn(".")]).toEqual([DEFAULTS, DEFAULTS]);
+    expect(said).toEqual([expect.stringContaining("$PORT")]);
+  });
+
+  it("come from the flag, the variable and the supervisor before the Procfile", async () => {
+    save("Procfile", LINE);
+    save("data/cluster.json", JSON.stringify({ version: 1, supervisor: {}, endpoints: ["a:1"] }));
+    expect(await endpointsIn("src")).toBe("a:1");
+    vi.stubEnv("BALSA_ENDPOINTS", "b:1");
+    expect([await endpointsIn("src"), await endpointsIn("src", "c:1")]).toEqual(["b:1", "c:1"]);
+  });
+
+  it("are those of the nearest cluster, whatever files other programs have", async () => {
+    save("Procfile", LINE);
+    save("web/Procfile", "web: node app.js");
+    save("web/data/cluster.json", '{"version":1}');
+    save("trial/data/last-run.json", "{}");
+    expect([await endpointsIn("web"), await endpointsIn("trial")]).toEqual([OWN, DEFAULTS]);
+  });
+
+  it("do not come from another user's file in a folder above", async () => {
+    save("Procfile", LINE);
+    vi.spyOn(process as { getuid(): number }, "getuid").mockReturnValue(statSync(folder).uid + 1);
+    expect([await endpointsIn("src"), await endpointsIn(".")]).toEqual([DEFAULTS, OWN]);
+  });
+});
+
+describe("the notice about .env", () => {
+  it("names the settings and the variables that a line expands", () => {
+    save(".env", "export BALSA_SEGMENT_BYTES=1MiB\nNODE_FOLDER=a\nSECRET=b\n");
+    const notice = envFileNotice(folder, [`${START}/$NODE_FOLDER`]);
+    expect(notice).toContain(".env sets BALSA_SEGMENT_BYTES, NODE_FOLDER, but");
+  });
+
+  it("is absent if the nodes get their variables, and the rest is for other programs", () => {
+    expect(envFileNotice(folder, [START])).toBeUndefined();
+    save(".env", `BALSA_SEGMENT_BYTES=1MiB\nBALSA_ENDPOINTS=${OWN}\nPORT=80\n`);
+    expect(envFileNotice(folder, [`set -a; . ./.env; ${START}`])).toBeUndefined();
+    vi.stubEnv("BALSA_SEGMENT_BYTES", "1MiB");
+    expect(envFileNotice(folder, [START])).toBeUndefined();
+  });
+});

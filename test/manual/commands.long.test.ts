@@ -8,7 +8,6 @@ import { runLines } from "../support/surface/command-lines.ts";
 /** The pages that a reader follows in one folder, in their order. */
 const PLAIN = [
   "docs/guide/start.md",
-  "README.md",
   "docs/guide/snapshots.md",
   "docs/guide/web-ui.md",
   "docs/guide/http.md",

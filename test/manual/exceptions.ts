@@ -4,11 +4,17 @@ type Exceptions = Readonly<Record<string, Readonly<Record<string, string>>>>;
 const FAULTS = "test/manual/faults.long.test.ts";
 const LAB_RUN = "test/labs/run/commands.long.test.ts";
 const PYTHON = "test/examples/python.test.ts";
+const README = "test/manual/readme.long.test.ts";
 const TERMINALS = "test/manual/second-terminal.long.test.ts";
 
 /** These blocks need more than one shell that runs them in order. The note says what runs them. */
 export const RUN_ELSEWHERE: Exceptions = {
-  "README.md": { "&& npm start": ".ci/run", "&& npm test": ".ci/run" },
+  "README.md": {
+    "&& npm start": ".ci/run",
+    "&& npm test": ".ci/run",
+    "kill leader": README,
+    "snapshot trigger": README,
+  },
   "docs/guide/state-machine.md": { "node accounts.mjs": "test/manual/programs.long.test.ts" },
   "docs/guide/grpc.md": { "pip install": PYTHON, "4-worker.py": PYTHON },
   "docs/guide/kafka.md": { "pip install": PYTHON },

@@ -55,6 +55,9 @@ export const NOT_RUN: Exceptions = {
   "docs/guide/testing-with-containers.md": { "run containers.test": NEWEST },
   "docs/guide/testing-with-processes.md": { "run orders.test": NEWEST },
   "docs/guide/upgrading.md": { "systemctl stop": ROOT },
+  "docs/internals/testing.md": {
+    "tool -- search": "It takes minutes and up to 6 GiB. The long tests search the small bounds.",
+  },
   "docs/reference/kafka.md": {
     "kafka-clients": "It downloads Kafka and clients in four languages.",
   },

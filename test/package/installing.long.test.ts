@@ -6,6 +6,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  renameSync,
   rmSync,
   symlinkSync,
 } from "node:fs";
@@ -13,7 +14,7 @@ import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { inspect, promisify } from "node:util";
+import { inspect, promisify, stripVTControlCharacters } from "node:util";
 import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
@@ -90,7 +91,19 @@ beforeAll(async () => {
   await run(clone, "git", ...author, "commit", "--no-gpg-sign", "--no-verify", "-qm", "Balsa");
 });
 
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+let runnersInstalled: Promise<unknown>;
+
+/** This install mostly waits for downloads, so it runs during the first tests. */
+beforeAll(() => {
+  cpSync(join(ROOT, "test/package/user-suite"), join(folder, "shop"), { recursive: true });
+  runnersInstalled = run(join(folder, "shop"), "npm", "ci", "--ignore-scripts", ...QUICKLY);
+  runnersInstalled.catch(() => undefined);
+});
+
+afterAll(async () => {
+  await Promise.allSettled([runnersInstalled]);
+  rmSync(folder, { recursive: true, force: true });
+});
 
 describe("a checkout that is not built", () => {
   it("has a program that reports the missing build", async () => {
@@ -163,6 +176,42 @@ describe("a project with the package of a checkout that was not built", () => {
     });
     expect(warnings).toEqual([]);
     expect(await run(away, "node", name)).toMatch(/^\d greeting hello, raft\n$/);
+  });
+
+  describe("and the ordinary suite of a user", () => {
+    // Jest's own cache is always empty here, and Babel would take long to read all of Balsa.
+    const JEST = "--experimental-vm-modules node_modules/.bin/jest --no-watchman --transform={}";
+    const VITEST = "node_modules/.bin/vitest run --globals";
+    const PATIENTLY = "--testTimeout=480000";
+    let suite: string;
+
+    beforeAll(async () => {
+      suite = join(project, "shop");
+      await runnersInstalled;
+      renameSync(join(folder, "shop"), suite);
+    });
+
+    it.each([
+      ["node:test", "--test shop.test.mjs"],
+      ["Jest", `${JEST} ${PATIENTLY}`],
+      ["Jest with jsdom", `${JEST} ${PATIENTLY} --env=jsdom`],
+      ["Vitest's threads with jsdom", `${VITEST} ${PATIENTLY} --pool=threads --environment=jsdom`],
+      [
+        "Vitest's vmThreads with happy-dom",
+        `${VITEST} ${PATIENTLY} --pool=vmThreads --environment=happy-dom`,
+      ],
+    ])("passes under %s", async (_runner, words) => {
+      const ADDRESSES = (await freePorts(3)).map((port) => `127.0.0.1:${port}`).join();
+      const options = { cwd: suite, env: { ...env, ADDRESSES, TMPDIR: folder } };
+      const { error, printed } = await new Promise<{ error: unknown; printed: string }>((resolve) =>
+        execFile("node", words.split(" "), options, (error, stdout, stderr) =>
+          resolve({ error, printed: stripVTControlCharacters(stdout + stderr) }),
+        ),
+      );
+      expect(error, printed).toBeNull();
+      expect(printed).toMatch(/Tests:? +3 passed|pass 3/);
+      expect(printed).not.toMatch(/BalsaWarning: .* ignores|MaxListenersExceededWarning/);
+    });
   });
 
   describe("and the tests of the guide", () => {

@@ -1,7 +1,7 @@
 import { codecs, connect } from "balsa";
 
 const stop = new AbortController();
-process.once("SIGINT", () => stop.abort());
+process.on("SIGINT", () => stop.abort());
 
 await using client = await connect(process.env["BALSA_ENDPOINTS"] ?? "127.0.0.1:7101");
 const log = client.tail({

@@ -117,8 +117,8 @@ async function main(args: string[]): Promise<boolean> {
 
 exitWhenOutputFails();
 // Unlike the default, this runs the handlers of "exit", which end the grader.
-process.once("SIGINT", () => process.exit(EXIT.interrupted));
-process.once("SIGTERM", () => process.exit(EXIT.terminated));
+process.on("SIGINT", () => process.exit(EXIT.interrupted));
+process.on("SIGTERM", () => process.exit(EXIT.terminated));
 const words = process.argv.slice(2);
 try {
   if (!(await main(words))) process.exitCode = EXIT.error;

@@ -1,6 +1,5 @@
 import { LogIndex } from "../../common/brand.ts";
-import type { Frame } from "../../common/frame.ts";
-import { iterateFrames } from "../../wire/records/frame-records.ts";
+import { type Frame, frameAt, frameLengthAt, viewOf } from "../../common/frame.ts";
 import { findSavedState, stateLossText } from "../offline-state.ts";
 import { type OpenedLog, openOnOverlay, type RescuePorts, unlessCorrupt } from "./opened-log.ts";
 import type { RepairedLog } from "./renew-log.ts";
@@ -38,7 +37,13 @@ async function* intactEntries({ log }: OpenedLog): AsyncIterable<Frame> {
     const read = async (maxBytes: number) => log.read(from, maxBytes, last);
     const run =
       (await read(READ_BYTES).catch(unlessCorrupt)) ?? (await read(1).catch(unlessCorrupt));
-    for (const chunk of run?.chunks ?? []) yield* iterateFrames(chunk);
+    for (const chunk of run?.chunks ?? []) yield* storedFrames(chunk);
     index = Math.max(index, run?.last.index ?? 0) + 1;
   }
+}
+
+/** Yields frames that the log has verified. Unlike those of an answer, they may be encrypted. */
+function* storedFrames(chunk: Uint8Array): Iterable<Frame> {
+  const view = viewOf(chunk);
+  for (let at = 0; at < chunk.length; at += frameLengthAt(view, at)) yield frameAt(chunk, view, at);
 }

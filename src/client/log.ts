@@ -15,7 +15,7 @@ import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
 import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import type { AnyNames } from "./usage-warnings.ts";
-import { LogProducer, type Producer } from "./producer/producer.ts";
+import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
 import { TAIL_OPTIONS, type TailOptions } from "./reading/read-options.ts";
@@ -68,18 +68,26 @@ export interface Log {
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
 }
 
-/** The open producers, groups and workers of a client, in all its logs. */
-export class OpenWriters {
-  readonly all = new Set<{ close(): Promise<void> }>();
+/** The busy producers, and the open groups and workers of a client, in all its logs. */
+export class OpenWriters implements WriterOwner {
+  readonly #held = new Set<Writer>();
   readonly workers = new OpenWorkers("client");
   isClosed = false;
+
+  hold(writer: Writer): void {
+    this.#held.add(writer);
+  }
+
+  release(writer: Writer): void {
+    this.#held.delete(writer);
+  }
 
   async close(): Promise<void> {
     // Workers finish first, because their handlers may still need the client.
     const finished = this.workers.close();
     if (!this.workers.isEmpty) await finished;
     this.isClosed = true;
-    await Promise.all([...this.all].map((one) => one.close()));
+    await Promise.all([...this.#held].map((one) => one.close()));
   }
 }
 
@@ -112,9 +120,10 @@ export class LogHandle implements Log {
     options ??= {};
     refuseMisspeltSource(options);
     this.#check("group()", options, GROUP_OPTIONS);
-    const { all } = this.#writers;
-    const group = new LogGroup<V>(this.#context, name, options, () => all.delete(group));
-    all.add(group);
+    const group: LogGroup<V> = new LogGroup<V>(this.#context, name, options, () =>
+      this.#writers.release(group),
+    );
+    this.#writers.hold(group);
     return group;
   }
 
@@ -136,7 +145,7 @@ export class LogHandle implements Log {
     options ??= {};
     this.#check("view()", options, VIEW_OPTIONS);
     const newProducer = (codec: Codec<V>) => this.#producer({ codec }, CHANGE_CALL);
-    return new KeyValueView<V>(this.#context, options, newProducer, this.#writers.all);
+    return new KeyValueView<V>(this.#context, options, newProducer, this.#writers);
   }
 
   async offsets(options: CallOptions = {}): Promise<LogOffsets> {
@@ -167,11 +176,7 @@ export class LogHandle implements Log {
   #producer<V>(options: ProducerOptions<V>, appendCall: string): Producer<V> {
     checkProducerOptions(options);
     this.#check("producer()", options, PRODUCER_OPTIONS);
-    const { all } = this.#writers;
-    const onClosed = (): void => void all.delete(producer);
-    const producer = new LogProducer<V>(this.#context, options, appendCall, onClosed);
-    all.add(producer);
-    return producer;
+    return new LogProducer<V>(this.#context, options, appendCall, this.#writers);
   }
 
   #checkOpen(): void {

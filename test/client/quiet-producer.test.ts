@@ -1,3 +1,6 @@
+import { setImmediate } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { killed, startFaultRig } from "./fault-rig.ts";
@@ -59,6 +62,49 @@ describe("A producer that has been quiet", () => {
     const { calls, cluster, producer } = await quietProducer("named");
     await cluster.result(producer.append("second"));
     expect(calls).toEqual(["AppendStream", "AppendStream"]);
+  });
+
+  it.each([{}, { retry: false } as const])("is freed once it is dropped (%o)", async (settings) => {
+    const { caller, cluster, simulation } = await startFaultRig();
+    const client = await cluster.result(caller("n1").connect(settings));
+    const use = async (name?: string): Promise<WeakRef<object>> => {
+      const producer = client.producer({ name });
+      await cluster.result(producer.append("once", { timeoutMs: 1000 }));
+      return new WeakRef(producer);
+    };
+    const dropped = [new WeakRef(client.producer()), await use(), await use("named")];
+    await simulation.runFor(10_000);
+    setFlagsFromString("--expose-gc");
+    // Until the end of a task, V8 keeps what a new WeakRef refers to.
+    await setImmediate();
+    (runInNewContext("gc") as () => void)();
+    expect(dropped.map((one) => one.deref() === undefined)).toEqual([true, true, true]);
+    await cluster.result(client.close());
+  });
+
+  it("is flushed and closed with its client", async () => {
+    const { caller, cluster, simulation } = await startFaultRig();
+    const client = await cluster.result(caller("n1").connect());
+    const [unused, idle] = [client.producer(), client.producer()];
+    const woken = client.producer({ lingerMs: 20_000 });
+    await cluster.result(Promise.all([idle.append("a"), woken.append("b"), woken.flush()]));
+    await simulation.runFor(7000);
+    const last = woken.append("c");
+    await cluster.result(client.close());
+    expect(await last).toMatchObject({ offset: 2 });
+    for (const producer of [unused, idle, woken])
+      await expect(producer.append("late")).rejects.toMatchObject({ code: "CLOSED" });
+  });
+
+  it("follows a leader that has changed meanwhile, even without retries", async () => {
+    const { caller, cluster, lead, simulation } = await startFaultRig();
+    const client = await cluster.result(caller("n1", "n2", "n3").connect({ retry: false }));
+    const producer = client.producer();
+    await cluster.result(producer.append("first"));
+    await simulation.runFor(7000);
+    await lead("n2");
+    await simulation.runFor(1000);
+    expect(await cluster.result(producer.append("second"))).toMatchObject({ offset: 1 });
   });
 
   it("is fenced if another program has taken its name meanwhile", async () => {

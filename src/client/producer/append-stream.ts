@@ -91,6 +91,7 @@ export class BatchSender {
 
   stop(): void {
     this.#cancelLinger?.();
+    this.#cancelLinger = undefined;
   }
 
   #send(): void {

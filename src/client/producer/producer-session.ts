@@ -14,7 +14,7 @@ import {
 import { AppendStream, type BatchSender, LeaderLivenessCheck } from "./append-stream.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import { committedAppends } from "./find-appends.ts";
-import { Retries } from "../connection/retries.ts";
+import { isFinal, Retries } from "../connection/retries.ts";
 
 /**
  * The client gives up on a node that does not open a name or stream in this time: it may be paused.
@@ -44,6 +44,7 @@ export class ProducerSession {
   readonly #context: ClientContext;
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
+  readonly #onRunning: (isRunning: boolean) => void;
   readonly #name: string | undefined;
   /**
    * Whether later batches may be sent while a batch with a conditional append is unanswered. False
@@ -65,6 +66,11 @@ export class ProducerSession {
   #isRefused = false;
   /** True if the last stream was closed because it was idle. All its appends were answered. */
   #wasIdle = false;
+  /**
+   * True after an idle time, until the next attempt to open a stream has ended. An open stream
+   * would have reported a new leader, so even a producer without retries repeats that attempt.
+   */
+  #mayHaveMissedLeader = false;
   #epoch = 0;
   #running = false;
   /** Resolves with the next sequence when the name is opened for the first time. */
@@ -86,7 +92,9 @@ export class ProducerSession {
     buffer: AppendBuffer,
     sender: BatchSender,
     { name, stopOnFailure }: Pick<ProducerOptions, "name" | "stopOnFailure">,
+    onRunning: (isRunning: boolean) => void,
   ) {
+    this.#onRunning = onRunning;
     this.#context = context;
     this.#buffer = buffer;
     this.#sender = sender;
@@ -140,6 +148,7 @@ export class ProducerSession {
   wake(): void {
     if (this.#running || this.#closing.signal.aborted) return;
     this.#running = true;
+    this.#onRunning(true);
     void this.#run();
   }
 
@@ -151,7 +160,7 @@ export class ProducerSession {
 
   /** Opens one stream after another while there is work to do. Never rejects. */
   async #run(): Promise<void> {
-    const { binding, closing } = this.#context;
+    const { binding, closing, policy } = this.#context;
     const { signal } = this.#closing;
     const retries = new Retries(this.#context, "leader");
     while (this.#isNeeded && !signal.aborted) {
@@ -161,6 +170,9 @@ export class ProducerSession {
       if (this.#wasIdle || signal.aborted) continue;
       const reason = binding.failed(address, served);
       const end = retries.failed(address, reason);
+      const isRepeated = this.#mayHaveMissedLeader && !policy.enabled && !isFinal(reason);
+      this.#mayHaveMissedLeader = false;
+      if (isRepeated) continue;
       this.#buffer.dropAbandoned();
       if (!this.#isNeeded) break;
       if (this.#name !== undefined && reason.code === "SEQUENCE_CONFLICT") this.#end(reason);
@@ -172,6 +184,7 @@ export class ProducerSession {
       await retries.pause(reason, signal);
     }
     this.#running = false;
+    this.#onRunning(false);
   }
 
   get #isNeeded(): boolean {
@@ -207,6 +220,7 @@ export class ProducerSession {
     try {
       const opened = await this.#opened(stream);
       retries.accepted();
+      this.#mayHaveMissedLeader = false;
       liveness.term = opened.term;
       this.#uploadsTo = address;
       this.#context.endpoints.leaderFound(address, { id: opened.leaderId, term: opened.term });
@@ -223,10 +237,9 @@ export class ProducerSession {
       this.#sender.schedule();
       // Close the stream when it becomes idle. If it stayed open and broke much later, the producer
       // would have to search the log for appends whose acknowledgements were lost. That search
-      // would read everything that other producers wrote during the idle time. A producer without
-      // retries never searches, so its stream stays open.
-      if (this.#context.policy.enabled)
-        this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
+      // would read everything that other producers wrote during the idle time. An open stream would
+      // also keep a producer in memory that the program has dropped.
+      this.#closeWhenIdle(stream, scope.signal).catch(() => undefined);
       return await stream.ended;
     } catch (thrown) {
       return LogError.from(thrown);
@@ -250,6 +263,7 @@ export class ProducerSession {
       await sleep(this.#context.background, IDLE_PERIOD_MS, signal);
     } while (!this.#buffer.empty || this.#buffer.acknowledgedEnd > acknowledgedEnd);
     this.#wasIdle = true;
+    this.#mayHaveMissedLeader = true;
     stream.close();
   }
 

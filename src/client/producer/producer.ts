@@ -95,6 +95,21 @@ interface SignalGroup {
   readonly stop: () => void;
 }
 
+export interface Writer {
+  close(): Promise<void>;
+}
+
+/**
+ * Closes writers when it is closed itself. It holds a producer only while that has appends or a
+ * stream, so that an idle one can be garbage-collected.
+ */
+export interface WriterOwner {
+  /** If true, the idle producers count as closed too. */
+  readonly isClosed: boolean;
+  hold(writer: Writer): void;
+  release(writer: Writer): void;
+}
+
 export class LogProducer<V> implements Producer<V> {
   readonly #context: ClientContext;
   readonly #slice: TimeSlice;
@@ -106,7 +121,7 @@ export class LogProducer<V> implements Producer<V> {
   readonly #session: ProducerSession;
   readonly #delayLimit: DelayLimit;
   readonly #signals = new Map<AbortSignal, SignalGroup>();
-  readonly #onClosed: () => void;
+  readonly #owner: WriterOwner | undefined;
   /** The name that warnings use for an append. */
   readonly #call: string;
   readonly #name: string | undefined;
@@ -133,11 +148,11 @@ export class LogProducer<V> implements Producer<V> {
     context: ClientContext,
     options: ProducerOptions<V>,
     call: string,
-    onClosed: () => void,
+    owner?: WriterOwner,
   ) {
     this.#context = context;
     this.#slice = new TimeSlice(context);
-    this.#onClosed = onClosed;
+    this.#owner = owner;
     this.#call = call;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
@@ -150,7 +165,13 @@ export class LogProducer<V> implements Producer<V> {
     this.#sender = new BatchSender(context, this.#limits, this.#buffer, this.#backlog);
     this.#name = options.name;
     this.#stopsOnFailure = options.stopOnFailure === true;
-    this.#session = new ProducerSession(context, this.#buffer, this.#sender, options);
+    this.#session = new ProducerSession(
+      context,
+      this.#buffer,
+      this.#sender,
+      options,
+      (isRunning) => (isRunning ? owner?.hold(this) : this.#release()),
+    );
     this.#delayLimit = new DelayLimit(context, this.#session.closing);
   }
 
@@ -203,22 +224,34 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   async close(): Promise<void> {
-    this.#closed ??= new LogError("CLOSED", "the producer is closed");
+    this.#closed ??= closedError();
     // Every append has a deadline, so this wait always ends.
     await this.flush({ timeoutMs: Number.MAX_SAFE_INTEGER }).catch(() => undefined);
-    this.#cancelTimer?.();
-    this.#sender.stop();
     this.#session.close(this.#closed);
-    this.#onClosed();
+    this.#release();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
+  /** The reason why the producer can never append again. */
+  get #ended(): LogError | undefined {
+    if (this.#owner?.isClosed === true) this.#closed ??= closedError();
+    return this.#closed ?? this.#session.ended;
+  }
+
+  /** Removes what would keep the producer in memory. Call it only when no append is pending. */
+  #release(): void {
+    this.#cancelTimer?.();
+    this.#timerMs = Number.POSITIVE_INFINITY;
+    this.#sender.stop();
+    this.#owner?.release(this);
+  }
+
   /** Checks and queues an append. One that is refused here counts as a failure like any other. */
   #submit(inputs: readonly Appendable<V>[], options: AppendOptions, caller: Caller): void {
-    const ended = this.#closed ?? this.#session.ended ?? this.#stopped;
+    const ended = this.#ended ?? this.#stopped;
     if (ended !== undefined) throw ended;
     let sequence: number | undefined;
     try {
@@ -323,7 +356,7 @@ export class LogProducer<V> implements Producer<V> {
 
   async #findLastSequence(): Promise<number | undefined> {
     if (this.#name === undefined) throw needsName("lastSequence");
-    const ended = this.#closed ?? this.#session.ended;
+    const ended = this.#ended;
     if (ended !== undefined) throw ended;
     using scope = openScope(this.#context, {});
     try {
@@ -530,6 +563,10 @@ class FailedSequences {
   repeated(end: number): void {
     while ((this.lowest ?? end) < end) this.#head++;
   }
+}
+
+function closedError(): LogError {
+  return new LogError("CLOSED", "the producer is closed");
 }
 
 function needsName(what: string): LogError {

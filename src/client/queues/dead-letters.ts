@@ -69,7 +69,7 @@ export class DeadLetters {
   async #attempt(job: HeldJob): Promise<number | undefined> {
     const { signal } = job;
     const context = this.#context;
-    this.#producer ??= new LogProducer(context, {}, "work()", () => undefined);
+    this.#producer ??= new LogProducer(context, {}, "work()");
     try {
       const { offset } = await this.#producer.append(letterOf(job, this.#origin), { signal });
       return context === this.#context ? offset : undefined;

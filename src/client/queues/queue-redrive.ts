@@ -171,12 +171,7 @@ export class Redrive {
 
   async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
     const options = { name: log.producerName };
-    await using producer = new LogProducer<Uint8Array>(
-      this.#source,
-      options,
-      "redriveQueue()",
-      () => undefined,
-    );
+    await using producer = new LogProducer<Uint8Array>(this.#source, options, "redriveQueue()");
     const send = async (letter: LogRecord): Promise<boolean> =>
       !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
     const askSourceMs = async (): Promise<number> => {

@@ -16,7 +16,7 @@ import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
 import { type OfTopic, warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { LinearizableGets } from "./get-stream.ts";
 import type { Names } from "../usage-warnings.ts";
-import type { Producer } from "../producer/producer.ts";
+import type { Producer, WriterOwner } from "../producer/producer.ts";
 import { type Codec, codecs, decode } from "../record.ts";
 import { type InnerTailOptions, TailIterator } from "./tail.ts";
 import { TopicDeletions } from "../topics/topic-deletions.ts";
@@ -149,24 +149,21 @@ export class KeyValueView<V> implements View<V> {
   readonly #prefix: string;
   readonly #linearizable: LinearizableGets;
   readonly #newProducer: () => Producer<V>;
-  readonly #writers: Set<{ close(): Promise<void> }>;
+  readonly #owner: WriterOwner | undefined;
   readonly #closing = new AbortController();
   /** The producer is created on first use, so that reading does not need the right to append. */
   #producer: Producer<V> | undefined;
   #deletions: TopicDeletions | undefined;
   #position: number | undefined;
 
-  /**
-   * @param writers the objects that the client closes first when it is closed, so that their
-   * pending appends are flushed
-   */
+  /** @param owner waits for the pending deletions when it is closed */
   constructor(
     context: ClientContext,
     { codec = codecs.bytes as unknown as Codec<V>, prefix = "" }: ViewOptions<V>,
     newProducer: (codec: Codec<V>) => Producer<V>,
-    writers = new Set<{ close(): Promise<void> }>(),
+    owner?: WriterOwner,
   ) {
-    this.#writers = writers;
+    this.#owner = owner;
     this.#context = context;
     this.#codec = codec;
     this.#prefix = prefix;
@@ -207,8 +204,7 @@ export class KeyValueView<V> implements View<V> {
       warnOfFurtherPartitions(this.#context, "writes to");
       return first;
     }
-    this.#deletions ??= new TopicDeletions(this.#context, CHANGE_CALL);
-    this.#writers.add(this.#deletions);
+    this.#deletions ??= new TopicDeletions(this.#context, CHANGE_CALL, this.#owner);
     return this.#deletions.follow(first, key, others);
   }
 
@@ -280,9 +276,7 @@ export class KeyValueView<V> implements View<V> {
     this.#closing.abort(new LogError("CLOSED", "the view is closed"));
     this.#linearizable.close();
     await this.#producer?.close();
-    if (this.#deletions === undefined) return;
-    await this.#deletions.close();
-    this.#writers.delete(this.#deletions);
+    await this.#deletions?.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -9,7 +9,7 @@ import {
 } from "../connection/calls.ts";
 import type { DelayOptions } from "../producer/delays.ts";
 import { allOrFirstError, furtherPartitions, type OfTopic } from "./further-partitions.ts";
-import { LogProducer } from "../producer/producer.ts";
+import { LogProducer, type WriterOwner } from "../producer/producer.ts";
 
 interface Partition {
   readonly context: ClientContext;
@@ -26,11 +26,15 @@ export class TopicDeletions {
   readonly #call: string;
   readonly #partitions = new Map<string, Partition>();
   readonly #running = new Set<Promise<unknown>>();
+  readonly #owner: WriterOwner | undefined;
+  /** The running deletions and the busy producers. The owner holds this object while it has any. */
+  readonly #busy = new Set<object>();
   #lastLookup: Promise<unknown> = Promise.resolve();
   #nextLookup: Promise<readonly string[]> | undefined;
 
   /** @param call the name of the API call, for warnings */
-  constructor(context: ClientContext, call: string) {
+  constructor(context: ClientContext, call: string, owner: WriterOwner | undefined) {
+    this.#owner = owner;
     this.#context = context;
     this.#call = call;
   }
@@ -45,9 +49,13 @@ export class TopicDeletions {
     options: CallOptions & DelayOptions,
   ): Promise<OfTopic<AppendAck>> {
     const deletion = this.#follow(first, key, options);
-    const forget = () => this.#running.delete(ended);
+    const forget = (): void => {
+      this.#running.delete(ended);
+      this.#release(ended);
+    };
     const ended: Promise<unknown> = deletion.then(forget, forget);
     this.#running.add(ended);
+    this.#hold(ended);
     return deletion;
   }
 
@@ -55,6 +63,16 @@ export class TopicDeletions {
   async close(): Promise<void> {
     await Promise.all(this.#running);
     await Promise.all([...this.#partitions.values()].map(({ producer }) => producer.close()));
+  }
+
+  #hold(work: object): void {
+    this.#busy.add(work);
+    this.#owner?.hold(this);
+  }
+
+  #release(work: object): void {
+    this.#busy.delete(work);
+    if (this.#busy.size === 0) this.#owner?.release(this);
   }
 
   async #follow(
@@ -111,7 +129,12 @@ export class TopicDeletions {
     const known = this.#partitions.get(log);
     if (known !== undefined) return known;
     const context = this.#context.forLog(log);
-    const producer = new LogProducer<Uint8Array>(context, {}, this.#call, () => undefined);
+    const producer = new LogProducer<Uint8Array>(context, {}, this.#call, {
+      // A deletion that has begun may still append while the client closes.
+      isClosed: false,
+      hold: (writer) => this.#hold(writer),
+      release: (writer) => this.#release(writer),
+    });
     this.#partitions.set(log, { context, producer });
     return { context, producer };
   }

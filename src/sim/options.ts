@@ -1,13 +1,22 @@
 import type { NodeId } from "../common/brand.ts";
+import {
+  MAX_APPEND_ENTRIES_BYTES,
+  MAX_INFLIGHT_BYTES,
+  MAX_INFLIGHT_MESSAGES,
+  MAX_NAMED_LOG_FILES,
+  MAX_UNCOMMITTED_BYTES,
+} from "../common/limits.ts";
 import { NODE_LIMITS, type NodeLimits } from "../common/node-limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
 import { DATA_DIRECTORY } from "./cluster/sim-log.ts";
+import { type NetworkLimits, REAL_NETWORK } from "./network/limits.ts";
 import type { PastKind } from "./past/kinds.ts";
 
 /**
- * The size and features of a simulated cluster. The limits are so small that short runs reach them.
+ * The size and features of a simulated cluster. The default limits are so small that short runs
+ * reach them, so a simulation for users starts from `REAL_LIMITS`.
  */
 export interface SimulationOptions {
   readonly nodes: number;
@@ -24,6 +33,12 @@ export interface SimulationOptions {
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
   readonly maxUncommittedBytes: number;
+  /** The default is 1 MiB. */
+  readonly maxInflightBytes?: number;
+  /** The default is so low that files are closed and reopened all the time. */
+  readonly namedLogFiles?: number;
+  /** The default is `SMALL_NETWORK`. */
+  readonly network?: NetworkLimits;
   /**
    * The disk space that a node reserves beyond the space for uncommitted entries. The default is
    * 64 KiB.
@@ -81,6 +96,16 @@ interface DrawnLimits extends NodeLimits {
   readonly inflightBytes: number;
   readonly remoteCacheBytes: number;
 }
+
+/** The limits of a real node with the default configuration. */
+export const REAL_LIMITS = {
+  maxInflightMessages: MAX_INFLIGHT_MESSAGES,
+  maxInflightBytes: MAX_INFLIGHT_BYTES,
+  maxAppendEntriesBytes: MAX_APPEND_ENTRIES_BYTES,
+  maxUncommittedBytes: MAX_UNCOMMITTED_BYTES,
+  namedLogFiles: MAX_NAMED_LOG_FILES,
+  network: REAL_NETWORK,
+} as const satisfies Partial<SimulationOptions>;
 
 const ELECTION_TIMEOUT_MS_MIN = 500;
 export const ELECTION_TIMEOUT_MS_MAX = 1000;
@@ -279,12 +304,11 @@ export function nodeOptions(
       ...(options.limits ?? NODE_LIMITS),
       ...(options.past?.includes("long-replay") === true && SMALL_PIECES),
     },
-    maxInflightBytes: options.limits?.inflightBytes ?? 1 << 20,
+    maxInflightBytes: options.limits?.inflightBytes ?? options.maxInflightBytes ?? 1 << 20,
     remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
     cleanerBytesPerSecond: options.cleanerBytesPerSecond,
-    // The limit is so low that files are closed and reopened all the time.
-    namedLogFiles: 3,
+    namedLogFiles: options.namedLogFiles ?? 3,
     journalBytes: journalBytes(options),
     compressionType: options.compression === true ? "deflate" : "none",
     compressionBlockBytes: COMPRESSION_BLOCK_BYTES,

@@ -12,11 +12,6 @@ import {
 import { scopeOf } from "../../wire/log-routing.ts";
 import type { CarriedCall, Connection } from "./connection.ts";
 
-/**
- * The writer of a stream waits when this many bytes are in flight. The limit is small so that runs
- * reach it.
- */
-const WINDOW_BYTES = 4096;
 /** The estimated sizes of a number with its tag, and of the headers of a message. */
 const FIELD_BYTES = 4;
 const MESSAGE_BYTES = 20;
@@ -50,7 +45,9 @@ export class SimCall implements ClientStream<object>, CarriedCall {
     this.#headers = headers;
     this.#listener = listener;
     this.#node = new NodeSide(connection, headers, this);
-    this.#window = new Window(() => connection.toCaller.send(0, () => this.#drained()));
+    this.#window = new Window(connection.windowBytes, () =>
+      connection.toCaller.send(0, () => this.#drained()),
+    );
     connection.add(this);
     connection.toNode.send(sizeOf(request), () => this.#node.begin(request));
   }
@@ -117,7 +114,9 @@ class NodeSide implements ServerDuplex<object, object> {
     this.#connection = connection;
     this.#headers = headers;
     this.#caller = caller;
-    this.#window = new Window(() => this.#later(() => this.#listener?.drain()));
+    this.#window = new Window(connection.windowBytes, () =>
+      this.#later(() => this.#listener?.drain()),
+    );
   }
 
   get logId(): LogId {
@@ -222,18 +221,20 @@ class NodeSide implements ServerDuplex<object, object> {
 
 /** The flow control window for one direction of a stream. */
 export class Window {
+  readonly #maxBytes: number;
   readonly #drained: () => void;
   #bytes = 0;
   #isFull = false;
 
-  constructor(drained: () => void) {
+  constructor(maxBytes: number, drained: () => void) {
+    this.#maxBytes = maxBytes;
     this.#drained = drained;
   }
 
   /** Returns whether there is room for more. */
   add(bytes: number): boolean {
     this.#bytes += bytes;
-    this.#isFull ||= this.#bytes >= WINDOW_BYTES;
+    this.#isFull ||= this.#bytes >= this.#maxBytes;
     return !this.#isFull;
   }
 

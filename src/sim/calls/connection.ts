@@ -95,6 +95,8 @@ export interface CarriedCall {
 /** A connection from a caller to one process of a node. It carries many calls. */
 export class Connection {
   readonly listener: Listener;
+  /** The flow control window of each call, in each direction. */
+  readonly windowBytes: number;
   readonly toNode: Pipe;
   readonly toCaller: Pipe;
   /** Calls that have not ended for the caller. */
@@ -107,7 +109,14 @@ export class Connection {
   #isPinging = false;
   #isPingDue = false;
 
-  constructor(time: VirtualTime, route: Route, caller: SimProcess, listener: Listener) {
+  constructor(
+    time: VirtualTime,
+    route: Route,
+    caller: SimProcess,
+    listener: Listener,
+    windowBytes: number,
+  ) {
+    this.windowBytes = windowBytes;
     this.listener = listener;
     this.#time = time;
     this.#route = route;

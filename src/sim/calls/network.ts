@@ -40,6 +40,7 @@ export class SimCallNetwork {
   /** The fraction of messages that are delayed for longer than many callers wait. */
   stuckShare = 0;
   readonly time: VirtualTime;
+  readonly windowBytes: number;
   readonly #random: Random;
   readonly #listenerAt: (address: string) => Listener | undefined;
   /**
@@ -51,9 +52,11 @@ export class SimCallNetwork {
   constructor(
     time: VirtualTime,
     random: Random,
+    windowBytes: number,
     listenerAt: (address: string) => Listener | undefined,
   ) {
     this.time = time;
+    this.windowBytes = windowBytes;
     this.#random = random;
     this.#listenerAt = listenerAt;
   }
@@ -192,7 +195,8 @@ class SimCaller implements CallNetwork {
       bytesPerMs: () => this.#link.bytesPerMs,
       isCut: () => this.#link.isCut(address),
     };
-    const connection = new Connection(this.#network.time, route, this.#process, listener);
+    const { time, windowBytes } = this.#network;
+    const connection = new Connection(time, route, this.#process, listener, windowBytes);
     this.#connections.set(address, connection);
     return connection;
   }

@@ -115,10 +115,15 @@ export class Simulation {
     this.encryption =
       options.encryption === true ? new SimulatedEncryption(options.past) : undefined;
     this.random = seededRandom(seed);
-    this.network = new SimNetwork(this.time, this.fork());
+    this.network = new SimNetwork(this.time, this.fork(), options.network);
     this.witnesses = new DiskMarkModel(this);
     const delays = seededRandom(seed ^ 0x0ca1_15);
-    this.calls = new SimCallNetwork(this.time, delays, (address) => this.listenerAt(address));
+    this.calls = new SimCallNetwork(
+      this.time,
+      delays,
+      this.network.limits.callWindowBytes,
+      (address) => this.listenerAt(address),
+    );
     if (options.remoteStorage === true)
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
     const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);

@@ -3,6 +3,7 @@ import type { KafkaConnection } from "../../kafka/connection.ts";
 import type { KafkaService } from "../../kafka/service.ts";
 import { ALL_RIGHTS } from "../../runtime/config/rights.ts";
 import { Window } from "../calls/call.ts";
+import { SMALL_NETWORK } from "../network/limits.ts";
 import { Pipe, type Route } from "../calls/connection.ts";
 import type { SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
@@ -35,7 +36,9 @@ export class SimKafkaSocket {
   readonly #connection: KafkaConnection;
   readonly #toNode: Pipe;
   readonly #toClient: Pipe;
-  readonly #window = new Window(() => this.#later(() => this.#connection.drained()));
+  readonly #window = new Window(SMALL_NETWORK.callWindowBytes, () =>
+    this.#later(() => this.#connection.drained()),
+  );
   /** The pieces that have arrived at the node, and that it has not read yet. */
   readonly #unread: Uint8Array[] = [];
   #isPaused = false;

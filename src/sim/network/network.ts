@@ -13,6 +13,7 @@ import {
 } from "../../transport/peer-transport.ts";
 import type { SimProcess } from "../cluster/host.ts";
 import type { VirtualTime } from "../virtual-time.ts";
+import { type NetworkLimits, SMALL_NETWORK } from "./limits.ts";
 
 /** The conditions on every link. The fractions are between 0 and 1. */
 export interface NetworkConditions {
@@ -128,6 +129,7 @@ interface Datagram {
 /** The network between the nodes. Its links delay, lose, duplicate and cut messages. */
 export class SimNetwork {
   readonly time: VirtualTime;
+  readonly limits: NetworkLimits;
   readonly links = new Links();
   readonly rate = new MessageRate();
   conditions = GOOD_CONDITIONS;
@@ -148,7 +150,8 @@ export class SimNetwork {
   readonly #streams = new Set<string>();
   readonly #pipes = new Set<Pipe>();
 
-  constructor(time: VirtualTime, random: Random) {
+  constructor(time: VirtualTime, random: Random, limits = SMALL_NETWORK) {
+    this.limits = limits;
     this.time = time;
     this.#random = random;
   }
@@ -401,7 +404,7 @@ export class SimNetwork {
     };
     this.time.plan(atMs - nowMs, () => {
       if (link.cuts > 0) return troubled?.("cut");
-      if (!readInTurn(this.time, link, bytes, take)) troubled?.("overflow");
+      if (!readInTurn(this, link, bytes, take)) troubled?.("overflow");
     });
   }
 
@@ -410,9 +413,6 @@ export class SimNetwork {
     return delayMsMin + this.#random.next() * (delayMsMax - delayMsMin);
   }
 }
-
-/** A slow reader's stream ends when more bytes than this are unread. */
-const MAX_UNREAD_BYTES = 16 << 10;
 
 /** One direction between two nodes. */
 interface Link {
@@ -471,27 +471,31 @@ class Links {
  * Calls `take` when the receiver has read everything before it: at once, unless it reads slowly.
  * Returns false when too much is unread.
  */
-function readInTurn(time: VirtualTime, link: Link, bytes: number, take: () => void): boolean {
+function readInTurn(network: SimNetwork, link: Link, bytes: number, take: () => void): boolean {
   if (link.bytesPerMs === undefined && link.unread.length === 0) {
     take();
     return true;
   }
-  if (link.unreadBytes + bytes > MAX_UNREAD_BYTES) return false;
+  if (link.unreadBytes + bytes > network.limits.unreadBytes) return false;
   link.unread.push({ bytes, take });
   link.unreadBytes += bytes;
-  if (link.unread.length === 1) readNext(time, link);
+  if (link.unread.length === 1) readNext(network, link);
   return true;
 }
 
-function readNext(time: VirtualTime, link: Link): void {
+function readNext(network: SimNetwork, link: Link, doneBytes = 0): void {
   const [next] = link.unread;
   if (next === undefined) return;
-  const takesMs = link.bytesPerMs === undefined ? 0 : next.bytes / link.bytesPerMs;
-  time.plan(takesMs, () => {
+  const { bytesPerMs } = link;
+  const leftBytes = next.bytes - doneBytes;
+  const bytes =
+    bytesPerMs === undefined ? leftBytes : Math.min(leftBytes, network.limits.slowReadBytes);
+  network.time.plan(bytes / (bytesPerMs ?? Infinity), () => {
+    if (bytes < leftBytes) return readNext(network, link, doneBytes + bytes);
     link.unread.shift();
     link.unreadBytes -= next.bytes;
     next.take();
-    readNext(time, link);
+    readNext(network, link);
   });
 }
 

@@ -3,7 +3,6 @@ import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { Clock } from "../../common/ports.ts";
-import type { LogStreamLimits } from "../../transport/logs/log-stream.ts";
 import { type LogCalls, LogMultiplexer } from "../../transport/logs/multiplexer.ts";
 import type {
   FetchAnswer,
@@ -18,15 +17,11 @@ import type {
   PieceRequest,
   SnapshotRequest,
   SnapshotSource,
-  TransferWindow,
 } from "../../transport/peer-transport.ts";
 import { SnapshotReceiving, SnapshotSending } from "../../transport/snapshot-streams.ts";
 import type { SimProcess } from "../cluster/host.ts";
 import { LogPipe } from "./log-pipe.ts";
 import { copyOf, type Endpoint, type Pipe, type SimItem, type SimNetwork } from "./network.ts";
-
-/** These limits are so small that logs often wait for their turn. */
-const SIM_LIMITS: LogStreamLimits = { batchBytes: 4096, waitingBytes: 128 << 10 };
 
 /** The peer transport of one process on the simulated network. */
 export class SimTransport implements PeerTransport {
@@ -48,7 +43,7 @@ export class SimTransport implements PeerTransport {
     const logs = new LogMultiplexer<SimItem>({
       clock: this.#clock,
       scheduler: process.scheduler,
-      limits: SIM_LIMITS,
+      limits: network.limits.logStream,
       openerOf: (peer) =>
         endpoint.alive
           ? (listener) => new LogPipe(network, endpoint, peer, listener).open()
@@ -188,11 +183,6 @@ function snapshotLogOf(carries: Pipe["carries"]): LogId | undefined {
   return typeof carries === "object" ? carries.snapshotOf : undefined;
 }
 
-/**
- * The window is so small that even small snapshots take several chunks, and a slow link fills it.
- */
-const SIM_WINDOW: TransferWindow = { chunkBytes: 128, windowBytes: 256 };
-
 /** One snapshot transfer: the production code of sender and receiver, and the network between. */
 class SnapshotPipe implements Pipe {
   readonly leader: NodeId;
@@ -217,7 +207,7 @@ class SnapshotPipe implements Pipe {
     const network = this.#network;
     const sending = new SnapshotSending(source, signal, {
       scheduler: network.time.schedulerOf(this.#sender.process),
-      window: SIM_WINDOW,
+      window: this.#network.limits.snapshots,
       write: (request) => this.#toReceiver(request),
       end: () => network.breakPipe(this),
     });
@@ -248,7 +238,7 @@ class SnapshotPipe implements Pipe {
     this.#receiving = new SnapshotReceiving(this.leader, {
       nodeId: receiver.nodeId,
       handler: () => handlerOf(receiver, snapshotLogOf(this.carries)),
-      window: SIM_WINDOW,
+      window: this.#network.limits.snapshots,
       write: (response) => this.#toSender(receiver, () => this.#sending?.received(response)),
       end: (refused) => {
         if (refused === undefined) return;

@@ -1,5 +1,5 @@
 import type { LogSettings } from "../../statemachine/settings.ts";
-import type { SimulationOptions } from "../options.ts";
+import { REAL_LIMITS, type SimulationOptions } from "../options.ts";
 import type { Scenario, Variant } from "./scenario.ts";
 
 /** Segments are so small that they fill up and are deleted within seconds. */
@@ -7,6 +7,8 @@ const SEGMENT_BYTES = 1800;
 const RETAINED_SEGMENTS = 5;
 /** The smallest journal takes groups of 4 KB, so a hundred records count as a large batch. */
 const JOURNAL_BYTES = 64 << 10;
+/** Chunks are tiny, so that a learner can watch a snapshot arrive piece by piece. */
+const SNAPSHOT_WINDOW = { chunkBytes: 128, windowBytes: 256 };
 
 const KEEP_LITTLE: Partial<LogSettings> = { retentionBytes: RETAINED_SEGMENTS * SEGMENT_BYTES };
 
@@ -37,8 +39,10 @@ const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
 export function sandboxOptions({ nodes, variant }: Scenario): SimulationOptions {
   const { settings = KEEP_LITTLE, ...differences } = variant ? DIFFERENCES[variant] : {};
   return {
+    ...REAL_LIMITS,
     nodes,
     founders: nodes,
+    network: { ...REAL_LIMITS.network, snapshots: SNAPSHOT_WINDOW },
     segmentBytes: SEGMENT_BYTES,
     journalBytes: JOURNAL_BYTES,
     maxInflightMessages: 4,

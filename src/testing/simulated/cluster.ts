@@ -15,6 +15,7 @@ import { isPromise } from "../../common/realms.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { SimHost } from "../../sim/cluster/host.ts";
 import { Simulation } from "../../sim/cluster/simulation.ts";
+import { REAL_LIMITS } from "../../sim/options.ts";
 import {
   type Failpoint,
   type FailpointOptions,
@@ -108,13 +109,8 @@ const MAX_SIMULATED_MS = 300_000;
 const ONE_ATTEMPT = { timeoutMs: 1500 };
 const PAUSE_MS = 20;
 
-/** The sizes are small, so that a test with a few hundred records fills segments. */
-const SIZES = {
-  segmentBytes: 32_768,
-  maxInflightMessages: 16,
-  maxAppendEntriesBytes: 16_384,
-  maxUncommittedBytes: 8 << 20,
-};
+/** Segments are small, so that a test with a few hundred records fills several. */
+const SEGMENT_BYTES = 32_768;
 
 /**
  * A simulated cluster. Time passes only while the test awaits a call of this object, or of a client
@@ -145,7 +141,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     this.#options = options;
     const simulation = new Simulation(options.seed, {
       nodes,
-      ...SIZES,
+      ...REAL_LIMITS,
+      segmentBytes: SEGMENT_BYTES,
       ports: (nodeId, ports) => ({ ...ports, embedded: this.#machines.embeddedIn(nodeId) }),
     });
     // Clock skew is turned off, so that no record's timestamp is later than `cluster.wallMs`.

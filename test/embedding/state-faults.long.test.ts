@@ -12,7 +12,7 @@ import {
 } from "../../src/testing/index.ts";
 
 /** `FIRST_SEED=100 SEEDS=300 npx vitest run test/embedding/state-faults` tries other seeds. */
-const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 1);
+const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 5);
 const SEEDS = Number(process.env["SEEDS"] ?? 4);
 const PADDING = "x".repeat(200);
 

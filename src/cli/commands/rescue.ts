@@ -263,5 +263,6 @@ next:
   start ${nodeId}; if it has moved, with its new addresses in its configuration
   then, for ${lost.length > 1 ? `each of ${lost.join(", ")}` : "every other node"}:
     move its old data directory away, before it starts again, and start it with an empty one
-    balsa members add ${other} HOST:PORT --auto-promote     # its peer address`;
+    add it with its peer address:
+    balsa members add ${other} HOST:PORT --auto-promote`;
 }

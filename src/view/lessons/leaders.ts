@@ -204,7 +204,7 @@ export const TWO_OF_THREE: Lesson = {
     },
     {
       text: "Wait for a second. Nothing is committed any more.",
-      commands: ["balsa append --timeout 2s hello   # it fails"],
+      commands: ["balsa append --timeout 2s hello"],
       hint: "Leave both nodes down. Press Play if time stands still.",
       wrongTurn: (now) =>
         now.running.length < 2

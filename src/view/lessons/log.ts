@@ -179,7 +179,7 @@ export const SEGMENTS: Lesson = {
       commands: [
         "balsa config set segment.bytes=1MiB",
         "seq 300000 | balsa append",
-        "balsa config set segment.bytes=8MiB   # afterwards",
+        "balsa config set segment.bytes=8MiB",
       ],
       hint: "Open Settings, give segment.bytes 600, and click Set. Then click Append.",
       solution: (now, begin) =>
@@ -263,7 +263,7 @@ export const RETENTION: Lesson = {
   steps: [
     {
       text: "Append, again and again, until the oldest entries are gone from all three nodes.",
-      commands: [KEEP_LITTLE, "seq 1000000 | balsa append", `${KEEP_ALL}   # afterwards`],
+      commands: [KEEP_LITTLE, "seq 1000000 | balsa append", KEEP_ALL],
       hint:
         "Click Append about eight times. It is quicker with a smaller retention.bytes in " +
         "Settings.",
@@ -353,7 +353,7 @@ export const SNAPSHOT: Lesson = {
     },
     {
       text: "Start the node again. It receives a snapshot, and then the entries after it.",
-      commands: ["balsa cluster restart", `${KEEP_ALL}   # afterwards`],
+      commands: ["balsa cluster restart", KEEP_ALL],
       hint: "Click Start in its row.",
       solution: startAgain,
       needsAllNodes: true,
@@ -428,7 +428,7 @@ export const COMPACTION: Lesson = {
       commands: [
         "seq 100000 | sed 's/^/customer-1:/' | balsa append -K :",
         "balsa snapshot trigger",
-        "balsa config set cleanup.policy=delete segment.bytes=8MiB   # afterwards",
+        "balsa config set cleanup.policy=delete segment.bytes=8MiB",
       ],
       hint: "Click Append three or four more times.",
       solution: append,

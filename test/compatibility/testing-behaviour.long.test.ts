@@ -168,6 +168,15 @@ describe("An explored test", () => {
 });
 
 describe("A simulated cluster", () => {
+  it("takes a strict fake, which throws for members that it lacks", async () => {
+    await using cluster = await createTestCluster(1, { seed: 1 });
+    const get = (target: object, key: PropertyKey): unknown =>
+      Reflect.get(target, key) ?? assert.fail(`unexpected ${String(key)}`);
+    const rows = { count: async () => 7 };
+    const db = external(cluster, "db", new Proxy<typeof rows>(rows, { get }));
+    expect(await cluster.start("app", () => db.count()).done).toBe(7);
+  });
+
   it("lets a program load 30 000 rows into a fake", async () => {
     await using cluster = await createTestCluster(1, { seed: 1 });
     const db = external(cluster, "db", new Set<number>());

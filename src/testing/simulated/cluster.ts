@@ -1,3 +1,4 @@
+import { types } from "node:util";
 import { usageWarnings } from "../../client/client-warnings.ts";
 import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
@@ -11,7 +12,6 @@ import type { LogSettings } from "../../common/log-settings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
-import { isPromise } from "../../common/realms.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { SimHost } from "../../sim/cluster/host.ts";
 import { Simulation } from "../../sim/cluster/simulation.ts";
@@ -242,7 +242,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
    */
   external<Fake extends object>(name: string, fake: Fake): Fake {
     const hint = 'write const db = cluster.external("db", fakeDb) before cluster.start';
-    if (typeof name !== "string" || name === "" || !isObject(fake) || isPromise(fake))
+    if (typeof name !== "string" || name === "" || !isObject(fake) || types.isPromise(fake))
       throw invalid("external needs a name, and an object or a function", hint);
     this.#run?.externals.set(name, fake);
     return new External(name, this.#time, this.#run).wrap(fake);

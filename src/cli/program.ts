@@ -4,6 +4,7 @@ import {
   argumentsOf,
   beforeDashes,
   declareFlags,
+  hideFlags,
   newParser,
   withCommandFirst,
 } from "./arguments/arguments.ts";
@@ -125,8 +126,7 @@ function commandModule(
       declareFlags(parser.version(false), command);
       if (words[0] === COMPLETE) return parser;
       if (wantsHelp) describeCommand(parser, path, summary, command);
-      // yargs lays out the help at every run, which for many flags takes longer than the action.
-      else for (const flag of Object.keys(command.flags)) parser.hide(flag);
+      else hideFlags(parser, command);
       // yargs takes a last word `help` for the flag. Here it is a value: `balsa append help`.
       const hasHelpFlag = beforeDashes(words).some((word) => word === "--help" || word === "-h");
       if (words.includes("help") && !hasHelpFlag) parser.help(false);

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -46,6 +47,9 @@ describe("the endpoints of a command in a project", () => {
     [`n1: export BALSA_LISTEN_CLIENT=${OWN}; ${START}`, OWN],
     [`n1: balsa start --data-dir $DATA/n1 --listen-client ${OWN}`, OWN],
     [`n1: ${START} --listen-client 0.0.0.0:8101 --insecure --advertise-client ${OWN}`, OWN],
+    [`n1: ${START} --listen-client 0.0.0.0:7000 --insecure --advertise-client ${OWN}`, OWN],
+    [`n1: ${START} --listen-client 0.0.0.0:8101 --insecure --advertise-client far:1`, OWN],
+    [`n1: ${START}`, "127.0.0.1:7101"],
     ["web: node app.js", DEFAULTS],
     [`# ${LINE}`, DEFAULTS],
   ])("with the Procfile %j are %s", async (procfile, expected) => {
@@ -60,6 +64,24 @@ describe("the endpoints of a command in a project", () => {
     save("Procfile", `n1: ${START} --listen-client 127.0.0.1:$PORT`);
     expect([await endpointsIn("."), await endpointsIn(".")]).toEqual([DEFAULTS, DEFAULTS]);
     expect(said).toEqual([expect.stringContaining("$PORT")]);
+  });
+
+  it.each([
+    [`n1: . ./n1.env; ${START}\nn2: . ./n2.env; ${START}`, "it has 2 nodes"],
+    [`n1: ${START}\nn2: ${START} --listen-client $SECOND`, "it has 2 nodes"],
+    ["n1: balsa start --config /dev/stdin < n1.yaml", "only the node can read"],
+    ["n1: BALSA_CONFIG=pipe balsa start", "only the node can read"],
+  ])("are the default ones with the Procfile %j", async (procfile, reason) => {
+    save("Procfile", procfile);
+    execFileSync("mkfifo", [join(folder, "pipe")], { stdio: "ignore" });
+    expect(await endpointsIn(".")).toBe(DEFAULTS);
+    expect(said).toEqual([expect.stringContaining(reason)]);
+  });
+
+  it("name this machine if the supervisor's nodes listen on all interfaces", async () => {
+    const endpoints = ["0.0.0.0:8101"];
+    save("data/cluster.json", JSON.stringify({ version: 1, supervisor: {}, endpoints }));
+    expect(await endpointsIn("src")).toBe(OWN);
   });
 
   it("come from the flag, the variable and the supervisor before the Procfile", async () => {

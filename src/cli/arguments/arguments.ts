@@ -50,12 +50,18 @@ export function readArguments(name: string, command: Command, words: readonly st
   let args = {};
   parser
     .command(name, false, (inner) =>
-      declareFlags(inner, command).middleware(() => {
+      hideFlags(declareFlags(inner, command), command).middleware(() => {
         args = argumentsOf(parser, [name], command, line, () => {});
       }, true),
     )
     .parseSync(line);
   return args;
+}
+
+/** yargs lays out the help at every run, which for many flags takes longer than the action. */
+export function hideFlags(parser: Argv, { flags }: Command): Argv {
+  for (const flag of Object.keys(flags)) parser.hide(flag);
+  return parser;
 }
 
 function optionsOf(flags: Flags): Record<string, Options> {

@@ -1,5 +1,6 @@
 import { readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { isWildcardAddress, portOf } from "../../common/address.ts";
 import {
   type ClusterFile,
   clusterFilePath,
@@ -44,10 +45,16 @@ function projectIn(directory: string, mustOwn: boolean): Project | undefined {
   const [running, procfilePath] = [clusterFilePath(directory), join(directory, "Procfile")];
   const file = has(running) ? readClusterFile(running) : undefined;
   // Another program may have a file of this name.
-  if (file?.supervisor !== undefined) return { directory, file };
+  if (file?.supervisor !== undefined)
+    return { directory, file: { ...file, endpoints: file.endpoints.map(localAddress) } };
   const procfile = has(procfilePath) ? readFileSync(procfilePath, "utf8") : "";
   if (procfile.split("\n").some(mentionsNode)) return { directory, procfile };
   return has(lastRunPath(directory)) ? { directory } : undefined;
+}
+
+/** Replaces the address that stands for all interfaces, because no certificate names it. */
+export function localAddress(listen: string): string {
+  return isWildcardAddress(listen) ? `127.0.0.1:${portOf(listen)}` : listen;
 }
 
 /** Whether a line has the words `balsa start` outside a comment. */

@@ -1,19 +1,19 @@
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
-import { hostOf, portOf } from "../../common/address.ts";
-import { readTextFileSync } from "../../common/system-text-file.ts";
+import { hostOf, isLoopback, isWildcardAddress, portOf } from "../../common/address.ts";
+import { isPipe, readTextFileSync, withHome } from "../../common/system-text-file.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import type { TlsFiles } from "../../wire/tls/tls.ts";
 import { readArguments } from "../arguments/arguments.ts";
+import { localAddress } from "../connection/project.ts";
 import { start } from "../commands/start.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
 import { configFlagsIn } from "../arguments/config-flags.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { packagePath, PROGRAM } from "../../server/package-files.ts";
 import { shellWord } from "../output/shell-path.ts";
-import type { NodeInput, NodeStart } from "./shell-line.ts";
-import type { ResolvedConfig } from "../../runtime/config/config.ts";
+import type { NodeStart } from "./shell-line.ts";
 
 const DEFAULT_PROCFILE = "Procfile";
 
@@ -108,31 +108,41 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
 }
 
 /**
- * Returns the client addresses of a Procfile's nodes, as far as the files alone tell them.
+ * Returns the client addresses of a Procfile's nodes, as far as the files alone tell them, and the
+ * number of nodes.
  * @throws the error of the first node if they tell none
  */
 export async function clientAddressesIn(
   text: string,
   directory: string,
-): Promise<readonly string[]> {
+): Promise<{ readonly addresses: readonly string[]; readonly nodes: number }> {
   const { literalNodeStart, startsNode } = await import("./shell-line.ts");
   const addressOf = async (command: string): Promise<string> => {
-    const { config } = await configOf(literalNodeStart(command, directory));
-    // A certificate never names the address that stands for all interfaces.
-    return config.listenClient.replace(/^(0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
+    const { words, directory: folder, environment } = literalNodeStart(command, directory);
+    const flags = flagsIn(words);
+    const path = resolve(folder, withHome(flags["config"] ?? environment["BALSA_CONFIG"] ?? ""));
+    // Reading it would use up this command's own input, or wait for ever.
+    if (/^\/dev\/(stdin$|fd\/)/.test(path) || (await isPipe(path)))
+      throw misread(`only the node can read ${path}`);
+    const { listenClient, node } = (await loadConfig(flags, folder, environment)).config;
+    const advertised = node.clientAddresses?.get(node.nodeId) ?? listenClient;
+    // A node in a container is reached at the port that is forwarded to it.
+    const isForwarded = isWildcardAddress(listenClient) && isLoopback(advertised);
+    return isForwarded ? advertised : localAddress(listenClient);
   };
   const addresses = commandsIn(text).filter(startsNode).map(addressOf);
   const results = await Promise.allSettled(addresses);
   const known = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
-  return known.length > 0 ? [...new Set(known)] : Promise.all(addresses);
+  if (known.length === 0) await Promise.all(addresses);
+  return { addresses: [...new Set(known)], nodes: addresses.length };
 }
 
 function commandsIn(text: string): readonly string[] {
   return text.split(/\r?\n/).map((line) => LINE.exec(line)?.[2] ?? line);
 }
 
-function configOf({ words, directory, environment }: NodeInput): Promise<ResolvedConfig> {
-  return loadConfig(configFlagsIn(readArguments("start", start, words)), directory, environment);
+function flagsIn(words: readonly string[]): Readonly<Record<string, string>> {
+  return configFlagsIn(readArguments("start", start, words));
 }
 
 /** The nodes of `cluster/` in this package. Their data directories are relative. */
@@ -167,7 +177,7 @@ async function nodeProcess(
   { command, directory, environment, words, doubt }: NodeStart,
 ): Promise<NodeProcess> {
   if (command.includes("\uFFFD")) throw misread("it is not UTF-8 text", "save the file as UTF-8");
-  const { config } = await configOf({ words, directory, environment });
+  const { config } = await loadConfig(flagsIn(words), directory, environment);
   // This is loaded late, because many commands import this module only for its flag.
   const { listenAddresses } = await import("../../runtime/config/config.ts");
   const inherits = Object.keys(process.env).some((name) =>

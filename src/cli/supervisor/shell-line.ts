@@ -26,7 +26,7 @@ export interface NodeStart {
 }
 
 /** What decides a node's configuration. */
-export type NodeInput = Pick<NodeStart, "directory" | "environment" | "words">;
+type NodeInput = Pick<NodeStart, "directory" | "environment" | "words">;
 
 /** These commands change the shell itself, so the dry run executes them. */
 const OF_THE_SHELL: ReadonlySet<string> = new Set(["cd", "export", "unset"]);

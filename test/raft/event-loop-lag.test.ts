@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { append, requestVote, Solo } from "./support/solo.ts";
+import { append, requestVote, Solo, vote } from "./support/solo.ts";
 
 /**
  * Pauses the node for ten seconds, reports `lagMs` of them as lost time, and fires its timer.
@@ -84,9 +84,18 @@ describe("a leader that has run late", () => {
 it("a candidate that has run late still waits for its votes", () => {
   const solo = new Solo();
   while (solo.status.role !== "preCandidate") solo.timeOut();
-  solo.sent();
   pause(solo);
-  expect(solo.sent()).toEqual([]);
+  solo.receive("n2", vote(1, { preVote: true }));
+  solo.sync();
+  pause(solo);
+  solo.receive("n2", vote(1));
+  expect(solo.status).toMatchObject({ role: "leader", currentTerm: 1 });
+});
+
+it("a node without a leader campaigns in the end, even if it is late all the time", () => {
+  const solo = new Solo();
+  pause(solo);
+  expect(solo.status.role).toBe("preCandidate");
 });
 
 it("the preferred leader campaigns at once after a restart, unless it has a leader", () => {

@@ -175,6 +175,8 @@ export class ScriptedCluster {
     this.candidates = [node];
     this.loses = (message) => message.asksForVote || loses(message);
     for (let round = 0; round < 2 * term && (this.raft(node)?.currentTerm ?? 0) < term; round++) {
+      // A candidate that gets no answers stays in its term until it restarts.
+      if (this.raft(node)?.role === "candidate") await this.restart(node);
       this.timeOut(node);
       await this.wait(ROUND_TRIP_MS);
     }

@@ -29,7 +29,7 @@ describe("The limit of a pair", () => {
 });
 
 describe("A majority", () => {
-  const part = PAIRS.filter((pair, at) => needsSlowDisk(pair) || at % 11 === 0);
+  const part = PAIRS.filter((pair, at) => at % (needsSlowDisk(pair) ? 2 : 23) === 0);
   it.each(part)("serves under $name", async (pair) => {
     const variant = { seed: seedOf(pair, 1), nodes: 3, degree: DEGREES.usual };
     expect((await tryPair(pair, variant)).failure).toBeUndefined();

@@ -12,7 +12,7 @@ const UNMEASURED_APPENDS = 16;
 const BACKLOG_SHARE = 0.25;
 /** An append is held for this share of its time at most. It needs the rest to be committed. */
 const HOLDING_SHARE = 0.9;
-/** After a pause of this length the sample begins anew, because other commands may follow. */
+/** After a pause of this length the sample begins again, because other commands may follow. */
 const IDLE_MS = 1000;
 /** Beyond this size the sample is halved, so that it follows a change of speed. */
 const RECENT = { records: 1024, ms: 4000 };

@@ -88,6 +88,9 @@ const bareFileSystem: FileSystem = {
     }
   },
 
+  // A link whose target is missing still takes up its name.
+  exists: (at) => exists(at, fs.lstat),
+
   async makeDirectory(directory) {
     const missing: string[] = [];
     for (let at = path.resolve(directory); !(await exists(at)); at = path.dirname(at))
@@ -140,13 +143,13 @@ async function openDescriptor(file: string, flags: number): Promise<number> {
     }
 }
 
-async function exists(directory: string): Promise<boolean> {
+async function exists(at: string, stat = fs.stat): Promise<boolean> {
   try {
-    await fs.stat(directory);
+    await stat(at);
     return true;
   } catch (error) {
     if (codeOf(error) === "ENOENT") return false;
-    return failing("look at", directory, Promise.reject(error));
+    return failing("look at", at, Promise.reject(error));
   }
 }
 

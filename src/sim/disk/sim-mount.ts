@@ -57,6 +57,14 @@ export class SimMount implements FileSystem {
     });
   }
 
+  exists(path: string): Promise<boolean> {
+    return this.#disk.operations.read(this.#owner, {
+      kind: "open",
+      path: parentOf(path),
+      finish: () => parentAt(this.#disk.root(), path)?.get(nameOf(path)) !== undefined,
+    });
+  }
+
   async makeDirectory(path: string): Promise<void> {
     const parts = partsOf(path);
     for (let depth = 1; depth <= parts.length; depth++) {

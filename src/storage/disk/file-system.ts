@@ -19,6 +19,8 @@ export interface FileSystem {
    * files of file managers, editors and git are left out.
    */
   list(path: string): Promise<readonly string[] | undefined>;
+  /** Whether a file or directory has this name. The cost does not grow with its directory. */
+  exists(path: string): Promise<boolean>;
   /** Creates the directory and its parents, and syncs each parent that got a new name. */
   makeDirectory(path: string): Promise<void>;
   /**
@@ -185,6 +187,7 @@ export function withOverrides(beneath: FileSystem, changes: Partial<FileSystem>)
   return {
     open: (path, mode, writes) => beneath.open(path, mode, writes),
     list: (path) => beneath.list(path),
+    exists: (path) => beneath.exists(path),
     makeDirectory: (path) => beneath.makeDirectory(path),
     rename: (from, to) => beneath.rename(from, to),
     unlink: (path) => beneath.unlink(path),

@@ -1,7 +1,7 @@
 import type { Hash } from "node:crypto";
 import { assert } from "../../common/assert.ts";
 import { type File, type FileSystem, withFile } from "./file-system.ts";
-import { directoryOf, nameOf } from "./layout.ts";
+import { directoryOf } from "./layout.ts";
 
 /**
  * Replaces a file atomically: writes the new file as `beside`, which must not exist, and renames it
@@ -22,7 +22,7 @@ export async function replaceFile(
 }
 
 export async function exists(fileSystem: FileSystem, path: string): Promise<boolean> {
-  return (await fileSystem.list(directoryOf(path)))?.includes(nameOf(path)) === true;
+  return fileSystem.exists(path);
 }
 
 export async function removeIfPresent(fileSystem: FileSystem, path: string): Promise<void> {

@@ -38,6 +38,10 @@ export function overlayOf(beneath: FileSystem): FileSystem {
       }
       return [...listed].sort();
     },
+    async exists(path) {
+      if (changed.has(path)) return changed.get(path) !== undefined;
+      return directories.has(path) || beneath.exists(path);
+    },
     async makeDirectory(path) {
       directories.add(path);
     },

@@ -187,7 +187,7 @@ export class DirectorySpace {
   }
 
   async #exists(): Promise<boolean> {
-    return (await this.#fileSystem.list(this.#directory))?.includes(RESERVE_FILE) === true;
+    return this.#fileSystem.exists(join(this.#directory, RESERVE_FILE));
   }
 
   async #release(): Promise<void> {

@@ -290,7 +290,7 @@ export class IndexEntryPages implements Holder {
     const epoch = this.#epoch;
     const reading = this.#files.pool.use(file, (opened) => opened.read(bytes, position));
     const filled = await reading.catch(async (thrown: unknown) => {
-      if (await this.#files.exists(file)) throw thrown;
+      if (await this.#files.fileSystem.exists(file)) throw thrown;
       return 0;
     });
     trail?.read("index", file, position, filled);

@@ -273,7 +273,7 @@ export async function rebuildIndex(
   const { fileSystem } = files;
   const { start, firstIndex } = segment;
   const path = files.indexPath(segment.stem);
-  const oldFile = (await files.exists(path)) ? await fileSystem.open(path, "read") : undefined;
+  const oldFile = (await fileSystem.exists(path)) ? await fileSystem.open(path, "read") : undefined;
   let old: IndexEntryScan;
   try {
     old = await scanIndexEntries(path, oldFile, start);

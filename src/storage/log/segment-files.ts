@@ -6,7 +6,7 @@ import { deflatedFrom, deflateName } from "../compression/compressed-file.ts";
 import { removeIfPresent, replaceFile } from "../disk/files.ts";
 import type { FilePool } from "../disk/file-pool.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
-import { join, nameOf } from "../disk/layout.ts";
+import { join } from "../disk/layout.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
 import type { LogStart, SegmentRef } from "../types.ts";
 import { encodeIndexHeader, INDEX_HEADER_BYTES, type SegmentStart } from "./index-entry.ts";
@@ -123,10 +123,6 @@ export class SegmentFiles {
     return this.fileSystem.open(this.indexPath(stem), "create", "synced");
   }
 
-  async exists(path: string): Promise<boolean> {
-    return (await this.fileSystem.list(this.#directory))?.includes(nameOf(path)) === true;
-  }
-
   /** Makes the names of the files durable. */
   syncNames(): Promise<void> {
     return this.fileSystem.syncDirectory(this.#directory);
@@ -214,10 +210,9 @@ export class SegmentFiles {
 
   /** Deletes the files in the given order. Some of them may already be gone. */
   async #remove(paths: readonly string[], halfway?: () => void): Promise<void> {
-    const names = new Set(await this.fileSystem.list(this.#directory));
     for (const [at, path] of paths.entries()) {
       if (2 * at === paths.length) halfway?.();
-      if (names.has(nameOf(path))) await this.fileSystem.unlink(path);
+      await removeIfPresent(this.fileSystem, path);
       await this.pool.forget(path);
     }
     await this.fileSystem.syncDirectory(this.#directory);

@@ -157,7 +157,7 @@ async function startAt(
   index: LogIndex,
 ): Promise<LogStart | undefined> {
   const name = checkpointName(index);
-  if ((await fileSystem.list(directory))?.includes(name) !== true) return undefined;
+  if (!(await fileSystem.exists(join(directory, name)))) return undefined;
   const { found } = await readCheckpoint(fileSystem, join(directory, name), index);
   return found.kind === "valid" ? found.checkpoint.start : undefined;
 }

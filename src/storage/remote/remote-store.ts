@@ -103,7 +103,7 @@ export class FolderStore implements RemoteStore {
   async delete(name: string): Promise<void> {
     const path = join(this.place, name);
     await this.#needFolder();
-    if ((await this.#fileSystem.list(directoryOf(path))) === undefined) return;
+    if (!(await this.#fileSystem.exists(directoryOf(path)))) return;
     // Deleting the unfinished file keeps an upload that is still running from completing.
     for (const one of [path + PART, path]) await removeIfPresent(this.#fileSystem, one);
     await this.#fileSystem.syncDirectory(directoryOf(path));
@@ -178,6 +178,7 @@ function oneAtATime(beneath: FileSystem, calls: ShareCalls): FileSystem {
   return {
     open: (path, mode) => calls.run(async () => fileOf(await beneath.open(path, mode))),
     list: (path) => calls.run(() => beneath.list(path)),
+    exists: (path) => calls.run(() => beneath.exists(path)),
     makeDirectory: (path) => calls.run(() => beneath.makeDirectory(path)),
     rename: (from, to) => calls.run(() => beneath.rename(from, to)),
     unlink: (path) => calls.run(() => beneath.unlink(path)),

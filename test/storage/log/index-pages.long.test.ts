@@ -88,6 +88,7 @@ function cold(bytes: Buffer) {
   const fileSystem: FileSystem = {
     open: () => Promise.resolve(file),
     list: notAsked,
+    exists: notAsked,
     makeDirectory: notAsked,
     rename: notAsked,
     unlink: notAsked,

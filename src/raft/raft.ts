@@ -137,34 +137,40 @@ export class Raft {
 
 function handle(state: RaftState, event: RaftEvent): void {
   switch (event.type) {
+    // The Raft paper: the rules of Figure 2, then snapshots (section 7) and reads (section 8).
     case "started":
       return start(state);
     case "timedOut":
       state.armedMs = undefined;
       return timedOut(state, event.early === true);
-    case "firstElectionDue":
-      return campaignFirst(state);
     case "received":
       return receive(state, event.from, event.message);
-    case "termConfirmed":
-      state.confirmedTerm = Term(Math.max(state.confirmedTerm, event.term));
-      return;
     case "proposed":
       if (state.role.role === "leader")
         state.role.savesNotices = state.mayRest && event.manyLogsBusy === true;
       return propose(state, event.proposals);
-    case "entriesPersisted":
-      return entriesPersisted(state, event.last);
     case "hardStatePersisted":
       return hardStatePersisted(state, event.hardState);
-    case "sent":
-      return recordSent(state, event);
+    case "entriesPersisted":
+      return entriesPersisted(state, event.last);
+    case "applied":
+      return recordApplied(state, event.index);
     case "prefixTruncated":
       return prefixTruncated(state, event.last);
     case "snapshotSent":
       return snapshotSent(state, event);
     case "snapshotInstalled":
       return snapshotInstalled(state, event.last);
+    case "readRequested":
+      return requestRead(state, event.requestId);
+    // Beyond the paper: flow control, idle logs, faulty disks and changes of the leader.
+    case "firstElectionDue":
+      return campaignFirst(state);
+    case "termConfirmed":
+      state.confirmedTerm = Term(Math.max(state.confirmedTerm, event.term));
+      return;
+    case "sent":
+      return recordSent(state, event);
     case "streamClosed":
       return streamClosed(state, event.peer);
     case "streamBusy":
@@ -186,8 +192,6 @@ function handle(state: RaftState, event: RaftEvent): void {
       return peerAdmitted(state, event.peer, event.admitted);
     case "votingRevoked":
       return revokeVoting(state);
-    case "applied":
-      return recordApplied(state, event.index);
     case "faultyChanged":
       return faultyChanged(state, event.first);
     case "configurationRead":
@@ -206,8 +210,6 @@ function handle(state: RaftState, event: RaftEvent): void {
       return;
     case "readersChanged":
       return readersChanged(state, event.waiting);
-    case "readRequested":
-      return requestRead(state, event.requestId);
     case "transferRequested":
       return requestTransfer(state, event.to);
     default:

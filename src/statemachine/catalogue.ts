@@ -117,10 +117,6 @@ export function findLog<Log extends Pick<NamedLog, "id">>(
   return at === undefined ? undefined : logs[at];
 }
 
-export function isCatalogueControl(one: { readonly control: string }): one is CatalogueControl {
-  return ["createLog", "createLogs", "deleteLog", "deleteTopic", "erasedLog"].includes(one.control);
-}
-
 export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl): Catalogue {
   if (control.control === "createLog") return withLogs(catalogue, [control.log]);
   if (control.control === "createLogs") return withLogs(catalogue, control.logs);

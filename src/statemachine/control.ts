@@ -1,6 +1,7 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { isKeyId } from "../common/frame.ts";
+import type { JsonFields } from "../common/json-fields.ts";
 import {
   isObjectName,
   type RemoteSegment,
@@ -9,7 +10,13 @@ import {
 } from "../common/remote-segment.ts";
 import { type Reencryption, reencryptionOf } from "./ciphertexts.ts";
 import { type CatalogueControl, catalogueControlOf, descriptorFields } from "./catalogue.ts";
-import { type CursorControl, nameControlFields, nameControlOf } from "./cursors.ts";
+import {
+  type CursorChange,
+  type CursorControl,
+  isGroup,
+  nameControlFields,
+  nameControlOf,
+} from "./cursors.ts";
 import { type HoldControl, holdControlOf } from "./holds.ts";
 import { type QueueControl, queueControlOf } from "./queue-controls.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
@@ -18,7 +25,23 @@ import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
  * The payload of a `control` entry. It is JSON with sorted keys, so that equal controls have equal
  * bytes.
  */
-export type Control =
+export type Control = ControlsByOwner[Owner];
+
+/** The controls, by the part of the log's state that applies them. */
+interface ControlsByOwner {
+  readonly log: LogControl;
+  readonly remote: RemoteControl;
+  readonly cursors: CursorControl;
+  readonly queues: QueueControl;
+  readonly catalogue: CatalogueControl;
+  readonly holds: HoldControl;
+}
+
+type Owner = keyof ControlsByOwner;
+type Kind = Control["control"];
+
+/** The controls that concern the log as a whole. */
+export type LogControl =
   | { readonly control: "settings"; readonly settings: LogSettings }
   /** The next entry starts a new segment. */
   | { readonly control: "roll" }
@@ -34,19 +57,146 @@ export type Control =
   | { readonly control: "time" }
   /** The records after this entry are encrypted with the key that has this id. */
   | { readonly control: "key"; readonly keyId: string }
+  | Reencryption
+  /** From here on the log may contain what cluster version `version` allows. */
+  | { readonly control: "version"; readonly version: number };
+
+/** The controls that concern the remote store. */
+export type RemoteControl =
   /** The segment that begins at `firstIndex` is about to be copied to this remote object. */
   | { readonly control: "upload"; readonly object: string; readonly firstIndex: LogIndex }
   /** The leader has read the object back, and it is equal to the segment. */
   | { readonly control: "uploaded"; readonly segment: RemoteSegment }
   /** These objects, which the log does not need any more, have been deleted from the store. */
-  | { readonly control: "erased"; readonly objects: readonly string[] }
-  | CursorControl
-  | CatalogueControl
-  | QueueControl
-  | HoldControl
-  | Reencryption
-  /** From here on the log may contain what cluster version `version` allows. */
-  | { readonly control: "version"; readonly version: number };
+  | { readonly control: "erased"; readonly objects: readonly string[] };
+
+/**
+ * The disk space that an entry may use. `ordinary` is the free space above the low-disk threshold.
+ * `allowance` adds some space below that threshold, which is set aside for recording the progress
+ * of queues and consumer groups. `all` is any free space.
+ */
+export type Space = "ordinary" | "allowance" | "all";
+
+/**
+ * What happens to a control when a rescue cuts the log before it. If it is `kept`, it is appended
+ * again. Otherwise it is `dropped`, or `undone` if producers, groups or queues notice the loss.
+ */
+type CutOutcome = "kept" | "dropped" | "undone";
+
+interface CutPlace {
+  /** The first entry that the cut removes. */
+  readonly index: LogIndex;
+  /** Whether a corrupt entry before the control may have been a control too. */
+  readonly followsUnknown: boolean;
+}
+
+type OfKind<K extends Kind> = Extract<Control, { control: K }>;
+
+interface Row<K extends Kind> {
+  /** Returns undefined if the fields are not valid. */
+  readonly parse: (fields: JsonFields) => Control | undefined;
+  readonly owner: { [O in Owner]: K extends ControlsByOwner[O]["control"] ? O : never }[Owner];
+  readonly space: Space | ((control: OfKind<K>) => Space);
+  readonly atCut: CutOutcome | ((control: OfKind<K>, cut: CutPlace) => CutOutcome);
+}
+
+/** The rules for each kind of control. A new kind does not compile without a complete row. */
+const CONTROLS: { readonly [K in Kind]: Row<K> } = {
+  settings: { parse: logControlOf, owner: "log", space: "ordinary", atCut: "kept" },
+  roll: { parse: logControlOf, owner: "log", space: "all", atCut: "dropped" },
+  trim: { parse: logControlOf, owner: "log", space: "all", atCut: "kept" },
+  snapshot: { parse: logControlOf, owner: "log", space: "all", atCut: snapshotAtCut },
+  time: { parse: logControlOf, owner: "log", space: "all", atCut: "dropped" },
+  key: { parse: logControlOf, owner: "log", space: "all", atCut: "kept" },
+  reencrypt: { parse: reencryptionOf, owner: "log", space: "ordinary", atCut: "kept" },
+  version: { parse: logControlOf, owner: "log", space: "all", atCut: "kept" },
+
+  upload: { parse: remoteControlOf, owner: "remote", space: "all", atCut: "dropped" },
+  uploaded: { parse: remoteControlOf, owner: "remote", space: "all", atCut: uploadAtCut },
+  erased: { parse: remoteControlOf, owner: "remote", space: "all", atCut: "kept" },
+
+  open: { parse: nameControlOf, owner: "cursors", space: spaceToOpen, atCut: "undone" },
+  position: { parse: nameControlOf, owner: "cursors", space: "allowance", atCut: "undone" },
+  // A group or a queue can keep retention from freeing space, so it can be deleted on a full disk.
+  forget: { parse: nameControlOf, owner: "cursors", space: "all", atCut: "undone" },
+  stop: { parse: nameControlOf, owner: "cursors", space: "allowance", atCut: "undone" },
+  generation: { parse: nameControlOf, owner: "cursors", space: "allowance", atCut: "undone" },
+  // A Kafka group cannot rebalance until its stored list of members is deleted.
+  endGeneration: { parse: nameControlOf, owner: "cursors", space: "all", atCut: "undone" },
+
+  createQueue: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
+  deal: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
+  renewQueue: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
+  changeQueue: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
+  shiftQueues: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
+  deleteQueue: { parse: queueControlOf, owner: "queues", space: "all", atCut: "undone" },
+
+  createLog: {
+    parse: catalogueControlOf,
+    owner: "catalogue",
+    space: "ordinary",
+    atCut: creationAtCut,
+  },
+  createLogs: {
+    parse: catalogueControlOf,
+    owner: "catalogue",
+    space: "ordinary",
+    atCut: creationAtCut,
+  },
+  deleteLog: { parse: catalogueControlOf, owner: "catalogue", space: "all", atCut: "kept" },
+  deleteTopic: { parse: catalogueControlOf, owner: "catalogue", space: "all", atCut: "kept" },
+  erasedLog: { parse: catalogueControlOf, owner: "catalogue", space: "all", atCut: "kept" },
+
+  hold: { parse: holdControlOf, owner: "holds", space: "allowance", atCut: "undone" },
+  endHold: { parse: holdControlOf, owner: "holds", space: "all", atCut: "undone" },
+  consumerLogs: { parse: holdControlOf, owner: "holds", space: "all", atCut: "undone" },
+};
+
+function spaceToOpen({ opened }: OfKind<"open">): Space {
+  return isGroup(opened) ? "allowance" : "ordinary";
+}
+
+function snapshotAtCut({ index }: OfKind<"snapshot">, cut: CutPlace): CutOutcome {
+  return index < cut.index ? "kept" : "dropped";
+}
+
+function uploadAtCut({ segment }: OfKind<"uploaded">, cut: CutPlace): CutOutcome {
+  return segment.lastIndex < cut.index ? "kept" : "dropped";
+}
+
+/**
+ * The corrupt entry may have created a log, which would count as deleted once a later one is
+ * listed. The rescue finds both by their directories.
+ */
+function creationAtCut(_creation: Control, { followsUnknown }: CutPlace): CutOutcome {
+  return followsUnknown ? "dropped" : "kept";
+}
+
+function rowOf({ control }: Control): Row<Kind> {
+  return CONTROLS[control] as Row<Kind>;
+}
+
+export function belongsTo<O extends Owner>(
+  control: Control,
+  owner: O,
+): control is ControlsByOwner[O] {
+  return rowOf(control).owner === owner;
+}
+
+/** Whether `CursorTable.apply` must see the control. */
+export function changesCursors(one: Control): one is CursorChange {
+  return belongsTo(one, "cursors") || one.control === "time" || one.control === "reencrypt";
+}
+
+export function spaceFor(control: Control): Space {
+  const { space } = rowOf(control);
+  return typeof space === "string" ? space : space(control);
+}
+
+export function outcomeOfCut(control: Control, cut: CutPlace): CutOutcome {
+  const { atCut } = rowOf(control);
+  return typeof atCut === "string" ? atCut : atCut(control, cut);
+}
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
@@ -71,6 +221,14 @@ function fieldsOf(control: Control): object {
 /** @throws LogError CORRUPT if this program does not know the control */
 export function decodeControl(payload: Uint8Array): Control {
   const fields = parse(payload);
+  const { control: kind } = fields;
+  const isKnown = typeof kind === "string" && Object.hasOwn(CONTROLS, kind);
+  const control = isKnown ? CONTROLS[kind as Kind].parse(fields) : undefined;
+  if (control === undefined) throw unknown(payload);
+  return control;
+}
+
+function logControlOf(fields: JsonFields): LogControl | undefined {
   const { control } = fields;
   if (control === "roll" || control === "time") return { control };
   if (control === "trim" && isPosition(fields["logStartOffset"]))
@@ -84,21 +242,12 @@ export function decodeControl(payload: Uint8Array): Control {
   if (control === "version" && isPosition(fields["version"]))
     return { control, version: fields["version"] as number };
   if (control === "key" && isKeyId(fields["keyId"])) return { control, keyId: fields["keyId"] };
-  const other =
-    queueControlOf(fields) ??
-    remoteControlOf(fields) ??
-    nameControlOf(fields) ??
-    holdControlOf(fields) ??
-    reencryptionOf(fields) ??
-    catalogueControlOf(fields);
-  if (other !== undefined) return other;
-  if (control !== "settings") throw unknown(payload);
+  if (control !== "settings") return undefined;
   const settings = settingsOf(fields);
-  if (typeof settings === "string") throw unknown(payload);
-  return { control, settings };
+  return typeof settings === "string" ? undefined : { control, settings };
 }
 
-function remoteControlOf(fields: Record<string, unknown>): Control | undefined {
+function remoteControlOf(fields: JsonFields): RemoteControl | undefined {
   const { control, object, objects, firstIndex } = fields;
   if (control === "upload" && isObjectName(object) && isPosition(firstIndex))
     return { control, object, firstIndex: firstIndex as LogIndex };

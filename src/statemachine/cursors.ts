@@ -106,6 +106,9 @@ export type CursorControl =
   | { readonly control: "stop"; readonly id: number }
   | GenerationControl;
 
+/** The table's own controls, and those of the whole log that affect it. */
+export type CursorChange = CursorControl | Reencryption | { readonly control: "time" };
+
 type Opening = Extract<CursorControl, { control: "open" }>;
 
 /** An append of a named producer or group, with its sequence and the place of its first record. */
@@ -199,8 +202,10 @@ export class CursorTable {
     return ids.flatMap((id) => this.#cursors.get(id) ?? []);
   }
 
-  apply(change: CursorControl, timestamp: number): void {
+  apply(change: CursorChange, timestamp: number): void {
     if (change.control === "open") this.#open(change, timestamp);
+    else if (change.control === "time") this.#startPeriod(timestamp);
+    else if (change.control === "reencrypt") this.#reencrypt(change);
     else if (change.control === "forget") this.#delete(change.id);
     else if (change.control === "stop") this.#stop(change.id);
     else if (change.control === "generation")
@@ -224,7 +229,7 @@ export class CursorTable {
     for (const generation of this.#generations.values()) if (generation.encrypted) yield generation;
   }
 
-  reencrypt(change: Reencryption): void {
+  #reencrypt(change: Reencryption): void {
     const replacement = (stored: StoredText | undefined): string | undefined =>
       stored?.encrypted === true ? replacementOf(change, stored.text) : undefined;
     for (const cursor of this.#cursors.values()) {
@@ -298,7 +303,7 @@ export class CursorTable {
    * in the future is reset to `timestamp`. So are those of all Kafka cursors, which would otherwise
    * expire early after a jump forward.
    */
-  startPeriod(timestamp: number): void {
+  #startPeriod(timestamp: number): void {
     for (const name of this.#cursors.values())
       if (name.usedMs > timestamp || name.kind.startsWith("kafka"))
         this.#cursors.set(name.id, { ...name, usedMs: timestamp });
@@ -324,12 +329,6 @@ export function stopsOfGroups(
 /** Returns the stored members of all Kafka groups, in the same order on every node. */
 export function generationsOf(table: CursorTable): readonly StoredGeneration[] {
   return [...table.generations.values()].sort((one, other) => (one.hash < other.hash ? -1 : 1));
-}
-
-export function isCursorControl(control: { readonly control: string }): control is CursorControl {
-  return ["open", "position", "forget", "stop", "generation", "endGeneration"].includes(
-    control.control,
-  );
 }
 
 /** Returns the JSON fields of an `open` entry, with sorted keys. */

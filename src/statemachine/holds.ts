@@ -60,11 +60,6 @@ export type HoldControl =
   | { readonly control: "endHold"; readonly source: LogId }
   | ({ readonly control: "consumerLogs" } & ConsumerLogs);
 
-export function isHoldControl(entry: { readonly control: string }): entry is HoldControl {
-  const { control } = entry;
-  return control === "hold" || control === "endHold" || control === "consumerLogs";
-}
-
 export function hasHolds({ consumerLogs, taken }: Holds): boolean {
   return consumerLogs !== undefined || taken.length > 0;
 }

@@ -1,9 +1,9 @@
-import { assert } from "../common/assert.ts";
+import { assert, unreachable } from "../common/assert.ts";
 import { LogIndex, type NodeId, Offset } from "../common/brand.ts";
 import { CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { concatenate } from "../common/concatenate.ts";
 import { LogError } from "../common/errors.ts";
-import { type Frame, isKeyId, payloadOf } from "../common/frame.ts";
+import { type Frame, type FrameHeader, isKeyId, payloadOf } from "../common/frame.ts";
 import { isCount } from "../common/json-fields.ts";
 import type { TimePeriod } from "../common/time-period.ts";
 import type { Configuration } from "../raft/index.ts";
@@ -13,22 +13,18 @@ import {
   catalogueFields,
   catalogueOf,
   EMPTY_CATALOGUE,
-  isCatalogueControl,
 } from "./catalogue.ts";
-import { type Control, decodeControl } from "./control.ts";
 import {
-  applyHold,
-  hasHolds,
-  type Holds,
-  holdsOfFields,
-  holdsUnder,
-  isHoldControl,
-  NO_HOLDS,
-} from "./holds.ts";
+  belongsTo,
+  changesCursors,
+  type Control,
+  decodeControl,
+  type LogControl,
+} from "./control.ts";
+import { applyHold, hasHolds, type Holds, holdsOfFields, holdsUnder, NO_HOLDS } from "./holds.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
-import { isCursorControl, CursorTable, namesFields, namesOfFields } from "./cursors.ts";
+import { CursorTable, namesFields, namesOfFields } from "./cursors.ts";
 import { purgesMore, nextPurge, type PurgeMark, purgeOfFields } from "./purge.ts";
-import { isQueueControl } from "./queue-controls.ts";
 import { queuesImage, queuesOfImage } from "./queue-image.ts";
 import { QueueTable } from "./queues.ts";
 import {
@@ -243,7 +239,7 @@ export class LogState {
    * unreadable entry stops the node.
    */
   apply(frame: Frame): void {
-    const { baseOffset, index, timestamp, type } = frame.header;
+    const { index, timestamp, type } = frame.header;
     if (type === "data") {
       this.#cursors.appended(frame.header);
       return this.#queues.appended(frame.header);
@@ -251,45 +247,64 @@ export class LogState {
     this.#configuration = configurationIn(frame) ?? this.#configuration;
     const control = checkControl(frame);
     if (control === undefined) return;
-    if (control.control === "version") this.#reachVersion(control.version);
-    if (control.control === "settings") {
-      this.#holds = holdsUnder(this.#holds, control.settings, this.#settings === undefined);
-      this.#isPurgeOutdated ||= purgesMore(control.settings, this.#settings);
-      this.#settings = control.settings;
-      this.#remote = applyRemoteSetting(this.#remote, control.settings.remoteStorageEnable, index);
-    }
-    if (
-      control.control === "upload" ||
-      control.control === "uploaded" ||
-      control.control === "erased"
-    )
+    if (changesCursors(control)) this.#cursors.apply(control, timestamp);
+    if (belongsTo(control, "cursors")) return;
+    if (belongsTo(control, "queues")) this.#queues.apply(control, timestamp);
+    else if (belongsTo(control, "holds")) this.#holds = applyHold(this.#holds, control, index);
+    else if (belongsTo(control, "catalogue"))
+      this.#catalogue = applyCatalogue(this.#catalogue, control);
+    else if (belongsTo(control, "remote"))
       this.#remote = this.#remote && applyRemote(this.#remote, control, this.#logStartOffset);
-    if (control.control === "time") {
-      this.#periods = [...this.#periods, { index, timestamp }].slice(-MAX_PERIODS);
-      this.#cursors.startPeriod(timestamp);
+    else this.#applyToLog(control, frame.header);
+  }
+
+  #applyToLog(control: LogControl, header: FrameHeader): void {
+    const { baseOffset, index, timestamp } = header;
+    switch (control.control) {
+      case "settings":
+        return this.#useSettings(control.settings, index);
+      case "roll":
+        // The leader has already written the new segment into the header of the next entry.
+        return;
+      case "trim":
+        return this.#trim(Math.min(control.logStartOffset, baseOffset));
+      case "snapshot":
+        return this.#markSnapshot(control.index, control.purgeTo, header);
+      case "time":
+        this.#periods = [...this.#periods, { index, timestamp }].slice(-MAX_PERIODS);
+        return;
+      case "key":
+        return this.#useKey({ from: baseOffset, keyId: control.keyId });
+      case "reencrypt":
+        return this.#queues.reencrypt(control);
+      case "version":
+        return this.#reachVersion(control.version);
+      default:
+        return unreachable(control);
     }
-    if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
-    if (isQueueControl(control)) this.#queues.apply(control, timestamp);
-    if (isCatalogueControl(control)) this.#catalogue = applyCatalogue(this.#catalogue, control);
-    if (isHoldControl(control)) this.#holds = applyHold(this.#holds, control, index);
-    if (control.control === "key") this.#useKey({ from: baseOffset, keyId: control.keyId });
-    if (control.control === "reencrypt") {
-      this.#cursors.reencrypt(control);
-      this.#queues.reencrypt(control);
-    }
-    if (control.control === "trim") {
-      const reached = Math.min(control.logStartOffset, baseOffset);
-      this.#logStartOffset = Offset(Math.max(this.#logStartOffset, reached));
-      this.#remote = this.#remote && trimmed(this.#remote, this.#logStartOffset);
-    }
-    if (control.control === "snapshot" && control.index > this.#snapshotMark.index) {
-      const reached = LogIndex(Math.min(control.index, index - 1));
-      this.#snapshotMark = { index: reached, timestamp, period: this.period };
-      if (control.purgeTo === undefined) return;
-      const nextOffset = Offset(Math.min(control.purgeTo, baseOffset));
-      this.#purge = nextPurge(this.#purge, { index: reached, nextOffset, timestamp }, this.period);
-      this.#isPurgeOutdated = false;
-    }
+  }
+
+  #useSettings(settings: LogSettings, index: LogIndex): void {
+    this.#holds = holdsUnder(this.#holds, settings, this.#settings === undefined);
+    this.#isPurgeOutdated ||= purgesMore(settings, this.#settings);
+    this.#settings = settings;
+    this.#remote = applyRemoteSetting(this.#remote, settings.remoteStorageEnable, index);
+  }
+
+  #trim(offset: number): void {
+    this.#logStartOffset = Offset(Math.max(this.#logStartOffset, offset));
+    this.#remote = this.#remote && trimmed(this.#remote, this.#logStartOffset);
+  }
+
+  #markSnapshot(upTo: LogIndex, purgeTo: Offset | undefined, header: FrameHeader): void {
+    if (upTo <= this.#snapshotMark.index) return;
+    const { baseOffset, timestamp } = header;
+    const index = LogIndex(Math.min(upTo, header.index - 1));
+    this.#snapshotMark = { index, timestamp, period: this.period };
+    if (purgeTo === undefined) return;
+    const nextOffset = Offset(Math.min(purgeTo, baseOffset));
+    this.#purge = nextPurge(this.#purge, { index, nextOffset, timestamp }, this.period);
+    this.#isPurgeOutdated = false;
   }
 
   #useKey(key: KeyInForce): void {

@@ -164,12 +164,6 @@ export type QueueControl =
   | { readonly control: "shiftQueues"; readonly fromMs: number }
   | { readonly control: "deleteQueue"; readonly id: number };
 
-const CONTROLS = ["deal", "createQueue", "renewQueue", "changeQueue", "shiftQueues", "deleteQueue"];
-
-export function isQueueControl(control: { readonly control: string }): control is QueueControl {
-  return CONTROLS.includes(control.control);
-}
-
 /** Reads a {@link QueueControl} from JSON fields. Returns undefined if they are not one. */
 export function queueControlOf(fields: JsonFields): QueueControl | undefined {
   const { control, end, fromMs, id, next, queue, settings } = fields;

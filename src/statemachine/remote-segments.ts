@@ -5,7 +5,7 @@ import {
   remoteSegmentFields,
   remoteSegmentOf,
 } from "../common/remote-segment.ts";
-import type { Control } from "./control.ts";
+import type { RemoteControl } from "./control.ts";
 
 /** An upload that the log has announced and not confirmed yet. */
 interface Upload {
@@ -23,9 +23,6 @@ export interface RemoteSegments {
   /** The objects that the log does not need any more. The leader deletes them. */
   readonly leaving: readonly string[];
 }
-
-/** The controls that concern the remote store. */
-type RemoteControl = Extract<Control, { control: "upload" | "uploaded" | "erased" }>;
 
 /** Applies the settings of entry `index`, which switch remote storage on or off. */
 export function applyRemoteSetting(

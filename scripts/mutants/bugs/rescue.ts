@@ -75,9 +75,9 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "Records in the remote storage cannot be read.",
     edits: [
       {
-        file: "runtime/rescue/cut.ts",
-        find: "return one.segment.lastIndex < at.index;",
-        replace: "return false;",
+        file: "statemachine/control.ts",
+        find: "segment.lastIndex < cut.index ?",
+        replace: "segment.lastIndex < -cut.index ?",
       },
     ],
   },
@@ -86,7 +86,13 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     name: "cut-drops-trims",
     title: "the cut of a rescue drops later trims",
     breaks: "Deleted records come back.",
-    edits: [{ file: "runtime/rescue/cut.ts", find: '  "trim",\n', replace: "" }],
+    edits: [
+      {
+        file: "statemachine/control.ts",
+        find: '"kept" },\n  snapshot:',
+        replace: '"dropped" },\n  snapshot:',
+      },
+    ],
   },
   {
     ...COMMON,
@@ -107,7 +113,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     name: "cut-skips-corrupt-creation",
     title: "a rescue lists the logs that follow a corrupt creation",
     breaks: "A log that nobody has deleted counts as deleted.",
-    edits: [{ file: "runtime/rescue/cut.ts", find: "at, unknown > 0)", replace: "at, false)" }],
+    edits: [{ file: "runtime/rescue/cut.ts", find: "unknown > 0 }", replace: "false }" }],
   },
   {
     ...COMMON,

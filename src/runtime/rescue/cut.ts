@@ -4,7 +4,12 @@ import { crc32 } from "node:zlib";
 import { Offset } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
 import type { EntryId } from "../../raft/index.ts";
-import { type Control, decodeControl, encodeControl } from "../../statemachine/control.ts";
+import {
+  type Control,
+  decodeControl,
+  encodeControl,
+  outcomeOfCut,
+} from "../../statemachine/control.ts";
 import { checkControl, type LogState } from "../../statemachine/log-state.ts";
 import { exists, readWhole, removeIfPresent, replaceFile } from "../../storage/disk/files.ts";
 import { join } from "../../storage/disk/layout.ts";
@@ -40,35 +45,12 @@ export async function planCut({ log }: OpenedLog, at: FaultyEntry): Promise<Cut>
   for await (const frame of log.nonDataFrames(at.index, () => void unknown++)) {
     const control = checkControl(frame);
     if (control === undefined) continue;
-    const isKept = outlivesCut(control, at, unknown > 0);
-    if (isKept === undefined) undoesReaders = true;
-    else if (isKept) controls.push(control);
+    const outcome = outcomeOfCut(control, { index: at.index, followsUnknown: unknown > 0 });
+    if (outcome === "undone") undoesReaders = true;
+    else if (outcome === "kept") controls.push(control);
     else if (control.control === "uploaded") objects.push(control.segment.object);
   }
   return { at, last, nextOffset, controls, unknown, undoesReaders, objects };
-}
-
-const ALWAYS_KEPT: ReadonlySet<Control["control"]> = new Set([
-  "version",
-  "settings",
-  "key",
-  "reencrypt",
-  "trim",
-  "erased",
-  "deleteLog",
-  "deleteTopic",
-  "erasedLog",
-]);
-
-/** Returns undefined for the controls of producers, groups and queues, which depend on records. */
-function outlivesCut(one: Control, at: EntryId, followsUnknown: boolean): boolean | undefined {
-  if (ALWAYS_KEPT.has(one.control)) return true;
-  if (one.control === "uploaded") return one.segment.lastIndex < at.index;
-  if (one.control === "snapshot") return one.index < at.index;
-  // The corrupt entry may have created a log, which would count as deleted once a later one is
-  // listed. The rescue finds both by their directories.
-  if (one.control === "createLog" || one.control === "createLogs") return !followsUnknown;
-  return ["roll", "time", "upload"].includes(one.control) ? false : undefined;
 }
 
 /** Returns the controls to append to a log that the cut has left with this state and end. */

@@ -4,8 +4,8 @@ import {
   type CatalogueControl,
   EMPTY_CATALOGUE,
   findLog,
-  isCatalogueControl,
 } from "../../statemachine/catalogue.ts";
+import { belongsTo } from "../../statemachine/control.ts";
 import { checkControl, decodeStateImage } from "../../statemachine/log-state.ts";
 import { type Backup, endOf, logOf, type MissingLog } from "../../storage/backup/backup-folder.ts";
 import { readStoredLog, type StoredSegment } from "../../storage/backup/check-backup.ts";
@@ -55,7 +55,7 @@ async function changesOf(place: BackupPlace, segment: StoredSegment): Promise<re
   const changes: Change[] = [];
   for await (const frame of changesIn(place, { segments: [segment], end: endOf(segment.footer) })) {
     const control = checkControl(frame);
-    if (control !== undefined && isCatalogueControl(control))
+    if (control !== undefined && belongsTo(control, "catalogue"))
       changes.push({ control, timestamp: frame.header.timestamp });
   }
   cache.set(segment.file.sha256, changes);

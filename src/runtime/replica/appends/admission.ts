@@ -6,12 +6,8 @@ import {
   kafkaEpochOf,
   kafkaSequenceAfter,
 } from "../../../common/kafka-sequence.ts";
-import {
-  type CursorKind,
-  CursorTable,
-  isCursorControl,
-  nextAfter,
-} from "../../../statemachine/cursors.ts";
+import { changesCursors } from "../../../statemachine/control.ts";
+import { type CursorKind, CursorTable, nextAfter } from "../../../statemachine/cursors.ts";
 import { checkControl } from "../../../statemachine/log-state.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
@@ -70,11 +66,8 @@ export class Admission {
       if (!frames.changesState(at)) continue;
       const frame = frames.frame(at);
       const control = checkControl(frame);
-      const { timestamp } = frame.header;
       if (control === undefined) this.#cursors.appended(frame.header);
-      else if (isCursorControl(control)) this.#cursors.apply(control, timestamp);
-      else if (control.control === "reencrypt") this.#cursors.reencrypt(control);
-      else if (control.control === "time") this.#cursors.startPeriod(timestamp);
+      else if (changesCursors(control)) this.#cursors.apply(control, frame.header.timestamp);
     }
   }
 

@@ -10,14 +10,15 @@ import {
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
 import { deferred, type Deferred } from "../../../common/promises.ts";
 import { changeTo, type Effect, type Membership, type RejectReason } from "../../../raft/index.ts";
-import { type Control, encodeControl } from "../../../statemachine/control.ts";
 import {
-  type CursorControl,
-  type CursorTable,
-  isCursorControl,
-} from "../../../statemachine/cursors.ts";
+  type Control,
+  encodeControl,
+  type Space,
+  spaceFor,
+} from "../../../statemachine/control.ts";
+import type { CursorControl, CursorTable } from "../../../statemachine/cursors.ts";
 import { encodeMembers } from "../../../statemachine/members.ts";
-import { isQueueControl, type QueueControl } from "../../../statemachine/queue-controls.ts";
+import type { QueueControl } from "../../../statemachine/queue-controls.ts";
 import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
 import { batchRefusal } from "../embedded-state.ts";
@@ -543,30 +544,6 @@ function ownEntry(entry: Control | "noop", settle: AppendCallback | undefined): 
   const batch = { payload, recordCount: 0, producer: undefined };
   if (entry === "noop") return newEntry("noop", batch, settle, "all");
   return newEntry("control", batch, settle, spaceFor(entry));
-}
-
-/**
- * The disk space that an entry may use. `ordinary` is the free space above the low-disk threshold.
- * `allowance` adds some space below that threshold, which is set aside for recording the progress
- * of queues and consumer groups. `all` is any free space.
- */
-type Space = "ordinary" | "allowance" | "all";
-
-function spaceFor(entry: Control): Space {
-  if (["settings", "createLog", "createLogs", "reencrypt"].includes(entry.control))
-    return "ordinary";
-  // A queue or consumer group can keep retention from freeing space, so deleting one must work even
-  // on a full disk.
-  if (entry.control === "deleteQueue" || entry.control === "forget") return "all";
-  // This entry deletes a Kafka group's stored list of members. The group cannot rebalance until the
-  // list is deleted, so the entry must be accepted even on a full disk.
-  if (entry.control === "endGeneration") return "all";
-  if (entry.control === "open") {
-    const { kind } = entry.opened;
-    return kind === "group" || kind === "kafkaGroup" ? "allowance" : "ordinary";
-  }
-  if (entry.control === "hold") return "allowance";
-  return isCursorControl(entry) || isQueueControl(entry) ? "allowance" : "all";
 }
 
 function settleOf(outcome: Deferred<AppendAck>): AppendCallback {

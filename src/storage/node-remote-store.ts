@@ -1,6 +1,7 @@
 import { Readable } from "node:stream";
 import type * as Sdk from "@aws-sdk/client-s3";
 import { FatalError } from "../common/errors.ts";
+import { isError } from "../common/realms.ts";
 import { nodeFileSystem } from "./node-file-system.ts";
 import { FolderStore, type RemoteStore } from "./remote/remote-store.ts";
 
@@ -71,7 +72,13 @@ async function openS3Store(location: string): Promise<RemoteStore> {
     },
     async delete(name, signal) {
       const client = endingWith(shared, signal);
-      await client.send(new sdk.DeleteObjectCommand({ Bucket, Key: keyOf(name) }));
+      try {
+        await client.send(new sdk.DeleteObjectCommand({ Bucket, Key: keyOf(name) }));
+      } catch (thrown) {
+        // Amazon confirms the deletion of an absent object, but Google answers 404. The status is
+        // not enough, because a wrong bucket or a proxy gives it too.
+        if (!isError(thrown) || thrown.name !== "NoSuchKey") throw thrown;
+      }
     },
     async list(folder, signal, renew) {
       const client = endingWith(shared, signal);

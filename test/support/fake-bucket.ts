@@ -29,13 +29,17 @@ export class FakeBucket {
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
     const { pathname, searchParams } = new URL(request.url ?? "", "http://127.0.0.1");
+    const notFound = (code: string) =>
+      response.writeHead(404).end(`<Error><Code>${code}</Code></Error>`);
+    if (!pathname.startsWith("/bucket")) return notFound("NoSuchBucket");
     const key = pathname.slice("/bucket/".length);
     if (request.method === "PUT") this.objects.set(key, await buffer(request));
-    if (request.method === "DELETE") this.objects.delete(key);
+    // Google's server refuses to delete an absent object.
+    if (request.method === "DELETE" && !this.objects.delete(key)) return notFound("NoSuchKey");
     if (request.method !== "GET") return response.end();
     if (key === "") return response.end(await this.#page(searchParams));
     const object = this.objects.get(key);
-    if (!object) return response.writeHead(404).end("<Error><Code>NoSuchKey</Code></Error>");
+    if (!object) return notFound("NoSuchKey");
     const [, first, last] = (request.headers.range ?? "").split(/[=-]/);
     return response.writeHead(206).end(object.subarray(Number(first), Number(last) + 1));
   }

@@ -14,6 +14,7 @@ import {
   LOG_DIRECTORY,
   LOGS_DIRECTORY,
   pairOf,
+  REMOTE_CACHE_DIRECTORY,
   SNAPSHOT_DIRECTORY,
 } from "./disk/layout.ts";
 import {
@@ -23,6 +24,7 @@ import {
   winnerOf,
 } from "./disk/paired-record.ts";
 import type { DirectorySpace } from "./disk/reserve.ts";
+import { emptyBlockCache } from "./remote/block-cache.ts";
 import { LogJournal } from "./journal/log-journal.ts";
 import { NodeJournal } from "./journal/node-journal.ts";
 import { removeSavedGroups } from "./journal/saved-groups.ts";
@@ -106,8 +108,11 @@ export async function openLogDirectory(
   options: LogOptions,
 ): Promise<LogDirectory> {
   const { identity, hardStatePair, unused, space, notes, storedJournal } = found;
+  const names = found.names ?? (await fileSystem.list(path)) ?? [];
+  if (names.includes(REMOTE_CACHE_DIRECTORY))
+    await emptyBlockCache(fileSystem, join(path, REMOTE_CACHE_DIRECTORY));
   const held = progressOf(hardStatePair);
-  const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, found.names);
+  const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);

@@ -570,6 +570,7 @@ export class Replica implements ReplicaApi {
     this.reader.applied(term === leader.term);
     this.compactedKeys.applied();
     this.keyIndex.applied();
+    this.#context.remote.applied();
     core.post({ type: "applied", index });
     this.maintenance.applied();
     this.snapshotReceiver.applied();
@@ -675,6 +676,7 @@ export class Replica implements ReplicaApi {
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
     this.compactedKeys.applied();
     this.keyIndex.applied();
+    this.#context.remote.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });

@@ -13,7 +13,7 @@ const MAX_FOLLOWED = 64;
 
 interface BlockCacheOptions {
   readonly fileSystem: FileSystem;
-  /** The directory that only this cache writes to. Files from an earlier process are deleted. */
+  /** The directory that only this cache writes to. It must be empty or missing at first. */
   readonly directory: string;
   /** The limit on disk space, which the caches of all logs share. */
   readonly budget: Budget;
@@ -24,6 +24,7 @@ interface BlockCacheOptions {
 }
 
 interface KeptBlock {
+  readonly object: string;
   readonly path: string;
   readonly bytes: number;
 }
@@ -39,7 +40,8 @@ export class BlockCache implements Holder {
   readonly #fetching = new Map<string, Promise<Uint8Array>>();
   /** The number of the last block read from each object. */
   readonly #followed = new Map<string, number>();
-  #prepared: Promise<void> | undefined;
+  /** The objects that may be cached. Undefined allows all. */
+  #wanted: ReadonlySet<string> | undefined;
   /** Serializes changes to the directory. */
   #changing = Promise.resolve();
   #closed = false;
@@ -76,8 +78,14 @@ export class BlockCache implements Holder {
 
   /** Drops all blocks of an object, after a reader has found corruption in it. */
   async forget(object: string): Promise<void> {
-    for (const key of [...this.#kept.keys()])
-      if (key.startsWith(`${object} `)) await this.#drop(key);
+    await this.#dropAll((one) => one === object);
+  }
+
+  /** Deletes the blocks of all other objects, including those that are still being fetched. */
+  keepOnly(objects: ReadonlySet<string>): Promise<void> {
+    this.#wanted = objects;
+    if (this.#closed) return this.#changing;
+    return this.#inTurn(() => this.#dropAll((object) => !objects.has(object)));
   }
 
   /** Deletes all blocks, to free space when the disk is full. */
@@ -89,10 +97,8 @@ export class BlockCache implements Holder {
     this.clear().catch(() => undefined);
   }
 
-  async #dropAll(): Promise<void> {
-    // Also delete the files that an earlier process left.
-    await this.#ready().catch(unlessDiskFails);
-    for (const key of [...this.#kept.keys()]) await this.#drop(key);
+  async #dropAll(matches: (object: string) => boolean = () => true): Promise<void> {
+    for (const [key, { object }] of [...this.#kept]) if (matches(object)) await this.#drop(key);
   }
 
   /** Resolves when the cache has stopped writing. Blocks that arrive later are not stored. */
@@ -143,7 +149,7 @@ export class BlockCache implements Holder {
     const fetching = this.#options.fetch(object, number * BLOCK_BYTES, BLOCK_BYTES);
     this.#fetching.set(key, fetching);
     fetching
-      .then((bytes) => this.#inTurn(() => this.#keep(key, bytes)))
+      .then((bytes) => this.#inTurn(() => this.#keep(object, key, bytes)))
       .catch(() => undefined)
       .finally(() => this.#fetching.delete(key));
     return fetching;
@@ -155,38 +161,26 @@ export class BlockCache implements Holder {
     return changed;
   }
 
-  async #keep(key: string, bytes: Uint8Array): Promise<void> {
+  async #keep(object: string, key: string, bytes: Uint8Array): Promise<void> {
     const { budget, directory, fileSystem, hasRoomFor } = this.#options;
     if (bytes.length === 0 || this.#closed || this.#kept.has(key)) return;
-    await this.#ready();
+    if (this.#wanted?.has(object) === false) return;
     if (!(await hasRoomFor(bytes.length))) return this.#dropAll();
     for (const oldest of [...this.#kept.keys()]) {
       if (this.#bytes + bytes.length <= budget.limit) break;
       await this.#drop(oldest);
     }
     const path = join(directory, String(this.#files++));
-    await withFile(fileSystem, path, "create", (file) => file.write([bytes], 0));
-    this.#kept.set(key, { path, bytes: bytes.length });
+    await fileSystem.makeDirectory(directory);
+    try {
+      await withFile(fileSystem, path, "create", (file) => file.write([bytes], 0));
+    } catch {
+      // The file may hold a part of the records, and no trim would find it.
+      return fileSystem.unlink(path);
+    }
+    this.#kept.set(key, { object, path, bytes: bytes.length });
     this.#bytes += bytes.length;
     budget.report(this, this.#bytes);
-  }
-
-  /**
-   * Prepares the directory once. Retries after a failure, because the disk may be full at first.
-   */
-  #ready(): Promise<void> {
-    this.#prepared ??= this.#prepare().catch((thrown: unknown) => {
-      this.#prepared = undefined;
-      throw thrown;
-    });
-    return this.#prepared;
-  }
-
-  async #prepare(): Promise<void> {
-    const { directory, fileSystem } = this.#options;
-    await fileSystem.makeDirectory(directory);
-    for (const name of (await fileSystem.list(directory)) ?? [])
-      await fileSystem.unlink(join(directory, name));
   }
 
   async #drop(key: string): Promise<void> {
@@ -196,6 +190,12 @@ export class BlockCache implements Holder {
     this.#bytes -= kept.bytes;
     await this.#options.fileSystem.unlink(kept.path).catch(unlessDiskFails);
   }
+}
+
+/** Deletes the blocks that an earlier process has left. Their records may have expired since. */
+export async function emptyBlockCache(fileSystem: FileSystem, directory: string): Promise<void> {
+  for (const name of (await fileSystem.list(directory).catch(unlessDiskFails)) ?? [])
+    await fileSystem.unlink(join(directory, name)).catch(unlessDiskFails);
 }
 
 /** Ignores disk errors, because whatever the cache loses is fetched again. */

@@ -32,6 +32,8 @@ export class RemoteLog {
   readonly #segments: () => readonly RemoteSegment[];
   readonly #reader: CompactedLogReader;
   readonly #files = new Map<string, IndexedFile>();
+  /** The list of segments that the cache was last told about. */
+  #followed: readonly RemoteSegment[] | undefined;
 
   constructor(
     segments: () => readonly RemoteSegment[],
@@ -152,6 +154,16 @@ export class RemoteLog {
     };
     this.lost.add(object, { what: error.message, retry });
     return error;
+  }
+
+  /** Erases the cached records of the segments that have left the log. */
+  applied(): void {
+    if (this.#cache === undefined) return;
+    const segments = this.#segments();
+    if (segments === this.#followed || (segments.length === 0 && this.#followed?.length === 0))
+      return;
+    this.#followed = segments;
+    void this.#cache.keepOnly(new Set(segments.map(({ object }) => object)));
   }
 
   /** Empties the cache, to free space when the disk is almost full. */

@@ -144,12 +144,14 @@ export class Lookup {
   async *nonDataFrames(
     from = 0 as LogIndex,
     leftOut?: (index: LogIndex) => void,
+    upTo = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<Frame, void, undefined> {
     for (const segment of [...this.#contents.segments.all]) {
+      if (segment.firstIndex > upTo) return;
       if (segment.lastIndex < from) continue;
       const indexes = segment.sealed ? await this.#nonDataOf(segment) : [...segment.nonData];
       for (const index of indexes) {
-        if (index < from) continue;
+        if (index < from || index > upTo) continue;
         const frame = await this.#frame(index);
         if (frame !== undefined) yield frame;
         else leftOut?.(index);
@@ -177,10 +179,11 @@ export class Lookup {
   async *stateFrames(
     from: LogIndex,
     leftOut: (index: LogIndex) => void,
+    upTo = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<Frame, void, undefined> {
-    const { last } = this.#contents.tail;
-    for (let index = from; index <= last.index; index++) {
-      const run = await this.#run(index, STATE_READ_BYTES);
+    const last = Math.min(upTo, this.#contents.tail.last.index);
+    for (let index = from; index <= last; index++) {
+      const run = await this.#run(index, STATE_READ_BYTES, upTo);
       if (run === undefined) {
         const header = await this.#headerIfHeld(index);
         if (header?.type !== "data") leftOut(index);
@@ -215,8 +218,13 @@ export class Lookup {
   }
 
   /** Reads entries from `index` on. Returns undefined if the first one is corrupt. */
-  async #run(index: LogIndex, maxBytes: number): Promise<FrameRun | undefined> {
-    const to = maxBytes === 1 ? index : this.#contents.tail.last.index;
+  async #run(
+    index: LogIndex,
+    maxBytes: number,
+    upTo = Number.POSITIVE_INFINITY,
+  ): Promise<FrameRun | undefined> {
+    const to =
+      maxBytes === 1 ? index : (Math.min(upTo, this.#contents.tail.last.index) as LogIndex);
     try {
       return await this.#reader.read(index, maxBytes, to);
     } catch (thrown) {

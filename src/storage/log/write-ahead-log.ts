@@ -346,20 +346,28 @@ export class WriteAheadLog {
   }
 
   /**
-   * Yields the frames that are not `data`, in order, starting at `from`. A corrupt frame is skipped
+   * Yields the frames that are not `data`, from `from` to `upTo`. A corrupt frame is skipped
    * and reported to `leftOut`. It may be repaired while the iteration is still running.
    */
-  nonDataFrames(from?: LogIndex, leftOut?: (index: LogIndex) => void): AsyncIterable<Frame> {
-    return this.#lookup.nonDataFrames(from, leftOut);
+  nonDataFrames(
+    from?: LogIndex,
+    leftOut?: (index: LogIndex) => void,
+    upTo?: LogIndex,
+  ): AsyncIterable<Frame> {
+    return this.#lookup.nonDataFrames(from, leftOut, upTo);
   }
 
   /**
    * Works like `nonDataFrames`, but also yields the entries of named producers and groups. It reads
-   * the whole log from `from` on. Each frame is a view, so keeping it keeps the whole read buffer
+   * every entry in the range. Each frame is a view, so keeping it keeps the whole read buffer
    * in memory.
    */
-  stateFrames(from: LogIndex, leftOut: (index: LogIndex) => void): AsyncIterable<Frame> {
-    return this.#lookup.stateFrames(from, leftOut);
+  stateFrames(
+    from: LogIndex,
+    leftOut: (index: LogIndex) => void,
+    upTo?: LogIndex,
+  ): AsyncIterable<Frame> {
+    return this.#lookup.stateFrames(from, leftOut, upTo);
   }
 
   /** The chain of the entry at `index` if it is known without reading the disk. */

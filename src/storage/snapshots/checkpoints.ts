@@ -32,6 +32,11 @@ export function isIntact(checkpoints: Pick<CheckpointStore, "list">, index: LogI
  */
 export class CheckpointStore {
   readonly directory: string;
+  /**
+   * The checkpoint that was last computed for an upload. It is only in memory. Without it, each of
+   * many waiting uploads would replay the log from its start.
+   */
+  derived: Checkpoint | undefined;
   readonly #fileSystem: FileSystem;
   readonly #known = new Map<LogIndex, CheckpointStatus>();
   /** Runs one job at a time, so that no file is deleted while it is being read. */

@@ -117,15 +117,19 @@ export async function checkpointBefore(
   const { checkpoints, identity } = directory;
   const index = LogIndex(firstIndex - 1);
   if (index === 0) return new Uint8Array(0);
-  if (isIntact(checkpoints, index)) return checkpoints.readFile(index);
+  if (isIntact(checkpoints, index)) {
+    checkpoints.derived = undefined;
+    return checkpoints.readFile(index);
+  }
   const { start: logStart } = log;
   const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
   // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
   if (log.start !== logStart) return checkpointBefore(context, segment);
   const before = log.segmentEndingAt(index);
   const start = before && startAfter(log, before);
-  if (start !== undefined) return encodeCheckpoint({ start, state: encodeStateImage(image) });
-  throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
+  if (start === undefined) throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
+  checkpoints.derived = { start, state: encodeStateImage(image) };
+  return encodeCheckpoint(checkpoints.derived);
 }
 
 /** Returns the log start after `segment`, or undefined if the segment's end has left the log. */
@@ -158,8 +162,10 @@ export async function deriveImage(
   index: LogIndex,
 ): Promise<StateImage> {
   const start = log.start.last.index;
-  const newest = await store.newest(index);
-  const base = newest !== undefined && newest.start.last.index >= start ? newest : undefined;
+  const [base] = [await store.newest(index), store.derived]
+    .filter((one) => one !== undefined)
+    .filter((one) => start <= one.start.last.index && one.start.last.index <= index)
+    .sort((a, b) => b.start.last.index - a.start.last.index);
   if (base === undefined && start > 0)
     throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
   const state = base === undefined ? new LogState(origin) : stateAt(base);
@@ -299,10 +305,7 @@ async function* changesBehind(
   const hadNames = cursors.lastEpoch > 0 || queues.lastId > 0;
   const named = hadNames ? from : yield* changesWithoutNames(log, from, upTo);
   if (named === undefined || named > upTo) return;
-  for await (const frame of log.stateFrames(named, (index) => void leftOut.push(index))) {
-    if (frame.header.index > upTo) return;
-    yield frame;
-  }
+  yield* log.stateFrames(named, (index) => void leftOut.push(index), upTo);
 }
 
 /**
@@ -316,8 +319,8 @@ async function* changesWithoutNames(
   upTo: LogIndex,
 ): AsyncGenerator<Frame, LogIndex | undefined, undefined> {
   const corrupt: LogIndex[] = [];
-  for await (const frame of log.nonDataFrames(from, (index) => void corrupt.push(index))) {
-    if (corrupt.length > 0 || frame.header.index > upTo) break;
+  for await (const frame of log.nonDataFrames(from, (index) => void corrupt.push(index), upTo)) {
+    if (corrupt.length > 0) break;
     if (opensName(frame)) return frame.header.index;
     yield frame;
   }

@@ -75,14 +75,14 @@ export class ControlLog {
     return Promise.resolve({ length: 200 });
   }
 
-  stateFrames(from: LogIndex, leftOut: (index: LogIndex) => void) {
-    return this.nonDataFrames(from, leftOut);
+  stateFrames(from: LogIndex, leftOut: (index: LogIndex) => void, upTo?: LogIndex) {
+    return this.nonDataFrames(from, leftOut, upTo);
   }
 
-  async *nonDataFrames(from: LogIndex, leftOut?: (index: LogIndex) => void) {
+  async *nonDataFrames(from: LogIndex, leftOut?: (index: LogIndex) => void, upTo = Infinity) {
     // Where a deleted segment is looked for, nothing is found.
     if (from <= this.start.last.index) return;
-    for (let at: number = from; at <= this.tail.last.index; at++) {
+    for (let at: number = from; at <= Math.min(upTo, this.tail.last.index); at++) {
       await Promise.resolve();
       if (at !== this.rotten) yield trimFrame(at);
       else {

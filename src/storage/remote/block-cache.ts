@@ -40,8 +40,7 @@ export class BlockCache implements Holder {
   readonly #fetching = new Map<string, Promise<Uint8Array>>();
   /** The number of the last block read from each object. */
   readonly #followed = new Map<string, number>();
-  /** The objects that may be cached. Undefined allows all. */
-  #wanted: ReadonlySet<string> | undefined;
+  #isWanted: (object: string) => boolean = () => true;
   /** Serializes changes to the directory. */
   #changing = Promise.resolve();
   #closed = false;
@@ -82,10 +81,10 @@ export class BlockCache implements Holder {
   }
 
   /** Deletes the blocks of all other objects, including those that are still being fetched. */
-  keepOnly(objects: ReadonlySet<string>): Promise<void> {
-    this.#wanted = objects;
+  keepOnly(isWanted: (object: string) => boolean): Promise<void> {
+    this.#isWanted = isWanted;
     if (this.#closed) return this.#changing;
-    return this.#inTurn(() => this.#dropAll((object) => !objects.has(object)));
+    return this.#inTurn(() => this.#dropAll((object) => !isWanted(object)));
   }
 
   /** Deletes all blocks, to free space when the disk is full. */
@@ -164,7 +163,7 @@ export class BlockCache implements Holder {
   async #keep(object: string, key: string, bytes: Uint8Array): Promise<void> {
     const { budget, directory, fileSystem, hasRoomFor } = this.#options;
     if (bytes.length === 0 || this.#closed || this.#kept.has(key)) return;
-    if (this.#wanted?.has(object) === false) return;
+    if (!this.#isWanted(object)) return;
     if (!(await hasRoomFor(bytes.length))) return this.#dropAll();
     for (const oldest of [...this.#kept.keys()]) {
       if (this.#bytes + bytes.length <= budget.limit) break;

@@ -32,6 +32,8 @@ export class RemoteLog {
   readonly #segments: () => readonly RemoteSegment[];
   readonly #reader: CompactedLogReader;
   readonly #files = new Map<string, IndexedFile>();
+  /** Every check of retention asks for all statuses, so each is built once. */
+  readonly #statuses = new WeakMap<RemoteSegment, SegmentStatus>();
   /** The list of segments that the cache was last told about. */
   #followed: readonly RemoteSegment[] | undefined;
 
@@ -54,7 +56,11 @@ export class RemoteLog {
   }
 
   segments(): readonly SegmentStatus[] {
-    return this.#segments().map(statusOf);
+    return this.#segments().map((segment) => {
+      let status = this.#statuses.get(segment);
+      if (status === undefined) this.#statuses.set(segment, (status = statusOf(segment)));
+      return status;
+    });
   }
 
   /** Whether the store has the record at `offset`. */
@@ -163,7 +169,12 @@ export class RemoteLog {
     if (segments === this.#followed || (segments.length === 0 && this.#followed?.length === 0))
       return;
     this.#followed = segments;
-    void this.#cache.keepOnly(new Set(segments.map(({ object }) => object)));
+    // Most caches are empty, so the set is built only on demand.
+    let objects: ReadonlySet<string> | undefined;
+    void this.#cache.keepOnly((object) => {
+      objects ??= new Set(segments.map((one) => one.object));
+      return objects.has(object);
+    });
   }
 
   /** Empties the cache, to free space when the disk is almost full. */

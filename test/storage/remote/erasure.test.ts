@@ -83,7 +83,7 @@ describe("the cache of remote records", () => {
     const [disk, block] = [new SimDisk(), deferred<Uint8Array>()];
     const cache = cacheOn(disk, block.promise);
     const reading = cache.read("old", 10, new Uint8Array(10), 0);
-    await cache.keepOnly(new Set());
+    await cache.keepOnly(() => false);
     block.resolve(new Uint8Array(10));
     expect(await reading).toBe(10);
     await new Promise(setImmediate);

@@ -209,9 +209,9 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     breaks: "The last backup of a cluster is deleted.",
     edits: [
       {
-        file: "runtime/restore/prune-backups.ts",
-        find: "clusters.size > 1",
-        replace: "clusters.size > 2",
+        file: "runtime/restore/histories.ts",
+        find: "backup.clusterId !== history.clusterId",
+        replace: 'backup.clusterId === ""',
       },
     ],
     test: MANY_LOGS_TEST,
@@ -307,7 +307,7 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     breaks: "Prune deletes the newest backup.",
     edits: [
       {
-        file: "storage/backup/create-backup.ts",
+        file: "storage/backup/backup-folder.ts",
         find: "if (end.index < before.end.index) return false",
         replace: "if (end.index < before.end.index) return true",
       },
@@ -363,7 +363,7 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     breaks: "Prune deletes the only copy of the lost records.",
     edits: [
       {
-        file: "storage/backup/create-backup.ts",
+        file: "storage/backup/backup-folder.ts",
         find: "sha256 === last.sha256",
         replace: "sha256.length === last.sha256.length",
       },

@@ -4,6 +4,7 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { historiesOf, SEPARATE_HISTORIES, whyNoNewest } from "../../runtime/restore/histories.ts";
 import { planPruning, pruneBackups } from "../../runtime/restore/prune-backups.ts";
 import { faultsOf } from "../../runtime/restore/verify-backup.ts";
 import {
@@ -169,8 +170,18 @@ export const list = defineCommand({
     ]);
     for (const { path, what } of corrupt) say(`${path}: ${what}`);
     for (const text of backups.flatMap(missingTexts)) say(text);
+    await warnOfHistories(folder, backups);
   },
 });
+
+async function warnOfHistories(folder: string, backups: readonly Backup[]): Promise<void> {
+  const histories = await historiesOf({ fileSystem: nodeFileSystem, folder }, backups);
+  const why = whyNoNewest(folder, histories);
+  if (why === undefined) return;
+  say(`warning: ${why}; next: ${SEPARATE_HISTORIES}`);
+  for (const [at, history] of histories.entries())
+    say(`history ${at + 1}: ${history.map(({ id }) => id).join(", ")}`);
+}
 
 export const verify = defineCommand({
   details:
@@ -193,6 +204,7 @@ export const verify = defineCommand({
       ({ id, ok, damage, files, bytes }) =>
         ok ? `${id}: ok: ${pluralize(files, "file")}, ${sizeText(bytes)}\n` : `${id}: ${damage}\n`,
     );
+    await warnOfHistories(folder, backups);
     const found = verdicts.flatMap(({ damage }) => damage ?? []);
     const all = [...corrupt.map(({ path, what }) => `${path}: ${what}`), ...found];
     const last = verdicts.findLast(({ ok }) => !ok);

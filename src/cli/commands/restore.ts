@@ -68,12 +68,6 @@ export const restore = defineCommand({
     if (wanted.length > 0) throw corruptionFound("the backup is corrupt", wanted);
     if (all.length === 0) throw noBackup(folder);
     const backups = usable(all, id);
-    const foreign = id === undefined ? all.findLast((one) => !backups.includes(one)) : undefined;
-    if (foreign !== undefined)
-      say(
-        `warning: ${folder} also has backups of the cluster ${foreign.clusterId}, which may be ` +
-          `newer and are not used; --backup ${foreign.id} restores the last one`,
-      );
     checkLog(backups, to, log);
     const directories = nodes.map((nodeId) => ({ nodeId, path: join(dataDir, nodeId) }));
     const restored = await restoreBackup({
@@ -132,16 +126,14 @@ function parseNodes(text: string): readonly string[] {
 }
 
 /**
- * Returns the backup with this id. Without an id, returns all backups of the same cluster as the
- * newest one.
+ * Returns the backup with this id, or all backups if there is no id.
  * @throws Failure if no backup has the id
  */
 function usable(backups: readonly Backup[], id: string | undefined): readonly Backup[] {
-  const newest = backups.at(-1) as Backup;
-  if (id === undefined) return backups.filter(({ clusterId }) => clusterId === newest.clusterId);
+  if (id === undefined) return backups;
   const found = backups.find((backup) => backup.id === id);
   if (found !== undefined) return [found];
-  throw invalidValue("--backup", `there is no backup ${id}`, `the newest one is ${newest.id}`);
+  throw invalidValue("--backup", `there is no backup ${id}`, "see `balsa backup list FOLDER`");
 }
 
 /** @throws Failure unless it is clear which log should end at `to` */
@@ -215,8 +207,8 @@ function warnOfOffset({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAM
 
 /**
  * Reports how the restored logs differ from what the user asked for. Records that no backup could
- * contain cause only a warning. Corruption and records from after the restore point are errors, so
- * that a script does not start such a cluster unnoticed.
+ * contain cause only a warning. Corruption, records from after the restore point and a default log
+ * that is set back are errors, so that a script does not start such a cluster unnoticed.
  * @param unread the corrupt backup files that may list more of the wanted records
  * @throws Failure
  */
@@ -240,4 +232,10 @@ function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonl
   const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
   if (later.length > 0)
     throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);
+  if (logs[0].isSetBack === true)
+    throw invalidValue(
+      "--log",
+      "the deleted log comes back only with an earlier state of the default log",
+      next,
+    );
 }

@@ -8,6 +8,7 @@ import { corruptionOf } from "../../storage/backup/check-backup.ts";
 import { heldFrom, uncovered } from "../../storage/backup/coverage.ts";
 import {
   type BackupPlace,
+  isUpTo,
   type LogContents,
   readContents,
   readManifest,
@@ -166,7 +167,7 @@ export function isCompacted({ snapshot }: LogContents): boolean {
 
 function reaches({ start }: BackupLog, to: RestorePoint | undefined): boolean {
   if (to === undefined) return true;
-  return "offset" in to ? start.offset <= to.offset : start.timestamp <= to.timestamp;
+  return "offset" in to ? start.offset <= to.offset : isUpTo(start, to);
 }
 
 /** Returns whether `to` is an offset, and the copy's segments have the record before it. */

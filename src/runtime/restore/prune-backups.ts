@@ -10,6 +10,7 @@ import {
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
 import { findBestCopy } from "./best-copy.ts";
+import { historiesOf, SEPARATE_HISTORIES, whyNoNewest } from "./histories.ts";
 import { omittedLogs } from "./omitted-logs.ts";
 import { namedLogsOf } from "./restore-plan.ts";
 import { faultOfCopy } from "./verify-backup.ts";
@@ -26,7 +27,7 @@ interface Pruned {
  * backup needs. Backups that stand in for a corrupt or incomplete chosen one are also kept.
  * @param notes receives a sentence for each backup that is kept for this reason
  * @throws FatalError("corruption") if a `.backup` file cannot be read, because it may need any file
- * @throws FatalError("config") if the backups are of several clusters, so that none is the newest
+ * @throws FatalError("config") if the backups are of several histories, so that none is the newest
  */
 export async function pruneBackups(
   fileSystem: FileSystem,
@@ -61,16 +62,13 @@ export async function planPruning(
       "corruption",
       `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
     );
-  const clusters = new Set(backups.map(({ clusterId }) => clusterId));
-  if (clusters.size > 1)
-    throw new FatalError(
-      "config",
-      `${folder} has backups of several clusters (${[...clusters].join(", ")}): nothing was ` +
-        "deleted; next: copy the folder, and keep the .backup files of one cluster in each",
-    );
+  const place = { fileSystem, folder, verified: new Map() };
+  const why = whyNoNewest(folder, await historiesOf(place, backups));
+  if (why !== undefined)
+    throw new FatalError("config", `${why}; nothing was deleted; next: ${SEPARATE_HISTORIES}`);
   const chosen = keptOf(backups);
   const kept = new Set(chosen);
-  const substitutes = new Substitutes({ fileSystem, folder, verified: new Map() }, backups);
+  const substitutes = new Substitutes(place, backups);
   for (const backup of chosen.length < backups.length ? chosen : [])
     for (const other of await substitutes.of(backup)) {
       if (!kept.has(other))

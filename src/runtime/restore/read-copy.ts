@@ -1,3 +1,4 @@
+import type { FrameHeader } from "../../common/frame.ts";
 import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import type { Backup, BackupLog } from "../../storage/backup/backup-folder.ts";
 import {
@@ -23,14 +24,14 @@ export interface RestoredPart {
 
 /**
  * Verifies a copy and replays its entries up to `to`.
- * @param observe sees the first state, and the state after each change
+ * @param observe sees the first state, and the state after each entry that changes it
  * @throws FatalError("corruption") naming a corrupt file
  */
 export async function readCopy(
   place: BackupPlace,
   log: BackupLog,
   to: RestorePoint | undefined,
-  observe?: (state: LogState) => void,
+  observe?: (state: LogState, entry?: FrameHeader) => void,
 ): Promise<RestoredPart> {
   const contents = await readContents(place, log, to);
   const { checkpoint, start } = contents;
@@ -42,7 +43,7 @@ export async function readCopy(
   observe?.(state);
   for await (const frame of changesIn(place, contents)) {
     state.apply(frame);
-    observe?.(state);
+    observe?.(state, frame.header);
   }
   return { contents, state };
 }

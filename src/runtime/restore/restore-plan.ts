@@ -20,7 +20,9 @@ import {
   type RestorePoint,
 } from "../../storage/backup/restore-log.ts";
 import { widestRetention } from "../rescue/topic-settings.ts";
+import { beforeDeletion, lostChanges } from "./before-deletion.ts";
 import { type BestCopy, findBestCopy } from "./best-copy.ts";
+import { historiesOf, SEPARATE_HISTORIES, whyNoNewest } from "./histories.ts";
 import { omittedLogs } from "./omitted-logs.ts";
 import { readCopy } from "./read-copy.ts";
 
@@ -44,6 +46,8 @@ export interface PlannedLog extends NamedLog, BestCopy {
   readonly settings: LogSettings;
   /** True if the partitions disagree, so that `settings` keep what any of them would keep. */
   readonly hasMergedSettings?: boolean;
+  /** True if the default log has lost records or changes so that a deleted log can come back. */
+  readonly isSetBack?: boolean;
 }
 
 /** A log that the new cluster does not have, although one could expect it. */
@@ -63,9 +67,15 @@ export interface RestorePlan {
  * Decides which logs are restored, and chooses the best backups for each. It verifies every file
  * that the restore needs, and writes nothing.
  * @throws FatalError("corruption") if none of the requested logs is intact
- * @throws FatalError("config") if no backup reaches back to `to`
+ * @throws FatalError("config") if no backup reaches back to `to`, or there are several histories
  */
 export async function planRestore(request: RestoreRequest): Promise<RestorePlan> {
+  const why = whyNoNewest(request.folder, await historiesOf(request, request.backups));
+  if (why !== undefined)
+    throw new FatalError(
+      "config",
+      `${why}; next: choose one with --backup ID, or ${SEPARATE_HISTORIES}`,
+    );
   const backups = await withOmissions(request, request.backups);
   return new Planner({ verified: new Map(), ...request, backups }).run();
 }
@@ -177,25 +187,34 @@ class Planner {
   }
 
   async #planDefault(chosen: Chosen | undefined): Promise<PlannedLog> {
-    const { backups: all, to } = this.#request;
-    const { id = "", name, ofTopic = [] } = chosen ?? {};
-    // A catalogue cannot take back a deleted log, so only backups from before the deletion are
-    // used.
-    const isDeleted = id !== DEFAULT_LOG.id && !this.#current.has(id);
-    const hasTopic = (backup: Backup) => ofTopic.some((one) => logOf(backup, one));
-    const backups = isDeleted ? all.slice(0, all.findLastIndex(hasTopic) + 1) : all;
-    const found = await this.#find(backups, DEFAULT_LOG, id === DEFAULT_LOG.id ? to : undefined);
+    const { backups, to } = this.#request;
+    const isNamed = chosen !== undefined && chosen.id !== DEFAULT_LOG.id;
+    let found = await this.#find(backups, DEFAULT_LOG, isNamed ? undefined : to);
+    if (isNamed && typeof found !== "string" && hasDeleted(found.state.catalogue, chosen.id))
+      found = await this.#beforeDeletionOf(chosen, found);
     const log = { ...DEFAULT_LOG, isYounger: false, settings: DEFAULT_LOG_SETTINGS };
     if (typeof found === "string")
       return { ...log, ...emptyCopy(), missing: [`all its records: ${found}`], corruption: found };
-    if (!isDeleted) return { ...log, ...found };
-    const { offset } = found.contents.end;
-    const newestEnd = all.flatMap((one) => logOf(one, "")?.end.offset ?? []).at(-1) ?? 0;
-    const lost = [
-      ...(newestEnd === offset ? [] : [`the records from offset ${offset} on`]),
-      "any later changes of its settings, groups and queues, and of all Kafka groups",
-    ].map((what) => `${what}: later backups have deleted the log ${name}`);
-    return { ...log, ...found, missing: [...found.missing, ...lost] };
+    return { ...log, ...found };
+  }
+
+  /** Returns the longest part of the default log that has not deleted the chosen log yet. */
+  async #beforeDeletionOf(
+    { id, name, ofTopic }: Chosen,
+    whole: BestCopy,
+  ): Promise<(BestCopy & Pick<PlannedLog, "isSetBack">) | string> {
+    const { backups } = this.#request;
+    const last = backups.findLastIndex((backup) => ofTopic.some((one) => logOf(backup, one)));
+    const point = await beforeDeletion(this.#request, backups.slice(last), id);
+    const usable = point === undefined ? backups.slice(0, last + 1) : backups;
+    const found = await this.#find(usable, DEFAULT_LOG, point);
+    if (typeof found === "string") return found;
+    const lost = lostChanges(found, whole, ofTopic).map(
+      (what) => `${what}: it must end before the deletion of the log ${name}`,
+    );
+    const missing = [...new Set([...whole.missing, ...found.missing, ...lost])];
+    const corruption = found.corruption ?? whole.corruption;
+    return { ...found, missing, corruption, isSetBack: lost.length > 0 };
   }
 
   async #planNamed(

@@ -293,6 +293,17 @@ function oldestFirst(backups: readonly Backup[]): readonly Backup[] {
   return ordered;
 }
 
+/** Returns false if two copies of a log show that it has lost entries of the earlier copy. */
+export function mayContinue({ end, files, start }: BackupLog, before: BackupLog): boolean {
+  if (end.index < before.end.index) return false;
+  if (start.index > before.end.index) return start.offset >= before.end.offset;
+  if (start.index === before.end.index)
+    return start.offset === before.end.offset && start.timestamp === before.end.timestamp;
+  // A sealed segment is the same on all nodes, and its chain values cover all earlier entries.
+  const last = before.files.at(-1);
+  return last?.kind !== "segment" || files.some(({ sha256 }) => sha256 === last.sha256);
+}
+
 function shaOf(body: unknown): string {
   return createHash("sha256").update(JSON.stringify(body)).digest("hex");
 }

@@ -9,6 +9,7 @@ import {
   listBackups,
   LOG_BEGIN,
   logsOf,
+  mayContinue,
   type MissingLog,
   prepareFolder,
   writeBackup,
@@ -95,17 +96,6 @@ function refuseIfSetBack(folder: string, backup: Backup, earlier: readonly Backu
           "copies of its disks: no backup was made; next: keep this folder, and use a new folder",
       );
     }
-}
-
-/** Returns false if two copies of a log show that it has lost entries of the earlier copy. */
-function mayContinue({ end, files, start }: BackupLog, before: BackupLog): boolean {
-  if (end.index < before.end.index) return false;
-  if (start.index > before.end.index) return start.offset >= before.end.offset;
-  if (start.index === before.end.index)
-    return start.offset === before.end.offset && start.timestamp === before.end.timestamp;
-  // A sealed segment is the same on all nodes, and its chain values cover all earlier entries.
-  const last = before.files.at(-1);
-  return last?.kind !== "segment" || files.some(({ sha256 }) => sha256 === last.sha256);
 }
 
 async function copyAll(

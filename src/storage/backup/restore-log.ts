@@ -27,8 +27,21 @@ import {
 import { faultInFile, readStoredLog, type StoredSegment, verifyFiles } from "./check-backup.ts";
 import type { CopyStart } from "./coverage.ts";
 
-/** Where a restored log ends: before this offset, or after the last entry of this time. */
-export type RestorePoint = { readonly offset: Offset } | { readonly timestamp: number };
+/**
+ * Where a restored log ends: before this offset, or after the last entry of this time. Entries may
+ * share a time, so `index` can name the last entry exactly.
+ */
+export type RestorePoint = { readonly offset: Offset } | TimePoint;
+
+interface TimePoint {
+  readonly timestamp: number;
+  readonly index?: number;
+}
+
+/** Whether a log that ends at `to` has this entry. */
+export function isUpTo(entry: Required<TimePoint>, to: TimePoint): boolean {
+  return to.index === undefined ? entry.timestamp <= to.timestamp : entry.index <= to.index;
+}
 
 /** The location of a backup folder. */
 export interface BackupPlace {
@@ -181,7 +194,9 @@ async function cutAt(
 
 function countBegunBefore(segments: readonly StoredSegment[], to: RestorePoint): number {
   const isBegun = ({ footer }: StoredSegment) =>
-    "offset" in to ? footer.baseOffset < to.offset : footer.firstTimestamp <= to.timestamp;
+    "offset" in to
+      ? footer.baseOffset < to.offset
+      : isUpTo({ index: footer.firstIndex, timestamp: footer.firstTimestamp }, to);
   return segments.findLastIndex(isBegun) + 1;
 }
 
@@ -211,7 +226,7 @@ async function lastFrameBefore(
  * A batch is restored completely or not at all. Entries after the last record are also left out.
  */
 function isBefore(header: FrameHeader, to: RestorePoint): boolean {
-  if ("timestamp" in to) return header.timestamp <= to.timestamp;
+  if ("timestamp" in to) return isUpTo(header, to);
   return header.baseOffset < to.offset && header.baseOffset + header.recordCount <= to.offset;
 }
 

@@ -743,6 +743,67 @@ describe("a restore from several backups", () => {
     await writeBackup(disk.mount(), FOLDER, other);
     const pruning = pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
     await expect(pruning).rejects.toThrow("several clusters");
+    await expect(restoredFromAll(disk)).rejects.toThrow(/several clusters.*--backup/);
+  });
+
+  it.each(["whole", "trimmed"])("does not prefer a longer, %s history", async (kind) => {
+    const [old, disk, elsewhere] = [await newCluster(54).start(), new SimDisk(), new SimDisk()];
+    await old.fill(9);
+    if (kind === "trimmed") await backUpAll(old, new SimDisk());
+    if (kind === "trimmed") await clean(old, undefined, 9);
+    const abandoned = await backUpAll(old, disk);
+    const setBack = await newCluster(54).start();
+    await setBack.simulation.runFor(10_000);
+    await setBack.fill(2);
+    const live = await backUpAll(setBack, elsewhere);
+    expect(abandoned.start.index > live.end.index).toBe(kind === "trimmed");
+    for (const path of elsewhere.files()) disk.put(path, elsewhere.readFile(path));
+    const both = new RegExp(`several histories.*${abandoned.id}.*${live.id}`);
+    await expect(pruneBackups(disk.mount(), FOLDER, (all) => all.slice(-1))).rejects.toThrow(both);
+    await expect(restoredFromAll(disk)).rejects.toThrow(both);
+    expect((await restore(disk.mount(), live)).logs[0].contents.end.offset).toBe(2);
+  });
+
+  it("sees one history although a newer backup has copied a lagging node", async () => {
+    const { cluster: old, orders, disk } = await shop(58);
+    const first = await backUpAll(old, disk);
+    await old.on(orders).fill(1);
+    await backUpAll(old, disk);
+    await old.fill(1);
+    const lagging = { ...(await backUpAll(old, disk)), logs: first.logs ?? [] };
+    await writeBackup(disk.mount(), FOLDER, lagging);
+    const pruned = await pruneBackups(disk.mount(), FOLDER, (all) => all.slice(-2));
+    expect(pruned.backups).toEqual([first]);
+  });
+
+  it("keeps the default log up to the deletion of a log that is asked for", async () => {
+    const { cluster: old, orders, bills, disk } = await shop(59);
+    await backUpAll(old, disk);
+    await old.fill(4);
+    const options = { to: await now(old), log: "orders" };
+    await old.fill(1);
+    await old.delete(orders);
+    const young = await old.create("young");
+    const second = await backUpAll(old, disk);
+    const { cluster, logs } = await restoredFromAll(disk.fork(), options);
+    expect(logs[0]).toMatchObject({ missing: [], isSetBack: false });
+    expect(await cluster.logs()).toEqual([orders, bills, young]);
+    expect(await cluster.counts(undefined)).toEqual([8, 8, 8]);
+    expect(await cluster.counts(orders)).toEqual([25, 25, 25]);
+
+    await old.fill(1);
+    await clean(old, undefined, 8);
+    await backUpAll(old, disk);
+    const { backups: all } = await listBackups(disk.mount(), FOLDER);
+    // Only the second backup has the entry that deleted the log.
+    for (const [backups, end] of [
+      [all, 8],
+      [all.toSpliced(1, 1), 3],
+    ] as const) {
+      const plan = await restore(disk.mount(), second, { ...options, backups, dryRun: true });
+      expect(plan.logs[0].isSetBack).toBe(true);
+      expect(plan.logs[0].missing[0]).toContain(`the records from offset ${end} on`);
+    }
   });
 
   it("names a log that only a later copy of the default log has deleted", async () => {
@@ -828,6 +889,7 @@ describe("a restore from several backups", () => {
     const [main] = (await restore(disk.mount(), earlier, { ...options, dryRun: true })).logs;
     expect(main.state.cursors.all()).toEqual([]);
     expect(main.missing).toEqual([expect.stringContaining("Kafka")]);
+    expect(main.isSetBack).toBe(true);
   });
 
   it("orders backups around one that lacks a log, although the clock went back", async () => {

@@ -70,8 +70,8 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/backup/coverage.ts",
-        find: "manifest?.logStartOffset ?? start.offset",
-        replace: "manifest === undefined ? start.offset : 0",
+        find: "compacted: manifest",
+        replace: "compacted: manifest && { ...manifest, logStartOffset: 0 }",
       },
     ],
     test: COVERAGE_TEST,

@@ -8,6 +8,7 @@ import type { File, FileSystem } from "../disk/file-system.ts";
 import { startBehind } from "../log/log-tail.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
 import { type Footer, readFooter } from "../log/sealed-segment.ts";
+import { reachesSegments } from "../log-layout.ts";
 import { startAfter } from "../recovery/segment-scan.ts";
 import { continues } from "../recovery/segment-rules.ts";
 import { checkpointName, decodeCheckpoint } from "../snapshots/checkpoint-file.ts";
@@ -206,7 +207,7 @@ class Copy {
     const { sources } = this.#options;
     const bytes = await readWhole(sources[0], { kind: "manifest" });
     const manifest = bytes && decodeManifest(bytes);
-    const isCompacted = typeof manifest === "object" && manifest.index >= Math.max(1, logStart);
+    const isCompacted = typeof manifest === "object" && reachesSegments(manifest.index, logStart);
     const index = isCompacted ? manifest.index : logStart;
     if (index === 0) return undefined;
     const start = await this.#copyCheckpoint(index);

@@ -1,4 +1,5 @@
 import type { Manifest } from "../compaction/manifest.ts";
+import { type OffsetRange, rangesIn } from "../log-layout.ts";
 import type { BackupPosition } from "./backup-folder.ts";
 
 /** How a copy of a log begins. Its segments follow `start` without a gap. */
@@ -9,9 +10,14 @@ export interface CopyStart {
   readonly manifest: Manifest | undefined;
 }
 
+/** A copy has no remote part, so it can lack only one range, which begins at the log start. */
+function gapIn({ manifest, start }: CopyStart, logStartOffset: number): OffsetRange | undefined {
+  return rangesIn({ logStartOffset, start, compacted: manifest }, "unlocated")[0];
+}
+
 /** Returns the offset before which a copy has no records. */
-export function heldFrom({ manifest, start }: CopyStart): number {
-  return manifest?.logStartOffset ?? start.offset;
+export function heldFrom(copy: CopyStart): number {
+  return gapIn(copy, 0)?.nextOffset ?? 0;
 }
 
 /**
@@ -19,7 +25,6 @@ export function heldFrom({ manifest, start }: CopyStart): number {
  * if it lacks none. Every command that makes, checks, restores or deletes a backup uses this rule.
  */
 export function uncovered(copy: CopyStart, logStartOffset: number): string | undefined {
-  const first = heldFrom(copy);
-  if (first <= logStartOffset) return undefined;
-  return `the records from offset ${logStartOffset} to ${first - 1}`;
+  const gap = gapIn(copy, logStartOffset);
+  return gap && `the records from offset ${gap.baseOffset} to ${gap.nextOffset - 1}`;
 }

@@ -176,7 +176,7 @@ class Copy {
     const segments = neededOf(await sources[0].segments());
     // An open log has at least its active segment.
     if (segments.length === 0) throw lacking("the segments");
-    const base = await this.#copySnapshot(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
+    const base = await this.#copyBase(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
     const start = base?.position ?? LOG_BEGIN;
     // The node is asked after the snapshot, so the answer includes every trim that shortened it.
     const logStartOffset = await sources[0].logStartOffset();
@@ -194,16 +194,26 @@ class Copy {
     const next = (end ?? start).index + 1;
     if (next < rolledAt) throw lacking(`the entries ${next} to ${rolledAt - 1}`);
     if (end === undefined) return undefined;
-    return { nodeId, start, end, logStartOffset, newBytes: this.#newBytes, files: this.#files };
+    // The compacted files come last, because the node keeps them for the backup. It does not keep
+    // the segments, which the next compaction deletes.
+    for (const { name: file, bytes, sha256 } of base?.manifest?.files ?? [])
+      await this.#store(
+        { kind: "compacted", name: file, bytes, sha256 },
+        { kind: "compacted", sha256 },
+      );
+    const files = this.#files.toSorted(
+      (a, b) => Number(a.kind === "segment") - Number(b.kind === "segment"),
+    );
+    return { nodeId, start, end, logStartOffset, newBytes: this.#newBytes, files };
   }
 
   /**
-   * Copies the snapshot that replaces the entries before the log start. It consists of a checkpoint
-   * and, if it reaches the log start, the compacted log. InstallSnapshot sends the same files
+   * Begins the snapshot that replaces the entries before the log start. It copies a checkpoint and,
+   * if the compacted log reaches the log start, its manifest. InstallSnapshot sends the same files
    * (docs/internals/log-maintenance.md). A node that cannot read its manifest answers like one that
    * has none, so the caller must check what the snapshot covers.
    */
-  async #copySnapshot(logStart: LogIndex): Promise<Base | undefined> {
+  async #copyBase(logStart: LogIndex): Promise<Base | undefined> {
     const { sources } = this.#options;
     const bytes = await readWhole(sources[0], { kind: "manifest" });
     const manifest = bytes && decodeManifest(bytes);
@@ -211,13 +221,7 @@ class Copy {
     const index = isCompacted ? manifest.index : logStart;
     if (index === 0) return undefined;
     const start = await this.#copyCheckpoint(index);
-    if (isCompacted) {
-      await this.#storeBytes("manifest", manifestName(index), bytes as Uint8Array);
-      for (const { name, bytes: length, sha256 } of manifest.files) {
-        const file: BackupFile = { kind: "compacted", name, bytes: length, sha256 };
-        await this.#store(file, { kind: "compacted", sha256 });
-      }
-    }
+    if (isCompacted) await this.#storeBytes("manifest", manifestName(index), bytes as Uint8Array);
     const { nextOffset: offset, timestamp } = start;
     return {
       start: startBehind(start),
@@ -357,9 +361,7 @@ async function copyFrom(
   wanted: SourceFile,
   into: Pick<File, "write">,
 ): Promise<void> {
-  // A node serves compacted files only for a while after it was asked for their list.
-  if (wanted.kind === "compacted") await source.read({ kind: "manifest" }, 0);
-  const requested = [source.read(wanted, 0)];
+  const requested = [firstPiece(source, wanted)];
   const first = await requested[0];
   if (first === undefined || first.bytes.length === 0) throw new FileGone(source.nodeId, wanted);
   const { totalBytes } = first;
@@ -377,6 +379,20 @@ async function copyFrom(
       throw new FileGone(source.nodeId, wanted);
     await into.write([piece.bytes], at);
   }
+}
+
+/**
+ * A node keeps and serves its compacted files for a while after it was asked for their list. Asking
+ * again releases those of the earlier list, so it is done only after a miss.
+ */
+async function firstPiece(
+  source: BackupSource,
+  wanted: SourceFile,
+): ReturnType<BackupSource["read"]> {
+  const piece = await source.read(wanted, 0);
+  if (piece !== undefined || wanted.kind !== "compacted") return piece;
+  await source.read({ kind: "manifest" }, 0);
+  return source.read(wanted, 0);
 }
 
 function remoteFile(source: BackupSource, wanted: SourceFile): Pick<File, "read"> {

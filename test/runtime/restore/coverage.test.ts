@@ -30,9 +30,16 @@ async function logWith(cleanupPolicy: "compact" | "delete") {
     await cluster.simulation.runFor(3000);
     return result;
   };
-  for (let key = 0; key < 30; key++) await cluster.on(named).append(`k${key}`, "x".repeat(500));
-  await settled(maintenance.triggerSnapshot());
+  const put = (key: number) => cluster.on(named).append(`k${key}`, "x".repeat(500));
+  const rewrite = async (): Promise<void> => {
+    for (let key = 0; key < 30; key++) await put(key);
+    await settled(maintenance.triggerSnapshot());
+  };
+  await rewrite();
   return {
+    simulation: cluster.simulation,
+    put,
+    rewrite,
     trim: (offset: number) => settled(maintenance.trim(Offset(offset))),
     roll: async (): Promise<BackupSource> => ({
       nodeId: "n1",
@@ -150,6 +157,51 @@ describe("a backup of a compacted log", () => {
     const folder = new Folder();
     folder.corrupt(await folder.create(source), "compacted");
     expect(await faultsOf(folder.place, await folder.create(source))).toEqual([]);
+  });
+});
+
+describe("a slow backup of a compacted log", () => {
+  /** Makes a backup, and runs `meanwhile` after every third piece of a compacted file. */
+  async function backUpBeside(source: BackupSource, meanwhile: () => Promise<unknown>) {
+    const folder = new Folder();
+    let [pieces, sent] = [0, 0];
+    const read: BackupSource["read"] = async (file, at) => {
+      const piece = await source.read(file, at);
+      if (file.kind !== "compacted" || piece === undefined) return piece;
+      sent += piece.bytes.length;
+      if (pieces++ % 3 === 0) await meanwhile();
+      return piece;
+    };
+    const { files } = await folder.create({ ...source, read });
+    const compacted = files.filter(({ kind }) => kind === "compacted");
+    expect(compacted.length).toBeGreaterThan(3);
+    const wasted = compacted.reduce((rest, { bytes }) => rest - bytes, sent);
+    return { wasted, ...(await folder.plan()) };
+  }
+
+  it("copies each file once, although compactions replace them all", async () => {
+    const log = await logWith("compact");
+    await log.put(0);
+    expect(await backUpBeside(await log.roll(), log.rewrite)).toEqual({ ...WHOLE, wasted: 0 });
+  });
+
+  it("continues after the node has stopped keeping the files for it", async () => {
+    const log = await logWith("compact");
+    const pause = () => log.simulation.runFor(31_000);
+    expect(await backUpBeside(await log.roll(), pause)).toEqual({ ...WHOLE, wasted: 0 });
+  });
+});
+
+describe("a log whose clock was set back between two backups", () => {
+  it("has one history, although its timestamps fall", async () => {
+    const [log, folder] = [await logWith("compact"), new Folder()];
+    const first = await folder.create(await log.roll());
+    for (const host of log.simulation.hosts) host.wallSkewMs -= 86_400_000;
+    await log.simulation.runFor(15_000);
+    await log.rewrite();
+    const second = await folder.create(await log.roll());
+    expect(second.start.timestamp).toBeLessThan(first.end.timestamp);
+    expect(await folder.prune()).toEqual([first]);
   });
 });
 

@@ -1,0 +1,87 @@
+import { describe, expect, it } from "vitest";
+import { seededRandom } from "../../../src/common/ports.ts";
+import { historiesOf } from "../../../src/runtime/restore/histories.ts";
+import { pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
+import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
+import { faultsOf } from "../../../src/runtime/restore/verify-backup.ts";
+import { SimDisk } from "../../../src/sim/disk/index.ts";
+import { listBackups } from "../../../src/storage/backup/backup-folder.ts";
+import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
+import { FileCounter } from "../../support/file-counter.ts";
+import { append, data, openLog } from "../log/support/log-bench.ts";
+import { backUp, FOLDER, NODES } from "../support/backup-bench.ts";
+
+/** `GROWTH_SEGMENTS=900` compares 900 segments with 9000, and prints the counts. */
+const WANTED = process.env["GROWTH_SEGMENTS"];
+const SEGMENTS = Number(WANTED ?? 12);
+
+/** Returns the sealed segments of a log with one record in each, and their contents. */
+async function sealedSegments(count: number) {
+  const disk = new SimDisk();
+  const { data: directory, heard, log } = await openLog(disk.mount());
+  append(
+    log,
+    1,
+    Array.from({ length: count + 1 }, (_, at) => data(at, 1, 400)),
+  );
+  await heard.until(() => heard.durable === log.tail.last.index);
+  log.committed(log.tail.last.index);
+  await heard.until(() => heard.sealed.length === count);
+  const sealed = log.segments().slice(0, count);
+  await directory.close();
+  return sealed.map((status) => ({ status, content: disk.readFile(`data/log/${status.file}`) }));
+}
+
+/** Runs each command as the command line does, and returns its counts. */
+async function costsWith(count: number) {
+  const segments = await sealedSegments(count + 1);
+  const counter = new FileCounter();
+  const fileSystem = counter.wrap(new SimDisk().mount());
+  const place = { fileSystem, folder: FOLDER };
+  const costs: Record<string, Record<string, number>> = {};
+  let bytesSent = 0;
+  const record = (command: string): void => {
+    costs[command] = { ...counter.take(), bytesSent };
+    bytesSent = 0;
+  };
+  const nodeWith = (length: number): BackupSource => ({
+    nodeId: "n1",
+    logStartOffset: async () => 0,
+    segments: async () => segments.slice(0, length).map(({ status }) => status),
+    async read(file, position) {
+      const content = file.kind === "segment" ? segments[file.index - 1]?.content : undefined;
+      if (content === undefined) return undefined;
+      bytesSent += content.length - position;
+      return { totalBytes: content.length, bytes: content.subarray(position) };
+    },
+  });
+  const list = async () => (await listBackups(fileSystem, FOLDER)).backups;
+
+  expect((await backUp(fileSystem, [nodeWith(count)]))?.files).toHaveLength(count);
+  record("create");
+  expect((await backUp(fileSystem, [nodeWith(count + 1)]))?.files).toHaveLength(count + 1);
+  record("second create");
+  expect(await historiesOf(place, await list())).toHaveLength(1);
+  record("list");
+  const verifying = { ...place, verified: new Map() };
+  for (const backup of await list()) expect(await faultsOf(verifying, backup)).toEqual([]);
+  record("verify");
+  const target = { nodes: NODES.slice(0, 1), random: seededRandom(1) };
+  const { logs } = await restoreBackup({ ...place, ...target, backups: await list() });
+  expect(logs[0].contents.end.offset).toBe(count + 1);
+  record("restore");
+  expect((await pruneBackups(fileSystem, FOLDER, (all) => all.slice(-1))).backups).toHaveLength(1);
+  record("prune");
+  if (WANTED !== undefined) process.stdout.write(`${count} segments: ${JSON.stringify(costs)}\n`);
+  return costs;
+}
+
+describe("each command for backups", () => {
+  const options = WANTED === undefined ? {} : { timeout: 600_000 };
+  it("costs at most twelve times as much with ten times the segments", options, async () => {
+    const [few, many] = [await costsWith(SEGMENTS), await costsWith(10 * SEGMENTS)];
+    for (const [command, counts] of Object.entries(few))
+      for (const [what, count] of Object.entries(counts))
+        expect.soft(many[command]?.[what], `${command}: ${what}`).toBeLessThanOrEqual(12 * count);
+  });
+});

@@ -3,16 +3,12 @@ import { hasMajority, type Membership } from "../../common/membership.ts";
 import type { Control } from "../../statemachine/control.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { SKIPPED_TERMS } from "../../storage/disk/hard-state.ts";
+import { rangeText } from "../../storage/log-layout.ts";
 import type { Voter } from "../../storage/types.ts";
 import { finishCut } from "./cut.ts";
 import { hasOtherHistory, isMembersDisk } from "./evidence.ts";
 import { lostStateWarnings } from "./lost-state.ts";
-import {
-  cutWarnings,
-  type RescuedRecords,
-  rescuedRecordsOf,
-  rangeText,
-} from "./rescued-records.ts";
+import { cutWarnings, type RescuedRecords, rescuedRecordsOf } from "./rescued-records.ts";
 import {
   type LogPlace,
   flushJournalEntries,

@@ -20,12 +20,12 @@ import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { readRecordPair, winnerOf, writeRecord } from "../../storage/disk/paired-record.ts";
+import { rangeText } from "../../storage/log-layout.ts";
 import type { Voter } from "../../storage/types.ts";
 import { initialIdentityOf } from "../logs/initial-identity.ts";
 import { type NewLog, readerControls, stoppedGroupWarnings } from "../offline-entries.ts";
 import { queueWarnings } from "../offline-queues.ts";
 import { compareDisks } from "./evidence.ts";
-import { rangeText } from "./rescued-records.ts";
 import { clusterOfAll, identityIn, type JoinedIdentity, newCluster, retire } from "./identities.ts";
 import { type LogChoice, LogRescue } from "./log-rescue.ts";
 import {

@@ -1,17 +1,12 @@
 // Works out which records a rescued log really has, and words the warnings about the others.
-import { Offset } from "../../common/brand.ts";
-import { unlocatedFrom } from "../../statemachine/remote-segments.ts";
+import type { Offset } from "../../common/brand.ts";
 import { findCompactedLog } from "../../storage/compaction/open-compacted-log.ts";
 import { join, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
+import { type LogParts, type OffsetRange, rangesIn } from "../../storage/log-layout.ts";
 import { missingCheckpoint } from "../replica/repair/file-repair.ts";
 import type { OpenedLog } from "./opened-log.ts";
 import type { RepairedLog } from "./renew-log.ts";
 import type { TrialStart } from "./survivors.ts";
-
-interface OffsetRange {
-  readonly baseOffset: Offset;
-  readonly nextOffset: Offset;
-}
 
 export interface RescuedRecords {
   /** The records before this offset are trimmed. */
@@ -39,31 +34,22 @@ export async function rescuedRecordsOf(
     [],
     true,
   );
-  const isCompacted =
-    manifest !== undefined && corruption.length === 0 && manifest.index >= log.start.last.index;
-  const local = Math.min(isCompacted ? manifest.logStartOffset : Infinity, log.logStartOffset);
-  const notLocal = (baseOffset: Offset, end: number): OffsetRange[] => {
-    const nextOffset = Offset(Math.min(end, local));
-    return baseOffset < nextOffset ? [{ baseOffset, nextOffset }] : [];
-  };
   // The log still lists an erased object if the entry that trimmed it is the corrupt one.
   const erased = cut?.controls.flatMap((one) => (one.control === "erased" ? one.objects : []));
-  const gone = remote?.segments.findLast(({ object }) => erased?.includes(object));
-  const storedFrom = Offset(
-    Math.max(firstOffset, gone?.nextOffset ?? remote?.segments[0]?.baseOffset ?? 0),
-  );
-  const storedTo = unlocatedFrom(state);
+  const gone = remote?.segments.findLastIndex(({ object }) => erased?.includes(object)) ?? -1;
+  const parts: LogParts = {
+    logStartOffset: firstOffset,
+    start: { index: log.start.last.index, offset: log.logStartOffset },
+    compacted: corruption.length === 0 ? manifest : undefined,
+    remote: remote?.segments.slice(gone + 1),
+  };
   return {
     firstOffset,
-    missing: [...notLocal(firstOffset, storedFrom), ...notLocal(storedTo, local)],
-    remote: notLocal(storedFrom, storedTo)[0],
+    missing: rangesIn(parts, "unlocated"),
+    remote: rangesIn(parts, "remote")[0],
     lacksCheckpoint: missingCheckpoint(log, data.checkpoints) !== undefined,
     cutRecords: cut === undefined ? 0 : cut.nextOffset - result.nextOffset,
   };
-}
-
-export function rangeText({ baseOffset, nextOffset }: OffsetRange): string {
-  return `offsets ${baseOffset} to ${nextOffset - 1}`;
 }
 
 /** Describes what a cut removes apart from records, and where its records may still be. */

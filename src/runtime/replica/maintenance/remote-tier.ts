@@ -14,12 +14,13 @@ import {
   type RemoteSegment,
   segmentObjectOf,
 } from "../../../common/remote-segment.ts";
-import { continues, isDeleted, unlocatedFrom } from "../../../statemachine/remote-segments.ts";
+import { continues, isDeleted } from "../../../statemachine/remote-segments.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import { FileCorruption } from "../../../storage/compaction/types.ts";
 import { type File, withFile } from "../../../storage/disk/file-system.ts";
 import { unlessDeleted } from "../../../storage/disk/files.ts";
 import { directoryOf, join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
+import { rangesIn, rangeText } from "../../../storage/log-layout.ts";
 import type { Footer } from "../../../storage/log/sealed-segment.ts";
 import { Fence, fencedText } from "../../../storage/remote/fence.ts";
 import { footerOf, upload, verifyObject } from "../../../storage/remote/remote-object.ts";
@@ -30,6 +31,7 @@ import { type Problem, problemsOf } from "../../problems.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { checkpointBefore } from "../checkpoints/checkpoints.ts";
+import { partsOf } from "../log-parts.ts";
 
 /** How long a task pauses after a failure. */
 const RETRY_MS = 5000;
@@ -227,27 +229,21 @@ export class RemoteTier {
    * tell, because a follower may not have applied the uploads yet.
    */
   #unlocatedRecords(): string | undefined {
-    const { compacted, log, state } = this.#context;
-    if (state.remote === undefined || !this.#leads) return undefined;
-    const { baseOffset = 0 } = state.remote.segments[0] ?? {};
-    const lacksFirst = baseOffset > state.logStartOffset;
-    const from = lacksFirst ? state.logStartOffset : unlocatedFrom(state);
-    const end = Math.min(lacksFirst ? baseOffset : Infinity, log.logStartOffset);
-    if (from >= end || compacted.upTo.index >= log.start.last.index) return undefined;
+    if (this.#context.state.remote === undefined || !this.#leads) return undefined;
+    const [range] = rangesIn(partsOf(this.#context), "unlocated");
+    if (range === undefined) return undefined;
     return (
-      `offsets ${from} to ${end - 1} cannot be read: the log has lost the entries ` +
+      `${rangeText(range)} cannot be read: the log has lost the entries ` +
       "that name their objects, so delete nothing from the remote storage"
     );
   }
 
   /** Describes the records that have moved to the store, if this node has none. */
   #unreachableRecords(): string | undefined {
-    const { log, remote, replay, state } = this.#context;
+    const { remote, replay } = this.#context;
     if (remote.store !== undefined || !replay.isOver) return undefined;
-    const end = Math.min(unlocatedFrom(state), log.logStartOffset);
-    if (end <= state.logStartOffset) return undefined;
-    const part = `offsets ${state.logStartOffset} to ${end - 1}`;
-    return `${part} cannot be read: this node has no remote storage`;
+    const [range] = rangesIn(partsOf(this.#context), "remote");
+    return range && `${rangeText(range)} cannot be read: this node has no remote storage`;
   }
 
   async #retryLost(): Promise<boolean> {

@@ -5,6 +5,7 @@ import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import { unlocatedFrom } from "../../../statemachine/remote-segments.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
+import { reachesSegments } from "../../../storage/log-layout.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import type { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
@@ -252,7 +253,7 @@ export class RecordSource {
   /** The compacted log, if it reaches up to the log. */
   get #usableCompacted(): CompactedLog | undefined {
     const { index } = this.#compacted.upTo;
-    return index > 0 && index >= this.#log.start.last.index ? this.#compacted : undefined;
+    return reachesSegments(index, this.#log.start.last.index) ? this.#compacted : undefined;
   }
 
   /**

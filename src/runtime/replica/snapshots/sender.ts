@@ -4,6 +4,7 @@ import { LogError } from "../../../common/errors.ts";
 import type { EntryId } from "../../../raft/index.ts";
 import { compacts } from "../../../statemachine/settings.ts";
 import { type ExportedFile, fileInMemory } from "../../../storage/compaction/types.ts";
+import { reachesSegments } from "../../../storage/log-layout.ts";
 import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
 import {
   decodeContents,
@@ -190,7 +191,7 @@ export class SnapshotSender {
   async #openContent(): Promise<SnapshotContent> {
     const { index } = this.#context.log.start.last;
     try {
-      if (this.#context.compacted.upTo.index < Math.max(1, index))
+      if (!reachesSegments(this.#context.compacted.upTo.index, index))
         return contentOf(await this.#context.directory.checkpoints.readFile(index), [], () =>
           Promise.resolve(),
         );

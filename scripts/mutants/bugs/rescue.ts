@@ -123,8 +123,8 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/maintenance/remote-tier.ts",
-        find: "if (from >= end ||",
-        replace: "if (from >= 0 ||",
+        find: "if (range === undefined) return undefined;",
+        replace: "if (range === undefined || this.#leads) return undefined;",
       },
     ],
   },
@@ -205,8 +205,8 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/maintenance/remote-tier.ts",
-        find: "if (end <= state.logStartOffset)",
-        replace: "if (end >= 0)",
+        find: 'rangesIn(partsOf(this.#context), "remote")',
+        replace: 'rangesIn(partsOf(this.#context), "unknown")',
       },
     ],
   },

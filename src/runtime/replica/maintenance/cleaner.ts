@@ -10,13 +10,14 @@ import type { CleaningJob } from "../../cleaning-queue.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Checkpointer, deriveImage, originOf, termAt } from "../checkpoints/checkpoints.ts";
+import { partsOf } from "../log-parts.ts";
 import { Compressor } from "./compressor.ts";
+import { type DeletionPlan, planDeletion } from "./deletion-plan.ts";
 import type { CleanupReason } from "./maintenance-api.ts";
 import type { RemoteTier } from "./remote-tier.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import { pinnedByState } from "./state-pin.ts";
-import type { TransferPins } from "./transfer-pins.ts";
-import { countCovered } from "./deletable-segments.ts";
+import type { ReleasablePin, TransferPins } from "./transfer-pins.ts";
 
 /** How long the cleaner pauses after corruption or a full disk has interrupted its work. */
 const RETRY_MS = 1000;
@@ -37,7 +38,7 @@ const DUE_AFTER_MS = 600_000;
  */
 export class Cleaner {
   readonly checkpointer: Checkpointer;
-  readonly pins: TransferPins;
+  readonly #pins: TransferPins;
   readonly #context: ReplicaContext;
   readonly #tier: Pick<RemoteTier, "covers">;
   readonly #compactedKeys: Pick<CompactedKeys, "covers">;
@@ -77,7 +78,7 @@ export class Cleaner {
     this.#context = context;
     this.#tier = tier;
     this.#compactedKeys = compactedKeys;
-    this.pins = pins;
+    this.#pins = pins;
     this.#task = new BackgroundTask(context, { step: () => this.#step(), retryMs: RETRY_MS });
     this.checkpointer = new Checkpointer(context, (durationMs) => {
       context.metrics.trace.checkpointed(durationMs);
@@ -111,6 +112,22 @@ export class Cleaner {
     if (rest.isResting && clock.nowMs() < this.#passAtRestMs) return;
     this.#passAtRestMs = clock.nowMs() + PASS_AT_REST_EVERY_MS;
     this.wake();
+  }
+
+  /** Returns what the next pass would delete. It changes nothing. */
+  plan(): DeletionPlan<ReleasablePin> {
+    const { log, state } = this.#context;
+    return planDeletion({
+      parts: partsOf(this.#context),
+      segments: log.segments(state.snapshotMark.index),
+      snapshotIndex: state.snapshotMark.index,
+      appliedIndex: state.appliedIndex,
+      remoteSince: state.remote?.since ?? 0,
+      uploadedTo: state.remote?.segments.at(-1)?.lastIndex ?? 0,
+      isVerified: (segment) => this.#tier.covers(segment),
+      transferPins: this.#pins.limits(),
+      pinnedByState: pinnedByState(this.#context),
+    });
   }
 
   /** A message that says why the last pass failed, or why a compaction is not retried yet. */
@@ -203,55 +220,16 @@ export class Cleaner {
     const { settings } = this.#context.state;
     // Count only the segments that could be deleted as soon as they are compacted. Segments that a
     // follower still needs would stay on disk even then.
-    const { pinnedFrom = Number.POSITIVE_INFINITY } = this.pins;
-    const waiting = this.#deletable().filter(({ lastIndex }) => lastIndex < pinnedFrom);
+    const { pinnedFrom = Number.POSITIVE_INFINITY } = this.#pins;
+    const waiting = this.plan().going.filter(({ lastIndex }) => lastIndex < pinnedFrom);
     return bytesOf(waiting) > this.#maxWaitingSegments * (settings ? segmentLimit(settings) : 0);
-  }
-
-  /**
-   * Returns the oldest segments that the snapshot covers and that are below the log start,
-   * compacted or in the remote store. It leaves out those that an embedded state still reads.
-   */
-  #deletable(): readonly SegmentStatus[] {
-    const { log, state } = this.#context;
-    const segments = log.segments(state.snapshotMark.index);
-    const covered = countCovered(segments, state.snapshotMark.index, state.appliedIndex);
-    const going: SegmentStatus[] = [];
-    const pinned = pinnedByState(this.#context);
-    for (const segment of segments.slice(0, covered)) {
-      if (segment.firstIndex === pinned) break;
-      if (!this.#isObsolete(segment) && !this.#tier.covers(segment)) break;
-      going.push(segment);
-    }
-    return going;
-  }
-
-  /** Whether the records of the segment are deleted or compacted. */
-  #isObsolete({ lastIndex, nextOffset }: SegmentStatus): boolean {
-    const { compacted, state } = this.#context;
-    return nextOffset <= state.logStartOffset || lastIndex <= compacted.upTo.index;
-  }
-
-  /** Returns the newest deletable segment that no transfer needs. */
-  #lastDeletable(): SegmentStatus | undefined {
-    const going = this.#deletable();
-    const last = going.at(-1);
-    if (last === undefined) return undefined;
-    const bytesFrom = (from: LogIndex) =>
-      bytesOf(going.filter(({ lastIndex }) => lastIndex >= from));
-    const allowed = this.pins.allowed(last.lastIndex, bytesFrom);
-    // The checkpoint at the new log start must show that older records may be in the remote store.
-    // Otherwise the node would report them as deleted until it has applied more.
-    const { since = 0 } = this.#context.state.remote ?? {};
-    return going.findLast(
-      (segment) =>
-        segment.lastIndex <= allowed && (segment.lastIndex >= since || this.#isObsolete(segment)),
-    );
   }
 
   async #deleteSegments(): Promise<void> {
     const { core, log, failpoint, state, unrepaired } = this.#context;
-    const last = this.#lastDeletable();
+    const { going, released } = this.plan();
+    for (const pin of released) pin.release();
+    const last = going.at(-1);
     if (last === undefined) return;
     await this.#saveCheckpoint(last);
     if (this.#stopped) return;

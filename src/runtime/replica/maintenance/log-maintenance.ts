@@ -40,10 +40,10 @@ import {
   type FollowerPosition,
   hasRecords,
   type RetentionDecision,
+  type RetentionInput,
 } from "./retention.ts";
 import type { Rolls } from "./rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
-import { pinnedByState } from "./state-pin.ts";
 
 /**
  * A retention or compaction rule whose time limit is at least this long may be checked a few
@@ -331,7 +331,7 @@ export class LogMaintenance implements MaintenanceApi {
     const saved = embedded?.save && (await this.#savedWithin(waitMs, embedded.save()));
     for (;;) {
       const cleanup = cleanupOf(index, before, {
-        ...this.#retentionInput(),
+        ...this.#statusInput(),
         obstacle: this.#cleaner.obstacle,
         isEmbedded: embedded !== undefined,
         isPurged: (state.purge?.index ?? 0) >= index,
@@ -368,7 +368,7 @@ export class LogMaintenance implements MaintenanceApi {
     maySee?: VisibilityCheck,
   ): readonly SegmentRetention[] {
     const { encryptionKeys: keys } = this.#context.state;
-    const found = retentionStatusOf(this.#retentionInput(), select, maySee);
+    const found = retentionStatusOf(this.#statusInput(), select, maySee);
     if (keys.length === 0) return found;
     return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
   }
@@ -449,7 +449,11 @@ export class LogMaintenance implements MaintenanceApi {
     return measured === undefined ? undefined : bytes - measured;
   }
 
-  #retentionInput(): RetentionStatusInput {
+  #statusInput(): RetentionStatusInput {
+    return { ...this.#retentionInput(), plan: this.#cleaner.plan() };
+  }
+
+  #retentionInput(): RetentionInput {
     const { log, state, compacted, clock, remote, time, leader } = this.#context;
     const leads = leader.role === "leader";
     const settings = withLongerSegments(this.#proposals.settings, state);
@@ -467,8 +471,6 @@ export class LogMaintenance implements MaintenanceApi {
       followers: this.#followers(),
       unprocessed: () => this.#watch.unprocessed(),
       recordBytes: (segment) => this.#recordBytes(segment),
-      pinnedFrom: this.#cleaner.pins.pinnedFrom,
-      pinnedByState: pinnedByState(this.#context),
     };
   }
 

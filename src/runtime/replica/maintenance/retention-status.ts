@@ -1,8 +1,8 @@
-import type { LogIndex } from "../../../common/brand.ts";
 import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { ageText, bytesText } from "../../config/quantity.ts";
 import { type VisibilityCheck, type Unprocessed, unprocessedText } from "../holds/consumers.ts";
+import type { DeletionPlan, Obstacle } from "./deletion-plan.ts";
 import type { SegmentReason, SegmentRetention, SegmentSelection } from "./maintenance-api.ts";
 import {
   bytesOf,
@@ -19,9 +19,7 @@ import {
 
 /** Everything that can keep a segment from being deleted. */
 export interface RetentionStatusInput extends RetentionInput {
-  /** The first index that running transfers still need. */
-  readonly pinnedFrom: LogIndex | undefined;
-  readonly pinnedByState?: LogIndex | undefined;
+  readonly plan: DeletionPlan;
 }
 
 type Why = readonly [SegmentReason, string];
@@ -95,25 +93,16 @@ function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey 
 }
 
 function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
-  const { compactedTo, snapshotMark, logStartOffset, settings, pinnedFrom } = input;
-  const { lastIndex, nextOffset, bytes } = segment;
+  const { settings } = input;
+  const { bytes } = segment;
   if (segment.state === "active")
     return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`];
   const compacted = survey.compacted.has(segment);
   const remote = segment.state === "remote";
   if (!compacted && !remote && !isSealed(input, segment))
     return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
-  const behindStart = nextOffset <= logStartOffset;
-  const isUploaded = lastIndex <= (input.remote.at(-1)?.lastIndex ?? 0);
-  if (!remote && isUploaded && !behindStart && lastIndex <= snapshotMark.index)
-    return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
-  if (!compacted && lastIndex <= snapshotMark.index && (behindStart || lastIndex <= compactedTo)) {
-    if (pinnedFrom !== undefined && lastIndex >= pinnedFrom)
-      return ["pinned by a transfer", "a follower needs it after its snapshot"];
-    if (lastIndex >= (input.pinnedByState ?? Number.POSITIVE_INFINITY))
-      return ["unprocessed", "the state of this node's program has not applied it yet"];
-    return ["goes next", behindStart ? "it is below the log start" : "it is compacted"];
-  }
+  const planned = compacted || remote ? undefined : inPlan(input, segment);
+  if (planned !== undefined) return planned;
   const { decision, expiredAt } = survey;
   const at = expiredAt.get(segment) ?? -1;
   if (at >= 0 && at < decision.goes)
@@ -122,6 +111,29 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   if (survey.awaited.has(segment)) return ["unprocessed", survey.whyAwaited];
   if (compacted) return ["compacted", `holds the newest record of each of its keys`];
   return stays(input, survey, segment);
+}
+
+function inPlan(input: RetentionStatusInput, segment: SegmentStatus): Why | undefined {
+  const { going, obstacle, waiting } = input.plan;
+  const isIn = (list: readonly SegmentStatus[]): boolean =>
+    segment.lastIndex <= (list.at(-1)?.lastIndex ?? 0);
+  if (!isIn(going)) return obstacle && isIn(waiting) ? whyWaiting(obstacle) : undefined;
+  if (segment.nextOffset <= input.logStartOffset) return ["goes next", "it is below the log start"];
+  if (segment.lastIndex <= input.compactedTo) return ["goes next", "it is compacted"];
+  return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
+}
+
+function whyWaiting(obstacle: Obstacle): Why {
+  switch (obstacle.kind) {
+    case "transfer":
+      return ["pinned by a transfer", "a follower needs it after its snapshot"];
+    case "state":
+      return ["unprocessed", "the state of this node's program has not applied it yet"];
+    case "unverified":
+      return ["retained", "this node has yet to find its oldest segment in the remote storage"];
+    case "early checkpoint":
+      return ["retained", "it goes with the segment in which remote storage was switched on"];
+  }
 }
 
 function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {

@@ -70,9 +70,13 @@ function whyKept(oldest: SegmentStatus, input: CleanupInput): CleanupReason {
   if (compacts(settings) && oldest.lastIndex > compactedTo)
     return obstacle ?? inProgress("compaction");
   const { reason, explanation = "" } = retentionStatusOf(input, () => [oldest])[0] ?? {};
-  if (reason === "goes next") return obstacle ?? inProgress("deletion");
+  const waitsFor = input.plan.obstacle?.kind;
+  if (reason === "goes next" || waitsFor === "unverified")
+    return obstacle ?? inProgress("deletion");
   if (reason === "held back for a follower" || reason === "pinned by a transfer")
     return { reason: "follower", explanation: `the oldest segment is ${reason}: ${explanation}` };
+  if (waitsFor === "early checkpoint")
+    return { reason: "remote storage", explanation: `the oldest segment stays: ${explanation}` };
   if (settings.remoteStorageEnable)
     return {
       reason: "remote storage",

@@ -1,4 +1,5 @@
 import { LogIndex } from "../../../common/brand.ts";
+import type { PinLimit } from "./deletion-plan.ts";
 
 /** Keeps the entries that one follower needs after its snapshot from being deleted. */
 export interface Pin {
@@ -11,6 +12,8 @@ export interface Pin {
   worthBytes: number;
   readonly release: () => void;
 }
+
+export type ReleasablePin = PinLimit & Pick<Pin, "release">;
 
 /**
  * Keeps the parts of the log that followers need from the start of a snapshot's transfer until they
@@ -42,18 +45,12 @@ export class TransferPins {
     return pin;
   }
 
-  /**
-   * Returns the last entry that may be deleted. That is `upTo` if no entry up to it is pinned.
-   * @param bytesFrom returns the size of the log from an index to `upTo`
-   */
-  allowed(upTo: LogIndex, bytesFrom: (from: LogIndex) => number): LogIndex {
-    let allowed: LogIndex = upTo;
-    for (const pin of this.#pins) {
-      const last = pin.last();
-      if (last >= upTo) continue;
-      if (bytesFrom(LogIndex(last + 1)) > this.#maxBytes(pin.worthBytes)) pin.release();
-      else if (last < allowed) allowed = last;
-    }
-    return allowed;
+  /** Returns what each pin keeps now, and how much it may keep. */
+  limits(): readonly ReleasablePin[] {
+    return [...this.#pins].map(({ last, worthBytes, release }) => ({
+      last: last(),
+      maxBytes: this.#maxBytes(worthBytes),
+      release,
+    }));
   }
 }

@@ -5,10 +5,10 @@ import {
   retentionStatusOf,
 } from "../../../../src/runtime/replica/maintenance/retention-status.ts";
 import { SEGMENT_REASONS } from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
-import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf } from "./segments.ts";
+import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf, withPlan } from "./segments.ts";
 
-function told(changes: Partial<RetentionStatusInput>): readonly string[] {
-  return retentionStatusOf({ ...inputOf(changes), pinnedFrom: changes.pinnedFrom }).map(
+function told(changes: Partial<RetentionStatusInput>, node = {}): readonly string[] {
+  return retentionStatusOf(withPlan(inputOf(changes), node)).map(
     ({ segment, reason, explanation }) => `${segment.file} ${reason}: ${explanation}`,
   );
 }
@@ -67,8 +67,8 @@ describe("the retention status of a segment", () => {
     expect(told({ settings, followers })[0]).toBe(
       "0.log held back for a follower: n3 does not have it yet; 7.8 KiB wait at most",
     );
-    const pinnedFrom = LogIndex(1);
-    expect(told({ logStartOffset: Offset(10), snapshotMark: mark(10), pinnedFrom })[0]).toBe(
+    const node = { transferPins: [{ last: 0, maxBytes: 1000 }] };
+    expect(told({ logStartOffset: Offset(10), snapshotMark: mark(10) }, node)[0]).toBe(
       "0.log pinned by a transfer: a follower needs it after its snapshot",
     );
   });
@@ -91,7 +91,7 @@ describe("the retention status of a segment", () => {
     const statuses = retentionStatusOf({
       ...inputOf({ compacted, segments, compactedTo: LogIndex(10), snapshotMark: mark(10) }),
       settings: settingsOf({ cleanupPolicy: "compact" }),
-      pinnedFrom: undefined,
+      plan: withPlan(inputOf({})).plan,
     });
     expect(statuses[0]).toMatchObject({ reason: "compacted", segment: compacted[0] });
     for (const { reason } of statuses) expect(SEGMENT_REASONS).toContain(reason);
@@ -99,10 +99,7 @@ describe("the retention status of a segment", () => {
 
   it("includes the time at which it expires by age", () => {
     const settings = settingsOf({ retentionMs: 600_000 });
-    const [oldest, ...others] = retentionStatusOf({
-      ...inputOf({ settings }),
-      pinnedFrom: undefined,
-    });
+    const [oldest, ...others] = retentionStatusOf(withPlan(inputOf({ settings })));
     expect(oldest?.goesAtWallMs).toBe(NOW_MS - 3 * MINUTE_MS + 600_000);
     expect(others.at(-1)?.goesAtWallMs).toBeUndefined();
   });

@@ -1,4 +1,8 @@
 import { LogIndex, Offset } from "../../../../src/common/brand.ts";
+import {
+  type DeletionInput,
+  planDeletion,
+} from "../../../../src/runtime/replica/maintenance/deletion-plan.ts";
 import type { RetentionInput } from "../../../../src/runtime/replica/maintenance/retention.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
 import type { SegmentState, SegmentStatus } from "../../../../src/storage/types.ts";
@@ -53,4 +57,24 @@ export function inputOf(changes: Partial<RetentionInput> = {}): RetentionInput {
 
 export function settingsOf(changes: Partial<RetentionInput["settings"]>) {
   return { ...DEFAULT_LOG_SETTINGS, segmentBytes: 1000, ...changes };
+}
+
+/** Adds the plan of a node that has no pins and has verified all objects. */
+export function withPlan(input: RetentionInput, changes: Partial<DeletionInput> = {}) {
+  const { appliedIndex, compactedTo, logStartOffset, remote, segments, snapshotMark } = input;
+  const { firstIndex = 1, baseOffset = 0 } = segments[0] ?? {};
+  const start = { index: firstIndex - 1, offset: baseOffset };
+  const plan = planDeletion({
+    parts: { logStartOffset, start, compacted: { index: compactedTo, logStartOffset }, remote },
+    segments,
+    snapshotIndex: snapshotMark.index,
+    appliedIndex,
+    remoteSince: 0,
+    uploadedTo: remote.at(-1)?.lastIndex ?? 0,
+    isVerified: () => true,
+    transferPins: [],
+    pinnedByState: undefined,
+    ...changes,
+  });
+  return { ...input, plan };
 }

@@ -248,9 +248,9 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
         replace: "const uploadedTo = remote.length + Number.POSITIVE_INFINITY;",
       },
       {
-        file: "runtime/replica/maintenance/remote-tier.ts",
-        find: "    if (object === undefined || compacted.segments().length > 0) return false;\n",
-        replace: "    if (object === undefined) return compacted.segments().length === 0;\n",
+        file: "runtime/replica/maintenance/deletion-plan.ts",
+        find: "segment.lastIndex <= (compacted?.index ?? 0)",
+        replace: "segment.lastIndex <= (compacted?.index || Infinity)",
       },
     ],
     simulation: { faults: "remote" },

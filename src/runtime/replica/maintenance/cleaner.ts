@@ -14,7 +14,8 @@ import { partsOf } from "../log-parts.ts";
 import { Compressor } from "./compressor.ts";
 import { type DeletionPlan, planDeletion } from "./deletion-plan.ts";
 import type { CleanupReason } from "./maintenance-api.ts";
-import type { RemoteTier } from "./remote-tier.ts";
+import { type RemoteTier, trimAdvice } from "./remote-tier.ts";
+import { gapText } from "./retention-status.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 import { pinnedByState } from "./state-pin.ts";
 import type { ReleasablePin, TransferPins } from "./transfer-pins.ts";
@@ -94,6 +95,7 @@ export class Cleaner {
    */
   wake(): void {
     if (this.#stopped) return;
+    if (!this.#compacts) this.#compaction?.abort();
     // Deletions wait for a running compaction, because it reads those segments. The compaction is
     // aborted if too many are waiting.
     if (this.#compaction?.signal.aborted === false && this.#isHeldTooMuch()) {
@@ -130,14 +132,16 @@ export class Cleaner {
     });
   }
 
-  /** A message that says why the last pass failed, or why a compaction is not retried yet. */
+  /** A message that says why the node cannot delete or compact segments. */
   get delay(): string | undefined {
     const { failure } = this.#task;
     if (failure !== undefined) return `cannot delete or compact segments: ${failure.error.message}`;
     const { log, state } = this.#context;
+    const obstacle = state.remote && this.plan().obstacle;
+    if (obstacle?.kind === "gap")
+      return `${gapText(obstacle.range)}; ${trimAdvice(this.#context, obstacle.range.nextOffset)}`;
     const isDue = (this.#tooLarge?.upTo ?? 0) > log.start.last.index;
-    const waits = isDue && state.settings !== undefined && compacts(state.settings);
-    return waits ? "its disk has no room for a compaction" : undefined;
+    return isDue && this.#compacts ? "its disk has no room for a compaction" : undefined;
   }
 
   /** True while the files of segments that were removed from the log may still be on the disk. */
@@ -180,6 +184,11 @@ export class Cleaner {
     this.#stopped = true;
     this.#abort();
     await this.#task.stop();
+  }
+
+  get #compacts(): boolean {
+    const { settings } = this.#context.state;
+    return settings !== undefined && compacts(settings);
   }
 
   #abort(): void {
@@ -308,7 +317,7 @@ export class Cleaner {
       logId: this.#context.logRef.id,
     };
     await this.#saveCheckpoint(last);
-    if (this.#stopped || this.#suspended) return;
+    if (this.#stopped || this.#suspended || !this.#compacts) return;
     this.#compaction = new AbortController();
     const { signal } = this.#compaction;
     const { cleaning } = this.#context.budgets;

@@ -1,5 +1,5 @@
 import type { LogIndex } from "../../../common/brand.ts";
-import type { LogParts } from "../../../storage/log-layout.ts";
+import { type LogParts, type OffsetRange, rangesIn } from "../../../storage/log-layout.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { countCovered } from "./deletable-segments.ts";
 import { bytesOf } from "./retention.ts";
@@ -29,9 +29,9 @@ export interface DeletionInput<Pin extends PinLimit = PinLimit> {
 }
 
 /** Why a segment stays although a snapshot covers it and it is trimmed, compacted or uploaded. */
-export type Obstacle = {
-  readonly kind: "unverified" | "state" | "transfer" | "early checkpoint";
-};
+export type Obstacle =
+  | { readonly kind: "unverified" | "state" | "transfer" | "early checkpoint" }
+  | { readonly kind: "gap"; readonly range: OffsetRange };
 
 export interface DeletionPlan<Pin extends PinLimit = PinLimit> {
   /** The oldest segments, which the node deletes now. */
@@ -58,6 +58,8 @@ export function planDeletion<Pin extends PinLimit>(input: DeletionInput<Pin>): D
     if (at >= 0) [going, obstacle] = [going.slice(0, at), why];
   };
 
+  const range = gapWithout(parts, going.at(-1));
+  if (range !== undefined) keepFrom({ kind: "gap", range }, (one) => !isObsolete(parts, one));
   keepFrom({ kind: "unverified" }, (one) => !isObsolete(parts, one) && !input.isVerified(one));
   keepFrom({ kind: "state" }, ({ firstIndex }) => firstIndex === pinnedByState);
 
@@ -80,6 +82,20 @@ function candidatesOf(input: DeletionInput): readonly SegmentStatus[] {
   const { appliedIndex, parts, segments, snapshotIndex, uploadedTo } = input;
   const covered = segments.slice(0, countCovered(segments, snapshotIndex, appliedIndex));
   return covered.filter((one) => isObsolete(parts, one) || one.lastIndex <= uploadedTo);
+}
+
+/**
+ * Returns the offsets that would become unlocated if the segments up to `last` were deleted. That
+ * happens if remote storage begins after a compacted log, which would then not reach the segments.
+ */
+function gapWithout(parts: LogParts, last: SegmentStatus | undefined): OffsetRange | undefined {
+  if (last === undefined) return undefined;
+  const start = { index: last.lastIndex, offset: last.nextOffset };
+  const before = rangesIn(parts, "unlocated");
+  return rangesIn({ ...parts, start }, "unlocated").find(
+    (gap) =>
+      !before.some((old) => old.baseOffset <= gap.baseOffset && gap.nextOffset <= old.nextOffset),
+  );
 }
 
 /** Whether the records of the segment are trimmed or compacted. */

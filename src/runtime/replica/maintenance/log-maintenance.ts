@@ -18,6 +18,7 @@ import { keysOf } from "../encryption.ts";
 import { ConsumerMonitor } from "../holds/consumer-monitor.ts";
 import type { VisibilityCheck } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
+import { emptiedTo, usesCompacted } from "../log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
 import { stateKeys } from "../stored-texts.ts";
@@ -169,10 +170,11 @@ export class LogMaintenance implements MaintenanceApi {
     const mayRoll = active && isWorthCheckpoint(this.#context.state, active, input.nowMs);
     const roll = mayRoll ? decision.roll : undefined;
     const snapshot = this.#purges.reserves(decision.snapshot ?? 0) ? undefined : decision.snapshot;
+    const trim = decision.trim ?? this.#emptyTrim(snapshot ?? input.snapshotMark.index);
     const entries = [
       ...this.#consumers.endedHolds(),
       ...this.#watch.review(),
-      ...entriesFor({ ...decision, roll, snapshot }),
+      ...entriesFor({ ...decision, roll, snapshot, trim }),
     ];
     if (entries.length === 0) return;
     this.#isProposing = true;
@@ -408,6 +410,20 @@ export class LogMaintenance implements MaintenanceApi {
     return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
   }
 
+  /**
+   * Returns a trim that deletes no record, but lets the nodes delete uploaded segments. Only the
+   * compacted log shows that the offsets before them are empty, and it must reach the segments.
+   */
+  #emptyTrim(snapshotIndex: LogIndex): Offset | undefined {
+    const { compacted, embedded } = this.#context;
+    const end = emptiedTo(this.#context);
+    if (end === undefined || snapshotIndex <= compacted.upTo.index) return undefined;
+    if (embedded && trimRefusal(embedded, end)) return undefined;
+    // A consumer would take the trim for a loss, so it may first pass the offsets, if it still can.
+    const waiting = usesCompacted(this.#context) ? this.#watch.unprocessed() : undefined;
+    return (waiting?.offset ?? end) < end ? undefined : end;
+  }
+
   #needLeader(): void {
     if (this.#stopped || !this.#proposals.open) throw this.#context.leader.refusal();
   }
@@ -455,13 +471,14 @@ export class LogMaintenance implements MaintenanceApi {
 
   #retentionInput(): RetentionInput {
     const { log, state, compacted, clock, remote, time, leader } = this.#context;
+    const isCompacted = usesCompacted(this.#context);
     const leads = leader.role === "leader";
     const settings = withLongerSegments(this.#proposals.settings, state);
     return {
       settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
       segments: log.segments(),
-      compacted: compacted.segments(),
-      compactedTo: compacted.upTo.index,
+      compacted: isCompacted ? compacted.segments() : [],
+      compactedTo: isCompacted ? compacted.upTo.index : LogIndex(0),
       remote: remote.segments(),
       snapshotMark: state.snapshotMark,
       period: state.period,

@@ -31,7 +31,7 @@ import { type Problem, problemsOf } from "../../problems.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { checkpointBefore } from "../checkpoints/checkpoints.ts";
-import { partsOf } from "../log-parts.ts";
+import { hasCompactedRecords, partsOf, usesCompacted } from "../log-parts.ts";
 
 /** How long a task pauses after a failure. */
 const RETRY_MS = 5000;
@@ -147,11 +147,9 @@ export class RemoteTier {
    * checks that itself, because another node may be configured with a different store.
    */
   covers({ firstIndex, lastIndex }: SegmentStatus): boolean {
-    const { compacted, state } = this.#context;
     const object = this.#verified.get(firstIndex);
-    // The log must continue directly after the compacted log, so nothing may move while one exists.
-    if (object === undefined || compacted.segments().length > 0) return false;
-    const { segments = [] } = state.remote ?? {};
+    if (object === undefined) return false;
+    const { segments = [] } = this.#context.state.remote ?? {};
     return segments.some((one) => one.object === object && one.lastIndex === lastIndex);
   }
 
@@ -367,7 +365,7 @@ export class RemoteTier {
 
   /** Copies the oldest segment that the store does not have. */
   async #uploadNext(store: RemoteStore): Promise<boolean> {
-    const { log, logRef, state } = this.#context;
+    const { log, state } = this.#context;
     if (!this.#copies) return false;
     const { segments = [] } = state.remote ?? {};
     const last = segments.at(-1)?.lastIndex ?? 0;
@@ -379,9 +377,7 @@ export class RemoteTier {
       throw new LogError(
         "UNAVAILABLE",
         `entries ${last + 1} to ${next.firstIndex - 1} are neither here nor in the remote ` +
-          "storage, so nothing after them is copied; next: " +
-          withLogFlag(`\`balsa segments trim --before-offset ${next.baseOffset}\``, logRef.name) +
-          ` deletes the records before them, too${keyHistoryWarning(state.settings)}`,
+          `storage, so nothing after them is copied; ${trimAdvice(this.#context, next.baseOffset)}`,
       );
     await this.#upload(store, next);
     return true;
@@ -571,17 +567,31 @@ export class RemoteTier {
   }
 }
 
+/** Names the trim that removes a part of the log that cannot move to remote storage. */
+export function trimAdvice(
+  { logRef, state }: Pick<ReplicaContext, "logRef" | "state">,
+  offset: number,
+): string {
+  const command = withLogFlag(`\`balsa segments trim --before-offset ${offset}\``, logRef.name);
+  const warning = keyHistoryWarning(state.settings);
+  return `next: ${command} deletes all records before that offset${warning}`;
+}
+
 /** Returns a one-line reason if remote storage does not allow this change of the settings. */
 export function remoteStorageProblem(
-  { compacted, remote, state }: Pick<ReplicaContext, "compacted" | "remote" | "state">,
+  context: Pick<ReplicaContext, "compacted" | "log" | "logRef" | "remote" | "state">,
   changes: Partial<LogSettings>,
 ): string | undefined {
+  const { compacted, remote, state } = context;
   const { settings } = state;
   if (changes.remoteStorageEnable === true && settings?.remoteStorageEnable !== true) {
     if (remote.store === undefined)
       return "this node has no remote storage: set remote.storage.location on every node first";
-    if (compacted.segments().length > 0)
-      return "a log that was compacted by key stays on the nodes until that part is deleted";
+    if (hasCompactedRecords(context) && usesCompacted(context))
+      return (
+        "a log that was compacted by key stays on the nodes until that part is deleted; " +
+        trimAdvice(context, compacted.upTo.nextOffset)
+      );
   }
   const willCompact = settings !== undefined && compacts({ ...settings, ...changes });
   // A segment without records may remain in the store at the log start, and does not count.

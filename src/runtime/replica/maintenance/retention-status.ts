@@ -1,4 +1,5 @@
 import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
+import { type OffsetRange, rangeText } from "../../../storage/log-layout.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { ageText, bytesText } from "../../config/quantity.ts";
 import { type VisibilityCheck, type Unprocessed, unprocessedText } from "../holds/consumers.ts";
@@ -129,11 +130,20 @@ function whyWaiting(obstacle: Obstacle): Why {
       return ["pinned by a transfer", "a follower needs it after its snapshot"];
     case "state":
       return ["unprocessed", "the state of this node's program has not applied it yet"];
+    case "gap":
+      return ["retained", gapText(obstacle.range)];
     case "unverified":
       return ["retained", "this node has yet to find its oldest segment in the remote storage"];
     case "early checkpoint":
       return ["retained", "it goes with the segment in which remote storage was switched on"];
   }
+}
+
+export function gapText(range: OffsetRange): string {
+  return (
+    `the remote storage lacks ${rangeText(range)}, as it does after a compaction, ` +
+    "so all later segments stay until those offsets are trimmed"
+  );
 }
 
 function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {

@@ -75,7 +75,7 @@ function whyKept(oldest: SegmentStatus, input: CleanupInput): CleanupReason {
     return obstacle ?? inProgress("deletion");
   if (reason === "held back for a follower" || reason === "pinned by a transfer")
     return { reason: "follower", explanation: `the oldest segment is ${reason}: ${explanation}` };
-  if (waitsFor === "early checkpoint")
+  if (waitsFor === "early checkpoint" || waitsFor === "gap")
     return { reason: "remote storage", explanation: `the oldest segment stays: ${explanation}` };
   if (settings.remoteStorageEnable)
     return {

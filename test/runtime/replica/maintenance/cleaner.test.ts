@@ -94,6 +94,7 @@ function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {}
     log: {
       segments: () => segments,
       start,
+      logStartOffset: Offset(0),
       faulty: [],
       terms: () => ({ prev: start.last, runs: [{ term: 1, count: 100_000 }] }),
       truncatePrefix: (to: LogIndex) => {

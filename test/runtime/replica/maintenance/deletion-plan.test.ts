@@ -49,6 +49,20 @@ describe("the plan for deletions", () => {
     expect(planned(TRIMMED, { pinnedByState: LogIndex(21) })).toEqual([2, "state", 0]);
   });
 
+  it("never parts a compacted log from the segments, unless remote storage replaces it", () => {
+    const compacted = { compactedTo: LogIndex(10), segments: segmentsOf(5).slice(1) };
+    const remote = UPLOADED.remote.slice(1);
+    expect(planned({ ...compacted, remote })).toEqual([0, "gap", 0]);
+    expect(planned({ remote })).toEqual([0, "gap", 0]);
+    expect(planned({ ...compacted, ...UPLOADED })).toEqual([2, undefined, 0]);
+    expect(planned({ ...compacted, remote, logStartOffset: Offset(10) })[0]).toBe(2);
+  });
+
+  it("frees the disk of a log that has already lost its first records", () => {
+    const segments = segmentsOf(5).slice(1);
+    expect(planned({ segments, remote: UPLOADED.remote.slice(1) })).toEqual([2, undefined, 0]);
+  });
+
   it("keeps the log from the lowest pin on, and releases a pin that keeps too much", () => {
     let maxBytes = 2000;
     const pins = new TransferPins(() => maxBytes);

@@ -1,5 +1,6 @@
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
+import type { SimulationOptions } from "../../../../src/sim/options.ts";
 import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 
@@ -11,9 +12,14 @@ export class RemoteCluster extends SmallCluster {
   /** The stores of nodes that are configured differently. */
   readonly others: Map<string, SimRemoteStore>;
 
-  constructor(seed: number, settings: Partial<LogSettings> = REMOTE) {
+  constructor(
+    seed: number,
+    settings: Partial<LogSettings> = REMOTE,
+    options: Partial<SimulationOptions> = {},
+  ) {
     const stores = new Map<string, SimRemoteStore>();
     super(seed, settings, {
+      ...options,
       ports: (nodeId, ports) => ({
         ...ports,
         remoteStore: (stores.get(nodeId) ?? stores.get("all"))?.forNode(nodeId),
@@ -23,8 +29,10 @@ export class RemoteCluster extends SmallCluster {
     this.others = stores.set("all", this.store);
   }
 
-  static async with(seed: number, settings?: Partial<LogSettings>): Promise<RemoteCluster> {
-    const cluster = new RemoteCluster(seed, settings);
+  static async with(
+    ...options: ConstructorParameters<typeof RemoteCluster>
+  ): Promise<RemoteCluster> {
+    const cluster = new RemoteCluster(...options);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();
     return cluster;

@@ -83,6 +83,8 @@ export class NodeBudgets {
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
   readonly cleaning = new CleaningQueue();
+  /** Uploads take turns, because many that share a slow link would all miss their deadlines. */
+  readonly uploads = new Semaphore(1);
   readonly #snapshots = new Map<NodeId, Semaphore>();
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {

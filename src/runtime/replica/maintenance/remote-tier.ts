@@ -290,6 +290,7 @@ export class RemoteTier {
       if (this.#leads) this.#failures.delete(job);
     } catch (thrown) {
       if (!(thrown instanceof LogError) && !(thrown instanceof FileCorruption)) throw thrown;
+      if (thrown instanceof LogError && thrown.code === "ABORTED") return;
       const count = (this.#failures.get(job)?.count ?? 0) + 1;
       if (this.#leads) this.#failures.set(job, { count, lastMs: clock.nowMs() });
       const { message: reason } = thrown;
@@ -485,7 +486,7 @@ export class RemoteTier {
     const { log, random, remote, state, tracer } = this.#context;
     const { firstIndex } = segment;
     await log.measureNonData(firstIndex);
-    await this.#checkStore();
+    await this.#checkStore(store);
     const object = objectName(this.#folder, firstIndex, randomHex(random, 8));
     await this.#proposals.appendMaintenance([{ control: "upload", object, firstIndex }]);
     const { segments = [], upload: named } = state.remote ?? {};
@@ -498,8 +499,9 @@ export class RemoteTier {
     const checkpoint = fromStore
       ? ((await remote.checkpointBefore(firstIndex)) ?? new Uint8Array(0))
       : await checkpointBefore(this.#context, segment);
+    const queued: RemoteStore = { ...store, put: (...call) => this.#putInTurn(store, call) };
     const copy = (file: Pick<File, "path" | "read">) =>
-      upload(store, object, file, segment, checkpoint);
+      upload(queued, object, file, segment, checkpoint);
     const copied = fromStore
       ? await copy(remote.fileOf(before))
       : await this.#read(kept ?? segment, copy);
@@ -520,18 +522,36 @@ export class RemoteTier {
   }
 
   /**
-   * Checks that the store has one of the two newest segments that this cluster uploaded. If it has
-   * neither, it is the wrong store, such as the empty mount point of a disk that is not mounted.
+   * Writes an object when it is this log's turn on the node. A turn is one call with a deadline, so
+   * a log that hangs cannot keep it.
    */
-  async #checkStore(): Promise<void> {
+  async #putInTurn(store: RemoteStore, call: Parameters<RemoteStore["put"]>): Promise<void> {
+    const { uploads } = this.#context.budgets;
+    const waits = !uploads.tryAcquire();
+    if (waits) await uploads.acquire();
+    try {
+      // Nobody would delete an object that is written long after its upload was abandoned.
+      const isNamed = this.#context.state.remote?.upload?.object === call[0];
+      if (waits && (this.#stopped || !this.#copies || !isNamed))
+        throw new LogError("ABORTED", "the upload was abandoned before its turn");
+      await store.put(...call);
+    } finally {
+      uploads.release();
+    }
+  }
+
+  /**
+   * Checks that the store has one of the segments that this cluster uploaded. If it has none, it is
+   * the wrong store, such as the empty mount point of a disk that is not mounted.
+   */
+  async #checkStore(store: RemoteStore): Promise<void> {
     const { remote, state } = this.#context;
-    const find = (one: RemoteSegment) => footerOf(remote.fileOf(one), one);
-    const ours = state.remote?.segments.filter(({ object }) => this.#isOurs(object)) ?? [];
-    const [newest, before] = [ours.at(-1), ours.at(-2)];
+    const { segments = [] } = state.remote ?? {};
+    const newest = segments.findLast(({ object }) => this.#isOurs(object));
     if (newest === undefined) return;
-    await find(newest).catch((thrown: unknown) => {
-      if (before === undefined) throw thrown;
-      return find(before);
+    await footerOf(remote.fileOf(newest), newest).catch(async (thrown: unknown) => {
+      const present = new Set(await store.list(this.#folder));
+      if (!segments.some(({ object }) => present.has(object))) throw thrown;
     });
   }
 

@@ -6,7 +6,7 @@ import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { createBackup } from "../../../../src/storage/backup/create-backup.ts";
 import { restoreBackup } from "../../../../src/runtime/restore/restore-backup.ts";
-import { RemoteCluster } from "./remote-cluster.ts";
+import { REMOTE, RemoteCluster } from "./remote-cluster.ts";
 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
 
@@ -81,6 +81,19 @@ describe("a log whose old part is in the remote storage", () => {
     );
     for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(30));
     expect(cluster.store.objects.has(object)).toBe(false);
+  });
+
+  it("replaces its newest objects if the store has lost them", async () => {
+    const cluster = await RemoteCluster.with(5, { remoteStorageEnable: true });
+    await cluster.fill(50);
+    await cluster.simulation.runFor(3000);
+    const { objects } = cluster.store;
+    for (const object of [...objects.keys()].slice(-2)) objects.delete(object);
+    await cluster.result((await cluster.leadingLog()).replica().settings.change(REMOTE));
+    await cluster.fill(40);
+    await cluster.moved();
+    await cluster.agreed();
+    for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(90));
   });
 
   it("is complete in a backup, and a restored cluster makes its own copies", async () => {

@@ -1,4 +1,5 @@
-import type { LogIndex } from "../../../common/brand.ts";
+import { partitionPoint } from "../../../common/binary-search.ts";
+import { LogIndex } from "../../../common/brand.ts";
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { eventText } from "../../../common/event-text.ts";
@@ -114,6 +115,8 @@ export class RemoteTier {
   #fenced: { readonly term: number; readonly why: string } | undefined;
   /** The newest configuration whose fencing token this node has put into the store. */
   #raisedIndex = 0;
+  /** True once a leader has seen no object of an earlier cluster. None is ever added. */
+  #ownsAll = false;
   #listAtMs = 0;
   #retryLostAtMs = 0;
   #lackReported = false;
@@ -150,7 +153,8 @@ export class RemoteTier {
     const object = this.#verified.get(firstIndex);
     if (object === undefined) return false;
     const { segments = [] } = this.#context.state.remote ?? {};
-    return segments.some((one) => one.object === object && one.lastIndex === lastIndex);
+    const listed = segments[countBefore(segments, firstIndex)];
+    return listed?.object === object && listed.lastIndex === lastIndex;
   }
 
   /** Looks for work. It is called after changes and at regular intervals. */
@@ -307,11 +311,14 @@ export class RemoteTier {
   async #verifyNext(store: RemoteStore): Promise<boolean> {
     const { log, state } = this.#context;
     const { segments = [] } = state.remote ?? {};
-    const first = log.segments()[0]?.firstIndex ?? 0;
+    const first = log.start.last.index + 1;
     for (const index of this.#verified.keys()) if (index < first) this.#verified.delete(index);
-    const next = segments.find(
+    const covered = segments.slice(
+      countBefore(segments, first),
+      countBefore(segments, state.snapshotMark.index + 1),
+    );
+    const next = covered.find(
       ({ firstIndex, lastIndex, object }) =>
-        firstIndex >= first &&
         lastIndex <= state.snapshotMark.index &&
         this.#isOurs(object) &&
         this.#verified.get(firstIndex) !== object,
@@ -370,9 +377,12 @@ export class RemoteTier {
     if (!this.#copies) return false;
     const { segments = [] } = state.remote ?? {};
     const last = segments.at(-1)?.lastIndex ?? 0;
-    const next = log
-      .segments()
-      .find((one) => one.firstIndex > last && !isDeleted(one, state.logStartOffset));
+    const next =
+      log.start.last.index <= last && last > 0
+        ? this.#sealed(LogIndex(last + 1))
+        : log
+            .segments()
+            .find((one) => one.firstIndex > last && !isDeleted(one, state.logStartOffset));
     if (next?.state !== "sealed" || next.lastIndex > state.appliedIndex) return false;
     if (!continues(segments, next, state.logStartOffset))
       throw new LogError(
@@ -393,6 +403,8 @@ export class RemoteTier {
     const { clock, remote, state } = this.#context;
     if (!this.#copies) return false;
     const { segments = [] } = state.remote ?? {};
+    this.#ownsAll ||= segments.every(({ object }) => this.#isOurs(object));
+    if (this.#ownsAll && this.#replaceAtMs.size === 0) return false;
     const nowMs = clock.nowMs();
     const at = segments.findIndex(({ object, firstIndex, nextOffset }) => {
       if (!this.#isNeeded({ nextOffset })) return false;
@@ -400,7 +412,7 @@ export class RemoteTier {
       const isLost = atMs !== undefined && this.#sealed(firstIndex) !== undefined;
       return (isLost || !this.#isOurs(object)) && nowMs >= (atMs ?? 0);
     });
-    const next = remote.segments()[at];
+    const next = at < 0 ? undefined : remote.segments()[at];
     if (next === undefined) return false;
     this.#replaceAtMs.set(next.file, nowMs + REPLACE_AGAIN_MS);
     await this.#upload(store, next);
@@ -492,7 +504,8 @@ export class RemoteTier {
     const { segments = [], upload: named } = state.remote ?? {};
     if (named?.object !== object) return;
     const kept = this.#sealed(firstIndex);
-    const before = segments.find((one) => one.firstIndex === firstIndex);
+    const listed = segments[countBefore(segments, firstIndex)];
+    const before = listed?.firstIndex === firstIndex ? listed : undefined;
     // The segment was deleted meanwhile, and so was the state before it.
     if (kept === undefined && before === undefined) return;
     const fromStore = kept === undefined && before !== undefined;
@@ -514,8 +527,8 @@ export class RemoteTier {
     const nonDataBytes = before === undefined ? measured : before.nonDataBytes;
     const stored = { ...segment, nonDataBytes, object, ...copied };
     await this.#proposals.appendMaintenance([{ control: "uploaded", segment: stored }]);
-    const isTaken = state.remote?.segments.some((one) => one.object === object);
-    if (isTaken !== true && !isDeleted(segment, state.logStartOffset))
+    const taken = state.remote?.segments.findLast((one) => one.object === object);
+    if (taken === undefined && !isDeleted(segment, state.logStartOffset))
       throw new LogError("UNAVAILABLE", `the log did not take over the new object ${object}`);
     const { bytes, lastIndex } = segment;
     tracer.trace("segment.uploaded", { object, lastIndex, bytes });
@@ -557,8 +570,7 @@ export class RemoteTier {
 
   /** Returns this node's copy of a sealed segment. */
   #sealed(firstIndex: LogIndex): SegmentStatus | undefined {
-    const segments = this.#context.log.segments();
-    return segments.find((one) => one.firstIndex === firstIndex && one.state === "sealed");
+    return this.#context.log.sealedSegment(firstIndex);
   }
 
   /**
@@ -585,6 +597,11 @@ export class RemoteTier {
   get #clusterId(): string {
     return this.#context.directory.identity.current.cluster?.clusterId ?? "";
   }
+}
+
+/** Counts the segments that begin before the entry `index`. */
+function countBefore(segments: readonly RemoteSegment[], index: number): number {
+  return partitionPoint(segments.length, (at) => (segments[at]?.firstIndex ?? index) < index);
 }
 
 /** Names the trim that removes a part of the log that cannot move to remote storage. */

@@ -6,6 +6,11 @@ import { DEFAULT_SPACE_MARKS } from "../../../storage/disk/reserve.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
+type Context = Pick<
+  ReplicaContext,
+  "compacted" | "compactionWorkers" | "log" | "options" | "tracer"
+>;
+
 /** The segments that will soon be deleted or rewritten, and so are not worth compressing. */
 export interface ExpiringSegments {
   /** The last entry of those segments. */
@@ -28,11 +33,11 @@ interface Candidate {
  * segments. The newest sealed segment is left out, because a start writes its footer again.
  */
 export class Compressor {
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   /** The files that are corrupt or do not shrink. They are not tried again until the next start. */
   readonly #refused = new Set<string>();
 
-  constructor(context: ReplicaContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

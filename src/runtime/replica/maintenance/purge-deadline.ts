@@ -5,6 +5,8 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Cleaner } from "./cleaner.ts";
 import { hasRecords } from "./retention.ts";
 
+type Context = Pick<ReplicaContext, "clock" | "compacted" | "log" | "state">;
+
 /**
  * A record that this node has not compacted yet. Older values of its key may still be in this
  * node's files.
@@ -21,7 +23,7 @@ interface Unpurged {
  * enough, because a leader without a majority cannot order any.
  */
 export class PurgeDeadline {
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   readonly #cleaner: Pick<Cleaner, "delay">;
   /**
    * The oldest record that this node has not compacted yet. Its age is estimated from the newest
@@ -32,7 +34,7 @@ export class PurgeDeadline {
   /** The index of the first forced compaction (purge) that the leader has ordered for `#oldest`. */
   #firstPurgeIndex: number | undefined;
 
-  constructor(context: ReplicaContext, cleaner: Pick<Cleaner, "delay">) {
+  constructor(context: Context, cleaner: Pick<Cleaner, "delay">) {
     this.#context = context;
     this.#cleaner = cleaner;
   }

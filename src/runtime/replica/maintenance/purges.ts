@@ -9,6 +9,8 @@ import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Rolls } from "./rolls.ts";
 
+type Context = Pick<ReplicaContext, "clock" | "embedded" | "fail" | "log" | "state" | "time">;
+
 /**
  * Compactions are scheduled as if `max.compaction.lag.ms` were shorter by this margin. It covers
  * two delays. The leader checks only periodically whether a compaction is due. And it takes time to
@@ -25,7 +27,7 @@ type State = Pick<LogState, "highWatermark" | "isPurgeOutdated" | "period" | "pu
  * new leader continues the old leader's schedule.
  */
 export class Purges {
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   readonly #proposals: ProposalQueue;
   readonly #rolls: Rolls;
   /**
@@ -40,7 +42,7 @@ export class Purges {
    */
   #plan: (Pick<LogState, "purge" | "settings"> & { readonly atMs: number }) | undefined;
 
-  constructor(context: ReplicaContext, proposals: ProposalQueue, rolls: Rolls) {
+  constructor(context: Context, proposals: ProposalQueue, rolls: Rolls) {
     this.#context = context;
     this.#proposals = proposals;
     this.#rolls = rolls;

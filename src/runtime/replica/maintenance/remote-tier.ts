@@ -34,6 +34,27 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { checkpointBefore } from "../checkpoints/checkpoints.ts";
 import { hasCompactedRecords, partsOf, usesCompacted } from "../log-parts.ts";
 
+type Context = Pick<
+  ReplicaContext,
+  | "budgets"
+  | "clock"
+  | "compacted"
+  | "directory"
+  | "fail"
+  | "fileSystem"
+  | "leader"
+  | "log"
+  | "logRef"
+  | "options"
+  | "random"
+  | "remote"
+  | "replay"
+  | "scheduler"
+  | "state"
+  | "tracer"
+  | "unexpected"
+>;
+
 /** How long a task pauses after a failure. */
 const RETRY_MS = 5000;
 /** How long an object that could not be replaced is skipped, so that the others are tried first. */
@@ -80,7 +101,7 @@ type Job = (store: RemoteStore) => Promise<boolean>;
  * store shows no later history of the log, which may still need it.
  */
 export class RemoteTier {
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   readonly #proposals: ProposalQueue;
   readonly #settings: Parts["settings"];
   /** Called when this node may delete more of its local segments. */
@@ -122,7 +143,7 @@ export class RemoteTier {
   #lackReported = false;
   #stopped = false;
 
-  constructor(context: ReplicaContext, parts: Parts, found: () => void) {
+  constructor(context: Context, parts: Parts, found: () => void) {
     this.#context = context;
     this.#proposals = parts.proposals;
     this.#settings = parts.settings;

@@ -2,6 +2,8 @@ import type { LogIndex } from "../../../common/brand.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { bytesOf } from "./retention.ts";
 
+type Context = Pick<ReplicaContext, "budgets" | "directory" | "embedded" | "log" | "state">;
+
 /** The pin may keep this many bytes, or this many times the saved state if that is more. */
 const MAX_PINNED = { bytes: 1 << 30, states: 8 };
 
@@ -14,7 +16,7 @@ export function maxPinnedBytes(savedBytes: number, spareBytes: number): number {
  * Returns the first index of the segments that this node keeps for its embedded state, if any.
  * Without them, a restore that takes longer than the time between two snapshots would never end.
  */
-export function pinnedByState(context: ReplicaContext): LogIndex | undefined {
+export function pinnedByState(context: Context): LogIndex | undefined {
   const { budgets, directory, embedded, log, state } = context;
   const { pinnedFrom, savedBytes = 0 } = embedded ?? {};
   if (pinnedFrom === undefined || pinnedFrom < log.logStartOffset) return undefined;

@@ -10,6 +10,19 @@ import type { FilePiece, FileWanted, PieceRequest } from "../../../transport/pee
 import type { ImmutableFile } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
+type Context = Pick<
+  ReplicaContext,
+  | "compacted"
+  | "directory"
+  | "fail"
+  | "fileSystem"
+  | "log"
+  | "options"
+  | "remote"
+  | "scheduler"
+  | "state"
+>;
+
 /** How long exported files are kept after a peer's last request. */
 const KEPT_MS = 30_000;
 
@@ -38,7 +51,7 @@ const MAX_KEPT_CHECKPOINTS = 2;
  * knows the SHA-256.
  */
 export class FileServer {
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   readonly #sessions = new Map<NodeId, Session>();
   /**
    * The checkpoints that peers are fetching piece by piece. They are cached, because otherwise each
@@ -47,7 +60,7 @@ export class FileServer {
   readonly #checkpoints = new Map<LogIndex, KeptCheckpoint>();
   #stopped = false;
 
-  constructor(context: ReplicaContext) {
+  constructor(context: Context) {
     this.#context = context;
   }
 

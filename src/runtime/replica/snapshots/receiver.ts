@@ -21,6 +21,21 @@ import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { CHECKPOINT_PART } from "./sender.ts";
 
+type Context = Pick<
+  ReplicaContext,
+  | "budgets"
+  | "compacted"
+  | "core"
+  | "directory"
+  | "fail"
+  | "failpoint"
+  | "fileSystem"
+  | "log"
+  | "options"
+  | "state"
+  | "tracer"
+>;
+
 /** The transfer under way. */
 interface Receiving {
   readonly from: NodeId;
@@ -42,7 +57,7 @@ type Restore = (checkpoint: Checkpoint, keepSuffix: boolean) => void;
  * InstallSnapshot, and replaces the log with it when the core says so.
  */
 export class SnapshotReceiver {
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   readonly #cleaner: Pick<Cleaner, "suspend" | "resume">;
   readonly #restore: Restore;
   /** Runs all jobs that touch the staged files, one at a time. */
@@ -57,11 +72,7 @@ export class SnapshotReceiver {
    * @param restore called at the moment when readers see the new log. With `keepSuffix`, the
    *   entries after the checkpoint are kept.
    */
-  constructor(
-    context: ReplicaContext,
-    cleaner: Pick<Cleaner, "suspend" | "resume">,
-    restore: Restore,
-  ) {
+  constructor(context: Context, cleaner: Pick<Cleaner, "suspend" | "resume">, restore: Restore) {
     this.#context = context;
     this.#cleaner = cleaner;
     this.#restore = restore;

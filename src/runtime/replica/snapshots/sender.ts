@@ -20,6 +20,21 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { SlowFollowers } from "../slow-followers.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
 
+type Context = Pick<
+  ReplicaContext,
+  | "budgets"
+  | "clock"
+  | "compacted"
+  | "core"
+  | "directory"
+  | "fail"
+  | "log"
+  | "nodeId"
+  | "state"
+  | "tracer"
+  | "transport"
+>;
+
 /**
  * How many times the leader must request an entry before it gets a snapshot. Until then, another
  * node may supply the entry.
@@ -41,7 +56,7 @@ interface Transfer {
  */
 export class SnapshotSender {
   readonly followers: SlowFollowers;
-  readonly #context: ReplicaContext;
+  readonly #context: Context;
   readonly #pins: TransferPins;
   readonly #repair: Pick<FileRepair, "repairIfCorrupt">;
   /** The running transfers, by receiver. */
@@ -54,11 +69,7 @@ export class SnapshotSender {
   readonly #requests = new Map<LogIndex, number>();
   #requestedBy: NodeId | undefined;
 
-  constructor(
-    context: ReplicaContext,
-    pins: TransferPins,
-    repair: Pick<FileRepair, "repairIfCorrupt">,
-  ) {
+  constructor(context: Context, pins: TransferPins, repair: Pick<FileRepair, "repairIfCorrupt">) {
     this.followers = new SlowFollowers(context);
     this.#context = context;
     this.#pins = pins;

@@ -68,6 +68,8 @@ export interface SimulationOptions {
   readonly encryption?: boolean | undefined;
   /** If true, nodes share a remote store and move old segments there. */
   readonly remoteStorage?: boolean | undefined;
+  /** If true, the only writer is an operator who switches between compaction and remote storage. */
+  readonly switchesPolicy?: boolean | undefined;
   /** If true, the clients include named producers and consumer groups. */
   readonly names?: boolean | undefined;
   /** If true, the default log has as few clients as a named log. */
@@ -246,6 +248,19 @@ export function drawMaxLag(random: Random, options: SimulationOptions): Simulati
   if (cleanupPolicy === "delete" || random.next() >= 1 / 3) return options;
   const maxCompactionLagMs = minCompactionLagMs + chooser(random)(10_000, 16_000);
   return { ...options, settings: { ...options.settings, maxCompactionLagMs } };
+}
+
+/** Draws a compacted log that can change to remote storage, often during a slow compaction. */
+export function drawPolicySwitches(random: Random): Partial<SimulationOptions> {
+  return {
+    switchesPolicy: true,
+    maintenance: true,
+    remoteStorage: true,
+    segmentBytes: 1024,
+    keys: 3,
+    cleanerBytesPerSecond: chooser(random)(undefined, 4000, 16_000),
+    settings: { cleanupPolicy: "compact", deleteRetentionMs: 0, localRetentionBytes: 1 },
+  };
 }
 
 /** Draws the settings of logs whose old part is in the remote store. */

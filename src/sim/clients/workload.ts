@@ -13,6 +13,7 @@ import { HistoryClient, IndexSwitch } from "./histories.ts";
 import { LogAdminClient } from "./log-admin-client.ts";
 import { Operations } from "./operations.ts";
 import { Operator } from "./operator.ts";
+import { PolicyOperator } from "./policy-operator.ts";
 import { QueueWork } from "./queue-work.ts";
 import { Reader } from "./reader.ts";
 import { Follower, KeyClient, SessionClient } from "./readers.ts";
@@ -62,10 +63,7 @@ export class Workload {
     const calls = (this.calls = new SingleCalls(simulation, log.id));
     this.prefix = isDefault ? "" : `${partitionOf(log.name).topic}${sequenceOf(log.id)}.`;
     const pace = new ClientPacing(simulation.fork(), simulation.time);
-    const clients =
-      isDefault && simulation.options.fewClients !== true
-        ? [...this.#createPrograms(pace), ...this.#createCareless(pace)]
-        : this.#createFew(pace);
+    const clients = this.#createClients(pace);
     this.queue =
       simulation.options.queues === true ? (parent?.queue ?? new QueueWork(operations)) : undefined;
     const others = [...this.#createQueuePrograms(), ...this.#createForKeyIndex(pace)];
@@ -115,6 +113,21 @@ export class Workload {
         if (event === "log.deleted") simulation.time.plan(AFTER_DELETION_MS, stop);
       },
     });
+  }
+
+  #createClients(pace: ClientPacing): readonly Worker[] {
+    const { calls, operations } = this;
+    const { fewClients, switchesPolicy } = operations.simulation.options;
+    if (!isDefaultLog(operations.log) || fewClients === true) return this.#createFew(pace);
+    if (switchesPolicy !== true)
+      return [...this.#createPrograms(pace), ...this.#createCareless(pace)];
+    const slow = () => 4 * pace.maxPauseMs;
+    return [
+      new PolicyOperator("operator", operations, slow),
+      new Follower("t1", operations, slow),
+      new Reader("r1", "linearizable", operations, calls, slow),
+      new Reader("r2", "local", operations, calls, slow),
+    ];
   }
 
   /**

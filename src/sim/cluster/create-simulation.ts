@@ -5,6 +5,7 @@ import {
   drawLimits,
   drawMaintenance,
   drawMaxLag,
+  drawPolicySwitches,
   drawRemoteStorage,
   drawSimulationOptions,
   journalBytes,
@@ -106,6 +107,7 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
     conditions: has("conditions"),
     limits: has("small limits") ? drawLimits(seededRandom(seed ^ 0x0011_3175)) : undefined,
     ...optionsForPast(run, drawn),
+    ...(parseMix(faults).switchesPolicy && drawPolicySwitches(random)),
     ...planted,
   });
 }

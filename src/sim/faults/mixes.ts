@@ -111,6 +111,8 @@ export interface Mix {
    * no checkpoint hides the old entries from a node that starts.
    */
   readonly isLight?: true;
+  /** If true, an operator switches the log between compaction and remote storage. */
+  readonly switchesPolicy?: true;
   /** If set, each run has one of the kinds in this pattern, and no random faults. */
   readonly pattern?: FaultPattern;
 }
@@ -151,6 +153,11 @@ export const FAULT_MIXES = {
    * The faults of `all`, on nodes that move old segments to a remote store, which fails as well.
    */
   remote: { kinds: [...REMOTE_STORE_FAULTS, ...ALL], features: ["remote storage"] },
+  /** The log changes from compaction to remote storage and back. */
+  policies: {
+    kinds: [...REMOTE_STORE_FAULTS, ...PROCESSES, ...NETWORK_FAULTS],
+    switchesPolicy: true,
+  },
   /**
    * The faults of `all`, with named producers that crash and continue, and with consumer groups.
    */

@@ -109,12 +109,26 @@ export class RetentionObserver implements Watcher {
 
   #committed(entry: CommittedEntry): void {
     const { control, timeMs } = entry;
-    const { logStartOffset, settings } = this.#model;
+    const { settings } = this.#model;
     if (control?.control === "settings") this.#settings.push({ untilMs: timeMs, settings });
     else if (control?.control === "deleteLog") this.#deletedLogs.add(control.id);
-    else if (control?.control === "trim" && control.logStartOffset > logStartOffset)
+    else if (control?.control === "trim" && this.#needsCause(control.logStartOffset))
       this.#causes.set(control.logStartOffset, this.#causeAt(timeMs));
     this.#model.apply(entry);
+  }
+
+  /** After a change of policy, a trim needs no cause if it covers only keys that were deleted. */
+  #needsCause(trimmedTo: number): boolean {
+    const { logStartOffset } = this.#model;
+    if (this.#simulation.options.switchesPolicy !== true) return trimmedTo > logStartOffset;
+    const live = new Set<string>();
+    for (const { name, offset } of this.#entries.flatMap(({ records }) => records)) {
+      if (offset < logStartOffset || offset >= trimmedTo) continue;
+      const key = name.slice(name.indexOf("@") + 1);
+      if (key.endsWith("!")) live.delete(key.slice(0, -1));
+      else live.add(key);
+    }
+    return live.size > 0;
   }
 
   #causeAt(timeMs: number): TrimCause {

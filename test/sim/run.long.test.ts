@@ -388,6 +388,16 @@ describe("a simulation of three nodes", () => {
     expect(violationsOf(result)).toEqual([]);
   });
 
+  it("survives switches between compaction and remote storage", async () => {
+    const unseen = new Set<unknown>(["compaction", "local retention"]);
+    for (let seed = 1; seed <= 8 && unseen.size > 0; seed++) {
+      const result = await runSimulation({ ...DEFAULT_RUN, seed, faults: "policies" });
+      expect(violationsOf(result)).toEqual([]);
+      for (const { facts } of result.record.trace) unseen.delete(facts["why"]);
+    }
+    expect([...unseen]).toEqual([]);
+  });
+
   it("starts from a snapshot that lists trimmed records of a retired key", async () => {
     const run = { ...DEFAULT_RUN, seed: 92_004_001, faults: "remote", past: "always" };
     expect(violationsOf(await runSimulation(run))).toEqual([]);

@@ -47,11 +47,12 @@ export const purged = defineCheck({
 export function isOnEveryNode(record: RunRecord, log: FinalLog, offset: number): boolean {
   const value = log.valueAt(offset);
   if (value === undefined) return false;
-  if (offset >= log.compactedTo) return true;
+  const compactedTo = Math.max(log.compactedTo, record.retention?.onceCompactedTo ?? 0);
+  if (offset >= compactedTo) return true;
   const keyed = keyedRecords(record);
   const key = keyed.keyOf(value);
   if (key === undefined) return true;
-  return !keyed.deletes(value) && keyed.newestBelow(key, log.compactedTo)?.offset === offset;
+  return !keyed.deletes(value) && keyed.newestBelow(key, compactedTo)?.offset === offset;
 }
 
 /** A range of compacted offsets that one log or one read shows completely. */

@@ -397,6 +397,8 @@ export interface RunRecord {
         readonly sizes: readonly LogSize[];
         /** Objects of the remote store that were deleted while the log still named them. */
         readonly early?: readonly EarlyDeletion[] | undefined;
+        /** How far a node may have compacted before it read those offsets from remote storage. */
+        readonly onceCompactedTo?: number | undefined;
         /** True if no tombstone gets old enough to be compacted away. */
         readonly deletionsStay?: boolean | undefined;
         /** True if the log has `compaction.keep.last.record`. */

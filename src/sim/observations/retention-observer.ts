@@ -45,6 +45,8 @@ export class RetentionObserver implements Watcher {
   readonly #entries: readonly CommittedEntry[] = [];
   /** The committed trims that no node has carried out yet, by their offsets. */
   readonly #causes = new Map<number, TrimCause>();
+  /** The last entry that any node has begun to compact, in a run that switches policies. */
+  #compactedIndex = 0;
   #blackout = false;
   #latestSkewMs = Number.NEGATIVE_INFINITY;
 
@@ -77,6 +79,8 @@ export class RetentionObserver implements Watcher {
     for (const { wallSkewMs } of this.#simulation.hosts)
       if (wallSkewMs > this.#latestSkewMs) this.#latestSkewMs = wallSkewMs;
     if (event.event === "log.trimmed") this.#trimmed(event, host);
+    if (event.event === "compaction.started" && this.#simulation.options.switchesPolicy === true)
+      this.#compactedIndex = Math.max(this.#compactedIndex, Number(event.facts["upTo"]));
   }
 
   /** Waits until the nodes have applied the retention policy; returns the sizes of their logs. */
@@ -97,7 +101,9 @@ export class RetentionObserver implements Watcher {
    */
   record(orders: readonly TrimCommand[], sizes: readonly LogSize[]): RunRecord["retention"] {
     const { deleteRetentionMs } = this.#simulation.options.settings ?? {};
+    const compacted = this.#entries.slice(0, this.#compactedIndex).flatMap((one) => one.records);
     return {
+      onceCompactedTo: compacted.length,
       orders,
       trims: this.#trims,
       sizes,

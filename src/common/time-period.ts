@@ -11,8 +11,9 @@ export interface TimePeriod {
 }
 
 /**
- * When an entry was written, as far as its age matters. Timestamps of older periods come from a
- * clock that was wrong, so their entries count as written at the start of the `newest` period.
+ * When an entry counts as written for compaction. Entries of older periods count as written at the
+ * start of the `newest` period. Every node computes this for its checkpoints and compacted files,
+ * so a different rule needs a new cluster version.
  */
 export function writtenMs(
   newest: TimePeriod | undefined,

@@ -40,7 +40,7 @@ import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 const NO_SNAPSHOT_MARK: SnapshotMark = { index: LogIndex(0), timestamp: 0 };
 
 /** Lookups by time treat everything before the oldest of these periods as one period. */
-const MAX_PERIODS = 100;
+export const MAX_PERIODS = 100;
 
 /** The origin to assume while nothing is known about a log. */
 export const FIRST_ORIGIN: LogOrigin = { voters: [], clusterVersion: FIRST_CLUSTER_VERSION };

@@ -57,7 +57,7 @@ export const retention = defineCommand({
       retentionBytes: retentionBytes ?? current.retentionBytes,
       retentionMs: retentionMs ?? current.retentionMs,
     };
-    const rows = dryRun ? expiredNow(segments, settings) : segments.map(rowOf);
+    const rows = dryRun ? expiredNow(withAges(segments, current), settings) : segments.map(rowOf);
     await printRows(writeOut, rows, [
       { header: "BASE", align: "right", value: ({ baseOffset }) => baseOffset },
       { header: "NEXT", align: "right", value: ({ nextOffset }) => nextOffset },
@@ -83,6 +83,17 @@ function rowOf(segment: SegmentView) {
   return { baseOffset, nextOffset, bytes, state, reason, explanation, goesAt };
 }
 
+/** Replaces each last timestamp with the time from which the node counts the segment's age. */
+function withAges(
+  segments: readonly SegmentView[],
+  { retentionMs }: LogSettings,
+): readonly SegmentView[] {
+  if (typeof retentionMs !== "number") return segments;
+  return segments.map((one) =>
+    one.goesAt === undefined ? one : { ...one, lastTimestamp: one.goesAt - retentionMs },
+  );
+}
+
 /**
  * Returns the segments that would be deleted with these settings. It uses the same function as the
  * nodes.
@@ -103,7 +114,8 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
     compacted: compacted as unknown as SegmentStatus[],
     compactedTo: (compacted.at(-1)?.lastIndex ?? 0) as LogIndex,
     snapshotMark: { index: last, timestamp: 0 },
-    period: undefined,
+    periods: [],
+    minAgeMs: () => undefined,
     logStartOffset: 0 as Offset,
     appliedIndex: last,
     nowMs: Date.now(),

@@ -62,6 +62,8 @@ export class LeaderDuties {
     const { log, state, time } = this.#context;
     if (!this.#proposals.open || !time.isOutdated(log.tail.timestamp)) return;
     if (state.clusterVersion < SINCE_VERSION.timePeriods) return time.follow();
+    // This no-op gets a timestamp of the old period, so the log shows how long that period lasted.
+    this.#append(["noop"]);
     const controls: MaintenanceEntry[] = [{ control: "time" }];
     if (state.clusterVersion >= SINCE_VERSION.delayedJobs && state.queues.all().length > 0)
       controls.push({ control: "shiftQueues", fromMs: time.nowMs(log.tail.timestamp) });

@@ -190,7 +190,7 @@ function wasRequested({ logStartOffset, timeMs }: TrimSeen, { orders }: Watched)
 /** Checks that an operator asked for the trim, or that retention by size or age explains it. */
 function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
   const { nodeId, timeMs, logStartOffset, bytesKept, newestGone, wallMs } = trim;
-  const { retentionBytes, retentionMs, blackout = false } = trim;
+  const { retentionBytes, retentionMs, blackout = false, committedMs = Infinity } = trim;
   const enough = retentionBytes !== undefined && bytesKept >= retentionBytes;
   // No record is older than the run, whatever the clocks show.
   const mayAge = blackout || (retentionMs ?? 0) <= timeMs + CLOCKS_APART_MS;
@@ -198,7 +198,8 @@ function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
     retentionMs !== undefined &&
     mayAge &&
     (newestGone === undefined || newestGone + retentionMs <= wallMs);
-  if (wasRequested(trim, watched) || enough || aged) return;
+  const isTrulyOld = retentionMs !== undefined && committedMs + retentionMs <= timeMs;
+  if (wasRequested(trim, watched) || enough || aged || isTrulyOld) return;
   found.add(
     `${nodeId} trims to ${logStartOffset} without a reason: ${bytesKept} bytes are left, ` +
       `retention.bytes is ${retentionBytes ?? "absent"}, retention.ms ${retentionMs ?? "absent"}`,

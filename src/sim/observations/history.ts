@@ -105,6 +105,8 @@ export interface TrimSeen {
    * The timestamp of the last entry in the segment that ends at the new log start, if it is known.
    */
   readonly newestGone: number | undefined;
+  /** The simulated time at which the newest deleted record was committed. No clock affects it. */
+  readonly committedMs?: number | undefined;
   /** The latest time that any node's wall clock has shown so far. */
   readonly wallMs: number;
   /**

@@ -175,12 +175,16 @@ export class RetentionObserver implements Watcher {
     // Compaction may have merged expired records and newer ones into one file. The new log start
     // then lies inside that file.
     const isMerged = isCompacted && (segments[last]?.nextOffset ?? 0) > logStartOffset;
+    const newest = this.#entries.findLast(({ records }) =>
+      records.some(({ offset }) => offset < logStartOffset),
+    );
     this.#trims.push({
       nodeId: host.nodeId,
       timeMs,
       logStartOffset,
       bytesKept: bytesOf(segments.slice(last + 1)),
       newestGone: segments[isMerged ? last - 1 : last]?.lastTimestamp,
+      committedMs: newest?.timeMs,
       wallMs: this.#simulation.time.clock(() => this.#latestSkewMs).wallMs(),
       blackout: this.#blackout,
       unprocessed,

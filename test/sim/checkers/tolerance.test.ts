@@ -124,6 +124,7 @@ describe("the checks", () => {
       { ...trim, logStartOffset: 2 },
       { ...trim, retentionBytes: 400 },
       { ...trim, retentionMs: 4000 },
+      { ...trim, retentionMs: 4500, committedMs: 500 },
     ];
     const orders = [{ invokedMs: 4900, beforeOffset: 2 }];
     expectFine((run) => ({ ...run, retention: { orders, trims, sizes: [] } }));

@@ -9,7 +9,13 @@ import {
 } from "../../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
 import { deferred, type Deferred } from "../../../common/promises.ts";
-import { changeTo, type Effect, type Membership, type RejectReason } from "../../../raft/index.ts";
+import {
+  changeTo,
+  type Effect,
+  type EntryId,
+  type Membership,
+  type RejectReason,
+} from "../../../raft/index.ts";
 import {
   type Control,
   encodeControl,
@@ -81,6 +87,8 @@ export class ProposalQueue {
     { from: number; error: LogError }
   >();
   #open = false;
+  /** The end of the last group of entries with which this node started a time period. */
+  #periodStart: EntryId | undefined;
   #paused = false;
   /** True while the first gathered append waits for the key index on the disk. */
   #isLoading = false;
@@ -103,6 +111,12 @@ export class ProposalQueue {
   /** Whether this node leads and accepts appends. */
   get open(): boolean {
     return this.#open;
+  }
+
+  /** Whether the log's time has jumped, and the entry that says so is not applied yet. */
+  get isStartingPeriod(): boolean {
+    const { leader, state } = this.#context;
+    return this.#periodStart?.term === leader.term && state.appliedIndex < this.#periodStart.index;
   }
 
   /** Whether new settings are on their way into the log. */
@@ -294,7 +308,7 @@ export class ProposalQueue {
       this.#context.log.tail,
       withLongerSegments(this.settings, this.#context.state),
       last.term,
-      this.#stampMs(accepted),
+      this.#stampMs(accepted, last),
       accepted,
       this.#sealer,
     );
@@ -525,11 +539,13 @@ export class ProposalQueue {
     this.#context.core.post({ type: "proposed", proposals: group, manyLogsBusy }, { group });
   }
 
-  #stampMs(accepted: readonly ProposedEntry[]): number {
+  #stampMs(accepted: readonly ProposedEntry[], last: EntryId): number {
     const { time, log } = this.#context;
     const { timestamp } = log.tail;
-    const startsPeriod = accepted.some(({ type, payload }) => isTimePeriod(type, payload));
-    if (startsPeriod) return time.startPeriod();
+    if (accepted.some(({ type, payload }) => isTimePeriod(type, payload))) {
+      this.#periodStart = last;
+      return time.startPeriod();
+    }
     // A no-op holds no record, so it needs none of the bookkeeping that `stampMs` does for records.
     return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
   }

@@ -23,6 +23,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
 import { stateKeys } from "../stored-texts.ts";
 import type { Cleaner } from "./cleaner.ts";
+import { CommitAges } from "./commit-ages.ts";
 import { diskBytesOf, type LogStatistics } from "./log-statistics.ts";
 import type {
   MaintenanceApi,
@@ -96,6 +97,7 @@ export class LogMaintenance implements MaintenanceApi {
   readonly #settings: Settings;
   readonly #tier: RemoteTier;
   readonly #transferring: readonly Transferring[];
+  readonly #ages = new CommitAges();
   /** The values that were last traced. */
   #logStartOffset = Offset(0);
   #snapshotIndex = LogIndex(0);
@@ -162,6 +164,8 @@ export class LogMaintenance implements MaintenanceApi {
     // settings would delete.
     if (this.#context.state.settings === undefined || this.#proposals.isChangingSettings) return;
     if (this.#settings.differFromTopic) return;
+    // Until the state knows of a jump of the clocks, the jump would count as age.
+    if (this.#proposals.isStartingPeriod) return;
     const input = this.#retentionInput();
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
     const decision = decideRetention(input);
@@ -216,8 +220,9 @@ export class LogMaintenance implements MaintenanceApi {
 
   /** Reacts to newly applied entries, which may include a trim, a snapshot or a time period. */
   applied(): void {
-    const { state, tracer } = this.#context;
+    const { clock, log, state, tracer } = this.#context;
     const { logStartOffset, snapshotMark, period } = state;
+    this.#ages.note(log.tail.segmentFirstIndex, state.highWatermark, clock.nowMs());
     this.#tier.wakeFence();
     if (period !== undefined && period.index !== this.#periodIndex) {
       this.#periodIndex = period.index;
@@ -481,7 +486,8 @@ export class LogMaintenance implements MaintenanceApi {
       compactedTo: isCompacted ? compacted.upTo.index : LogIndex(0),
       remote: remote.segments(),
       snapshotMark: state.snapshotMark,
-      period: state.period,
+      periods: state.periods,
+      minAgeMs: (offset) => this.#ages.ageMs(offset, clock.nowMs()),
       logStartOffset: state.logStartOffset,
       appliedIndex: state.appliedIndex,
       nowMs: leads ? time.confirmedMs(log.tail.timestamp) : clock.wallMs(),

@@ -1,5 +1,5 @@
 import { LogIndex, type NodeId, type Offset } from "../../../common/brand.ts";
-import { type TimePeriod, writtenMs } from "../../../common/time-period.ts";
+import type { TimePeriod } from "../../../common/time-period.ts";
 import type { SnapshotMark } from "../../../statemachine/log-state.ts";
 import {
   compacts,
@@ -11,6 +11,7 @@ import { MIN_BYTES_WITHOUT_RECORDS } from "../../../storage/log/log-tail.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Unprocessed } from "../holds/consumers.ts";
 import { countOverLimit, countReplicated } from "./deletable-segments.ts";
+import { type Timeline, timelineOf } from "./timeline.ts";
 
 /** The maximum number of expired segments that are kept for a live follower that lacks them. */
 export const MAX_HELD_BACK_SEGMENTS = 8;
@@ -42,8 +43,10 @@ export interface RetentionInput {
   readonly remote: readonly SegmentStatus[];
   /** The snapshot that the newest applied `control: snapshot` entry describes. */
   readonly snapshotMark: SnapshotMark;
-  /** The newest time period. Undefined while the log is in its first period. */
-  readonly period: TimePeriod | undefined;
+  /** The time periods after the first one, oldest first. */
+  readonly periods: readonly TimePeriod[];
+  /** Returns an age that the record at `offset` has certainly reached, if one is known. */
+  readonly minAgeMs: (offset: number) => number | undefined;
   readonly logStartOffset: Offset;
   readonly appliedIndex: LogIndex;
   /**
@@ -200,9 +203,31 @@ function countReleased(input: RetentionInput, beyond: RetentionDecision["expired
   return stays < 0 ? beyond.length : stays;
 }
 
-/** Returns the time at which the newest entry of `segment` counts as written. */
-export function newestMs({ period }: RetentionInput, segment: SegmentStatus): number {
-  return writtenMs(period, segment.lastIndex, segment.lastTimestamp);
+/** A cache that stays valid, because an input is immutable. */
+const TIMELINES = new WeakMap<RetentionInput, Timeline>();
+
+/** Returns the time at which an entry counts as written. */
+function entryMs(input: RetentionInput, index: LogIndex, timestamp: number): number {
+  const { compactedTo, periods } = input;
+  if (index >= (periods.at(-1)?.index ?? 0)) return timestamp;
+  const timeline = TIMELINES.get(input) ?? timelineOf(periods, retained(input), compactedTo);
+  TIMELINES.set(input, timeline);
+  return timeline(index, timestamp);
+}
+
+/**
+ * Returns the time at which the newest record of `segment` counts as written. The record is at
+ * least as old as the segment's last entry, and as `minAgeMs` says. Its own timestamp is not used,
+ * because all nodes may have restarted with wrong clocks between the record and that entry.
+ */
+export function newestMs(input: RetentionInput, segment: SegmentStatus): number {
+  const { firstIndex, lastTimestamp, nextOffset } = segment;
+  // The `lastIndex` of a compacted file may lie in a later period than its entries do.
+  const lastEntryMs = entryMs(input, firstIndex, lastTimestamp);
+  // A segment without records is older than the next record.
+  const ageMs = input.minAgeMs(hasRecords(segment) ? nextOffset - 1 : nextOffset);
+  if (ageMs === undefined || input.nowMs === undefined) return lastEntryMs;
+  return Math.min(lastEntryMs, input.nowMs - ageMs);
 }
 
 function expiry(
@@ -288,30 +313,29 @@ function snapshotToCompact(input: RetentionInput): {
   return { index: sealed[goes - 1]?.lastIndex ?? 0, needsRoll: false };
 }
 
-function isSnapshotDue(
-  { settings, snapshotMark, period, nowMs }: RetentionInput,
-  behind: readonly SegmentStatus[],
-): boolean {
+function isSnapshotDue(input: RetentionInput, behind: readonly SegmentStatus[]): boolean {
+  const { settings, snapshotMark, nowMs } = input;
   if (bytesOf(behind) >= settings.snapshotMaxRecordBytes) return true;
-  const snapshotMs = writtenMs(
-    period,
+  const snapshotMs = entryMs(
+    input,
     snapshotMark.period?.index ?? LogIndex(0),
     snapshotMark.timestamp,
   );
   const [oldest] = behind;
   const sinceMs = Math.max(
     snapshotMark.index === 0 ? 0 : snapshotMs,
-    oldest === undefined ? 0 : writtenMs(period, oldest.lastIndex, oldest.firstTimestamp),
+    oldest === undefined ? 0 : entryMs(input, oldest.firstIndex, oldest.firstTimestamp),
   );
   return nowMs !== undefined && nowMs - sinceMs >= settings.snapshotMaxIntervalMs;
 }
 
 /** Returns the reason to roll the active segment if it is old enough to end without an append. */
-function rollByAge({ settings, segments, nowMs }: RetentionInput): RollReason | undefined {
+function rollByAge(input: RetentionInput): RollReason | undefined {
+  const { settings, segments, nowMs } = input;
   const active = segments.at(-1);
   if (active?.state !== "active" || !hasContent([active]) || nowMs === undefined) return undefined;
   const { segmentMs, retentionMs } = settings;
   if (segmentMs !== undefined && active.firstTimestamp + segmentMs <= nowMs) return "segment.ms";
   if (!deletes(settings) || retentionMs === undefined) return undefined;
-  return active.lastTimestamp + retentionMs <= nowMs ? "retention.ms" : undefined;
+  return newestMs(input, active) + retentionMs <= nowMs ? "retention.ms" : undefined;
 }

@@ -223,14 +223,18 @@ describe("an active segment", () => {
 });
 
 describe("time periods", () => {
-  it("let older records expire by their age since the newest period began", () => {
+  it("let older records expire by their age since a jump backward", () => {
     const [old, ...rest] = segmentsOf(3);
     if (old === undefined) throw new Error("there are segments");
     const ahead = { ...old, firstTimestamp: 9e9, lastTimestamp: 9e9 };
     const period = { index: LogIndex(11), timestamp: NOW_MS - MINUTE_MS };
     const decided = (retentionMs: number) =>
       decideRetention(
-        inputOf({ segments: [ahead, ...rest], period, settings: settingsOf({ retentionMs }) }),
+        inputOf({
+          segments: [ahead, ...rest],
+          periods: [period],
+          settings: settingsOf({ retentionMs }),
+        }),
       ).expired.length;
     expect([MINUTE_MS + 1, MINUTE_MS].map(decided)).toEqual([0, 1]);
   });

@@ -25,6 +25,27 @@ class Clocks extends SmallCluster {
     for (const host of this.simulation.hosts) host.wallSkewMs = 0;
   }
 
+  /** Moves all wall clocks forward, as the sleep of a laptop does. */
+  jump(ms: number): void {
+    for (const host of this.simulation.hosts) host.wallSkewMs += ms;
+  }
+
+  restartAll(): void {
+    for (const host of this.simulation.running) this.simulation.kill(host);
+    for (const host of this.simulation.hosts) this.simulation.start(host);
+  }
+
+  /** Returns for how many seconds a new record stays, if `disturb` is called at an interval. */
+  async lifetime(everyMs: number, disturb: (round: number) => unknown): Promise<number> {
+    const { simulation } = this;
+    await this.append("key", "value");
+    const sinceMs = simulation.time.nowMs;
+    const isGone = () => this.starts.includes(1);
+    for (let round = 0; round < 8 && !(await simulation.runUntil(isGone, everyMs)); round++)
+      await disturb(round);
+    return Math.round((simulation.time.nowMs - sinceMs) / 1000);
+  }
+
   async stampOf(offset: number): Promise<number> {
     const node = await this.leader();
     return (await this.result(node.defaultLog.replica().reader.locate(offset as never))).timestamp;
@@ -62,7 +83,7 @@ describe("a log whose clocks were 30 days ahead", () => {
   });
 
   it("counts the age of records from the correction, even after all nodes restart", async () => {
-    const clocks = await Clocks.started(22, { retentionMs: 30_000, segmentMs: 5000 });
+    const clocks = await Clocks.started(22, { retentionMs: 40_000, segmentMs: 5000 });
     await clocks.fill(12);
     for (const host of clocks.simulation.running) clocks.simulation.kill(host);
     clocks.correct();
@@ -73,7 +94,7 @@ describe("a log whose clocks were 30 days ahead", () => {
     for (const host of clocks.simulation.running) clocks.simulation.kill(host);
     for (const host of clocks.simulation.hosts) clocks.simulation.start(host);
     await clocks.leader();
-    await clocks.until("all are gone", () => clocks.starts.every((start) => start === 12), 15_000);
+    await clocks.until("all are gone", () => clocks.starts.every((start) => start === 12), 20_000);
     expect(clocks.periods()).toBe(1);
   });
 
@@ -101,5 +122,65 @@ describe("a log whose clocks were 30 days ahead", () => {
       expect(files.every((file) => file.firstTimestamp <= file.lastTimestamp)).toBe(true);
       expect(await clocks.offsetAt(node, since)).toBeGreaterThanOrEqual(12);
     }
+  });
+});
+
+describe("a record of a quiet log with retention.ms=100s", () => {
+  type Disturb = (clocks: Clocks, round: number) => unknown;
+  const elect: Disturb = async (clocks) => {
+    const host = clocks.host((await clocks.leader()).nodeId);
+    clocks.simulation.kill(host);
+    await clocks.leader();
+    await clocks.restarted(host);
+  };
+  const sleepOrRestart: Disturb = (clocks, round) =>
+    round % 2 === 0 ? clocks.jump(DAY_MS) : clocks.restartAll();
+  const restartAhead: Disturb = (clocks, round) => {
+    if (round > 0) return;
+    clocks.jump(DAY_MS);
+    clocks.restartAll();
+  };
+
+  it.for<[string, number, number, Disturb]>([
+    ["nothing happens", 103, 70_000, () => undefined],
+    ["the leader changes", 103, 70_000, elect],
+    ["the machine sleeps", 103, 38_000, (clocks) => clocks.jump(DAY_MS)],
+    ["the machine sleeps and restarts in turns", 170, 30_000, sleepOrRestart],
+    ["all nodes restart with clocks a day ahead", 125, 20_000, restartAhead],
+  ])("stays for 100 s if %s, and goes within %i s", async ([, limit, everyMs, disturb]) => {
+    const clocks = await Clocks.started(24, { retentionMs: 100_000 });
+    const seconds = await clocks.lifetime(everyMs, (round) => disturb(clocks, round));
+    expect(seconds).toBeGreaterThanOrEqual(100);
+    expect(seconds).toBeLessThanOrEqual(limit);
+  });
+
+  it("does not age by a jump that a stalled disk has yet to record", async () => {
+    const clocks = new Clocks(26, { retentionMs: 100_000 }, { nodes: 1 });
+    await clocks.restarted(clocks.host("n1"));
+    await clocks.fill(24);
+    clocks.jump(DAY_MS);
+    await clocks.simulation.runFor(5000);
+    const release = clocks.host("n1").disk.hold();
+    await clocks.simulation.runFor(20_000);
+    release();
+    await clocks.simulation.runFor(5000);
+    expect([clocks.periods(), clocks.starts]).toEqual([1, [0]]);
+    await clocks.until("all are gone", () => clocks.starts.includes(24), 75_000);
+  });
+
+  it("does not age by a jump that is compacted together with it", async () => {
+    const clocks = await Clocks.started(25, {
+      cleanupPolicy: "compact,delete",
+      retentionMs: 100_000,
+    });
+    const seconds = await clocks.lifetime(20_000, async (round) => {
+      if (round === 0) clocks.jump(DAY_MS);
+      if (round !== 1) return;
+      const { maintenance } = (await clocks.leadingLog()).replica();
+      await clocks.result(maintenance.roll(true));
+      await clocks.result(maintenance.triggerSnapshot());
+    });
+    expect(seconds).toBeGreaterThanOrEqual(100);
+    expect(seconds).toBeLessThanOrEqual(103);
   });
 });

@@ -135,9 +135,9 @@ export class Raft {
   }
 }
 
+/** The events of the Raft paper come first: those of Figure 2, then snapshots, then reads. */
 function handle(state: RaftState, event: RaftEvent): void {
   switch (event.type) {
-    // The Raft paper: the rules of Figure 2, then snapshots (section 7) and reads (section 8).
     case "started":
       return start(state);
     case "timedOut":

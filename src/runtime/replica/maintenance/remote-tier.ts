@@ -341,8 +341,8 @@ export class RemoteTier {
     const next = covered.find(
       ({ firstIndex, lastIndex, object }) =>
         lastIndex <= state.snapshotMark.index &&
-        this.#isOurs(object) &&
-        this.#verified.get(firstIndex) !== object,
+        this.#verified.get(firstIndex) !== object &&
+        this.#isOurs(object),
     );
     const segment = next && this.#sealed(next.firstIndex);
     if (next === undefined || segment === undefined) return false;

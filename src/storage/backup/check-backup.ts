@@ -38,7 +38,7 @@ async function faultInSegment(file: File, expected: BackupFile): Promise<FileFau
   if (!isFooterOf(footer, expected))
     return { byte: undefined, what: "its footer is corrupt, or that of another segment" };
   const digest = new SegmentDigest();
-  const piece = new Uint8Array(BLOCK_BYTES * 16);
+  const piece = new Uint8Array(Math.min(BLOCK_BYTES * 16, footer.frameBytes));
   while (digest.length < footer.frameBytes) {
     const wanted = piece.subarray(0, Math.min(piece.length, footer.frameBytes - digest.length));
     await file.read(wanted, digest.length);

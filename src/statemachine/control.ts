@@ -128,7 +128,8 @@ const CONTROLS: { readonly [K in Kind]: Row<K> } = {
   deal: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
   renewQueue: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
   changeQueue: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
-  shiftQueues: { parse: queueControlOf, owner: "queues", space: "allowance", atCut: "undone" },
+  // It is appended together with `time`, without which nothing expires after a jump of the clocks.
+  shiftQueues: { parse: queueControlOf, owner: "queues", space: "all", atCut: "undone" },
   deleteQueue: { parse: queueControlOf, owner: "queues", space: "all", atCut: "undone" },
 
   createLog: {

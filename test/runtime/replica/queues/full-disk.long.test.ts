@@ -76,6 +76,18 @@ describe("A queue on nearly full disks", () => {
     await cluster.result(Promise.all([queue.close(), working]));
   });
 
+  it("lets retention free the disks after the clocks jump with no allowance left", async () => {
+    const { client, cluster, simulation, count } = await withBacklog(40);
+    await RawWorker.join(cluster);
+    await cluster.result(client.admin.changeSettings({ retentionMs: 20_000 }));
+    for (const host of simulation.hosts) {
+      leaveFree(host, lowBytes(simulation.options) / 2 - 1000);
+      host.wallSkewMs += 86_400_000;
+    }
+    await cluster.until("all disks have room", () => count("disk.recovered") === 3);
+    expect(count("period.started")).toBe(3);
+  });
+
   it("shares the allowance with a new group", async () => {
     const { client, cluster, replica } = await withBacklog(3);
     const stop = new AbortController();

@@ -62,3 +62,25 @@ describe("the metrics of a group", () => {
     expect(locate).toHaveBeenCalledOnce();
   });
 });
+
+describe("a Kafka group that last ran without a new position", () => {
+  it("is kept for seven days from that run", async () => {
+    const { cluster } = await started();
+    const { simulation } = cluster;
+    const groupsAfter = async (hours: number) => {
+      for (const host of simulation.hosts) simulation.kill(host);
+      simulation.shiftClocks(simulation.hosts, hours * 3_600_000);
+      for (const host of simulation.hosts) simulation.start(host);
+      await simulation.runFor(15_000);
+      const { kafkaGroups } = (await cluster.leadingLog()).replica().cursors;
+      await cluster.result(kafkaGroups.expire([]));
+      return kafkaGroups;
+    };
+    for (const hours of [0, 23])
+      await cluster.result((await groupsAfter(hours)).commit("daily", new Map([["", 1]])));
+    const counts: number[] = [];
+    for (const hours of [148, 19, 3])
+      counts.push((await cluster.result((await groupsAfter(hours)).all())).size);
+    expect(counts).toEqual([1, 1, 0]);
+  });
+});

@@ -320,7 +320,9 @@ export class KafkaGroups implements KafkaGroupsApi {
     // `stopped` is set if the log has lost records that the group had read. The offset of a stopped
     // group never expires. If it did, the group would restart at its client's default offset, and
     // nobody would notice the loss.
-    const isOld = byAge && known.stopped !== true && hasExpired(known, nowMs);
+    if (!byAge || known.stopped === true) return [];
+    // The group may have been used for up to `RENEWAL_MS` after its position was last written.
+    const isOld = hasExpired(known, nowMs - RENEWAL_MS);
     return isOld ? this.#move(known, undefined) : [];
   }
 

@@ -225,7 +225,7 @@ describe("retention.keep.unprocessed", () => {
       kafkaGroups.commit("kafka", new Map([SOURCE, other].map((id) => [id, 0]))),
     );
     await simulation.runFor(3000);
-    aheadMs = NAME_EXPIRATION_MS;
+    aheadMs = 2 * NAME_EXPIRATION_MS;
     await simulation.runFor(3000);
     await cluster.result(kafkaGroups.expire([]));
     expect(await cluster.result(kafkaGroups.positions("kafka"))).toMatchObject([

@@ -74,6 +74,8 @@ export class JobRecords implements KnownRecords {
   #failedAt: Offset | undefined;
   /** The offset of the job whose record was most recently read again, for example for a retry. */
   #lastReadAt = Number.NEGATIVE_INFINITY;
+  /** The offset of the open job whose record is being read, or could not be read. */
+  #stuckAt = Number.NEGATIVE_INFINITY;
 
   constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
     this.#ahead = new KeptRecords(maxBytes);
@@ -101,7 +103,6 @@ export class JobRecords implements KnownRecords {
    */
   follow(): void {
     const { jobs, next } = this.#queue;
-    this.logStartOffset = this.#reader().logStartOffset;
     this.readTo = Math.max(this.readTo, next);
     for (const offset of this.#ahead.offsets()) {
       if (offset >= next) break;
@@ -112,6 +113,8 @@ export class JobRecords implements KnownRecords {
         this.#open.add(record);
     }
     for (const offset of this.compacted) if (!jobs.has(offset)) this.compacted.delete(offset);
+    // This comes last, because it may throw. A record left in the buffer would become a job again.
+    this.logStartOffset = this.#reader().logStartOffset;
   }
 
   /**
@@ -147,7 +150,9 @@ export class JobRecords implements KnownRecords {
     const offsets = needed.length > 0 ? needed : schedule.keys.takeKeysToRead(KEYS_AT_ONCE);
     const missing = offsets.filter((offset) => !this.isGone(offset));
     if (missing.length === 0) return;
-    missing.sort((one, other) => one - other);
+    // The jobs after an unreadable one come first, so that it cannot hold them back.
+    const turnOf = (offset: number): number => Number(offset <= this.#stuckAt);
+    missing.sort((one, other) => turnOf(one) - turnOf(other) || one - other);
     this.#openLoop.run(this.#readOpen(missing, new Set(wanted), schedule.keys));
   }
 
@@ -196,23 +201,28 @@ export class JobRecords implements KnownRecords {
     keys: JobKeys,
   ): Promise<void> {
     const found = new KeptRecords(this.#open.maxBytes);
-    let end = 0;
+    let [start, end] = [0, 0];
     let byOffset = new Map<number, LogRecord>();
-    for (const offset of missing) {
-      if (found.isFull) break;
-      if (offset >= end) {
-        await this.#waitFor(Offset(offset));
-        const read = this.#usefulPart(await this.#framesFrom(offset, OPEN_READ_BYTES), offset);
-        byOffset = new Map([...recordsOf(read.frames, offset)].map((one) => [one.offset, one]));
-        end = read.end;
-        if (wanted.has(offset)) this.#cacheWaitingJobs(byOffset.values(), found);
+    try {
+      for (const offset of missing) {
+        if (found.isFull) break;
+        if (offset < start || offset >= end) {
+          this.#stuckAt = offset;
+          await this.#waitFor(Offset(offset));
+          const read = this.#usefulPart(await this.#framesFrom(offset, OPEN_READ_BYTES), offset);
+          byOffset = new Map([...recordsOf(read.frames, offset)].map((one) => [one.offset, one]));
+          [start, end] = [offset, read.end];
+          if (wanted.has(offset)) this.#cacheWaitingJobs(byOffset.values(), found);
+        }
+        const record = byOffset.get(offset);
+        if (record === undefined) this.compacted.add(offset);
+        else if (this.#queue.jobs.has(offset)) keys.note(record);
+        if (record !== undefined && wanted.has(offset)) found.add(copyOf(record));
       }
-      const record = byOffset.get(offset);
-      if (record === undefined) this.compacted.add(offset);
-      else if (this.#queue.jobs.has(offset)) keys.note(record);
-      if (record !== undefined && wanted.has(offset)) found.add(copyOf(record));
+      this.#stuckAt = Number.NEGATIVE_INFINITY;
+    } finally {
+      for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
     }
-    for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
   }
 
   /**

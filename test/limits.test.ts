@@ -1,14 +1,9 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
-import { NODE_LIMITS } from "../src/common/node-limits.ts";
-import { readTree } from "./support/tidy/source-file.ts";
+import { constantOf } from "./support/constants.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-const source = readTree(ROOT, "src").filter(
-  ({ path }) => !/^src\/(sim|chaos|view|labs)\//.test(path),
-);
 
 /** The value of each unit in bytes or milliseconds, which the constants use. */
 const UNITS: Readonly<Record<string, number>> = {
@@ -26,21 +21,6 @@ function numbersIn(text: string): number[] {
   return [...text.matchAll(/(\d+(?: \d{3})*)(?: (\w+))?/g)].map(
     ([, digits = "", unit = ""]) => Number(digits.replaceAll(" ", "")) * (UNITS[unit] ?? 1),
   );
-}
-
-/** Reads the value of a constant from the source, because most constants are not exported. */
-function constantOf(name: string, folder = ""): number {
-  const [, field] = name.split(".");
-  if (field !== undefined) return NODE_LIMITS[field];
-  const definition = new RegExp(`^(?:export )?const ${name}(?:: number)? =([^;]+);`, "m");
-  const values = source.flatMap(({ path, text }) => {
-    if (!path.startsWith(`src/${folder}`)) return [];
-    const formula = definition.exec(text)?.[1];
-    const numeric = formula?.replaceAll(/\b[A-Z][A-Z_]+\b/g, (other) => `${constantOf(other)}`);
-    return numeric === undefined ? [] : [runInNewContext(numeric) as number];
-  });
-  expect(values, `definitions of ${name}`).toHaveLength(1);
-  return values[0] as number;
 }
 
 const rows = readFileSync(`${ROOT}/docs/reference/errors-and-limits.md`, "utf8")

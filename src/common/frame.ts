@@ -1,6 +1,11 @@
 import type { LogIndex, Offset, Term } from "./brand.ts";
 import { crc32At, crc32Short } from "./crc32.ts";
-import { ENCRYPTION_BYTES, KEY_ID_BYTES, MAX_PAYLOAD_BYTES } from "./limits.ts";
+import {
+  ENCRYPTION_BYTES,
+  KEY_ID_BYTES,
+  MAX_PAYLOAD_BYTES,
+  MAX_STORED_CONTROL_BYTES,
+} from "./limits.ts";
 
 /**
  * An entry as bytes: an 88-byte header, then the payload. The same bytes lie on disk, travel in
@@ -21,6 +26,8 @@ import { ENCRYPTION_BYTES, KEY_ID_BYTES, MAX_PAYLOAD_BYTES } from "./limits.ts";
  */
 export const FRAME_HEADER_BYTES = 88;
 export const FRAME_VERSION = 1;
+/** The largest frame that a reader accepts. It bounds the allocation that a header can ask for. */
+export const MAX_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES;
 
 const CHAIN_AT = 72;
 const PAYLOAD_CRC_AT = 76;
@@ -31,6 +38,7 @@ const TWO_32 = 0x1_0000_0000;
 export const ENTRY_TYPES = ["data", "noop", "config", "control"] as const;
 export type EntryType = (typeof ENTRY_TYPES)[number];
 const DATA_TYPE = ENTRY_TYPES.indexOf("data") + 1;
+const CONTROL_TYPE = ENTRY_TYPES.indexOf("control") + 1;
 
 /** The producer of a batch, and the sequence of its first record. */
 export interface ProducerStamp {
@@ -244,7 +252,8 @@ function headerFault(view: DataView, at: number): FrameFault | undefined {
   if (view.getUint8(at) !== FRAME_VERSION) return "version";
   const type = view.getUint8(at + 1);
   if (type < 1 || type > ENTRY_TYPES.length) return "header";
-  if (view.getUint32(at + 4, true) > MAX_PAYLOAD_BYTES) return "header";
+  const maxBytes = type === CONTROL_TYPE ? MAX_STORED_CONTROL_BYTES : MAX_PAYLOAD_BYTES;
+  if (view.getUint32(at + 4, true) > maxBytes) return "header";
   if (view.getUint32(at + RESERVED_AT, true) !== 0) return "header";
   return hasSafeIntegers(view, at) ? undefined : "header";
 }

@@ -4,7 +4,7 @@
  * The size of one record: key, value and headers. Store larger data elsewhere and append its name.
  */
 export const MAX_RECORD_BYTES = 1 << 20;
-/** The size of one batch. It also bounds the allocation that a frame header can ask for. */
+/** The size of one batch, and of any other payload that a leader writes. */
 export const MAX_BATCH_BYTES = 4 << 20;
 /**
  * The bytes that encryption adds to a batch: the key's id, a random value, and the authentication
@@ -14,12 +14,19 @@ export const ENCRYPTION_BYTES = 40;
 /** The size of the key id, with which an encrypted payload begins. */
 export const KEY_ID_BYTES = 8;
 export const MAX_PAYLOAD_BYTES = MAX_BATCH_BYTES + ENCRYPTION_BYTES;
+/**
+ * The largest control entry that a node reads. A leader writes none above `MAX_BATCH_BYTES`, but
+ * release 0.5.0 could take back all jobs of a queue in one entry, with about 120 bytes for each.
+ */
+export const MAX_STORED_CONTROL_BYTES = 60 << 20;
 /** The number of records in one batch. It bounds the work of one atomic append. */
 export const MAX_BATCH_RECORDS = 1 << 16;
 /** The frame bytes in one AppendEntries message. A single larger frame is sent alone. */
 export const MAX_APPEND_ENTRIES_BYTES = 1 << 20;
-/** The largest gRPC message in either direction. It holds the largest batch with its envelope. */
+/** The largest gRPC message of a client. It holds the largest batch with its envelope. */
 export const MAX_MESSAGE_BYTES = MAX_BATCH_BYTES + (1 << 20);
+/** The largest gRPC message between nodes. It holds the largest stored entry with its envelope. */
+export const MAX_PEER_MESSAGE_BYTES = MAX_STORED_CONTROL_BYTES + (1 << 20);
 /**
  * The size limit of a response with diagnostics. It is higher than that of other messages, because
  * the metrics of all logs and groups come in one response.
@@ -183,6 +190,10 @@ export const MAX_OPEN_JOBS = 16_384;
  * one page of a job listing shows the error text and key for at most this many jobs.
  */
 export const MAX_DETAILED_JOBS = 8192;
+/** With error texts of this size in the queues of a log, they keep no further ones. */
+export const MAX_LOG_ERROR_BYTES = 32 << 20;
+/** With running jobs and error texts of this size in the queues of a log, further jobs wait. */
+export const MAX_RUNNING_JOB_BYTES = 144 << 20;
 /** The highest allowed `window`, which is a queue's limit on jobs read but not yet finished. */
 export const MAX_QUEUE_WINDOW = 500_000;
 /** The longest delay of a job, which is one leap year. */

@@ -12,6 +12,12 @@ export class JobErrors {
   #texts: (StoredText | undefined)[] = [undefined];
   #uses: number[] = [0];
   #unusedNumbers: number[] = [];
+  #bytes = 0;
+
+  /** The size of the messages in a checkpoint. */
+  get bytes(): number {
+    return this.#bytes;
+  }
 
   get size(): number {
     return this.#numbers.size;
@@ -23,6 +29,7 @@ export class JobErrors {
     copy.#texts = [...this.#texts];
     copy.#uses = [...this.#uses];
     copy.#unusedNumbers = [...this.#unusedNumbers];
+    copy.#bytes = this.#bytes;
     return copy;
   }
 
@@ -39,6 +46,7 @@ export class JobErrors {
       this.#numbers.delete(keyOf(text));
       this.#numbers.set(keyOf(next), number);
       this.#texts[number] = next;
+      this.#bytes += storedBytes(next) - storedBytes(text);
     }
   }
 
@@ -57,6 +65,7 @@ export class JobErrors {
     const key = keyOf(text);
     const number = this.#numbers.get(key) ?? this.#unusedNumbers.pop() ?? this.#texts.length;
     this.#numbers.set(key, number);
+    if (this.#texts[number] === undefined) this.#bytes += storedBytes(text);
     this.#texts[number] ??= text;
     this.#uses[number] = (this.#uses[number] ?? 0) + jobs;
     return number;
@@ -71,8 +80,16 @@ export class JobErrors {
     if (uses > 0) return;
     this.#numbers.delete(keyOf(text));
     this.#texts[number] = undefined;
+    this.#bytes -= storedBytes(text);
     this.#unusedNumbers.push(number);
   }
+}
+
+const encoder = new TextEncoder();
+
+/** Returns the size of an error message in a checkpoint. */
+export function storedBytes(text: StoredText | undefined): number {
+  return text === undefined ? 0 : encoder.encode(JSON.stringify(text)).length;
 }
 
 function keyOf(text: StoredText): string {

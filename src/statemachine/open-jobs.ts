@@ -1,5 +1,5 @@
 import { isCount } from "../common/json-fields.ts";
-import { JobErrors, NO_ERROR } from "./job-errors.ts";
+import { JobErrors, NO_ERROR, storedBytes } from "./job-errors.ts";
 import {
   type Holder,
   NEXT_STEPS,
@@ -76,6 +76,7 @@ export class OpenJobs {
   #errors = new JobErrors();
   #held = new Map<number, OpenJob>();
   #parked = 0;
+  #heldErrorBytes = 0;
 
   get size(): number {
     return this.#rows.size + this.#held.size;
@@ -95,6 +96,11 @@ export class OpenJobs {
     return this.#errors;
   }
 
+  /** The size of all error messages in a checkpoint, where each held job has its own copy. */
+  get errorBytes(): number {
+    return this.#errors.bytes + this.#heldErrorBytes;
+  }
+
   /** Returns the error messages of all jobs, also of those that workers hold. */
   allErrors(): readonly StoredText[] {
     const ofHeld = [...this.#held.values()].flatMap(({ error }) => error ?? []);
@@ -103,9 +109,12 @@ export class OpenJobs {
 
   replaceErrors(replace: (error: StoredText) => StoredText): void {
     this.#errors.replaceAll(replace);
-    for (const job of this.#held.values())
-      if (job.error !== undefined)
-        this.#held.set(job.offset, { ...job, error: replace(job.error) });
+    for (const job of this.#held.values()) {
+      if (job.error === undefined) continue;
+      const error = replace(job.error);
+      this.#heldErrorBytes += storedBytes(error) - storedBytes(job.error);
+      this.#held.set(job.offset, { ...job, error });
+    }
   }
 
   copy(): OpenJobs {
@@ -114,6 +123,7 @@ export class OpenJobs {
     copy.#errors = this.#errors.copy();
     copy.#held = new Map(this.#held);
     copy.#parked = this.#parked;
+    copy.#heldErrorBytes = this.#heldErrorBytes;
     return copy;
   }
 
@@ -144,9 +154,10 @@ export class OpenJobs {
     if (job.holder !== undefined) {
       this.delete(job.offset);
       this.#held.set(job.offset, job);
+      this.#heldErrorBytes += storedBytes(job.error);
       return;
     }
-    this.#held.delete(job.offset);
+    this.#deleteHeld(job.offset);
     const row = this.#rows.write(job.offset);
     const error = this.#errors.add(job.error);
     this.#uncount(row);
@@ -163,12 +174,17 @@ export class OpenJobs {
 
   /** Removes a job, and returns whether it was present. */
   delete(offset: number): boolean {
-    if (this.#held.delete(offset)) return true;
+    if (this.#deleteHeld(offset)) return true;
     const row = this.#rows.find(offset);
     if (row === undefined) return false;
     this.#uncount(row);
     this.#rows.delete(offset);
     return true;
+  }
+
+  #deleteHeld(offset: number): boolean {
+    this.#heldErrorBytes -= storedBytes(this.#held.get(offset)?.error);
+    return this.#held.delete(offset);
   }
 
   /**

@@ -3,7 +3,7 @@ import { type ChannelOptions, type Client, connectivityState, type Metadata } fr
 import type { NodeId } from "../common/brand.ts";
 import { DoublingDelay } from "../common/doubling-delay.ts";
 import { reasonOf } from "../common/error-reasons.ts";
-import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
+import { MAX_PEER_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { closeClient, credentialsOf, sessionOf } from "../wire/grpc/grpc-internals.ts";
 import { clientFollowingName } from "../wire/grpc/name-resolver.ts";
@@ -35,8 +35,8 @@ export const KEEPALIVE: KeepaliveTimes = { everyMs: 2000, timeoutMs: 4000, witho
 const COMMON_OPTIONS: ChannelOptions = {
   // Channelz would keep a record of every message of every call.
   "grpc.enable_channelz": 0,
-  "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
-  "grpc.max_receive_message_length": MAX_MESSAGE_BYTES,
+  "grpc.max_send_message_length": MAX_PEER_MESSAGE_BYTES,
+  "grpc.max_receive_message_length": MAX_PEER_MESSAGE_BYTES,
 };
 
 const CLIENT_OPTIONS: ChannelOptions = {

@@ -1,6 +1,7 @@
 import { type ClientDuplexStream, type Metadata, status, type StatusObject } from "@grpc/grpc-js";
 import { unreachable } from "../common/assert.ts";
 import { MAX_INFLIGHT_BYTES, MAX_MESSAGE_BYTES } from "../common/limits.ts";
+import { countedBytes } from "./logs/batch-queue.ts";
 import {
   afterCongestion,
   type Cancel,
@@ -226,7 +227,7 @@ export class PeerStream<Response> {
 
   /** Counts the message as unsent, or returns false if too much is unsent already. */
   #admit(message: Buffer): boolean {
-    const bytes = this.#unsentBytes + message.length;
+    const bytes = this.#unsentBytes + countedBytes(message.length);
     if (bytes > MAX_UNSENT_BYTES || this.#unsentMessages >= MAX_UNSENT_MESSAGES) return false;
     this.#unsentBytes = bytes;
     this.#unsentMessages++;
@@ -236,7 +237,7 @@ export class PeerStream<Response> {
   #write(call: Call, message: Buffer, written?: () => void): void {
     call.write(message, () => {
       if (!("call" in this.#state) || this.#state.call !== call) return;
-      this.#unsentBytes -= message.length;
+      this.#unsentBytes -= countedBytes(message.length);
       this.#unsentMessages--;
       written?.();
     });

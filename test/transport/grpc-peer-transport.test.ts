@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../src/common/frame.ts";
-import { MAX_BATCH_BYTES } from "../../src/common/limits.ts";
+import { MAX_STORED_CONTROL_BYTES } from "../../src/common/limits.ts";
 import type { FetchAnswer, PieceRequest } from "../../src/transport/peer-transport.ts";
 import { eventually } from "../support/until.ts";
 import {
@@ -132,7 +132,7 @@ describe("the AppendEntries stream", () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
-    const frames = [Buffer.alloc(FRAME_HEADER_BYTES + MAX_BATCH_BYTES, 5)];
+    const frames = [Buffer.alloc(FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES, 5)];
     n1.transport.send("n2", { message: appendEntries("n1", 1), frames, prevChain: 0 });
     await n2.handler.until(() => n2.handler.messages.length === 1);
     const [frame] = n2.handler.messages[0]?.message.frames ?? [];

@@ -3,7 +3,7 @@ import net from "node:net";
 import { gzipSync } from "node:zlib";
 import { Client, credentials, status } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
-import { MAX_MESSAGE_BYTES } from "../../src/common/limits.ts";
+import { MAX_PEER_MESSAGE_BYTES } from "../../src/common/limits.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
@@ -143,7 +143,7 @@ describe("messages over the limit", () => {
   it("end the stream before they are in memory", async () => {
     await using peers = new TestPeers("n1", "n2", "n3");
     const n2 = await peers.start("n2");
-    const big = Buffer.alloc(MAX_MESSAGE_BYTES + 1);
+    const big = Buffer.alloc(MAX_PEER_MESSAGE_BYTES + 1);
     const { code } = await sendBytes(n2.transport.address ?? "", "AppendEntries", big);
     expect(code).toBe(status.RESOURCE_EXHAUSTED);
     expect(n2.handler.messages).toEqual([]);

@@ -35,7 +35,7 @@ import { FileCorruption } from "./types.ts";
 
 /** Smaller reads are not faster. */
 const MIN_READ_BYTES = 4 << 10;
-const MAX_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES;
+const MAX_DATA_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES;
 /**
  * The reader remembers where this many reads ended, so that a read that continues there needs no
  * lookup.
@@ -263,7 +263,7 @@ class Walk {
    */
   wantedBytes(): number {
     if (this.#bytes.length - this.#at < FRAME_HEADER_BYTES) return 0;
-    return Math.min(frameLengthAt(this.#view, this.#at), MAX_FRAME_BYTES);
+    return Math.min(frameLengthAt(this.#view, this.#at), MAX_DATA_FRAME_BYTES);
   }
 
   #step(): void {

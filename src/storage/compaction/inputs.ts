@@ -4,9 +4,9 @@ import {
   FRAME_HEADER_BYTES,
   frameLengthAt,
   headerChainAt,
+  MAX_FRAME_BYTES,
   viewOf,
 } from "../../common/frame.ts";
-import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
 import { FAULT_WORDS } from "../disk/corruption.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { readFooter } from "../log/sealed-segment.ts";
@@ -100,7 +100,6 @@ async function extentOf(file: File, input: MergeInput): Promise<FrameExtent> {
 
 /** The number of bytes that are read at once. */
 const READ_BYTES = 1 << 20;
-const MAX_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES;
 
 /** A range of consecutive frames in a file. */
 interface FrameExtent {

@@ -17,15 +17,14 @@ import {
   headerSegmentAt,
   headerTermAt,
   headerTimestampAt,
+  MAX_FRAME_BYTES,
   viewOf,
 } from "../../common/frame.ts";
-import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
 import { corruptionAt, FAULT_WORDS, unknownVersion } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
 import { type IndexEntry, indexEntryOf, type SegmentStart } from "./index-entry.ts";
 
 const WINDOW_BYTES = 1 << 20;
-const MAX_FRAME_BYTES = FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES;
 
 const NOTHING: Uint8Array = new Uint8Array(0);
 
@@ -124,7 +123,8 @@ export class FrameWalk {
     if (bytes.length === 0) return undefined;
     let { frames, fault } = this.#take(bytes);
     if (frames.count === 0 && fault === "cut" && position + bytes.length < this.end) {
-      bytes = await this.#bytes(MAX_FRAME_BYTES);
+      const header = decodeHeader(bytes, 0);
+      bytes = await this.#bytes(typeof header === "string" ? WINDOW_BYTES : frameLength(header));
       ({ frames, fault } = this.#take(bytes));
     }
     return frames.count > 0 ? { kind: "frames", position, frames } : this.fault(fault, bytes);

@@ -38,8 +38,8 @@ const VERSION = 1;
 const VERSION_AT = 8;
 const LENGTH_AT = 12;
 export const CONTENTS_HEAD_BYTES = 16;
-/** Limits what a peer can make this node read at once; a part takes about 100 bytes. */
-const MAX_TABLE_BYTES = 4 << 20;
+/** Limits what a peer can make this node read at once; a part takes about 150 bytes. */
+const MAX_TABLE_BYTES = 64 << 20;
 
 const NAME = /^[0-9A-Za-z][0-9A-Za-z.-]{0,127}$/;
 const SHA256_HEX = /^[0-9a-f]{64}$/;
@@ -78,9 +78,11 @@ export function tableBytesOf(head: Uint8Array): number | undefined {
 export function decodeContents(bytes: Uint8Array): SnapshotContents | undefined {
   if (tableBytesOf(bytes) !== bytes.length) return undefined;
   const parts: PlacedPart[] = [];
+  const names = new Set<string>();
   let position = bytes.length;
   for (const part of listIn(bytes.subarray(CONTENTS_HEAD_BYTES))) {
-    if (!isPart(part) || parts.some(({ name }) => name === part.name)) return undefined;
+    if (!isPart(part) || names.has(part.name)) return undefined;
+    names.add(part.name);
     const { name, bytes: length, sha256 } = part;
     parts.push({ name, bytes: length, sha256, position });
     position += length;

@@ -1,3 +1,4 @@
+import { MAX_MESSAGE_BYTES } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
 import type { LogMessage, LogStream, LogStreamContext, Packed } from "./log-stream.ts";
 
@@ -61,7 +62,7 @@ export class BatchQueue<Item extends Packed> {
   add(message: LogMessage): void {
     if (this.#state === "ended") return;
     const waiting = { logId: message.logId, item: this.#stream.pack(message) };
-    this.#bytes += waiting.item.bytes;
+    this.#bytes += countedBytes(waiting.item.bytes);
     if (message.kind !== "raft" || message.message.message.type !== "AppendEntries")
       this.#urgent.push(waiting);
     else if (message.message.frames.length === 0) this.#addHeartbeat(waiting);
@@ -123,7 +124,7 @@ export class BatchQueue<Item extends Packed> {
       if (next === undefined) break;
       if (this.#heartbeats.get(next.logId) === next) this.#heartbeats.delete(next.logId);
       batch.push(next.item);
-      bytes += next.item.bytes;
+      bytes += countedBytes(next.item.bytes);
     }
     this.#bytes -= bytes;
     this.#unwrittenBytes += bytes;
@@ -144,6 +145,14 @@ export class BatchQueue<Item extends Packed> {
   }
 }
 
+/**
+ * Returns the size with which a message counts against the limits on unsent bytes. One stored
+ * control entry can exceed those limits by itself, and would then end every stream that carries it.
+ */
+export function countedBytes(messageBytes: number): number {
+  return Math.min(messageBytes, MAX_MESSAGE_BYTES);
+}
+
 function bytesOf(all: readonly Waiting<Packed>[]): number {
-  return all.reduce((sum, { item }) => sum + item.bytes, 0);
+  return all.reduce((sum, { item }) => sum + countedBytes(item.bytes), 0);
 }

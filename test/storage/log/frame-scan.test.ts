@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { failInvariant } from "../../../src/common/assert.ts";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { encodeFrame, type Frame, FRAME_HEADER_BYTES } from "../../../src/common/frame.ts";
-import { MAX_BATCH_BYTES, MAX_PAYLOAD_BYTES } from "../../../src/common/limits.ts";
+import { MAX_BATCH_BYTES, MAX_STORED_CONTROL_BYTES } from "../../../src/common/limits.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { File } from "../../../src/storage/disk/file-system.ts";
 import { findFrame, SegmentWalk } from "../../../src/storage/log/frame-scan.ts";
@@ -172,14 +172,14 @@ describe("a walk through a segment", () => {
       { term: Term(2) },
       { timestamp: 999 },
       { length: FRAME_HEADER_BYTES - 1 },
-      { length: FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES + 1 },
+      { length: FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES + 1 },
     ];
     for (const change of wrong)
       expect(
         await storyOf(bytes, { entries: entriesWith(change) }),
         JSON.stringify(change),
       ).toMatch(/^1, 2, lost at 3 \(.*its index entry does not continue the entry before it/);
-    for (const length of [FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES])
+    for (const length of [FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES])
       expect(await storyOf(bytes, { entries: entriesWith({ length }) })).toContain("3 corrupt");
   });
 

@@ -7,7 +7,11 @@ import {
   type FrameBlock,
   type PayloadSealer,
 } from "../../../common/frame.ts";
-import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
+import {
+  MAX_APPEND_ENTRIES_BYTES,
+  MAX_BATCH_BYTES,
+  MAX_UNCOMMITTED_BYTES,
+} from "../../../common/limits.ts";
 import { deferred, type Deferred } from "../../../common/promises.ts";
 import {
   changeTo,
@@ -18,6 +22,7 @@ import {
 } from "../../../raft/index.ts";
 import {
   type Control,
+  decodeControl,
   encodeControl,
   type Space,
   spaceFor,
@@ -341,6 +346,10 @@ export class ProposalQueue {
     const { core, leader } = this.#context;
     const error =
       reason === "storageFull" ? leader.storageFull(core.status()) : leader.refusal(reason);
+    this.#refuseFrom(group, from, error);
+  }
+
+  #refuseFrom(group: readonly ProposedEntry[], from: number, error: LogError): void {
     this.#refusedSuffixes.set(group, { from, error });
     this.#context.metrics.proposals.failed(group.length - from, error.code);
     for (const append of group.slice(from)) this.#refuseForNow(append, error);
@@ -535,6 +544,12 @@ export class ProposalQueue {
 
   #propose(group: readonly ProposedEntry[]): void {
     if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
+    try {
+      for (const entry of group) checkReadable(entry);
+    } catch (thrown) {
+      this.#context.unexpected(thrown);
+      return this.#refuseFrom(group, 0, copyError(LogError.from(thrown), { outcome: "failed" }));
+    }
     const manyLogsBusy = this.#context.budgets.busyLogs.areMany;
     this.#context.core.post({ type: "proposed", proposals: group, manyLogsBusy }, { group });
   }
@@ -548,6 +563,22 @@ export class ProposalQueue {
     }
     // A no-op holds no record, so it needs none of the bookkeeping that `stampMs` does for records.
     return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
+  }
+}
+
+/**
+ * Throws if a node of any release would refuse to read the entry. That is a bug in the code that
+ * made it, but once in the log, the entry would stop all nodes.
+ */
+function checkReadable({ payload, type }: ProposedEntry): void {
+  if (payload.length > MAX_BATCH_BYTES)
+    throw new Error(
+      `a new ${type} entry has ${payload.length} bytes; the limit is ${MAX_BATCH_BYTES}`,
+    );
+  try {
+    if (type === "control") decodeControl(payload);
+  } catch (cause) {
+    throw new Error("a new control entry has invalid fields", { cause });
   }
 }
 

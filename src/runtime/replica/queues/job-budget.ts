@@ -1,10 +1,38 @@
-import { SMALL_QUEUE_WINDOW } from "../../../common/limits.ts";
+import {
+  MAX_LOG_ERROR_BYTES,
+  MAX_RUNNING_JOB_BYTES,
+  SMALL_QUEUE_WINDOW,
+} from "../../../common/limits.ts";
 import type { Queue, QueueTable } from "../../../statemachine/queues.ts";
 
 /** This many queues with workers get caches of the full size. */
 const FULL_CACHES = 8;
 /** With a smaller cache, a queue would read the same batch too often. */
 const MIN_CACHE_BYTES = 32 << 10;
+/** The most that a running job takes in a checkpoint, without its error text. */
+export const RUNNING_JOB_BYTES = 300;
+/** A queue may always run this many jobs, so that other queues cannot stop it. */
+export const MIN_RUNNING_JOBS = 16;
+
+/** What a queue may add to the state of its log, all of which must fit into one checkpoint. */
+export interface StateRoom {
+  readonly keepsNewErrors: boolean;
+  /** How many further jobs may start. */
+  readonly starts: number;
+}
+
+export function stateRoom(queues: readonly Queue[], own: Queue): StateRoom {
+  let [errorBytes, running] = [0, 0];
+  for (const { jobs } of queues) {
+    errorBytes += jobs.errorBytes;
+    running += jobs.held.size;
+  }
+  const fitting = Math.floor((MAX_RUNNING_JOB_BYTES - errorBytes) / RUNNING_JOB_BYTES);
+  return {
+    keepsNewErrors: errorBytes < MAX_LOG_ERROR_BYTES,
+    starts: Math.max(fitting - running, MIN_RUNNING_JOBS - own.jobs.held.size, 0),
+  };
+}
 
 interface State {
   readonly queues: QueueTable;

@@ -9,6 +9,7 @@ import type { AppendBatch } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { type CommandEntry, planCommand } from "./commands.ts";
+import { stateRoom } from "./job-budget.ts";
 import { JobKeys } from "./job-keys.ts";
 import { JobSchedule, type Moment } from "./job-schedule.ts";
 import { OUTCOME_OVERHEAD_BYTES } from "./joined-worker.ts";
@@ -223,6 +224,7 @@ export class JobDispatcher {
       nowMs,
       logMs,
       maxOpenJobs: Math.min(this.#queue.settings.window, budgets.jobs.limitOf(this.#queue)),
+      room: stateRoom(state.queues.all(), this.#queue),
       roundBytes: budgets.limits.roundBytes,
       roundJobs: this.#roundJobs,
       random,

@@ -36,6 +36,7 @@ export class JobPicker {
   readonly #passedOver: { readonly lane: Lane; readonly due: DueJob }[] = [];
   readonly #misses = new Map<Lane, number>();
   #jobsLeftToExamine: number;
+  #starts = 0;
 
   /** @param closed the jobs that the log entry being built removes from the queue */
   constructor(input: RoundInput, assigner: JobAssigner, closed: ReadonlySet<number>) {
@@ -69,14 +70,19 @@ export class JobPicker {
   }
 
   get #mayStart(): boolean {
-    return this.pace.mayStart && !this.#assigner.isFull;
+    return this.pace.mayStart && !this.#assigner.isFull && this.#starts < this.#input.room.starts;
+  }
+
+  #started(): void {
+    this.pace.started();
+    this.#starts++;
   }
 
   #dealNew(opener: JobOpener): boolean {
     const offset = opener.openNext();
     if (offset === undefined) return false;
     this.#assigner.giveNew(offset);
-    this.pace.started();
+    this.#started();
     this.#input.schedule.dealtSinceNewJob = 0;
     return true;
   }
@@ -125,7 +131,7 @@ export class JobPicker {
     }
     if (isDead && this.#input.space.holdsBack("dead letters")) return "dead";
     const waitsIn = this.#assigner.give(job, dueMs);
-    if (waitsIn === undefined && !isDead) this.pace.started();
+    if (waitsIn === undefined && !isDead) this.#started();
     return waitsIn;
   }
 }

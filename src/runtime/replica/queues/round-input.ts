@@ -3,6 +3,7 @@ import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { StoredText } from "../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
 import type { WorkerHealth } from "./worker-health.ts";
+import type { StateRoom } from "./job-budget.ts";
 import type { KnownRecords } from "./job-records.ts";
 import type { JobSchedule, Moment } from "./job-schedule.ts";
 import type { JoinedWorker } from "./joined-worker.ts";
@@ -25,6 +26,7 @@ export interface RoundInput extends Moment {
   readonly records: KnownRecords | undefined;
   /** How many unfinished jobs the queue may track, given its own limit and the node's limit. */
   readonly maxOpenJobs: number;
+  readonly room: StateRoom;
   /**
    * The leader stops adding job outcomes to a batch of entries once the outcomes in it total this
    * many bytes.
@@ -32,7 +34,7 @@ export interface RoundInput extends Moment {
   readonly roundBytes: number;
   /**
    * While planning one batch of entries, the leader examines at most this many of the queue's jobs,
-   * and adds at most this many new jobs that cannot run yet.
+   * takes back about this many, and adds at most this many new jobs that cannot run yet.
    */
   readonly roundJobs: number;
   readonly random: Random;

@@ -72,6 +72,7 @@ class RoundPlanner {
    */
   readonly #unstored = new Set<number>();
   #outcomeBytes = 0;
+  #takenBack = 0;
   #opening: Opening;
   #nextStartMs: number | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -146,14 +147,15 @@ class RoundPlanner {
   }
 
   #fail(job: OpenJob, error: StoredText, worker: JoinedWorker, outcome?: Outcome): void {
-    const { health, random } = this.#input;
+    const { health, random, room } = this.#input;
     const { holder, options } = worker;
     const release = withJitter(afterFailure(job, error, options, outcome), options, random);
     // If the handler has asked for no further attempt, the job is at fault, so the failure does not
     // count against the worker.
     if (release.failures > job.failures && !outcome?.givesUp) health.failed(holder.id, job);
     const { errors } = this.#queue.jobs;
-    const isKept = errors.size < KEPT_ERRORS[release.step] || errors.usesOf(error) > 0;
+    const fits = room.keepsNewErrors || release.step === "bury";
+    const isKept = (fits && errors.size < KEPT_ERRORS[release.step]) || errors.usesOf(error) > 0;
     this.#release(isKept ? release : { ...release, error: UNKEPT_ERROR });
   }
 
@@ -169,20 +171,27 @@ class RoundPlanner {
 
   /**
    * Takes jobs back from a worker: all of them if its lease has expired, and otherwise those that
-   * have timed out or cannot be sent to it.
+   * have timed out or cannot be sent to it. Jobs beyond `roundJobs` wait for the next round.
    */
   #takeBack(worker: JoinedWorker, jobs: readonly OpenJob[]): void {
-    const { records } = this.#input;
+    const { records, roundJobs } = this.#input;
     const { delivered, holder, isLost, options } = worker;
-    const ranAlone = jobs.filter(({ offset }) => delivered.has(offset)).length === 1;
+    let running = jobs.filter(({ offset }) => delivered.has(offset)).length;
+    const ranAlone = running === 1;
     for (const job of jobs) {
       const delivery = delivered.get(job.offset);
+      // A single job that is left over would look to the next round as if it had run alone.
+      const isLast = isLost && delivery !== undefined && running === 1;
+      if (this.#takenBack >= roundJobs && !isLast) continue;
       if (delivery === undefined) {
         const isStuck = worker.isStuck(this.#input.sinceMs(job));
         if (isLost || isStuck || records?.isGone(job.offset) === true)
           this.#release(unchanged(job));
       } else if (isLost) this.#release(afterCrash(job, holder, ranAlone));
       else if (worker.isOverdue(delivery)) this.#fail(job, timedOut(options.jobTimeoutMs), worker);
+      if (!this.#released.has(job.offset)) continue;
+      this.#takenBack++;
+      if (delivery !== undefined) running--;
     }
   }
 

@@ -19,6 +19,7 @@ import { DivergenceFile } from "./divergence-file.ts";
 import { checkMachine } from "./machine-check.ts";
 import { ReplicatedState } from "./replicated-state.ts";
 import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
+import { versionOf } from "./state-versions.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
@@ -112,7 +113,7 @@ export async function createNode<Result>(
       hint: "the option client names the files of a client: `balsa certs create --client NAME`",
     });
   checkMachine(stateMachine);
-  const embedded: EmbeddedState = { savedTo: 0, isLost: false };
+  const embedded: EmbeddedState = { savedTo: 0, isLost: false, version: versionOf(stateMachine) };
   const running = await runNode(resolved, {
     limits: portLimits(openFileLimit()),
     logger: options.log === undefined ? quietLogger(nodeId) : openNodeLogger(nodeId, options.log),

@@ -2,7 +2,7 @@ import { usageWarnings } from "../client/client-warnings.ts";
 import { kindOf } from "../client/producer/append-arguments.ts";
 import { invalid } from "../common/errors.ts";
 import { editDistance } from "../common/nearest.ts";
-import { isStateVersion } from "./state-versions.ts";
+import { isStateVersion } from "../wire/records/state-pieces.ts";
 
 const REQUIRED = ["apply", "snapshot", "restore"];
 const METHODS = [...REQUIRED, "restoreChunks", "storedPosition", "stateDigest"];

@@ -1,7 +1,12 @@
 import type { LogRecord } from "../client/record.ts";
 import { decodeRecordBatch, type RecordHeader } from "../wire/records/record-batch.ts";
-import { parseStatePiece, STATE_HEADER, type StatePiece } from "../wire/records/state-pieces.ts";
-import { NEEDS_HEADER, versionNeededBy } from "./state-versions.ts";
+import {
+  NEEDS_HEADER,
+  parseStatePiece,
+  STATE_HEADER,
+  type StatePiece,
+} from "../wire/records/state-pieces.ts";
+import { versionNeededBy } from "./state-versions.ts";
 
 /** In the last piece: `<state version> <node> <digest>`. */
 const DIGEST_HEADER = "balsa.state.digest";

@@ -2,21 +2,16 @@ import { kindOf } from "../client/producer/append-arguments.ts";
 import type { AppendInput, LogRecord } from "../client/record.ts";
 import { invalid } from "../common/errors.ts";
 import { isBytes, isMap } from "../common/realms.ts";
+import { isStateVersion, NEEDS_HEADER, parseNeeds } from "../wire/records/state-pieces.ts";
 
 /** The version of a state machine that declares none. */
 const FIRST_STATE_VERSION = 1;
 
-/** The lowest `stateVersion` that understands a record or a snapshot. */
-export const NEEDS_HEADER = "balsa.needs-state";
-
 /** Returns the `stateVersion` that a record needs, or 0 if any will do. */
 export function versionNeededBy({ headers }: LogRecord): number {
-  const text = headers.get(NEEDS_HEADER);
-  return text !== undefined && /^\d{1,16}$/.test(text) ? Number(text) : 0;
-}
-
-export function isStateVersion(version: unknown): version is number {
-  return Number.isSafeInteger(version) && (version as number) >= 0;
+  const needed = parseNeeds(headers.get(NEEDS_HEADER) ?? "");
+  // Earlier releases accepted numbers that no machine can have.
+  return isStateVersion(needed) ? needed : 0;
 }
 
 /** A machine may use the name `stateVersion` for something else. Then it has the first version. */

@@ -202,7 +202,7 @@ class PartitionAppend {
       timestamp = stampMs;
     };
     if (producer !== undefined) log.replica().proposals.openProducer(producer.id, producer.epoch);
-    appendOrRefuse(log, { payload, recordCount, producer, onStamp }, (result) => {
+    appendOrRefuse(log, { payload, recordCount, producer, onStamp }, this.#call, (result) => {
       if (result instanceof LogError) this.#refused(result, producer !== undefined);
       metrics.answered(result, recordCount, payload.length);
       if (result instanceof LogError) outcome.reject(result);

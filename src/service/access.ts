@@ -11,7 +11,7 @@ import type { GuardedCall, PortGuard } from "../wire/grpc/grpc-port.ts";
 import type { Connection } from "../wire/ports/connections.ts";
 import type { CallName } from "../wire/call-network.ts";
 import { LOG_ID_KEY, logIdIn, namedPath, scopeOf } from "../wire/log-routing.ts";
-import { type Need, PLAIN_NEEDS, receivesRights } from "./call-rights.ts";
+import { type Need, PLAIN_NEEDS } from "./call-rights.ts";
 import { denied, RIGHTS_KEY } from "./logs.ts";
 
 /** Returns the hash of a token, which access files store in place of the token. */
@@ -136,15 +136,16 @@ export class AccessControl implements PortGuard {
   }
 
   begins(call: GuardedCall): void {
-    if (receivesRights(nameOf(call))) call.headers[RIGHTS_KEY] = this.rightsOf(call).join(" ");
+    call.headers[RIGHTS_KEY] = this.rightsOf(call).join(" ");
   }
 
   /**
-   * A worker's stream lasts for days, and its handler relies on the rights with which it began: to
-   * read the source, and to append results. If they change, the worker joins again with its jobs.
+   * These streams last for days, and their handlers rely on the rights with which they began, such
+   * as the right to a source. If the rights change, the client joins again and goes on.
    */
   isOutdated(call: GuardedCall): boolean {
-    return nameOf(call) === "Work" && call.headers[RIGHTS_KEY] !== this.rightsOf(call).join(" ");
+    const usesRights = ["JoinGroup", "Work"].includes(nameOf(call));
+    return usesRights && call.headers[RIGHTS_KEY] !== this.rightsOf(call).join(" ");
   }
 
   /**

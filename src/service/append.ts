@@ -25,6 +25,8 @@ import type { QueuedCall } from "../wire/ports/call-queue.ts";
 import { countNewRecords } from "../wire/records/record-batch.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { ServiceContext } from "./context.ts";
+import { checkProducerId } from "./group-sources.ts";
+import type { Caller } from "./logs.ts";
 import type { PendingAppends, PendingShare, Release } from "./pending-appends.ts";
 
 /** Handles `Append`: writes one atomic batch, and answers when a majority has synced it. */
@@ -32,8 +34,9 @@ export async function append(
   context: ServiceContext,
   pending: PendingAppends,
   request: AppendRequest,
+  caller: Caller,
 ): Promise<AppendResponse> {
-  const result = await submit(context, pending, request).catch((thrown) => {
+  const result = await submit(context, pending, request, caller).catch((thrown) => {
     const error = LogError.from(thrown);
     context.metrics.refused(error);
     return error;
@@ -54,11 +57,16 @@ export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayL
 }
 
 /** Appends a client's batch. `settle` receives every error, also if the replica is not ready. */
-export function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: AppendCallback): void {
+export function appendOrRefuse(
+  log: LogApi,
+  batch: AppendBatch,
+  caller: Caller,
+  settle: AppendCallback,
+): void {
   let replica: ReplicaApi;
   try {
     replica = log.replica();
-    replica.proposals.checkHeaders(batch.payload);
+    replica.proposals.checkHeaders(batch.payload, caller.rights);
   } catch (thrown) {
     return settle(LogError.from(thrown));
   }
@@ -66,13 +74,16 @@ export function appendOrRefuse(log: LogApi, batch: AppendBatch, settle: AppendCa
 }
 
 async function submit(
-  { log, metrics, continueSpan }: ServiceContext,
+  context: ServiceContext,
   pending: PendingAppends,
   request: AppendRequest,
+  caller: Caller,
 ): Promise<AppendAck | LogError> {
+  const { log, metrics, continueSpan } = context;
   const { batch, recordCount: claimed, producerId, producerEpoch, producerSequence } = request;
   const expect = expectationOf(request);
   const recordCount = checkBatch(batch, claimed, producerSequence);
+  checkProducerId(context, producerId, caller);
   if (producerId !== 0) log.replica().proposals.openProducer(producerId, producerEpoch);
   const producer =
     producerId === 0
@@ -81,7 +92,7 @@ async function submit(
   const release = pending.reserveSingle(batch);
   const span = continueSpan?.(request.traceparent, log.name);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
-    appendOrRefuse(log, { payload: batch, recordCount, producer, expect, span }, resolve);
+    appendOrRefuse(log, { payload: batch, recordCount, producer, expect, span }, caller, resolve);
   }).finally(release);
   span?.end(result instanceof LogError ? result : undefined);
   metrics.answered(result, recordCount, batch.length);
@@ -239,6 +250,7 @@ class AppendStream {
       });
     const { log } = this.#context;
     const { proposals } = log.replica();
+    checkProducerId(this.#context, open.producerId, this.#call);
     const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
     this.#opened = { ...open, term };
     const opened = { term, barrier, leaderId: log.nodeId, pipelinesConditions: true };
@@ -258,7 +270,7 @@ class AppendStream {
     try {
       expect = expectationOf(append);
       recordCount = checkBatch(batch, claimed, sequence);
-      proposals.checkHeaders(batch);
+      proposals.checkHeaders(batch, this.#call.rights);
     } catch (thrown) {
       if (!isOwnError(thrown)) throw thrown;
       // An invalid batch will never be written, so the stream can continue with later appends.

@@ -1,5 +1,4 @@
 import type { RightKind } from "../runtime/config/rights.ts";
-import { scopeOf } from "../wire/log-routing.ts";
 import type { AdminService } from "../wire/messages/admin-messages.ts";
 import type { LogService } from "../wire/messages/log-messages.ts";
 
@@ -85,19 +84,4 @@ const RULES: Readonly<Record<string, Rule>> = { ...LOG_CALLS, ...ADMIN_CALLS };
 export function requestText(call: string): string {
   const rule = RULES[call];
   return typeof rule === "object" ? rule.admin : `run ${call}`;
-}
-
-/** These calls concern a group or a queue, which may have another log as its source. */
-const WITH_SOURCE: ReadonlySet<string> = new Set<keyof LogService>([
-  "JoinGroup",
-  "SeekGroup",
-  "ForgetName",
-  "Names",
-  "Work",
-  "Queues",
-]);
-
-/** Whether the handler of a call receives the caller's rights, to check them for other logs. */
-export function receivesRights(call: string): boolean {
-  return scopeOf(call) === "byName" || WITH_SOURCE.has(call);
 }

@@ -25,7 +25,13 @@ import type { Received } from "../wire/method.ts";
 import { confirmedLogs, confirmLeader } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { measureLags } from "./group-lags.ts";
-import { checkedSource, checkedTopic, checkKafkaGroup, describeSources } from "./group-sources.ts";
+import {
+  checkedSource,
+  checkedTopic,
+  checkKafkaGroup,
+  describeSources,
+  onlyObserves,
+} from "./group-sources.ts";
 import { firstLine } from "./work-options.ts";
 
 /** Handles `OpenName`: gives the caller the producer name and the sequence to continue with. */
@@ -89,7 +95,9 @@ export async function seekGroup(
   const { log, node } = context;
   if (kafkaGroup === undefined) {
     const source = checkedSource(context, group, sourceId, call);
-    await log.replica().cursors.seek(group, nextOffset as Offset, source);
+    await log
+      .replica()
+      .cursors.seek(group, nextOffset as Offset, source, onlyObserves(node, source, call));
   } else {
     const topic = checkedTopic(node, kafkaGroup, sourceId ?? DEFAULT_LOG.id, call);
     checkKafkaGroup(context, kafkaGroup, "read", call);
@@ -179,13 +187,15 @@ class GroupStream {
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
+    const source = checkedSource(this.#context, group, sourceId, this.#call);
     this.#place = this.#context.log.replica().cursors.join(group, {
       name: firstLine(memberName),
       leaseMs: leaseMs || DEFAULT_LEASE_MS,
       epoch,
       first: firstOffset as Offset,
       firstMayRise,
-      source: checkedSource(this.#context, group, sourceId, this.#call),
+      source,
+      observes: onlyObserves(this.#context.node, source, this.#call),
       activated: (opened) => this.#activated(opened),
       ended: (reason) => this.#end(reason),
     });

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { FIRST_NAMED_ID } from "../common/frame.ts";
 import { deletedSource } from "../common/log-errors.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import { ALL_RIGHTS, grants, type RightKind } from "../runtime/config/rights.ts";
@@ -8,7 +9,7 @@ import type { SourceId } from "../statemachine/cursors.ts";
 import type { ServerCall } from "../wire/call-network.ts";
 import type { WireGroupSource } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
-import { denied } from "./logs.ts";
+import { type Caller, denied, may } from "./logs.ts";
 
 /**
  * Checks the source that a caller names for a group, and returns it in the form that the log
@@ -31,6 +32,37 @@ export function checkedSource(
     checkSource(node, group, id, "inspect", rights);
   }
   return other;
+}
+
+/** Whether the caller lacks the right `read` to a group's source. That matters for retention. */
+export function onlyObserves(node: NodeApi, source: SourceId | undefined, caller: Caller): boolean {
+  const log = source === undefined ? undefined : sourceLog(node, source);
+  return log !== undefined && !may(caller, "read", log.name);
+}
+
+/**
+ * Checks the producer id of an append. An append moves the cursor with that id, and such ids are
+ * easy to guess. So the caller needs the rights with which it could have opened the cursor.
+ * @throws LogError PERMISSION_DENIED, UNAVAILABLE
+ */
+export function checkProducerId({ log, node }: ServiceContext, id: number, caller: Caller): void {
+  const cursor = id < FIRST_NAMED_ID ? undefined : log.replica().cursors.stamped(id);
+  if (cursor === undefined || cursor.kind === "producer") return;
+  if (cursor.kind !== "group")
+    throw new LogError("PERMISSION_DENIED", `the producer id ${id} belongs to a Kafka client`, {
+      hint: `use the id that OpenName returns, or a random one below ${FIRST_NAMED_ID}`,
+    });
+  if (!may(caller, "read", log.name)) throw denied("read", log.name);
+  // Only a right to all logs covers the empty name. Then the source need not be open on this node.
+  if (cursor.source === undefined || may(caller, "read", "")) return;
+  const source = sourceLog(node, cursor.source);
+  if (source === undefined || may(caller, "read", source.name)) return;
+  if (!may(caller, "inspect", source.name)) throw denied("read", undefined, "the group's source");
+  // A member gets here if it joined at a leader of an earlier release, so it must be able to go on.
+  if (!cursor.observes)
+    throw new LogError("UNAVAILABLE", "the group was joined with other rights to its source", {
+      hint: "join the group again",
+    });
 }
 
 /**

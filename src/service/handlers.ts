@@ -159,7 +159,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
       else serveStream(context, call, () => handler(context, call));
     };
   return {
-    Append: unary((context, request) => append(context, pending, request)),
+    Append: unary((context, request, _signal, call) => append(context, pending, request, call)),
     AppendStream: duplex((context, call) => appendStream(context, pending, call)),
     OpenName: unary(openName),
     JoinGroup: duplex(joinGroup),

@@ -46,8 +46,8 @@ import { ownStatus } from "./status.ts";
 /** The header in which the port's guard passes the caller's rights to the handlers. */
 export const RIGHTS_KEY = "balsa-rights";
 
-/** The caller, as these handlers see it. If `rights` is undefined, the caller has all rights. */
-interface Caller {
+/** The caller, as the handlers see it. If `rights` is undefined, the caller has all rights. */
+export interface Caller {
   readonly rights?: readonly string[] | undefined;
 }
 
@@ -67,7 +67,11 @@ export function denied(
   });
 }
 
-function may({ rights = ALL_RIGHTS }: Caller, need: RightKind | "any", log: string): boolean {
+export function may(
+  { rights = ALL_RIGHTS }: Caller,
+  need: RightKind | "any",
+  log: string,
+): boolean {
   return grants(rights, need, log);
 }
 

@@ -167,7 +167,10 @@ class WorkStream implements WorkerStream {
       });
     const { name } = this.#context.log;
     if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
-    this.#context.log.recoveredReplica?.proposals.checkHeaders(outcome.results.payload);
+    this.#context.log.recoveredReplica?.proposals.checkHeaders(
+      outcome.results.payload,
+      this.#call.rights,
+    );
     return outcome;
   }
 

@@ -54,7 +54,7 @@ export interface OpenedCursor {
   readonly encrypted: boolean;
   /**
    * A random number that identifies the program which opened the name. That program may open it
-   * again, unless another program has opened it since.
+   * again, unless another program has opened it since. A group has 0 or {@link OBSERVER}.
    */
   readonly holder: number;
   /**
@@ -124,6 +124,17 @@ export interface RememberedAppend {
 /** Whether the cursor belongs to a consumer group, either a Balsa group or a Kafka group. */
 export function isGroup({ kind }: Pick<Cursor, "kind">): boolean {
   return kind === "group" || kind === "kafkaGroup";
+}
+
+/** The `holder` of a group that is an observer. Earlier releases store it and ignore it. */
+export const OBSERVER = 1;
+
+/**
+ * Whether the caller that opened this group last could only inspect its source. Retention waits for
+ * such a group, but does not take its progress as a sign that the records are processed.
+ */
+export function isObserver({ holder, kind }: Cursor): boolean {
+  return kind === "group" && holder === OBSERVER;
 }
 
 /** Returns the value of {@link OpenedCursor.next} after an append with this sequence. */

@@ -86,9 +86,7 @@ export interface ClientStream<Request> {
 export interface ServerCall {
   /** The log that the call is for. A call that concerns the whole node has the default log. */
   readonly logId: LogId;
-  /**
-   * The caller's rights, for calls that name logs in their messages. Undefined means all rights.
-   */
+  /** The caller's rights. Undefined means all rights. */
   readonly rights?: readonly string[] | undefined;
   /** The caller has gone away. */
   readonly cancelled: boolean;

@@ -71,6 +71,13 @@ describe("A slow apply", () => {
 });
 
 describe("A new command", () => {
+  it("pauses nobody if its stored version is one that no machine can have", async () => {
+    const { run, start, write } = await stateCluster();
+    await write({ value: "a", headers: { "balsa.needs-state": "9999999999999999" } });
+    const state = await start(journal());
+    expect(await run(state.append({ value: "b" }))).toBe(2);
+  });
+
   it("pauses an old leader, which hands over, and pauses it at the snapshot too", async () => {
     const { cluster, follower, run, start } = await stateCluster(2);
     const old = await start(journal());

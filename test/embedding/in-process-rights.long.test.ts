@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createNode } from "../../src/embedding/create-node.ts";
+import { freePorts } from "../../src/chaos/free-ports.ts";
 import { logService } from "../../src/wire/protos.ts";
 import { TestAuthority } from "../support/certificates.ts";
 
@@ -11,7 +12,7 @@ const MAY_APPEND = "clients: { app: [read, append] }\nanonymous: [read]\n";
 const MAY_READ = "anonymous: [read]\nclients: { app: [read] }\n";
 
 /** Starts a node that counts its records. Under TLS, its program is the client `app`. */
-async function start(rules: string, usesTls: boolean) {
+async function start(rules: string, usesTls: boolean, httpPort = 0) {
   const directory = mkdtempSync(join(tmpdir(), "balsa-in-process-"));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const authority = await TestAuthority.create(join(directory, "certs"));
@@ -24,11 +25,17 @@ async function start(rules: string, usesTls: boolean) {
     settings: {
       "data-dir": join(directory, "n1"),
       "listen-client": "127.0.0.1:0",
+      "listen-http": `127.0.0.1:${httpPort}`,
       "access-file": accessFile,
       ...(usesTls && { "tls-ca": ca, "tls-cert": cert, "tls-key": key }),
     },
     client: usesTls ? { tls } : undefined,
-    stateMachine: { apply: () => ++count, snapshot: () => Buffer.of(), restore: () => undefined },
+    stateMachine: {
+      stateVersion: 2,
+      apply: () => ++count,
+      snapshot: () => Buffer.of(),
+      restore: () => undefined,
+    },
   });
   onTestFinished(() => node.close());
   const { serialNumber } = new X509Certificate(readFileSync(tls.cert));
@@ -59,5 +66,25 @@ describe("A program whose own node leads", () => {
     await expect.poll(outcome, { timeout: 60_000 }).toMatchObject({ code: "PERMISSION_DENIED" });
     expect(overGrpc).toHaveBeenCalled();
     for (const { value } of overGrpc.mock.results) expect(value).toMatchObject({ acks: null });
+  });
+});
+
+describe("A client that may only append", () => {
+  it("can ask for the version that the program has, but cannot pause it", async () => {
+    const [port] = await freePorts(1);
+    await start("anonymous: [append]", false, port).then(({ node }) => node.leadership());
+    const post = async (version: string): Promise<string> => {
+      const body = JSON.stringify({ value: "a", headers: { "balsa.needs-state": version } });
+      const url = `http://127.0.0.1:${port}/records`;
+      return (
+        await fetch(url, {
+          method: "POST",
+          body,
+          headers: { "content-type": "application/x-ndjson" },
+        })
+      ).text();
+    };
+    expect(await post("3")).toContain("the leader's stateVersion is 2");
+    expect(JSON.parse(await post("2"))).toMatchObject({ firstOffset: 0 });
   });
 });

@@ -230,10 +230,10 @@ describe("a caller", () => {
   });
 });
 
-describe("a worker's stream", () => {
-  it("is outdated once the rights of its caller change, unlike other calls", () => {
+describe("the stream of a worker or a member", () => {
+  it.each(["Work", "JoinGroup"])("is outdated once its caller's rights change: %s", (name) => {
     const access = accessWith({ tokens: [token("t", ["read", "read:orders"])] });
-    const calls = ["/balsa.log.v1.Log/Work", READ].map((path) => callOf(path, { bearer: "t" }));
+    const calls = [`/balsa.log.v1.Log/${name}`, READ].map((path) => callOf(path, { bearer: "t" }));
     for (const call of calls) access.begins(call);
     expect(calls.map((call) => access.isOutdated(call))).toEqual([false, false]);
     access.rules = { ...NO_RULES, tokens: [token("t", ["read"])] };

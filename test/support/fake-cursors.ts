@@ -50,6 +50,10 @@ export class FakeCursors implements CursorsApi {
 
   async measureLags(): Promise<void> {}
 
+  stamped(): undefined {
+    return undefined;
+  }
+
   activityOf(): undefined {
     return undefined;
   }

@@ -16,7 +16,7 @@ export interface AppendAck {
   /**
    * True if the named producer had already appended this record. The other fields then describe the
    * first copy. The log remembers the positions of only the latest five appends; for an older one,
-   * `offset` is -1, and `term` and `index` are 0.
+   * or a batch whose first copies are not adjacent, `offset` is -1, and `term` and `index` are 0.
    */
   readonly duplicate: boolean;
 }

@@ -1,7 +1,14 @@
 import { crc32 } from "node:zlib";
 import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { compacts, type LogSettings } from "../../statemachine/settings.ts";
-import { stateHeadersIn } from "../../wire/records/state-pieces.ts";
+import {
+  isStateVersion,
+  NEEDS_HEADER,
+  needsOfBatch,
+  stateHeadersIn,
+} from "../../wire/records/state-pieces.ts";
+import { ALL_RIGHTS, grants } from "../config/rights.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
 
 /**
@@ -14,6 +21,8 @@ export interface EmbeddedState {
   savedTo: number;
   /** True if records that the state needs are deleted and no state snapshot covers them. */
   isLost: boolean;
+  /** The `stateVersion` of this node's machine. Default 1. */
+  readonly version?: number;
   /** The size of the newest state snapshot. The pin of a larger state may keep more records. */
   savedBytes?: number;
   /** The state includes the records before this offset. The node derives the lag from it. */
@@ -99,15 +108,45 @@ export function settingsRefusal(changes: Partial<LogSettings>): LogError | undef
   );
 }
 
-/** Returns an error if a client's batch has a record that could pass for a state snapshot. */
-export function batchRefusal(batch: Uint8Array): LogError | undefined {
+/** Returns an error if a client's batch could pass for a state snapshot, or pause the state. */
+export function batchRefusal(
+  state: EmbeddedState,
+  batch: Uint8Array,
+  rights: readonly string[] = ALL_RIGHTS,
+): LogError | undefined {
   const [header] = stateHeadersIn(batch);
-  if (header === undefined) return undefined;
+  if (header === undefined) return versionRefusal(state, needsOfBatch(batch), rights);
   return new LogError(
     "INVALID_ARGUMENT",
     `the header ${JSON.stringify(header.name)} is reserved in the default log, where it marks ` +
       "the saved state of a program",
     { hint: "leave such records out, or append them to a named log" },
+  );
+}
+
+/**
+ * During an upgrade, a follower's program may have a higher version than the leader's. So a caller
+ * with the rights of such a program may pause the leader, but one that can only append may not.
+ */
+function versionRefusal(
+  { version = 1 }: EmbeddedState,
+  needed: number,
+  rights: readonly string[],
+): LogError | undefined {
+  if (needed <= version) return undefined;
+  if (!isStateVersion(needed))
+    return new LogError(
+      "INVALID_ARGUMENT",
+      `the header ${NEEDS_HEADER} is too large for a version`,
+      {
+        hint: "give the stateVersion of the program that understands the record",
+      },
+    );
+  if (grants(rights, "read", DEFAULT_LOG_NAME)) return undefined;
+  return new LogError(
+    "INVALID_ARGUMENT",
+    `the header ${NEEDS_HEADER} is ${needed}, but the leader's stateVersion is ${version}`,
+    { hint: "upgrade the program first; a caller also needs the right read to pause older ones" },
   );
 }
 

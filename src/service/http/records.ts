@@ -167,7 +167,8 @@ export class HttpRecords {
       await this.#options.takeTurn();
       const context = await this.#contextOf(exchange, call);
       const query = method === "POST" ? appendQueryOf(request) : undefined;
-      const upload = query && new Upload({ context, pending }, headers, query);
+      const rights = this.#options.access?.rightsOf(call);
+      const upload = query && new Upload({ context, pending, rights }, headers, query);
       // A follower can pass a token on, but not a certificate.
       const isByCertificate = connection.caller?.name !== undefined && !headers.authorization;
       const isRelayable = upload?.isOfShipper === true && !isByCertificate;

@@ -21,6 +21,7 @@ import { append } from "../append.ts";
 import type { ServiceContext } from "../context.ts";
 import { HttpError, ignoredHeaders, mediaTypeIn } from "./headers.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
+import type { Caller } from "../logs.ts";
 import type { PendingAppends } from "../pending-appends.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */
@@ -61,7 +62,7 @@ interface Written {
  * batch, because the condition would not hold back other writers between two batches.
  */
 export class Upload {
-  readonly #handlers: AppendHandlers;
+  readonly #handlers: AppendHandlers & Caller;
   /** The parser for JSON. Undefined if the lines are plain text. */
   readonly #json: JsonRecords | JsonObjects | undefined;
   /** Cuts the body into lines, or into the objects that take their place. */
@@ -87,7 +88,7 @@ export class Upload {
   #written: Written = { records: 0 };
 
   /** @throws LogError INVALID_ARGUMENT, with the status 415 if the body is multipart */
-  constructor(handlers: AppendHandlers, headers: IncomingHttpHeaders, query: AppendQuery) {
+  constructor(handlers: AppendHandlers & Caller, headers: IncomingHttpHeaders, query: AppendQuery) {
     const { "content-type": contentType = "" } = headers;
     const { type, parameters } = mediaTypeIn(contentType);
     // `curl -F` adds its boundary to any type that the user gives.
@@ -263,7 +264,7 @@ export class Upload {
   }
 
   async #send(): Promise<void> {
-    const { context, pending } = this.#handlers;
+    const { context, pending, rights } = this.#handlers;
     const recordCount = this.#batch.length;
     const { expectLastKeyOffset, expectNoKey } = this.#condition ?? {};
     if ((expectLastKeyOffset ?? expectNoKey) !== undefined)
@@ -271,14 +272,15 @@ export class Upload {
     const batch = encodeRecordBatch(this.#batch);
     this.#batch = [];
     this.#batchBytes = 0;
-    const { offset } = await append(context, pending, {
+    const request = {
       ...this.#condition,
       batch,
       recordCount,
       producerId: this.#producer?.id ?? 0,
       producerEpoch: this.#producer?.epoch ?? 0,
       producerSequence: this.#producer === undefined ? 0 : this.#records - recordCount,
-    });
+    };
+    const { offset } = await append(context, pending, request, { rights });
     const { firstOffset = offset } = this.#written;
     const lastOffset = offset + recordCount - 1;
     this.#written = { ...this.#written, records: this.#records, firstOffset, lastOffset };

@@ -9,6 +9,10 @@ export const STATE_HEADER = "balsa.state";
 const PLACE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;
 const HEADER_BYTES = Buffer.from(STATE_HEADER);
 
+/** The lowest `stateVersion` that understands a record or a snapshot. */
+export const NEEDS_HEADER = "balsa.needs-state";
+const NEEDS_BYTES = Buffer.from(NEEDS_HEADER);
+
 export interface StatePiece {
   /** The snapshot is the state after all records before this offset. */
   readonly covered: number;
@@ -27,9 +31,30 @@ export function parseStatePiece(text: string): StatePiece | undefined {
 
 /** Returns the headers of a batch that are reserved for pieces. */
 export function stateHeadersIn(batch: Uint8Array): readonly RecordHeader[] {
+  return headersIn(batch, HEADER_BYTES).filter(
+    ({ name }) => name === STATE_HEADER || name.startsWith(`${STATE_HEADER}.`),
+  );
+}
+
+export function isStateVersion(version: unknown): version is number {
+  return Number.isSafeInteger(version) && (version as number) >= 0;
+}
+
+/** Parses the value of {@link NEEDS_HEADER}. Returns 0 if it is not a number. */
+export function parseNeeds(text: string): number {
+  return /^\d{1,16}$/.test(text) ? Number(text) : 0;
+}
+
+/** Returns the highest number that a record of the batch has in {@link NEEDS_HEADER}, or 0. */
+export function needsOfBatch(batch: Uint8Array): number {
+  return headersIn(batch, NEEDS_BYTES)
+    .filter(({ name }) => name === NEEDS_HEADER)
+    .reduce((most, { value }) => Math.max(most, parseNeeds(new TextDecoder().decode(value))), 0);
+}
+
+/** Returns all headers of a batch, or none if the batch does not contain `text`. */
+function headersIn(batch: Uint8Array, text: Buffer): readonly RecordHeader[] {
   // The search spares almost every batch the decoding.
-  if (!Buffer.from(batch.buffer, batch.byteOffset, batch.length).includes(HEADER_BYTES)) return [];
-  return decodeRecordBatch(batch)
-    .flatMap(({ headers }) => headers)
-    .filter(({ name }) => name === STATE_HEADER || name.startsWith(`${STATE_HEADER}.`));
+  if (!Buffer.from(batch.buffer, batch.byteOffset, batch.length).includes(text)) return [];
+  return decodeRecordBatch(batch).flatMap(({ headers }) => headers);
 }

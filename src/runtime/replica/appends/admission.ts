@@ -7,7 +7,12 @@ import {
   kafkaSequenceAfter,
 } from "../../../common/kafka-sequence.ts";
 import { changesCursors } from "../../../statemachine/control.ts";
-import { type CursorKind, CursorTable, nextAfter } from "../../../statemachine/cursors.ts";
+import {
+  type CursorKind,
+  CursorTable,
+  nextAfter,
+  type RememberedAppend,
+} from "../../../statemachine/cursors.ts";
 import { checkControl } from "../../../statemachine/log-state.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
@@ -169,7 +174,7 @@ export class AppendChecks {
     if (name.kind === "group" ? sequence > next : sequence >= next) return undefined;
     if (nextAfter(name.kind, sequence, recordCount) > next)
       return () => overlapping(sequence, next);
-    return () => this.#firstCopy(name.kind, id, sequence);
+    return () => this.#firstCopy(name.kind, id, sequence, recordCount);
   }
 
   /** Refuses an append of a consumer group that commits a position beyond the end of the log. */
@@ -181,7 +186,7 @@ export class AppendChecks {
   }
 
   /** Returns the answer to a duplicate. The first copy must already be applied. */
-  #firstCopy(kind: CursorKind, id: number, sequence: number): AppendAck | LogError {
+  #firstCopy(kind: CursorKind, id: number, sequence: number, count: number): AppendAck | LogError {
     const { latest = [] } = this.#context.state.cursors.get(id) ?? {};
     const first = latest.findLast(
       (one) => one.sequence === sequence || (one.sequence < sequence && sequence < one.next),
@@ -190,7 +195,8 @@ export class AppendChecks {
     // The log remembers every append since the oldest one in `latest`, so this append was never
     // written.
     if (first === undefined && sequence >= (latest[0]?.sequence ?? 0)) return skipped(sequence);
-    if (first === undefined) return FORGOTTEN;
+    if (first === undefined || endOfRun(latest, first) < nextAfter(kind, sequence, count))
+      return OFFSET_UNKNOWN;
     const { index, offset, term } = first;
     return { offset: (offset + sequence - first.sequence) as Offset, term, index, duplicate: true };
   }
@@ -252,7 +258,18 @@ const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key needs a re
   hint: "the first record of the batch must have the key",
 });
 
-const FORGOTTEN = { offset: 0, term: 0, index: 0, duplicate: true } as AppendAck;
+/**
+ * Returns the sequence up to which a producer's records follow `first` without a gap. An answer has
+ * only one offset, from which the caller counts the offsets of the other records in its batch.
+ */
+function endOfRun(latest: readonly RememberedAppend[], first: RememberedAppend): number {
+  let end = first.next;
+  for (const { next, offset, sequence } of latest)
+    if (sequence === end && offset - first.offset === sequence - first.sequence) end = next;
+  return end;
+}
+
+const OFFSET_UNKNOWN = { offset: 0, term: 0, index: 0, duplicate: true } as AppendAck;
 
 /** Returns the error for an append whose epoch is not the current one. */
 function epochProblem(cursors: CursorTable, id: number, epoch: number): LogError {

@@ -16,7 +16,7 @@ export interface AppendApi {
    * Checks a well-formed batch of a client before it is appended.
    * @throws LogError INVALID_ARGUMENT if it has a header that is reserved in this log
    */
-  checkHeaders(batch: Uint8Array): void;
+  checkHeaders(batch: Uint8Array, rights: readonly string[] | undefined): void;
   /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
   /**

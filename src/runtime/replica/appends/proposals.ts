@@ -153,8 +153,8 @@ export class ProposalQueue {
     if (!this.#gather(newEntry("data", batch, settle))) settle(leader.refusal("backpressure"));
   }
 
-  checkHeaders(batch: Uint8Array): void {
-    const refusal = this.#context.embedded && batchRefusal(batch);
+  checkHeaders(batch: Uint8Array, rights: readonly string[] | undefined): void {
+    const refusal = this.#context.embedded && batchRefusal(this.#context.embedded, batch, rights);
     if (refusal !== undefined) throw refusal;
   }
 

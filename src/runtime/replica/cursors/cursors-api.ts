@@ -24,7 +24,7 @@ export interface CursorsApi {
    */
   move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
   /** Sets the position of a group. Its members have to join again. */
-  seek(group: string, next: Offset, source?: SourceId): Promise<void>;
+  seek(group: string, next: Offset, source?: SourceId, observes?: boolean): Promise<void>;
   /**
    * Deletes a named producer or a group. From then on, the leader refuses appends made in its name.
    */
@@ -39,6 +39,8 @@ export interface CursorsApi {
    */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
+  /** Returns the cursor with this id, committed or not, if this node accepts appends. */
+  stamped(id: number): StampedCursor | undefined;
   /** Whether the log has the maximum number of named producers or groups of this kind. */
   isFull(kind: CursorKind): boolean;
   /**
@@ -51,6 +53,11 @@ export interface CursorsApi {
    * @param range the start and end offsets of the log from which the group reads
    */
   activityOf(id: number, range: ReadRange): GroupActivity | undefined;
+}
+
+export interface StampedCursor extends Pick<Cursor, "kind" | "source"> {
+  /** True for a group that was last opened by a caller who may only inspect the source. */
+  readonly observes: boolean;
 }
 
 /** Returns the reader of the log that a group reads. Throws if that log is not open. */
@@ -95,6 +102,8 @@ export interface CursorOpening {
   readonly next?: number | undefined;
   /** The log that a group reads. If omitted, the group reads this log. */
   readonly source?: SourceId | undefined;
+  /** Set if the caller may only inspect the source. */
+  readonly observes?: boolean | undefined;
 }
 
 /**
@@ -120,6 +129,8 @@ export interface GroupMember {
   readonly firstMayRise?: boolean | undefined;
   /** The log that the member reads. If omitted, it reads this log. */
   readonly source?: SourceId | undefined;
+  /** Set if the caller may only inspect the source. */
+  readonly observes?: boolean | undefined;
   /** Called when this member becomes the one that reads for the group. */
   activated(opened: CursorOpened): void;
   /**

@@ -12,7 +12,9 @@ import {
   type CursorTable,
   hasExpired,
   isGroup,
+  isObserver,
   MAX_NAMES,
+  OBSERVER,
   type OpenedCursor,
   type SourceId,
 } from "../../../statemachine/cursors.ts";
@@ -29,6 +31,7 @@ import type {
   GroupMember,
   GroupPlace,
   ReaderOf,
+  StampedCursor,
 } from "./cursors-api.ts";
 import { plainName, storedName } from "../stored-texts.ts";
 import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
@@ -105,7 +108,8 @@ export class Cursors implements CursorsApi {
     let opened: OpenedCursor | undefined;
     const { offset, term } = await this.#proposals.changeCursors((cursors) => {
       const known = cursors.find(kind, hash);
-      const { first = 0, holder = 0, resumes = false, source } = opening;
+      const { first = 0, resumes = false, source } = opening;
+      const holder = opening.observes === true ? OBSERVER : (opening.holder ?? 0);
       checkSource(name, known, source);
       if (known?.stopped === true && opening.next === undefined) throw stopped(name, known.next);
       if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
@@ -177,8 +181,8 @@ export class Cursors implements CursorsApi {
     return { ...place, leave };
   }
 
-  async seek(group: string, next: Offset, source?: SourceId): Promise<void> {
-    await this.open("group", group, { next, source });
+  async seek(group: string, next: Offset, source?: SourceId, observes?: boolean): Promise<void> {
+    await this.open("group", group, { next, source, observes });
     this.#endGroup(group, `the position of the group ${group} was set to ${next}`);
   }
 
@@ -201,6 +205,11 @@ export class Cursors implements CursorsApi {
   find(kind: CursorKind, name: string): CursorStatus | undefined {
     const found = this.#context.state.cursors.find(kind, hashOf(kind, name));
     return found && this.#statusOf(found);
+  }
+
+  stamped(id: number): StampedCursor | undefined {
+    const cursor = this.#proposals.open ? this.#proposals.stampedCursors.get(id) : undefined;
+    return cursor && { kind: cursor.kind, source: cursor.source, observes: isObserver(cursor) };
   }
 
   isFull(kind: CursorKind): boolean {

@@ -162,8 +162,8 @@ export class GroupCoordinator {
 
   #open(next: MemberLease): void {
     this.#next = next;
-    const { first, firstMayRise, source } = next.member;
-    this.#cursors.open("group", this.#name, { first, firstMayRise, source }).then(
+    const { first, firstMayRise, observes, source } = next.member;
+    this.#cursors.open("group", this.#name, { first, firstMayRise, observes, source }).then(
       (opened) => this.#opened(next, opened),
       (thrown: unknown) => {
         if (this.#next === next) this.end(LogError.from(thrown));

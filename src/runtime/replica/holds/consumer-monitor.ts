@@ -55,6 +55,8 @@ export class ConsumerMonitor {
     const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
     if (consumers.every(({ kind }) => kind === "hold"))
       return holds.consumerLogs && { offset: start, by: "no consumer" };
+    if (holds.consumerLogs && consumers.every(({ kind, observes }) => kind === "hold" || observes))
+      return { offset: start, by: "only observers" };
     const slowest = consumers.reduce((slow, next) => (next.offset < slow.offset ? next : slow));
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }

@@ -11,6 +11,8 @@ export interface Consumer {
   readonly offset: number;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;
+  /** True for a group whose member may only inspect the log. */
+  readonly observes?: boolean;
   /**
    * Returns the consumer's name. Returns undefined if `kind` is "hold", or if this node cannot
    * decrypt the name.
@@ -22,7 +24,7 @@ export interface Consumer {
 export interface Unprocessed {
   readonly offset: number;
   /** The slowest consumer, or `unknown` if this node may not know all consumers yet. */
-  readonly by: Consumer | "no consumer" | "unknown";
+  readonly by: Consumer | "no consumer" | "only observers" | "unknown";
 }
 
 /**
@@ -54,6 +56,8 @@ export type VisibilityCheck = (log: string) => boolean;
 /** Explains why retention keeps records. It names the consumer only if the caller may see it. */
 export function unprocessedText({ by, offset }: Unprocessed, maySee: VisibilityCheck): string {
   if (by === "no consumer") return "no queue or group reads the log yet";
+  if (by === "only observers")
+    return "the groups that read the log have only the right inspect to it, and need read";
   if (by === "unknown") return "this node has yet to read the queues and groups of another log";
   if (by.kind === "hold") return `a queue or a group is about to read from offset ${offset}`;
   const name = maySee(by.log.name) ? by.name() : undefined;

@@ -4,7 +4,7 @@ import type { LogId } from "../../../common/log-id.ts";
 import { logsOfTopic } from "../../../common/topics.ts";
 import { sleep } from "../../../common/scope.ts";
 import { findLog } from "../../../statemachine/catalogue.ts";
-import { type Cursor, isGroup } from "../../../statemachine/cursors.ts";
+import { type Cursor, isGroup, isObserver } from "../../../statemachine/cursors.ts";
 import type { Hold, HoldControl } from "../../../statemachine/holds.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
@@ -107,7 +107,8 @@ export class StoredConsumers implements SiblingLog {
       // A group is stopped when its source log has lost records that the group had already read. An
       // operator may resume the group at any offset, so all records are kept.
       const offset = cursor.stopped === true ? start : cursor.next;
-      found.push({ kind, log, offset, name: () => plainName(context, cursor) });
+      const name = () => plainName(context, cursor);
+      found.push({ kind, log, offset, name, observes: isObserver(cursor) });
     }
     for (const cursor of this.#kafkaGroupsMissingIn(source)) {
       const name = () => plainName(context, cursor);

@@ -94,6 +94,21 @@ describe("a named producer", () => {
     expect(await cluster.records(await cluster.leader())).toHaveLength(4);
   });
 
+  it("gets an offset for a regrouped batch only if its first copies are adjacent", async () => {
+    const cluster = await SmallCluster.started(2, {});
+    const program = new Program(cluster);
+    await program.open();
+    for (const sequence of [0, 1, 2, 3, 5]) {
+      await program.append(sequence);
+      if (sequence < 2) await cluster.append("k", "between");
+    }
+    const unknown = { offset: 0, term: 0, index: 0, duplicate: true };
+    expect(await program.append(0, 3)).toEqual(unknown);
+    expect(await program.append(2, 2)).toMatchObject({ offset: 4, duplicate: true });
+    expect(await program.append(3, 3)).toEqual(unknown);
+    expect(await program.append(6)).toMatchObject({ offset: 7 });
+  });
+
   it("has its duplicate detected while the first copy is not committed yet", async () => {
     const cluster = await SmallCluster.started(3, {});
     const program = new Program(cluster);

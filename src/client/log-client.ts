@@ -18,6 +18,7 @@ import { Endpoints, type LeaderInfo } from "./connection/endpoints.ts";
 import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./connection/log-binding.ts";
 import { createLogs, idIn, type LogOptions, type Logs } from "./admin/logs.ts";
+import { withOneTimeout } from "./admin/one-timeout.ts";
 import type { Names, Signatures } from "./usage-warnings.ts";
 import { ReadWindow } from "./reading/read-window.ts";
 import { isFinal, Retries, type RetryOptions, retryPolicy } from "./connection/retries.ts";
@@ -153,7 +154,8 @@ class LogClient extends LogHandle implements Client {
     this.#context = context;
     this.#writers = writers;
     this.#end = end;
-    const logs = createLogs(context, (log) => new LogHandle(log, writers));
+    const unlimited = createLogs(context, (log) => new LogHandle(log, writers));
+    const logs = withOneTimeout(context, unlimited, LOGS_SIGNATURES);
     this.logs = context.mistakes?.checking("logs.", logs, LOGS_SIGNATURES) ?? logs;
   }
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { createTestCluster } from "../../src/testing/index.ts";
 import type { Program } from "../../src/testing/simulated/program.ts";
-import { codecs, type GroupOptions, type LogRecord } from "../../src/index.ts";
+import { codecs, type GroupOptions, LogError, type LogRecord } from "../../src/index.ts";
 
 /** Sends the request, and gives up before any answer can arrive. */
 const TOO_SHORT = { timeoutMs: 0.01 };
@@ -78,6 +78,22 @@ describe("A seek whose answer did not come", () => {
     await cluster.sleep(200);
     expect((await next()).offset).toBe(4);
     expect(outcome).toBe("unknown");
+  });
+});
+
+describe("A group's append whose signal has just aborted", () => {
+  it.each([
+    ["records", new Error("stop")],
+    ["batches", new LogError("EXPECTATION_FAILED", "another call has failed")],
+  ])("loses no result if the loop over %s goes on", async (kind, reason) => {
+    const { group, results } = await start({ keyPrefix: "in", autoCommit: true });
+    const signals = [undefined, AbortSignal.abort(reason)];
+    for await (const commit of kind === "records" ? group : group.batches({ maxRecords: 2 })) {
+      const inputs = [commit].flat().map(({ value }) => ({ key: "out", value }));
+      await group.append(inputs, { commit, signal: signals.shift() }).catch(() => undefined);
+      if (group.committed === 6) break;
+    }
+    expect(await results()).toEqual(["0", "1", "2", "3", "4", "5"]);
   });
 });
 

@@ -4,7 +4,7 @@ import { type Client, codecs, type Log, type TailOptions } from "../../src/clien
 import type { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { Caller, FaultRig } from "./fault-rig.ts";
 
-interface CallSetting {
+export interface CallSetting {
   readonly client: Client;
   readonly host: ClientProcess;
   readonly log: Log;
@@ -32,7 +32,12 @@ export async function valuesOf(log: Log, options: TailOptions<string>): Promise<
 }
 
 /** Runs a worker until its first job has returned or, with `fails`, is parked. */
-async function workOnce(log: Log, name: string, offset: number, fails = false): Promise<void> {
+export async function workOnce(
+  log: Log,
+  name: string,
+  offset: number,
+  fails = false,
+): Promise<void> {
   const stop = new AbortController();
   const handled: number[] = [];
   const handler = (job: { offset: number }): void => {

@@ -30,6 +30,7 @@ import {
   type MemberChangeOptions,
   type NewMember,
 } from "./members.ts";
+import { withOneTimeout } from "./one-timeout.ts";
 import { confirmedNames, type Names, namesOf, seekGroup, type SeekGroupOptions } from "./names.ts";
 import { changeSettings, confirmedSettings } from "./settings.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
@@ -205,7 +206,12 @@ function withPartitionWarnings(context: ClientContext, admin: Admin): Admin {
 }
 
 export function createAdmin(context: ClientContext): Admin {
-  const admin = withPartitionWarnings(context, uncheckedAdmin(context));
+  const unchecked = uncheckedAdmin(context);
+  const admin = withPartitionWarnings(context, {
+    ...withOneTimeout(context, unchecked, SIGNATURES),
+    // There may be any number of dead letters, so this timeout limits each step.
+    redriveQueue: (name, options) => unchecked.redriveQueue(name, options),
+  });
   return context.mistakes?.checking("admin.", admin, SIGNATURES) ?? admin;
 }
 

@@ -2,7 +2,7 @@ import { copyError, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { Clock, Random, Scheduler } from "../../common/ports.ts";
-import { Scope } from "../../common/scope.ts";
+import { abortError, Scope } from "../../common/scope.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../../wire/call-network.ts";
 import type { OffsetsRequest } from "../../wire/messages/log-messages.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
@@ -197,7 +197,8 @@ export async function logIdOf(context: ClientContext, options?: CallOptions): Pr
   return binding.id ?? DEFAULT_LOG.id;
 }
 
-function withOutcome(error: LogError, maybeDone: boolean): LogError {
+/** Makes the outcome of an error unknown if the change, or a part of it, may have been made. */
+export function withOutcome(error: LogError, maybeDone: boolean): LogError {
   if (!maybeDone || error.outcome === "unknown") return error;
   const hint = "the change may have been made: check before you try again";
   return copyError(error, { outcome: "unknown", hint });
@@ -217,7 +218,7 @@ export interface CallOptions {
 export const CALL_OPTIONS: Names<CallOptions> = { signal: true, timeoutMs: true };
 
 /**
- * Throws the reason of the signal if it is already aborted.
+ * Throws `ABORTED` or `TIMEOUT` if the signal is already aborted.
  * @throws LogError INVALID_ARGUMENT if `timeoutMs` is not a valid duration
  */
 export function checkCallOptions({ signal, timeoutMs }: CallOptions): void {
@@ -225,5 +226,5 @@ export function checkCallOptions({ signal, timeoutMs }: CallOptions): void {
     throw new LogError("INVALID_ARGUMENT", `timeoutMs is ${shownOption(timeoutMs)}`, {
       hint: "give milliseconds, 0 or more",
     });
-  if (signal?.aborted === true) throw LogError.from(signal.reason);
+  if (signal?.aborted === true) throw abortError(signal.reason);
 }

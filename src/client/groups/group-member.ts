@@ -23,6 +23,9 @@ export interface MemberSettings {
   readonly lostTurn: (deleted?: LogError) => void;
 }
 
+/** A member that a leader has kept waiting for this long is a standby, so its group exists. */
+const STANDBY_MS = 10_000;
+
 /** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
   /**
@@ -47,6 +50,11 @@ export class GroupMember {
   constructor(context: ClientContext, settings: MemberSettings) {
     this.#context = context;
     this.#settings = settings;
+  }
+
+  /** True while this member has a stream on which the leader has activated it. */
+  get isActive(): boolean {
+    return this.#isActive;
   }
 
   /** Waits until this member is active, and returns its stream. Joins the group if necessary. */
@@ -81,7 +89,8 @@ export class GroupMember {
       const served = await serving.catch((thrown) => LogError.from(thrown));
       if (left.aborted) return;
       const reason = binding.failed(address, served);
-      if (this.#isActive || clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
+      const lastedMs = clock.nowMs() - startedMs;
+      if (this.#isActive || lastedMs > SETTLED_MS) retries.reset();
       if (this.#isActive) this.#activation = newActivation();
       this.#isActive = false;
       const isReplaced = reason.code === "PRODUCER_FENCED";
@@ -89,6 +98,9 @@ export class GroupMember {
         this.#epoch = 0;
         this.#settings.lostTurn();
       }
+      // The group may have been deleted. The next join then creates it, and an old offset for "end"
+      // would repeat every record since.
+      if (isReplaced || (this.#epoch === 0 && lastedMs > STANDBY_MS)) this.#first = undefined;
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);

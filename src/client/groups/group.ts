@@ -128,7 +128,7 @@ export interface GroupConsumer<V = Uint8Array>
    * Atomically appends all inputs and commits the records, so that the results of a record are
    * written exactly once. Without inputs, it only commits. It throws the same errors as {@link
    * commit}, and the records are then delivered again, to this or another member. They are also
-   * delivered again after a timeout, unless the loop's body repeats the append.
+   * delivered again after a timeout or an abort, unless the loop's body repeats the append.
    */
   append<W = V | string | Uint8Array>(
     inputs: readonly AppendInput<NoInfer<W>>[],
@@ -176,6 +176,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * member was active meanwhile.
    */
   #turn: ActivePeriod<V> | undefined;
+  /**
+   * The number of calls in `#commits` whose callers have given up. The loop waits for them, because
+   * an append among them makes it deliver records again.
+   */
+  #abandonedCalls = 0;
   #generation = 0;
   #committed: number | undefined;
   #skipped = 0;
@@ -252,9 +257,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
       while (!signal.aborted) {
         const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
         for await (const item of itemsOf(turn.tail)) {
+          if (!this.#member.isActive) await this.#rejoined(turn);
           if (turn !== this.#turn || signal.aborted || turn.givenUp !== undefined) break;
           const next = deliver(turn, item);
           yield item;
+          if (this.#abandonedCalls > 0) await within(signal, this.#commitsEnded());
           if (turn.givenUp !== undefined) break;
           turn.finished = next;
         }
@@ -268,16 +275,25 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   /**
+   * Waits until the member is active again, or the turn has ended. Without a stream to the leader,
+   * the member cannot renew its lease, so another one may be handling the same records.
+   */
+  async #rejoined(turn: ActivePeriod<V>): Promise<void> {
+    using scope = new Scope().follow(this.#reading.signal).follow(turn.scope.signal);
+    try {
+      await this.#member.active(scope.signal);
+    } catch (thrown) {
+      if (turn === this.#turn) throw thrown;
+    }
+  }
+
+  /**
    * Returns the turn to continue, if any. If an earlier loop ended in the middle of a record, for
    * example with an exception, the turn is rewound to deliver that record again.
    */
   async #unfinishedTurn(signal: AbortSignal): Promise<ActivePeriod<V> | undefined> {
     // Wait for pending appends, whose records must not be delivered again in another array.
-    if (this.#turn !== undefined)
-      await within(
-        signal,
-        this.#commits.run(() => Promise.resolve()),
-      );
+    if (this.#turn !== undefined) await within(signal, this.#commitsEnded());
     if (this.#turn?.givenUp !== undefined) this.#askLogAgain();
     if (this.#turn === undefined) return undefined;
     const { finished, generation, tail } = this.#turn;
@@ -301,7 +317,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     if (turn === undefined) throw replaced();
     const next = upTo === undefined ? reached(turn) : spanOf(upTo, turn).next;
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
-    await this.#inOrder(async () => {
+    await this.#inOrder(scope.signal, async () => {
       checkNoneIsMissing(turn, next);
       await this.#commitUpTo(next, scope.signal);
       if (next === turn.givenUp) turn.givenUp = undefined;
@@ -330,9 +346,12 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const span = spanOf(records, turn);
     // The program may reuse its array before the append is sent.
     const { length } = inputs;
-    using scope = openScope(this.#context, options).follow(turn.scope.signal);
+    // A signal that has already aborted must not throw here, or the loop would pass the records.
+    const { signal, ...others } = options;
+    using scope = openScope(this.#context, others);
+    scope.follow(signal).follow(turn.scope.signal);
     if (batch === undefined) {
-      await this.#inOrder(async () => {
+      await this.#inOrder(scope.signal, async () => {
         checkAppendable(turn, span);
         await this.#commitUpTo(span.next, scope.signal);
         appended(turn, span.next);
@@ -342,7 +361,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const results = { batch, recordCount: length, expect };
     const delay = { runAtMs, isRelative: options.delayMs !== undefined };
     const append = () => this.#append(turn, span, results, delay, scope.signal);
-    const { duplicate, index, offset, term } = await this.#inOrder(append);
+    const { duplicate, index, offset, term } = await this.#inOrder(scope.signal, append);
     return Array.from({ length }, (_, at) => ({ offset: offset + at, term, index, duplicate }));
   }
 
@@ -355,7 +374,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     using scope = openScope(this.#context, options);
     const { signal } = scope;
     const next = await startOffset(this.#source, from, { signal });
-    await this.#inOrder(async () => {
+    await this.#inOrder(signal, async () => {
       if (this.#isClosed) throw closed();
       const turn = this.#turn ?? (await this.#nextTurn(signal));
       try {
@@ -372,7 +391,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#reading.end(closed());
     this.#reading[Symbol.dispose]();
     await this.#leave();
-    await this.#commits.run(() => Promise.resolve());
+    await this.#commitsEnded();
     this.#isClosed = true;
     this.#endTurn();
     this.#onClosed();
@@ -405,11 +424,31 @@ export class LogGroup<V> implements GroupConsumer<V> {
   /**
    * Runs `job` after all earlier commits. A member that has left joins again for this one job, and
    * is fenced if another member has taken over.
+   *
+   * If the signal aborts before the job has begun, the call fails at once. The job still runs in
+   * its place, where it sends nothing and records its failure.
    */
-  #inOrder<T>(job: () => Promise<T>): Promise<T> {
-    const result = this.#commits.run(job);
-    if (this.#left !== undefined) void this.#leaveAfterCommits();
-    return result;
+  #inOrder<T>(signal: AbortSignal, job: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const result = this.#commits.run(() => {
+        signal.removeEventListener("abort", abandon);
+        return job();
+      });
+      const ended = result.then(resolve, reject);
+      const abandon = (): void => {
+        this.#abandonedCalls++;
+        void ended.then(() => this.#abandonedCalls--);
+        const error = abandonedCallError(LogError.from(signal.reason), this.#member.lastFailure);
+        reject(errorAbout(this.#context.binding.name, error));
+      };
+      if (signal.aborted) abandon();
+      else signal.addEventListener("abort", abandon);
+      if (this.#left !== undefined) void this.#leaveAfterCommits();
+    });
+  }
+
+  #commitsEnded(): Promise<void> {
+    return this.#commits.run(() => Promise.resolve());
   }
 
   /** Waits until this member is active. */
@@ -443,11 +482,13 @@ export class LogGroup<V> implements GroupConsumer<V> {
         this.#skipped += offsets;
         return onSkipped?.(offsets);
       },
-      onUndecodable: (record, error) => {
+      onUndecodable: async (record, error) => {
         if (onUndecodable === undefined)
           throw undecodable(this.#context, this.#name, record, error);
+        if (!this.#member.isActive) await this.#rejoined(turn);
+        if (turn !== this.#turn) return;
         deliver(turn, record);
-        return onUndecodable(record, error);
+        await onUndecodable(record, error);
       },
     });
     const scope = new Scope();
@@ -490,7 +531,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     if (autoCommit === false && !onlyLeftOut) return;
     const { finished } = turn;
     using scope = openScope(this.#context, {}).follow(turn.scope.signal);
-    await this.#inOrder(async () => {
+    await this.#inOrder(scope.signal, async () => {
       if (finished < (turn.givenUp ?? Infinity)) await this.#commitUpTo(finished, scope.signal);
     }).catch(() => undefined);
   }
@@ -508,7 +549,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
           await within(signal, stream.commit(next, mayGoBack));
         } catch (thrown) {
           const error = LogError.from(thrown);
-          maybeMoved ||= !isFinal(error) && error.code !== "PRODUCER_FENCED";
+          maybeMoved ||= (signal.aborted || !isFinal(error)) && error.code !== "PRODUCER_FENCED";
           throw error;
         }
         this.#committed = mayGoBack ? next : Math.max(next, this.#committed ?? 0);
@@ -555,7 +596,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       });
     } catch (thrown) {
       const error = LogError.from(thrown);
-      if (!isFinal(error)) turn.givenUp ??= next;
+      if (signal.aborted || !isFinal(error)) turn.givenUp ??= next;
       const outcome = maybeWritten ? "unknown" : error.outcome;
       throw errorAbout(this.#context.binding.name, copyError(error, { outcome }));
     }

@@ -21,7 +21,9 @@ import {
   checkCallOptions,
   type ClientContext,
   openScope,
+  withOutcome,
 } from "../connection/calls.ts";
+import { isTransient } from "../connection/retries.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { LogProducer } from "../producer/producer.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "../reading/read-options.ts";
@@ -104,6 +106,8 @@ export class Redrive {
    * write the same dead letter twice.
    */
   readonly #seen = new Set<string>();
+  /** True once a letter may have been appended to the source. */
+  #hasSent = false;
 
   constructor(context: ClientContext, name: string, queue: QueueInfo, options: RedriveOptions) {
     const { source } = queue;
@@ -125,7 +129,12 @@ export class Redrive {
     let skipped = 0;
     for (const log of logs) skipped += await this.#skipOld(log);
     let redriven = 0;
-    for (const log of logs) redriven += await this.#sendNew(log, askNames);
+    try {
+      for (const log of logs) redriven += await this.#sendNew(log, askNames);
+    } catch (thrown) {
+      const error = LogError.from(thrown);
+      throw withOutcome(error, this.#hasSent && isTransient(error));
+    }
     return { redriven, skipped, missingLogs: this.#logIds.length - logs.length };
   }
 
@@ -188,6 +197,7 @@ export class Redrive {
       if (this.#options.dryRun === true) count += letters.length;
       else if (letters.length > 0) {
         sourceMs = await this.#waitUntilAfter(letters, sourceMs ?? (await askSourceMs()));
+        this.#hasSent = true;
         count += (await Promise.all(letters.map(send))).filter(Boolean).length;
       }
     return count;
@@ -219,7 +229,7 @@ export class Redrive {
     first: number,
     to: number,
   ): AsyncGenerator<LogRecord[]> {
-    const { signal } = this.#call;
+    const { signal, timeoutMs } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
     await using tail = new TailIterator<Uint8Array>(context, {
@@ -228,8 +238,19 @@ export class Redrive {
       signal,
       headersOf: (stored) => new ExactHeaders(stored),
     });
-    for await (const records of tail.batches({ maxRecords: LETTERS_AT_ONCE }))
-      yield records.filter((record) => this.#isFirstLetter(record));
+    const batches = tail.batches({ maxRecords: LETTERS_AT_ONCE });
+    try {
+      for (;;) {
+        using step = new Scope();
+        if (timeoutMs) step.limit(context.scheduler, timeoutMs);
+        const { done, value } = await within(step.signal, batches.next());
+        if (done === true) break;
+        yield value.filter((record) => this.#isFirstLetter(record));
+      }
+    } finally {
+      // This is not awaited, because a read that has timed out ends only when the tail is closed.
+      batches.return().catch(() => undefined);
+    }
     // An aborted tail ends without an error, so this check throws the error of the abort.
     checkCallOptions(this.#call);
   }

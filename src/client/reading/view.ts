@@ -215,6 +215,7 @@ export class KeyValueView<V> implements View<V> {
     const { prefix = this.#prefix, ...options } = given ?? {};
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const context = this.#context;
+    const startedMs = context.clock.nowMs();
     const ends = await callCluster(context, "read", "Offsets", request, options);
     const { highWatermark, logStartOffset } = ends;
     recordLogEnd(context, highWatermark);
@@ -224,6 +225,8 @@ export class KeyValueView<V> implements View<V> {
     const tail = this.#tail(prefix, {
       ...options,
       signal: stop.signal,
+      timeoutMs:
+        options.timeoutMs && Math.max(0, options.timeoutMs - (context.clock.nowMs() - startedMs)),
       from: { offset: logStartOffset },
       to: highWatermark,
       newestOnly: true,

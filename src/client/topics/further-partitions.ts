@@ -1,5 +1,6 @@
 // This file handles calls on a topic with several partitions. Each call either covers all
 // partitions, or warns that it uses only partition 0. "Further" partitions are those after 0.
+import { LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { partitionName, type PartitionUse, usesOnlyFirst } from "../../common/partition-name.ts";
@@ -8,6 +9,7 @@ import {
   type CallOptions,
   type ClientContext,
   openScope,
+  withOutcome,
 } from "../connection/calls.ts";
 import type { UsageWarnings } from "../usage-warnings.ts";
 
@@ -86,6 +88,9 @@ export async function inAllPartitions<Result extends object>(
   const partitions = await allOrFirstError([
     first.then((result) => ({ log: context.binding.name, ...result })),
     ...further.map(async (log) => ({ log, ...(await call(context.forLog(log))) })),
-  ]);
+  ]).catch((thrown: unknown) => {
+    // The caller may have given up after the call had succeeded in some partitions.
+    throw withOutcome(LogError.from(thrown), scope.signal.aborted);
+  });
   return { ...(await first), partitions };
 }

@@ -1,0 +1,138 @@
+import { describe, expect, it } from "vitest";
+import { printGroup } from "../../src/client/groups/print-group.ts";
+import { codecs, type Log } from "../../src/client/index.ts";
+import { killed, startFaultRig } from "./fault-rig.ts";
+
+type Loop = (log: Log, handle: (offset: number) => Promise<void>) => Promise<void>;
+
+const LOOPS = {
+  async records(log, handle) {
+    for await (const { offset } of log.group("g")) await handle(offset);
+  },
+  async batches(log, handle) {
+    for await (const records of log.group("g").batches({ maxRecords: 3 }))
+      for (const { offset } of records) await handle(offset);
+  },
+  async onUndecodable(log, handle) {
+    const group = log.group("g", {
+      codec: codecs.json(),
+      onUndecodable: ({ offset }) => handle(offset),
+    });
+    for await (const _ of group);
+  },
+  "tail --group": (log, handle) => printGroup(log, "g", { write: ({ offset }) => handle(offset) }),
+} satisfies Record<string, Loop>;
+
+const WORK_MS = 100;
+/** A member commits every second, and notices a dead link within four. */
+const MOST_REPEATS = 5000 / WORK_MS;
+
+/** Starts an active member and a standby, and appends `length` records. */
+async function start(loop: Loop, length: number, name = "orders") {
+  const rig = await startFaultRig();
+  const { cluster, simulation } = rig;
+  const own = await cluster.result(rig.caller("n1").connect());
+  if (name !== "orders") await cluster.result(own.logs.extend("orders", 2));
+  const log = own.log(name);
+  await cluster.result(log.offsets());
+  const handled: number[] = [];
+  const errors: unknown[] = [];
+  const member = async () => {
+    const { connect, host } = rig.caller("n2", "n3", "n1");
+    const one = { host, workMs: WORK_MS, count: 0 };
+    const handle = (offset: number): Promise<void> => {
+      handled.push(offset);
+      one.count++;
+      return host.sleep(one.workMs);
+    };
+    connect()
+      .then((client) => loop(client.log(name), handle))
+      .catch((thrown) => errors.push(thrown));
+    await simulation.runFor(300);
+    return one;
+  };
+  const [active, standby] = [await member(), await member()];
+  const append = (count: number) =>
+    cluster.result(
+      log.producer().appendBatch(Array.from({ length: count }, () => ({ key: "k", value: "{" }))),
+    );
+  await append(length);
+  await simulation.runFor(500);
+  const reached = (count: number) =>
+    cluster.until("all records are handled", () => new Set(handled).size === count);
+  return { ...rig, active, append, errors, handled, log, reached, standby };
+}
+
+describe.each(Object.entries(LOOPS))("The active member, with %s,", (_name, loop) => {
+  it.each(["the leader", "all nodes"])("stops while it is cut off from %s", async (what) => {
+    const { active, append, cluster, errors, handled, reached, standby } = await start(loop, 80);
+    active.host.link.isCut = (address) => what === "all nodes" || address === "n1";
+    await append(20);
+    await cluster.until("the standby is near the end", () => standby.count >= 90);
+    await reached(100);
+    expect(handled.length - 100).toBeLessThanOrEqual(MOST_REPEATS);
+    active.host.link.isCut = () => false;
+    standby.host.process.end();
+    await append(1);
+    await reached(101);
+    expect(errors).toEqual([]);
+  });
+
+  it("is not disturbed by a failover, a blocked event loop or a slow handler", async () => {
+    const { active, cluster, errors, handled, reached, simulation, standby } = await start(
+      loop,
+      40,
+    );
+    killed(simulation, cluster.host("n1"));
+    await reached(20);
+    await cluster.result(active.host.stall(2000));
+    active.workMs = 5000;
+    await simulation.runFor(500);
+    active.workMs = 1;
+    await reached(40);
+    expect([handled.length, standby.count, errors]).toEqual([40, 0, []]);
+  });
+});
+
+describe('A running consumer with from: "end" that is deleted', () => {
+  const fromEnd: Loop = (log, handle) =>
+    printGroup(log, "g", { write: ({ offset }) => handle(offset) }, { from: "end" });
+
+  it.each(["orders", "orders@1"])("repeats no record of %s", async (name) => {
+    const { append, cluster, handled, log, reached, simulation } = await start(fromEnd, 20, name);
+    await reached(20);
+    await cluster.result(log.admin.forgetName("group", "g"));
+    await simulation.runFor(1000);
+    await append(1);
+    await reached(21);
+    expect(handled.length).toBe(21);
+  });
+
+  it("repeats no record at a standby that has not heard of the deletion", async () => {
+    const { active, append, cluster, handled, log, reached, simulation, standby } = await start(
+      fromEnd,
+      20,
+    );
+    await simulation.runFor(10_000);
+    standby.host.link.isCut = () => true;
+    await simulation.runFor(4500);
+    active.host.process.end();
+    await simulation.runFor(100);
+    await cluster.result(log.admin.forgetName("group", "g"));
+    standby.host.link.isCut = () => false;
+    await simulation.runFor(4000);
+    await append(1);
+    await reached(21);
+    expect(handled.length).toBe(21);
+  });
+
+  it("repeats no job if it is a queue", async () => {
+    const work: Loop = (log, handle) =>
+      log.queue("q", { from: "end" }).work(({ offset }) => handle(offset));
+    const { cluster, errors, handled, log, reached } = await start(work, 20);
+    await reached(20);
+    await cluster.result(log.admin.deleteQueue("q"));
+    await cluster.until("both workers have failed", () => errors.length === 2);
+    expect(handled.length).toBe(20);
+  });
+});

@@ -96,7 +96,7 @@ export const finishedWork = defineCheck({
   id: "K32 finished work",
   sentence:
     "A group has passed only what its members have finished, and without a fault each record is " +
-    "handled once, however long that takes.",
+    "handled once, however long that takes. A member that has lost its leader waits.",
   skips: (record) => [
     ...withoutFinalLog(record),
     ...withoutPrograms(record),
@@ -107,8 +107,21 @@ export const finishedWork = defineCheck({
     checkHandled(record, found);
     checkKafkaGroup(record, found);
     checkBacklog(record, found);
+    checkAbsences(record, found);
   },
 });
+
+/**
+ * Bounds the work that is repeated under faults. Once a member has lost its stream, another may get
+ * the same records. So it may receive only the record that was already on its way to the loop.
+ */
+function checkAbsences({ programs }: RunRecord, found: Findings): void {
+  for (const { client, fromMs, iterations } of programs?.absences ?? [])
+    if (iterations > 1)
+      found.add(`${client} got records ${iterations} times while it could not renew its lease`, {
+        timeMs: fromMs,
+      });
+}
 
 function checkPrinted(record: RunRecord, found: Findings): void {
   const { next = 0 } = groupOf(record, PRINTING_GROUP) ?? {};

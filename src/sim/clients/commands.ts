@@ -5,6 +5,7 @@ import { randomInteger } from "../../common/ports.ts";
 import type { AppendOperation } from "../observations/history.ts";
 import { type DrawnBatch, drawBatch } from "./batch.ts";
 import type { Operations } from "./operations.ts";
+import { watchMembership } from "./membership-watch.ts";
 import { Program, type Run } from "./program.ts";
 
 /**
@@ -122,9 +123,11 @@ const BUSY_SHARE = 0.1;
 export class Printer extends Command {
   protected async execute({ client, host }: Run, signal: AbortSignal): Promise<void> {
     const { operations } = this;
+    const received = watchMembership(this.name, host, operations);
     let written = Promise.resolve();
     const pipe: RecordOutput = {
       write: ({ offset }) => {
+        received();
         host.handle();
         written = written.then(async () => {
           if (this.random.next() < BUSY_SHARE) await host.sleep(randomInteger(this.random, 1, 300));

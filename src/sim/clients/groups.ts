@@ -1,5 +1,6 @@
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../../common/log-id.ts";
+import type { CallOptions } from "../../client/connection/calls.ts";
 import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { GroupConsumer, GroupOptions } from "../../client/groups/group.ts";
 import type { Processed } from "../../client/groups/active-period.ts";
@@ -9,6 +10,7 @@ import { ClientProcess } from "../calls/client-process.ts";
 import type { AppendOperation } from "../observations/history.ts";
 import type { Backlog } from "../observations/programs-record.ts";
 import { type DrawnBatch, drawBatch, nameOfRead } from "./batch.ts";
+import { watchMembership } from "./membership-watch.ts";
 import type { Operations } from "./operations.ts";
 import { Program, type Run } from "./program.ts";
 
@@ -23,6 +25,8 @@ const LEASE_MS = 700;
 /** The fraction of inputs on which a member works for longer than its lease. */
 const SILENT_SHARE = 0.03;
 const CRASH_WITHIN_MS = 15_000;
+/** A member gives up on one of this many appends, and lets its loop go on. */
+const GIVES_UP_EVERY = 20;
 
 interface Result {
   readonly drawn: DrawnBatch;
@@ -63,6 +67,7 @@ export class GroupResults {
  */
 export class Processor extends Program {
   readonly #results: GroupResults;
+  #appends = 0;
 
   constructor(results: GroupResults, operations: Operations, thinkMsMax: () => number) {
     super(results.client, operations, thinkMsMax);
@@ -80,9 +85,11 @@ export class Processor extends Program {
       onTrimmed: "skip-to-start",
       signal: operations.stopSignal,
     });
+    const received = watchMembership(this.name, run.host, operations);
     let generation = 0;
     const maxRecords = this.oneOf(undefined, 3, 50);
     for await (const got of maxRecords === undefined ? group : group.batches({ maxRecords })) {
+      received();
       run.host.handle();
       if (generation !== group.generation) operations.report("program.joined");
       generation = group.generation;
@@ -109,10 +116,11 @@ export class Processor extends Program {
   ): Promise<void> {
     const { operations } = this;
     const results = inputs.map(({ offset }) => this.#results.resultAt(offset));
+    const limit = results.length > 0 ? limitOf(++this.#appends) : undefined;
     try {
       const acks = await group.append(
         results.flatMap(({ drawn }) => drawn.inputs),
-        { commit },
+        { commit, ...limit },
       );
       for (const { drawn, operation } of results) {
         const { offset } = acks.splice(0, drawn.inputs.length)[0] as AppendAck;
@@ -120,10 +128,18 @@ export class Processor extends Program {
       }
     } catch (thrown) {
       // The record will be delivered again, to this member or to another one.
-      if (this.note(thrown).code !== "PRODUCER_FENCED") throw thrown;
+      const { code } = this.note(thrown);
+      if (limit !== undefined && (code === "ABORTED" || code === "TIMEOUT")) return;
+      if (code !== "PRODUCER_FENCED") throw thrown;
       operations.report("program.replaced");
     }
   }
+}
+
+/** Returns the limit of the nth append. Limits end before the call and during it, in turn. */
+function limitOf(nth: number): CallOptions | undefined {
+  if (nth % GIVES_UP_EVERY !== 0) return undefined;
+  return nth % (2 * GIVES_UP_EVERY) === 0 ? { timeoutMs: 1 } : { signal: AbortSignal.abort() };
 }
 
 /** The whole backlog takes longer than the default lease, while a single record takes much less. */

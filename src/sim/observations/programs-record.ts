@@ -13,6 +13,16 @@ export interface ProgramsRecord {
   histories?: HistoryRead[];
   /** Undefined if the log had no Kafka clients. */
   kafka?: KafkaRecord;
+  /** Undefined if no member of a group has received a record during an absence. */
+  absences?: Absence[];
+}
+
+/** The time from the failure of an active member's stream until the member is active again. */
+export interface Absence {
+  readonly client: string;
+  readonly fromMs: number;
+  /** The number of records, or arrays of records, that its loop received meanwhile. */
+  iterations: number;
 }
 
 /** The records that one loop over a tail got, in order. */

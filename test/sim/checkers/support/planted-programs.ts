@@ -98,6 +98,12 @@ export const PLANTED_PROGRAMS = [
     message: "busy members handled 2 records 3 times",
   },
   {
+    check: "finished-work",
+    title: "a member goes on without its leader",
+    plant: seen({ absences: [{ client: "g", fromMs: 300, iterations: 2 }] }),
+    message: "g got records 2 times while it could not renew its lease",
+  },
+  {
     check: "delivery",
     title: "a Kafka consumer has to jump, although nothing was trimmed",
     plant: byKafka({ jumps: [{ client: "kc1", timeMs: 300, offset: 2 }] }),

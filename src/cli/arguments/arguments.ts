@@ -58,10 +58,10 @@ export function readArguments(name: string, command: Command, words: readonly st
   return args;
 }
 
-/** yargs lays out the help at every run, which for many flags takes longer than the action. */
+/** yargs lays out the help at every run, which can take longer than the action. */
 export function hideFlags(parser: Argv, { flags }: Command): Argv {
-  for (const flag of Object.keys(flags)) parser.hide(flag);
-  return parser;
+  for (const flag of ["help", ...Object.keys({ ...commonFlags, ...flags })]) parser.hide(flag);
+  return parser.usage("");
 }
 
 function optionsOf(flags: Flags): Record<string, Options> {

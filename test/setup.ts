@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, inject } from "vitest";
 import { isolate, USER_ENVIRONMENT } from "./support/environment.ts";
+import "./support/equal-bytes.ts";
 import "./support/property-settings.ts";
 
 const buildErrors = inject("buildErrors");

@@ -169,24 +169,26 @@ export interface StoppedRun<T> {
 /**
  * Runs `run` once, then again for each operation that changes the disk, and stops it before and
  * after this operation. `notes` creates the object in which a run notes what it was promised. Each
- * run begins with a copy of `from`.
+ * run begins with a copy of `from`. `isTried` selects boundaries by their labels.
  */
 export async function* everyBoundary<T>(
   notes: () => T,
   run: (fileSystem: FileSystem, notes: T) => Promise<void>,
   from: SimDisk = new SimDisk(),
+  isTried: (label: string) => boolean = () => true,
 ): AsyncIterable<StoppedRun<T>> {
   const whole = from.fork();
   await run(whole.mount(), notes());
   for (const operation of whole.operations)
     for (const side of ["before", "after"] as const) {
+      const label = `${side} ${operation.number}: ${operation.label}`;
+      if (!isTried(label)) continue;
       const disk = from.fork();
       const stopped = disk.stopAtBoundary(operation.number, side);
       const noted = notes();
       await Promise.race([stopped, run(disk.mount(), noted)]);
       if (!disk.frozen)
         throw new Error(`a second run did not reach ${operation.number}: ${operation.label}`);
-      const label = `${side} ${operation.number}: ${operation.label}`;
       yield { label, operation, side, disk, notes: noted };
     }
 }

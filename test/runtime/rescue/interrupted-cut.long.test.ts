@@ -11,8 +11,9 @@ describe("a rescue that cuts a log", () => {
     corrupt(disk, "n1", "the corrupt one");
     const run = async (fileSystem: FileSystem) =>
       void (await (await Rescue.open({ fileSystem, random: seededRandom(1) }, ["n1"])).run());
-    for await (const { disk: crashed, label, side } of everyBoundary(() => undefined, run, disk)) {
-      if (side === "before") continue;
+    const isTried = (label: string) => label.startsWith("after");
+    const stops = everyBoundary(() => undefined, run, disk, isTried);
+    for await (const { disk: crashed, label } of stops) {
       // A crash differs from the one before it only after a sync.
       if (label.includes("sync")) crashed.crash(ALL_LOST);
       else crashed.kill();

@@ -252,8 +252,9 @@ describe("a rescue of many logs", () => {
     const { disk } = await killedWithJournals(7);
     const run = async (fileSystem: FileSystem) => void (await rescue(fileSystem, ["n1", "n2"]));
     let repeated = 0;
-    for await (const { disk: left, label, side } of everyBoundary(() => undefined, run, disk)) {
-      if (side === "before" || !/sync|rename/.test(label)) continue;
+    const isTried = (label: string) => /^after .*(sync|rename)/.test(label);
+    const stops = everyBoundary(() => undefined, run, disk, isTried);
+    for await (const { disk: left, label } of stops) {
       left.crash(ALL_LOST);
       const plan = await rescue(left.mount(), ["n1", "n2"], 2).catch((error: Error) => error);
       if (plan instanceof Error) expect(plan.message, label).toContain("of several clusters");

@@ -364,8 +364,9 @@ describe("a rescue", () => {
       await rescue.run();
       await rescue.close();
     };
-    for await (const { disk: stopped, label, side } of everyBoundary(() => undefined, run, disk)) {
-      if (side === "before") continue;
+    const isTried = (label: string) => label.startsWith("after");
+    const stops = everyBoundary(() => undefined, run, disk, isTried);
+    for await (const { disk: stopped, label } of stops) {
       const killed = stopped.fork();
       killed.kill();
       stopped.crash(ALL_LOST);

@@ -26,6 +26,9 @@ interface CopyStart {
 
 type Act = (tracked: TrackedLog) => Promise<void> | void;
 
+/** Each outcome copies, hashes and scans the whole journal. No case fills one of this size. */
+const JOURNAL_BYTES = 256 << 10;
+
 /** A disk on which `act` was carried out and the node stopped cleanly. */
 async function after(act: Act, from?: CopyStart): Promise<CopyStart> {
   const disk = from?.disk.fork() ?? (await newDisk());
@@ -81,7 +84,7 @@ function crashesDuring(
   wrap = (fileSystem: FileSystem): FileSystem => fileSystem,
 ): AsyncIterable<StoppedRun<TrackedLog>> {
   const run = async (fileSystem: FileSystem, tracked: TrackedLog): Promise<void> => {
-    await tracked.open(wrap(fileSystem), scheduler);
+    await tracked.open(wrap(fileSystem), scheduler, JOURNAL_BYTES);
     await act(tracked);
     await tracked.close();
   };

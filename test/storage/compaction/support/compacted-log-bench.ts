@@ -1,4 +1,4 @@
-import { expect } from "vitest";
+import { ok, strictEqual } from "node:assert";
 import type { LogIndex, Offset } from "../../../../src/common/brand.ts";
 import {
   COMPACTED_FLAG,
@@ -123,10 +123,10 @@ export async function readAll(
   let next = from;
   while (next < compacted.upTo.nextOffset) {
     const read = await compacted.read(next as Offset, maxBytes);
-    expect(read.nextOffset).toBeGreaterThan(next);
+    ok(read.nextOffset > next, "a read advances");
     for (const record of recordsOfRun(read)) {
       if (record.offset < from) continue;
-      expect(record.offset).toBeGreaterThan(records.at(-1)?.offset ?? -1);
+      ok(record.offset > (records.at(-1)?.offset ?? -1), "the offsets rise");
       records.push(record);
     }
     next = read.nextOffset;
@@ -137,7 +137,7 @@ export async function readAll(
 /** The records of one answer; all that its frames promise is checked. */
 export function recordsOfRun({ run }: CompactedRun): SourceRecord[] {
   const frames = [...framesOf(run.chunks, run.prevChain)];
-  for (const { header } of frames) expect(header.flags & ~ENCRYPTED_FLAG).toBe(COMPACTED_FLAG);
+  for (const { header } of frames) strictEqual(header.flags & ~ENCRYPTED_FLAG, COMPACTED_FLAG);
   return frames.flatMap(recordsOf);
 }
 
@@ -155,10 +155,10 @@ function* framesOf(chunks: readonly Uint8Array[], prevChain: number): Generator<
 
 function recordsOf(frame: Frame): SourceRecord[] {
   const { baseOffset, recordCount, timestamp, producer } = frame.header;
-  expect(producer?.sequence).toBe(baseOffset);
+  strictEqual(producer?.sequence, baseOffset);
   const isPlain = keyIdIn(frame) === undefined;
   const batch = decodeRecordBatch(isPlain ? payloadOf(frame) : CIPHER.open(frame.bytes));
-  expect(batch.length).toBe(recordCount);
+  strictEqual(batch.length, recordCount);
   return batch.map(({ key, value }, i) => ({
     key: key && Buffer.from(key).toString(),
     value: value && Buffer.from(value).toString(),

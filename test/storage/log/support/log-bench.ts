@@ -132,6 +132,7 @@ export async function openLog(
   heard = new Heard(),
   scheduler?: Scheduler,
   cacheBytes?: number,
+  journalBytes = SMALL_JOURNAL_BYTES,
 ): Promise<OpenLog> {
   const data = await openDataDirectory(fileSystem, "data", {
     nodeId: "n1",
@@ -147,7 +148,7 @@ export async function openLog(
   if (scheduler !== undefined) {
     const random = seededRandom(data.hardState.current.incarnation);
     const failed = (error: unknown) => heard.failed(error as FatalError);
-    await data.journal.start({ scheduler, random, bytes: SMALL_JOURNAL_BYTES, failed });
+    await data.journal.start({ scheduler, random, bytes: journalBytes, failed });
   }
   return { data, log, heard, notes: data.notes };
 }

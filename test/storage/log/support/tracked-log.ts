@@ -43,8 +43,8 @@ export class TrackedLog extends Heard {
     super.persisted(last);
   }
 
-  async open(fileSystem: FileSystem, scheduler?: Scheduler): Promise<void> {
-    this.#opened = await openLog(fileSystem, this, scheduler);
+  async open(fileSystem: FileSystem, scheduler?: Scheduler, journalBytes?: number): Promise<void> {
+    this.#opened = await openLog(fileSystem, this, scheduler, undefined, journalBytes);
   }
 
   get log(): OpenLog["log"] {
@@ -115,6 +115,6 @@ export async function expectRecovery(disk: SimDisk, tracked: TrackedLog): Promis
 function expectNoStrangers(disk: SimDisk): void {
   const names = disk.files().filter((path) => path.startsWith(`${LOG}/`));
   const stems = names.map((path) => path.replace(/\.(log|index)$/, ""));
-  for (const stem of stems) expect(names).toContain(`${stem}.log`);
-  for (const stem of stems) expect(names).toContain(`${stem}.index`);
+  const wanted = stems.flatMap((stem) => [`${stem}.log`, `${stem}.index`]);
+  expect(wanted.filter((name) => !names.includes(name))).toEqual([]);
 }

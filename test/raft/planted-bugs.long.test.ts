@@ -23,6 +23,11 @@ import {
 } from "./support/planted-bugs.ts";
 import { plantedCore, playScenario } from "./support/planted-core.ts";
 
+/** Most bugs show within this many schedules. */
+const EARLY_SCHEDULES = 140;
+/** These schedules have shown the other bugs. They come next, which saves hundreds of runs. */
+const GOOD_SCHEDULES = [702, 839, 842];
+
 describe("random schedules", () => {
   it.each(MEMBER_BUGS)("find, while the members change, $title", async ({ edits, finding }) => {
     const found = await findingOf(edits, anyScheduleWithChanges, { founders: ["n1", "n2", "n3"] });
@@ -142,5 +147,9 @@ async function findingOf(
   const property = fc.property(schedules, ({ moves, seed }) => {
     playSchedule(ids, moves, { seed, founders, RaftClass, checked });
   });
-  return String(fc.check(property, { seed: 7, numRuns: 10_000, endOnFailure: true }).errorInstance);
+  const errorIn = (first: number, numRuns: number) =>
+    fc.check(property, { seed: 7, path: String(first), numRuns, endOnFailure: true }).errorInstance;
+  let error = errorIn(0, EARLY_SCHEDULES);
+  for (const good of GOOD_SCHEDULES) error ??= errorIn(good, 1);
+  return String(error ?? errorIn(EARLY_SCHEDULES, 10_000 - EARLY_SCHEDULES));
 }

@@ -7,7 +7,7 @@ import type {
   Message,
   RaftEvent,
 } from "../../../src/raft/index.ts";
-import { configurationsIn, type Entry, type TestDisk } from "./test-disk.ts";
+import { newestConfiguration, type Entry, type TestDisk } from "./test-disk.ts";
 import type { TestNode } from "./test-node.ts";
 
 function same(a: Entry | undefined, b: Entry | undefined): boolean {
@@ -117,11 +117,7 @@ export class ClusterProperties {
    * entry that begins a change needs a majority of the voters before it, too.
    */
   #isDurable(own: TestDisk, at: number, entry: Entry): void {
-    const { index, membership } =
-      configurationsIn(
-        own.entries.slice(0, at + 1).map(({ value }) => value),
-        0,
-      ).at(-1) ?? this.#founding;
+    const { index, membership } = newestConfiguration(own.entries, at + 1) ?? this.#founding;
     this.#isOnMajority(own, at, entry, membership.voters);
     if (index === at + 1 && membership.outgoing !== undefined)
       this.#isOnMajority(own, at, entry, membership.outgoing);

@@ -21,6 +21,17 @@ export function membersEntry(membership: Membership): string {
   return MEMBERS + JSON.stringify(membership);
 }
 
+/** The last configuration among the first `count` entries. */
+export function newestConfiguration(
+  entries: readonly Entry[],
+  count: number,
+): Configuration | undefined {
+  const at = entries.findLastIndex(
+    ({ value }, place) => place < count && value.startsWith(MEMBERS),
+  );
+  return configurationsIn([entries[at]?.value ?? ""], at)[0];
+}
+
 /** The configurations among `values`, which follow the entry at `prevIndex`. */
 export function configurationsIn(
   values: readonly string[],

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import fs from "node:fs";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 
 process.chdir(join(import.meta.dirname, ".."));
@@ -33,7 +34,10 @@ const digest = hash.digest("hex");
 if (fs.existsSync(STAMP) && fs.readFileSync(STAMP, "utf8") === digest) process.exit(0);
 
 fs.rmSync(STAMP, { force: true });
-node("node_modules/typescript/bin/tsc", "--incremental", "--tsBuildInfoFile", "dist/.tsbuildinfo");
+// Each checker repeats much of the others' work, which pays only on a machine with idle cores.
+const checkers = availableParallelism() > 2 ? [] : ["--checkers", "1"];
+const incremental = ["--incremental", "--tsBuildInfoFile", "dist/.tsbuildinfo"];
+node("node_modules/typescript/bin/tsc", ...incremental, ...checkers);
 // The compiler leaves the outputs of a moved or deleted file behind.
 for (const path of filesIn("dist")) {
   const module = COMPILED.exec(path)?.[1];

@@ -97,7 +97,10 @@ function build(commit: string, directory: string): void {
     execFileSync("tar", ["-x", "-C", draft], { input });
     const compiler = join(ROOT, "node_modules/.bin/tsc");
     writeFileSync(join(draft, "tsconfig.release.json"), JSON.stringify(TSCONFIG));
-    execFileSync(compiler, ["-p", "tsconfig.release.json"], { cwd: draft, stdio: "inherit" });
+    execFileSync(compiler, ["-p", "tsconfig.release.json", "--singleThreaded"], {
+      cwd: draft,
+      stdio: "inherit",
+    });
     for (const script of BUILD_STEPS.filter((path) => existsSync(join(draft, path))))
       execFileSync(process.execPath, [script], { cwd: draft, stdio: "inherit" });
     renameSync(draft, directory);

@@ -1,8 +1,8 @@
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { runBalsa } from "../../scripts/support/cluster-commands.ts";
 import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect, type MemberStatus } from "../../src/index.ts";
 import type { Copy } from "./cluster-history.ts";
-import { eventually } from "./until.ts";
+import { eventually, LONG_RETRY } from "./until.ts";
 
 /** Returns the status of each member, or an empty list if no node answers. */
 export async function membersOf({
@@ -34,13 +34,14 @@ export async function copyOf(
   nodeId: string,
   log = "default",
 ): Promise<Copy> {
-  const where = ["-o", "start", "-e", "-f", "%o %v\\n", "--from-node", nodeId];
-  const printed = await balsaAt(cluster, "tail", "--log", log, ...where);
-  const lines = printed.split("\n").slice(0, -1);
-  const records = lines.map((line) => {
-    const space = line.indexOf(" ");
-    return { offset: Number(line.slice(0, space)), value: line.slice(space + 1) };
-  });
+  const endpoints = [cluster.node(nodeId).client];
+  const timeLimit = { timeoutMs: LONG_RETRY.maxElapsedMs };
+  await using client = await connect({ endpoints, tls: cluster.tls, retry: LONG_RETRY }, timeLimit);
+  const all = { from: "start", to: "end", consistency: "local" } as const;
+  const records: Copy["records"][number][] = [];
+  for await (const batch of client.log(log).tail(all).batches())
+    for (const { offset, value } of batch)
+      records.push({ offset, value: Buffer.from(value ?? []).toString() });
   return { nodeId, records };
 }
 

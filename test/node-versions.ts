@@ -7,13 +7,17 @@ const ROOT = join(import.meta.dirname, "..");
 
 /** These modules and functions give the same results on every version of Node. */
 const NEUTRAL = /^(vitest|fast-check|zod|node:(assert.*|buffer|path|url))$/;
-const CHECKSUMS = /^import \{ (crc32|createHash) \} from "node:\w+";$/gm;
+const NEUTRAL_FUNCTIONS =
+  /^import \{ (crc32|createHash(, type Hash)?|setImmediate( as \w+)?) \} from "node:.+";$/gm;
+/** Some helpers import the cipher, but use it only for a test that asks for encryption. */
+const CIPHER = "src/storage/encryption/aes-gcm.ts";
+const ENCRYPTS = /crypt|cipher|sealer|testKey|(OLD|NEW)_KEY/i;
 /** This test only lets esbuild, which is a native program, look at the files of the page. */
 const OF_BUILT_FILES = "test/view/bundles.test.ts";
 
 function valueImportsOf(path: string): readonly Import[] {
   if (!existsSync(join(ROOT, path))) return [];
-  const text = readFileSync(join(ROOT, path), "utf8").replaceAll(CHECKSUMS, "");
+  const text = readFileSync(join(ROOT, path), "utf8").replaceAll(NEUTRAL_FUNCTIONS, "");
   return importsOf({ path, text }).filter(({ typeOnly }) => !typeOnly);
 }
 
@@ -39,7 +43,8 @@ const usesNode = (path: string): boolean =>
  * the simulator's traces on all versions.
  */
 function dependsOnNode(test: string): boolean {
-  const files = filesOf(test);
+  const encrypts = ENCRYPTS.test(readFileSync(join(ROOT, test), "utf8"));
+  const files = filesOf(test).filter((path) => encrypts || path !== CIPHER);
   return !files.some(isSimulator) || files.some((path) => !isSimulator(path) && usesNode(path));
 }
 

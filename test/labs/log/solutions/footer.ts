@@ -32,7 +32,7 @@ class FooterLog implements Log {
   }
 
   numberAt = (name: string, at: number) =>
-    new DataView(this.disk.read(name, at, 4).buffer).getUint32(0);
+    this.disk.read(name, at, 4).reduce((number, byte) => 256 * number + byte, 0);
 
   /** Writes a checksum, a length and JSON, and returns the position after them. */
   put(name: string, position: number, content: unknown): number {

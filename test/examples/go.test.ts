@@ -11,6 +11,10 @@ import { USER_ENVIRONMENT } from "../support/environment.ts";
 const run = promisify(execFile);
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const FOLDER = "docs/examples/4-go";
+/** Without optimization and debug data, Go compiles gRPC and its own library in half the time. */
+const QUICKLY = "'-gcflags=all=-N -l -dwarf=false' -ldflags=-w";
+const GOFLAGS = `${USER_ENVIRONMENT["GOFLAGS"] ?? ""} ${QUICKLY}`;
+const env = { ...USER_ENVIRONMENT, GOFLAGS, CGO_ENABLED: "0" };
 
 /** The test starts where a reader does: nothing in the example's folder is generated yet. */
 describe("The Go example", () => {
@@ -23,8 +27,8 @@ describe("The Go example", () => {
       await cp(`${ROOT}${FOLDER}/${name}`, join(directory, FOLDER, name));
     const cwd = join(directory, FOLDER);
     try {
-      await run("go", ["generate"], { cwd, env: USER_ENVIRONMENT });
-      await run("go", ["build", "-o", "example"], { cwd, env: USER_ENVIRONMENT });
+      await run("go", ["generate"], { cwd, env });
+      await run("go", ["build", "-o", "example"], { cwd, env });
     } catch (cause) {
       const needs = "go and protoc (on Debian: apt-get install golang protobuf-compiler)";
       throw new Error(`this test needs ${needs}`, { cause });

@@ -84,6 +84,8 @@ const TSCONFIG = {
     outDir: "dist",
     incremental: true,
     tsBuildInfoFile: "dist/.tsbuildinfo",
+    // Only the errors of edited files count, so most other files need no second check.
+    assumeChangesOnlyAffectDirectDependencies: true,
     declaration: false,
     sourceMap: false,
     noUnusedLocals: false,

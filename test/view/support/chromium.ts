@@ -9,6 +9,16 @@ import { type Browser, chromium, type Page, type Route } from "playwright-core";
 const [SHELL, BROWSER] = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"];
 const CHROMIUM = process.env["CHROMIUM"] ?? (existsSync(SHELL) ? SHELL : BROWSER);
 
+const FLAGS = [
+  // Tests run as root in CI, where the sandbox of Chromium does not work.
+  "--no-sandbox",
+  // The other flags save CPU time. The page needs no emulated graphics card.
+  "--disable-gpu",
+  "--disable-software-rasterizer",
+  "--js-flags=--single-threaded --no-incremental-marking --min-semi-space-size=32 " +
+    "--invocation-count-for-turbofan=12000",
+];
+
 /** The files of the page, as `npm run build` makes them. */
 export const PAGE_FOLDER = resolve(import.meta.dirname, "../../../dist/page");
 
@@ -23,8 +33,7 @@ const TYPES: Readonly<Record<string, string>> = {
  */
 export async function findChromium(): Promise<Browser | undefined> {
   try {
-    // Tests run as root in CI, where the sandbox of Chromium does not work.
-    return await chromium.launch({ executablePath: CHROMIUM, args: ["--no-sandbox"] });
+    return await chromium.launch({ executablePath: CHROMIUM, args: FLAGS });
   } catch (cause) {
     if (process.env["CI"] !== "true") return undefined;
     throw new Error(`CI must have Chromium at ${CHROMIUM}, or at $CHROMIUM`, { cause });

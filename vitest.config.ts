@@ -14,7 +14,12 @@ import { builtSource } from "./test/support/built-source.ts";
 const longTestsIn = (folders: string): string => `test/{${folders}}/**/*.long.test.ts`;
 
 /** These compute, and start no real node. */
-const SIMULATED = longTestsIn("raft,runtime,sim,storage");
+const SIMULATED = [
+  longTestsIn("raft,runtime,sim,storage,view/sandbox"),
+  "test/client/{election-at-every-step,lasting-faults,group-races,group-source}.long.test.ts",
+  "test/client/queue-{admin,blame,faults,retention}.long.test.ts",
+  "test/view/{lessons,wrong-turns}.long.test.ts",
+];
 /** These compute too, but they take a program that is silent for long to be hung. */
 const GRADED = longTestsIn("labs,mutants");
 /** These use Balsa as a whole, so `.ci/run` gives them the oldest version of Node. */
@@ -129,10 +134,10 @@ export default defineConfig({
     projects: [
       project("short", ["test/**/*.test.ts"], SHORT),
       // The files share processes, so that the simulator is optimized only once in each.
-      project("long:simulated", [SIMULATED], { isolate: false }),
+      project("long:simulated", SIMULATED, { isolate: false }),
       project("long:graded", [GRADED]),
       project("long:system", SYSTEM),
-      project("long:other", [LONG], { exclude: [SIMULATED, GRADED, ...SYSTEM] }),
+      project("long:other", [LONG], { exclude: [...SIMULATED, GRADED, ...SYSTEM] }),
       project("python", [PYTHON]),
       project("go", [GO]),
       // These repeat tests, so they exist only if the command line names them.

@@ -74,8 +74,8 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: `${QUEUES}/round.ts`,
-        find: "delivered.has(offset)).length === 1;",
-        replace: "delivered.has(offset)).length >= 1;",
+        find: "const ranAlone = running === 1;",
+        replace: "const ranAlone = running >= 1;",
       },
     ],
     simulation,

@@ -398,6 +398,11 @@ describe("a simulation of three nodes", () => {
     expect([...unseen]).toEqual([]);
   });
 
+  it("may delete an upload that ends after remote storage is off (seed 99400276)", async () => {
+    const result = await runSimulation({ ...DEFAULT_RUN, seed: 99_400_276, faults: "policies" });
+    expect(violationsOf(result)).toEqual([]);
+  });
+
   it("starts from a snapshot that lists trimmed records of a retired key", async () => {
     const run = { ...DEFAULT_RUN, seed: 92_004_001, faults: "remote", past: "always" };
     expect(violationsOf(await runSimulation(run))).toEqual([]);

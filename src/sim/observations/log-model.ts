@@ -32,6 +32,8 @@ export class LogModel {
   readonly #groups = new Map<number, Group>();
   readonly #queues = new Map<number, Queue>();
   #lastQueueId = 0;
+  #announced: string | undefined;
+  #abandoned: string | undefined;
 
   constructor(id: LogId) {
     this.#id = id;
@@ -40,6 +42,7 @@ export class LogModel {
   apply({ control, producer }: CommittedEntry): void {
     if (control !== undefined) {
       this.#applyToLog(control);
+      this.#applyToUploads(control);
       this.#applyToGroups(control);
       this.#applyToQueues(control);
     } else if (producer !== undefined) {
@@ -70,7 +73,14 @@ export class LogModel {
       this.logStartOffset = Math.max(this.logStartOffset, control.logStartOffset);
     else if (control.control === "snapshot")
       this.snapshotIndex = Math.max(this.snapshotIndex, control.index);
-    else if (control.control === "uploaded")
+  }
+
+  #applyToUploads(control: Control): void {
+    // Switching remote storage off abandons the running upload, even if it is confirmed later.
+    if (control.control === "settings" && this.settings.remoteStorageEnable !== true)
+      this.#abandoned = this.#announced;
+    else if (control.control === "upload") this.#announced = control.object;
+    else if (control.control === "uploaded" && control.segment.object !== this.#abandoned)
       this.#uploads.set(control.segment.firstIndex, control.segment);
   }
 

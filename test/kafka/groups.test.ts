@@ -262,6 +262,26 @@ describe("Kafka groups", () => {
     expect([await deleteAs("read:*"), await deleteAs("admin:orders")]).toEqual([denied, "NONE"]);
   });
 
+  it("stay visible to their owner after a commit in another topic", async () => {
+    const { cluster, connect, member, run } = await started();
+    await cluster.createTopic("orders");
+    const seenBy = async (right: string) => {
+      const caller = connect([right]);
+      const listed = await run(caller.call(LIST_GROUPS, { states: [], types: [] }));
+      const asked = { groups: ["g"], asksOperations: false };
+      const described = await run(caller.call(DESCRIBE_GROUPS, asked));
+      return [listed.groups.length, described.groups[0]?.error];
+    };
+    const owner = member("g", ["read:orders"]);
+    await run(owner.commit({ orders: 1 }));
+    expect(await run(member("g", ["read"]).commit({ default: 1 }))).toEqual(["NONE"]);
+    expect(await seenBy("read:orders")).toEqual([1, "NONE"]);
+    expect(await seenBy("read:other")).toEqual([0, "GROUP_AUTHORIZATION_FAILED"]);
+    await run(owner.join(["orders"]));
+    expect(await seenBy("read:orders")).toEqual([1, "NONE"]);
+    expect(await seenBy("read")).toEqual([0, "GROUP_AUTHORIZATION_FAILED"]);
+  });
+
   it("need those rights on the client port too, and keep their members at a refusal", async () => {
     const { cluster, leader, member, run, kafkaGroups } = await started();
     await cluster.createTopic("orders");

@@ -74,6 +74,15 @@ async function listKnownGroups(context: KafkaContext): Promise<KnownGroups> {
   return groups;
 }
 
+/**
+ * Whether the caller may list and describe a group. A description names the topics of the members,
+ * but no positions. Any reader can add a position to an idle group, and that must not hide it.
+ */
+function maySee(call: KafkaCall, { topics, view }: KnownGroup): boolean {
+  if (!mayUse(call, "inspect", subscribedTopics(view))) return false;
+  return topics.length === 0 || topics.some((topic) => mayUse(call, "inspect", [topic]));
+}
+
 /** Handles ListGroups. Clients ask every broker, so only the coordinator lists any. */
 export const listGroups: Handler<typeof LIST_GROUPS> = async (context, request, call) => {
   const log = context.node.defaultLog;
@@ -84,7 +93,7 @@ export const listGroups: Handler<typeof LIST_GROUPS> = async (context, request, 
   const [hasState, hasType] = [filterOf(request.states), filterOf(request.types)];
   try {
     const groups = [...(await knownGroups(context, call))]
-      .filter(([, { topics }]) => mayUse(call, "inspect", topics))
+      .filter(([, known]) => maySee(call, known))
       .map(([group, { protocolType, view }]) => ({
         group,
         protocolType,
@@ -114,7 +123,7 @@ export const describeGroups: Handler<typeof DESCRIBE_GROUPS> = async (context, r
   const groups = await answerEach(context, request.groups, call, (_group, known) => {
     const operations = request.asksOperations ? operationsOn(known, call) : OPERATIONS_NOT_ASKED;
     if (known === undefined) return { ...nothing, state: "Dead", operations };
-    if (!mayUse(call, "inspect", known.topics)) throw deniedGroup();
+    if (!maySee(call, known)) throw deniedGroup();
     return { ...describe(known), operations };
   });
   return {
@@ -123,7 +132,11 @@ export const describeGroups: Handler<typeof DESCRIBE_GROUPS> = async (context, r
 };
 
 function operationsOn(group: KnownGroup | undefined, call: KafkaCall): number {
-  const allowed = OPERATIONS.filter(([need]) => mayUse(call, need, group?.topics ?? []));
+  const allowed = OPERATIONS.filter(([need]) =>
+    need === "inspect" && group !== undefined
+      ? maySee(call, group)
+      : mayUse(call, need, group?.topics ?? []),
+  );
   return allowed.reduce((bits, [, operation]) => bits | (1 << operation), 0);
 }
 

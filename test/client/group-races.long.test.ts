@@ -165,3 +165,53 @@ describe("A group's append that timed out", () => {
     expect(await results()).toEqual(["0"]);
   });
 });
+
+describe("Three appends of a group that have failed together", () => {
+  it.each([
+    { repeats: [[0]], refused: 0, rewinds: true },
+    { repeats: [[0], [2], [1]], refused: 1, rewinds: true },
+    { repeats: [[0], [1], [2]], refused: 0, rewinds: false },
+    { repeats: [[0], [1, 2]], refused: 0, rewinds: false },
+  ])("lose no result: %j", async ({ refused, repeats, rewinds }) => {
+    const { cluster, group, next, results } = await start({ keyPrefix: "in", autoCommit: true });
+    const append = (commit: LogRecord<string>[], limit = {}) => {
+      const inputs = commit.map(({ value }) => ({ key: "out", value }));
+      return group.append(inputs, { commit, ...limit });
+    };
+    const records = [await next(), await next(), await next()];
+    const { generation } = group;
+    await Promise.allSettled(records.map((record) => append([record], TOO_SHORT)));
+    const outcomes = await Promise.allSettled(
+      repeats.map((offsets) => append(records.filter(({ offset }) => offsets.includes(offset)))),
+    );
+    await cluster.sleep(1500);
+    while (group.committed !== 6) await append([await next()]);
+    expect(await results()).toEqual(["0", "1", "2", "3", "4", "5"]);
+    expect(outcomes.filter(({ status }) => status === "rejected")).toHaveLength(refused);
+    expect(group.generation !== generation).toBe(rewinds);
+  });
+});
+
+describe("A group's loop that has fetched records", () => {
+  it.each([
+    { retry: {}, outageMs: 40_000, gets: 1 },
+    { retry: { maxElapsedMs: 2000 }, outageMs: 10_000, gets: "UNAVAILABLE" },
+    { retry: false, outageMs: 2000, gets: 1 },
+    { retry: false, outageMs: 40_000, gets: "UNAVAILABLE" },
+  ] as const)("waits for a leader as its options say: %j", async ({ gets, outageMs, retry }) => {
+    await using cluster = await createTestCluster(1, { seed: 1 });
+    await (await cluster.connect()).producer().appendBatch([{ value: "a" }, { value: "b" }]);
+    const loop = (await cluster.connect({ retry })).group("g")[Symbol.asyncIterator]();
+    await loop.next();
+    cluster.kill("n1");
+    // The member needs this time to notice that its leader is silent.
+    await cluster.sleep(5000);
+    const second = loop.next().then(
+      ({ value }) => value.offset,
+      (error) => error.code,
+    );
+    await cluster.sleep(outageMs);
+    await cluster.restart("n1");
+    expect(await second).toBe(gets);
+  });
+});

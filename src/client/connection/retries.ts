@@ -16,7 +16,8 @@ import type { RetryBudget } from "./retry-budget.ts";
 export interface RetryOptions {
   /**
    * A call that has no `timeoutMs` of its own gives up after this long. Default 30 000. The
-   * exception is a queue's running worker: if this option is omitted, it retries for ever.
+   * exceptions are a queue's running worker, and a group's loop that has fetched records: if this
+   * option is omitted, they retry for ever.
    */
   readonly maxElapsedMs?: number | undefined;
   /** The upper bound of the first random delay. Default 20. */

@@ -23,6 +23,8 @@ export interface ActivePeriod<V> {
   appended: number;
   /** The position of an append that the client gave up on. Nothing may be committed past it. */
   givenUp?: number | undefined;
+  /** The ascending positions of appends that were not sent, because an earlier one had failed. */
+  unsent?: readonly number[] | undefined;
 }
 
 /** A range of records: the offset of the first, and the offset after the last. */
@@ -45,7 +47,18 @@ export function deliver(turn: ActivePeriod<unknown>, records: Processed): number
 /** Records that the log has the results of all records before `next`. */
 export function appended(turn: ActivePeriod<unknown>, next: number): void {
   turn.appended = next;
+  settled(turn, next);
+}
+
+/** Records that the program has committed `next`, which settles the failed appends up to there. */
+export function settled(turn: ActivePeriod<unknown>, next: number): void {
   if (next === turn.givenUp) turn.givenUp = undefined;
+  turn.unsent = turn.unsent?.filter((position) => position > next);
+}
+
+/** Returns the position of the failed append that the program has to settle next, if any. */
+export function unsettled({ givenUp, unsent }: ActivePeriod<unknown>): number | undefined {
+  return givenUp ?? unsent?.[0];
 }
 
 /** Returns the offset after all records that the program has received or that were filtered out. */
@@ -75,22 +88,28 @@ function offsetsOf(records: Processed): Span {
   return { first, next };
 }
 
-/** Refuses to commit past an append that was given up, because its results may be missing. */
-export function checkNoneIsMissing(
-  { givenUp = Infinity }: ActivePeriod<unknown>,
-  next: number,
-): void {
-  if (next > givenUp) throw undecided(givenUp);
+/** Refuses to commit past an append that has failed, because its results may be missing. */
+export function checkNoneIsMissing(turn: ActivePeriod<unknown>, next: number): void {
+  const failed = unsettled(turn) ?? Infinity;
+  if (next > failed) throw undecided(failed);
 }
 
 /**
  * Checks that an append does not overlap an earlier one. The leader recognizes a repeated append by
  * its position alone, so two appends with different positions must never cover the same records.
+ * An append that would pass a failed one is refused, and then has to be settled too.
  */
 export function checkAppendable(turn: ActivePeriod<unknown>, { first, next }: Span): void {
   if (first < turn.began) throw replaced();
   if (first < turn.appended) throw committedTwice(first);
-  if (next !== (turn.givenUp ?? next)) throw undecided(turn.givenUp ?? next);
+  const failed = unsettled(turn);
+  if (failed === undefined) return;
+  // The log has nothing of an unsent append, so its records may be divided in another way.
+  if (turn.givenUp === undefined ? first < failed : next === failed) return;
+  const { unsent = [] } = turn;
+  if (next > failed && !unsent.includes(next))
+    turn.unsent = [...unsent, next].sort((one, other) => one - other);
+  throw undecided(failed);
 }
 
 export function replaced(): LogError {

@@ -4,7 +4,7 @@ import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
 import { errorAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
-import { Scope, within } from "../../common/scope.ts";
+import { Scope, sleep, within } from "../../common/scope.ts";
 import type { GroupOpened } from "../../wire/messages/log-messages.ts";
 import { checkSeekIsGiven } from "../producer/append-arguments.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
@@ -28,9 +28,11 @@ import {
   type Processed,
   reached,
   replaced,
+  settled,
   type Span,
   spanOf,
   type ActivePeriod,
+  unsettled,
 } from "./active-period.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
 import type { UsageWarnings, Names } from "../usage-warnings.ts";
@@ -48,7 +50,7 @@ import {
   type ReadOptions,
   startOffset,
 } from "../reading/read-options.ts";
-import { abandonedCallError, isFinal, Retries } from "../connection/retries.ts";
+import { abandonedCallError, isFinal, isTransient, Retries } from "../connection/retries.ts";
 
 export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
   /**
@@ -258,11 +260,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
         const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
         for await (const item of itemsOf(turn.tail)) {
           if (!this.#member.isActive) await this.#rejoined(turn);
-          if (turn !== this.#turn || signal.aborted || turn.givenUp !== undefined) break;
+          if (turn !== this.#turn || signal.aborted || unsettled(turn) !== undefined) break;
           const next = deliver(turn, item);
           yield item;
           if (this.#abandonedCalls > 0) await within(signal, this.#commitsEnded());
-          if (turn.givenUp !== undefined) break;
+          if (unsettled(turn) !== undefined) break;
           turn.finished = next;
         }
       }
@@ -277,13 +279,27 @@ export class LogGroup<V> implements GroupConsumer<V> {
   /**
    * Waits until the member is active again, or the turn has ended. Without a stream to the leader,
    * the member cannot renew its lease, so another one may be handling the same records.
+   *
+   * The loop has a record at hand and none of the program's calls has failed. So it waits as long
+   * as a queue's worker does, and outlasts an election even if calls are not retried.
    */
   async #rejoined(turn: ActivePeriod<V>): Promise<void> {
     using scope = new Scope().follow(this.#reading.signal).follow(turn.scope.signal);
-    try {
-      await this.#member.active(scope.signal);
-    } catch (thrown) {
-      if (turn === this.#turn) throw thrown;
+    const { clock, closing, policy, scheduler } = this.#context;
+    const { signal } = scope.follow(closing);
+    // The member's own retries already last for a limit that the program has set.
+    const isLimited = Number.isFinite(policy.maxOutageMs);
+    const untilMs = policy.enabled ? Infinity : clock.nowMs() + policy.maxElapsedMs;
+    for (;;) {
+      try {
+        await this.#member.active(signal);
+        return;
+      } catch (thrown) {
+        if (turn !== this.#turn) return;
+        const isOver = isLimited || signal.aborted || clock.nowMs() >= untilMs;
+        if (isOver || !isTransient(LogError.from(thrown))) throw thrown;
+      }
+      await sleep(scheduler, policy.maxMs, signal).catch(() => undefined);
     }
   }
 
@@ -294,7 +310,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #unfinishedTurn(signal: AbortSignal): Promise<ActivePeriod<V> | undefined> {
     // Wait for pending appends, whose records must not be delivered again in another array.
     if (this.#turn !== undefined) await within(signal, this.#commitsEnded());
-    if (this.#turn?.givenUp !== undefined) this.#askLogAgain();
+    if (this.#turn !== undefined && unsettled(this.#turn) !== undefined) this.#askLogAgain();
     if (this.#turn === undefined) return undefined;
     const { finished, generation, tail } = this.#turn;
     const done = Math.max(finished, this.#committed ?? 0);
@@ -320,7 +336,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     await this.#inOrder(scope.signal, async () => {
       checkNoneIsMissing(turn, next);
       await this.#commitUpTo(next, scope.signal);
-      if (next === turn.givenUp) turn.givenUp = undefined;
+      settled(turn, next);
     });
   }
 
@@ -532,7 +548,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { finished } = turn;
     using scope = openScope(this.#context, {}).follow(turn.scope.signal);
     await this.#inOrder(scope.signal, async () => {
-      if (finished < (turn.givenUp ?? Infinity)) await this.#commitUpTo(finished, scope.signal);
+      if (finished < (unsettled(turn) ?? Infinity)) await this.#commitUpTo(finished, scope.signal);
     }).catch(() => undefined);
   }
 

@@ -91,6 +91,11 @@ export interface NodeApi {
    * @throws LogError LOG_NOT_FOUND if it is deleted, UNAVAILABLE while it is not open on this node
    */
   logById(id: LogId): LogApi;
+  /**
+   * Resolves when a named log is healthy on this node, or is deleted. It need not be open yet.
+   * @throws LogError the reason of the signal, if it aborts first
+   */
+  waitForLeader(id: LogId, signal: AbortSignal): Promise<void>;
   /** Returns the log with this name, or undefined if this node has not tried to open it yet. */
   named(name: string): LogApi | undefined;
   /** Returns the logs of this node, the default log first. Some may be closed as corrupt. */

@@ -207,6 +207,10 @@ export class LogNode implements NodeApi {
     return this.find(id) ?? this.#named.get(id);
   }
 
+  waitForLeader(id: LogId, signal: AbortSignal): Promise<void> {
+    return this.#named.waitForLeader(id, signal);
+  }
+
   named(name: string): LogApi | undefined {
     return name === this.#default.name ? this.#default : this.#named.named(name);
   }

@@ -1,4 +1,3 @@
-import { DoublingDelay } from "../common/doubling-delay.ts";
 import { copyError, LogError } from "../common/errors.ts";
 import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import {
@@ -13,7 +12,7 @@ import {
 } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
-import { sleep } from "../common/scope.ts";
+import { Scope } from "../common/scope.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type {
   CatalogueConsistency,
@@ -281,10 +280,6 @@ export async function extendLog(
   if (extension.onlyChecks !== true) await waitForLeaders(context, log, extension.token, signal);
 }
 
-/** The pauses double, because many logs may be created at once and keep the node busy. */
-const FIRST_PAUSE_MS = 5;
-const LAST_PAUSE_MS = 100;
-
 /**
  * Waits until all partitions of a new log accept appends, or have been deleted.
  *
@@ -293,27 +288,28 @@ const LAST_PAUSE_MS = 100;
  * the request, so without a token the wait continues.
  */
 async function waitForLeaders(
-  { node, scheduler }: ServiceContext,
+  { node }: ServiceContext,
   first: NamedLog,
   token: string | undefined,
   signal: AbortSignal,
 ): Promise<void> {
-  const delay = new DoublingDelay(FIRST_PAUSE_MS, LAST_PAUSE_MS);
+  using scope = new Scope().follow(signal);
+  const checkLeadership = (): void => {
+    if (token === undefined || node.defaultLog.status().raft?.role === "leader") return;
+    const message = `${node.nodeId} stopped leading before the log ${first.name} had a leader`;
+    scope.end(new LogError("UNAVAILABLE", message));
+  };
+  const unsubscribe = node.defaultLog.onChange(checkLeadership);
   try {
-    for (;;) {
-      const logs = partitionsOf(await node.catalogue.list("local"), first.name);
-      if (logs[0]?.id !== first.id || logs.every(({ id }) => node.find(id)?.healthy)) return;
-      signal.throwIfAborted();
-      if (token !== undefined && node.defaultLog.status().raft?.role !== "leader")
-        throw new LogError(
-          "UNAVAILABLE",
-          `${node.nodeId} stopped leading before the log ${first.name} had a leader`,
-        );
-      await sleep(scheduler, delay.next());
-    }
+    checkLeadership();
+    const logs = partitionsOf(await node.catalogue.list("local"), first.name);
+    if (logs[0]?.id !== first.id) return;
+    for (const { id } of logs) await node.waitForLeader(id, scope.signal);
   } catch (thrown) {
     // The logs have been created, so the error must not say that nothing was done.
     throw copyError(LogError.from(thrown), { outcome: "unknown" });
+  } finally {
+    unsubscribe();
   }
 }
 

@@ -63,6 +63,7 @@ export class FakeNode implements NodeApi, LogApi {
     list: async () => [],
   } as unknown as NodeApi["catalogue"];
   readonly logs = () => [this];
+  readonly waitForLeader = () => Promise.reject(noNamedLogs());
   readonly logsAwaiting = () => [];
   readonly problems = () => [];
   /** The unexpected exceptions that the service has reported. */

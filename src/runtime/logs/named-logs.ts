@@ -8,6 +8,8 @@ import {
   sequenceOf,
 } from "../../common/log-id.ts";
 import type { Cancel } from "../../common/ports.ts";
+import { deferred } from "../../common/promises.ts";
+import { within } from "../../common/scope.ts";
 import { byCreation } from "../../common/topics.ts";
 import {
   type Catalogue,
@@ -62,6 +64,11 @@ interface CorruptLog {
   readonly filesClosed: Promise<void>;
 }
 
+interface LeaderWaiter {
+  readonly id: LogId;
+  readonly resolve: () => void;
+}
+
 /**
  * Manages the named logs of this node. At startup it opens the logs on the disk. Then a single loop
  * creates and deletes logs until they match the catalogue. The loop compares states instead of
@@ -105,6 +112,7 @@ export class NamedLogs {
   #cancelAnnouncement: Cancel | undefined;
   #cancelRetry: Cancel | undefined;
   readonly #cancelVerdicts: Cancel[] = [];
+  readonly #leaderWaiters = new Set<LeaderWaiter>();
   #isDiskLow = false;
   #started = false;
   #stopped = false;
@@ -158,6 +166,15 @@ export class NamedLogs {
     });
   }
 
+  /** Resolves when the log is healthy on this node, or is deleted. It need not be open yet. */
+  async waitForLeader(id: LogId, signal: AbortSignal): Promise<void> {
+    if (!this.#lacksLeader(id)) return;
+    const { promise, resolve } = deferred<void>();
+    const waiter = { id, resolve };
+    this.#leaderWaiters.add(waiter);
+    await within(signal, promise).finally(() => this.#leaderWaiters.delete(waiter));
+  }
+
   /** Opens the logs on the disk. Call it after the default log has been recovered. */
   start(): void {
     this.#started = true;
@@ -168,6 +185,7 @@ export class NamedLogs {
    * Starts the loop if the catalogue has changed. Call it after the default log applies entries.
    */
   catalogueChanged(): void {
+    this.#wakeWaiters();
     if (this.#started && this.#working === undefined && this.#followed !== this.#catalogue)
       this.#work(() => this.#follow());
   }
@@ -200,6 +218,16 @@ export class NamedLogs {
     await Promise.all(this.all().map((log) => log.close()));
     for (const { filesClosed } of this.#closed.values()) await filesClosed;
     await this.#directories.close();
+  }
+
+  #lacksLeader(id: LogId): boolean {
+    return this.find(id)?.healthy !== true && !hasDeleted(this.#catalogue, id);
+  }
+
+  /** @param changed the only log that has changed. If omitted, any log may have changed. */
+  #wakeWaiters(changed?: LogId): void {
+    for (const { id, resolve } of this.#leaderWaiters)
+      if ((changed === undefined || changed === id) && !this.#lacksLeader(id)) resolve();
   }
 
   get #catalogue(): Catalogue {
@@ -509,6 +537,7 @@ export class NamedLogs {
     this.#open.set(id, { log, channel });
     this.#sorted = undefined;
     this.#byName = undefined;
+    log.onChange(() => this.#wakeWaiters(id));
     const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
     // The process that created the directory may have ended before it traced the creation.
     const isNew =

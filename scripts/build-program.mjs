@@ -1,37 +1,150 @@
-// Makes dist/bin/balsa.js, the program that people run, out of what tsc has made. A node then
-// reads a third of the files at its start, which takes an eighth less time.
-import { mkdir, readdir, rm, stat, writeFile } from "node:fs/promises";
+// Makes dist/bin/, the program that people run, out of what tsc has made. Node's module loader
+// costs more than most of the modules that it loads, so a node or a frequent command is one file.
+import { mkdir, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { build } from "esbuild";
+import { SMALL_BUNDLES } from "#dist/cli/bundles.js";
 
 const root = resolve(import.meta.dirname, "..");
 const folder = join(root, "dist/bin");
+/**
+ * The input is not src/, because in a loop esbuild's code for `using` throws the error of an
+ * earlier round again.
+ */
+const PROGRAM = "dist/cli/run-process.js";
 /** Old parts are kept this long, because a running program may still load them after a rebuild. */
 const OLD_PARTS_STAY_MS = 86_400_000;
+const NOTICE = "// LICENSES.txt has the licenses of the bundled packages.";
+/** These parsers are bundled. All other packages stay outside, so that a user can update them. */
+const BUNDLED = ["hysnappy", "unbash", "yaml", "yargs"];
+const manifest = JSON.parse(await readFile(join(root, "package.json"), "utf8"));
+const packages = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
 
-const { metafile } = await build({
+/** @satisfies {import("esbuild").BuildOptions} */
+const COMMON = {
   absWorkingDir: root,
-  // The input is not src/, because in a loop esbuild's code for `using` throws the error of an
-  // earlier round again.
-  entryPoints: { balsa: "dist/cli/main.js" },
   outdir: folder,
-  bundle: true,
-  // Code that only some commands need goes into separate files, which they load.
-  splitting: true,
-  platform: "node",
   format: "esm",
+  bundle: true,
+  platform: "node",
   target: "node20",
-  packages: "external",
+  external: packages.filter((name) => !BUNDLED.includes(name)),
   // With `node --enable-source-maps`, stack traces then name the files of src/.
   sourcemap: true,
+  sourcesContent: false,
   metafile: true,
   logLevel: "warning",
+};
+
+/**
+ * Leaves all other commands out of a bundle.
+ * @param {readonly string[]} commands
+ * @returns {import("esbuild").Plugin}
+ */
+const onlyCommands = (commands) => ({
+  name: "only some commands",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^\.\/commands\// }, ({ path, importer }) => {
+      const isWanted = commands.some((name) => new RegExp(`/${name}[-.]`).test(path));
+      return isWanted || !importer.endsWith("command-list.js") ? undefined : { external: true };
+    });
+    // Other commands import `start` for its flags, but never run a node.
+    if (!commands.includes("start"))
+      bundler.onResolve({ filter: /\/server\/node-process\.js$/ }, () => ({ external: true }));
+  },
 });
+
+/**
+ * yargs measures its help at every run with `string-width`, whose Unicode tables are slow to load.
+ * This loads them only for a text that is not plain ASCII.
+ * @type {import("esbuild").Plugin}
+ */
+const lazyStringWidth = {
+  name: "lazy string-width",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^string-width$/, namespace: "file" }, ({ resolveDir }) => ({
+      namespace: "lazy-width",
+      path: resolveDir.replace(/^.*node_modules./, ""),
+      pluginData: resolveDir,
+    }));
+    bundler.onLoad({ filter: /./, namespace: "lazy-width" }, ({ pluginData }) => ({
+      resolveDir: pluginData,
+      contents: `export default (text, options) =>
+        typeof text === "string" && /^[ -~]*$/.test(text)
+          ? text.length
+          : require("string-width").default(text, options);`,
+    }));
+  },
+};
+
+/**
+ * Builds one file that can run these commands.
+ * @param {[name: string, commands: readonly string[]]} bundle
+ */
+async function buildSmallBundle([name, commands]) {
+  const result = await build({
+    ...COMMON,
+    entryPoints: { [name]: PROGRAM },
+    // In this format, a package is loaded only when a module that imports it first runs.
+    format: "cjs",
+    outExtension: { ".js": ".cjs" },
+    define: { "import.meta.url": "bundleUrl" },
+    banner: {
+      js: `${NOTICE}\n"use strict";\nconst bundleUrl = require("node:url").pathToFileURL(__filename).href;`,
+    },
+    plugins: [lazyStringWidth, onlyCommands(commands)],
+    write: false,
+  });
+  for (const { path, text } of result.outputFiles) {
+    // One character beyond ASCII, even in a comment, would double the memory for the whole text.
+    const ascii = text.replaceAll(
+      /[\u0080-\uffff]/g,
+      (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`,
+    );
+    await writeFile(path, ascii);
+  }
+  return result;
+}
+
+/** Builds all commands. Code that only some of them need goes into separate files. */
+function buildAll() {
+  return build({
+    ...COMMON,
+    entryPoints: { all: PROGRAM },
+    splitting: true,
+    // yaml is CommonJS, and requires modules of Node.
+    banner: {
+      js: `${NOTICE}\nconst require = process.getBuiltinModule("module").createRequire(import.meta.url);`,
+    },
+    plugins: [lazyStringWidth],
+  });
+}
+
+/** @param {string} path the folder of a package */
+async function licenseOf(path) {
+  const { name, version } = JSON.parse(await readFile(resolve(root, path, "package.json"), "utf8"));
+  const file = (await readdir(resolve(root, path))).find((entry) => /^licen[sc]e/i.test(entry));
+  if (file === undefined) throw new Error(`${path} has no license file: do not bundle it`);
+  return `== ${name} ${version}\n\n${await readFile(resolve(root, path, file), "utf8")}`;
+}
+
+await mkdir(folder, { recursive: true });
+const results = await Promise.all([
+  build({ ...COMMON, entryPoints: { balsa: "dist/cli/launcher.js" } }),
+  buildAll(),
+  ...Object.entries(SMALL_BUNDLES).map(buildSmallBundle),
+]);
 for (const name of await readdir(folder)) {
   const path = join(folder, name);
-  if (`dist/bin/${name}` in metafile.outputs) continue;
+  if (results.some(({ metafile }) => `dist/bin/${name}` in metafile.outputs)) continue;
   if (Date.now() - (await stat(path)).mtimeMs > OLD_PARTS_STAY_MS) await rm(path);
 }
+
+const bundledPackages = results
+  .flatMap(({ metafile }) => Object.keys(metafile.inputs))
+  .flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []);
+const licenses = await Promise.all([...new Set(bundledPackages)].map(licenseOf));
+await writeFile(join(folder, "LICENSES.txt"), [...new Set(licenses)].toSorted().join("\n"));
 
 // Teachers' grading scripts call the labs by this path.
 await mkdir(join(root, "dist/scripts"), { recursive: true });

@@ -7,10 +7,13 @@ import { join } from "node:path";
 
 process.chdir(join(import.meta.dirname, ".."));
 const STAMP = "dist/.source-hash";
-const BUNDLERS = ["schemas", "program", "page"].map((name) => `scripts/build-${name}.mjs`);
+const BUNDLERS = ["schemas", "program", "testing", "page"].map(
+  (name) => `scripts/build-${name}.mjs`,
+);
 const SETTINGS = ["scripts/build.mjs", "tsconfig.json", "package.json", "package-lock.json"];
 /** This matches what tsc makes of a module of src/. Other tools fill the folders that it names. */
-const COMPILED = /^dist\/(?!(?:bin|page|scripts|examples)\/)(.*)\.(?:js|js\.map|d\.ts)$/;
+const COMPILED =
+  /^dist\/(?!(?:bin|page|scripts|examples)\/|testing\/bundle\.)(.*)\.(?:js|js\.map|d\.ts)$/;
 
 /** @param {string} folder */
 function filesIn(folder) {

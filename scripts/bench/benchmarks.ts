@@ -13,7 +13,7 @@ export const BENCHMARKS = [
   { name: "memory", id: "P7", sentence: "The highest memory of a node under load." },
   { name: "catch-up", id: "P8", sentence: "How fast a wiped follower catches up." },
   { name: "lookup", id: "P9", sentence: "Disk reads of a lookup by offset and by time." },
-  { name: "commands", id: "P10", sentence: "CPU time of short commands and of a node's start." },
+  { name: "commands", id: "P10", sentence: "The start of commands, nodes and test clusters." },
   { name: "idle", id: "P11", sentence: "CPU time and memory of idle nodes." },
   {
     name: "default-producer",

@@ -38,8 +38,8 @@ function sourceFolder({ url, lineNumber }: CallFrame): string | undefined {
   if (folder !== "bin") return folder;
   const text = bundles.get(url) ?? readFileSync(fileURLToPath(url), "utf8").split("\n");
   bundles.set(url, text);
-  const module = text.slice(0, lineNumber + 1).findLast((line) => line.startsWith("// dist/"));
-  return module?.split("/")[3];
+  const module = text.slice(0, lineNumber + 1).findLast((line) => /^\/\/ \S+js$/.test(line));
+  return module?.startsWith("// dist/") ? module.split("/")[3] : "bundled packages";
 }
 
 /** Returns the owner of a function: a folder of Balsa, a package, or the platform. */

@@ -1,9 +1,5 @@
 #!/usr/bin/env node
-import { runCommandLine } from "./program.ts";
-import { exitWhenOutputFails, neverWaitForTerminal } from "./output/terminal.ts";
-import { ignoreHangupWithoutTerminal } from "./hangup.ts";
+// This runs the command from the compiler's output. `launcher.ts` runs it from a bundle.
+import { runProcess } from "./run-process.ts";
 
-ignoreHangupWithoutTerminal();
-exitWhenOutputFails();
-neverWaitForTerminal();
-process.exitCode = await runCommandLine(process.argv.slice(2));
+await runProcess();

@@ -26,11 +26,19 @@ const V8_FLAGS: readonly (readonly [flag: string, unlessGiven: RegExp])[] = [
   ["--no-allocation-site-pretenuring", /site.pretenuring/],
 ];
 
+/** Every node loads these modules of Node. */
+const BUILT_IN_MODULES = [
+  ...["crypto", "dns/promises", "http", "http2", "https", "perf_hooks", "stream/consumers"],
+  ...["tls", "worker_threads", "zlib"],
+];
+
 /**
  * Tunes the garbage collector for a process that is a node and nothing else. Call it before the
  * node's modules are loaded. What the user has told Node.js about the same matter wins.
  */
 export function setV8Flags(): void {
+  // After a flag has changed, V8 refuses the compiled code that Node has for its own modules.
+  for (const name of BUILT_IN_MODULES) process.getBuiltinModule(name);
   for (const [flag, unlessGiven] of V8_FLAGS) if (!isGiven(unlessGiven)) setFlagsFromString(flag);
 }
 

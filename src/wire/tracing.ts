@@ -4,6 +4,9 @@ import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import type { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 
+/** All copies of version 1 of the library keep the registered SDK in this global. */
+const REGISTRY = Symbol.for("opentelemetry.js.api.1");
+
 let loaded: typeof library | undefined;
 
 /** Loads the library for the first append that may be traced. Most nodes never see one. */
@@ -86,8 +89,9 @@ export function continueAppend(
 ): AppendSpan | undefined {
   if (traceparent === undefined) return undefined;
   const tracer = registeredTracer();
+  if (tracer === undefined) return undefined;
   const parent = parentContext(traceparent);
-  if (tracer === undefined || parent === undefined) return undefined;
+  if (parent === undefined) return undefined;
   return start(tracer, name, { ...destination(log), "balsa.node.id": nodeId }, parent);
 }
 
@@ -112,6 +116,7 @@ function start(
  * Returns undefined until the program registers an SDK. Until then, tracing costs only this check.
  */
 function registeredTracer(): Tracer | undefined {
+  if (!(REGISTRY in globalThis)) return undefined;
   const { ProxyTracerProvider, trace } = api();
   const provider = trace.getTracerProvider();
   if (provider instanceof ProxyTracerProvider) return provider.getDelegateTracer("balsa");

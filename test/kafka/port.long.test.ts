@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -143,16 +143,20 @@ describe("the Kafka port", () => {
   ])("%s", async (_, flags, isLoaded) => {
     const data = mkdtempSync(join(directory, "process-"));
     const words = ["start", "--data-dir", data, "--listen-client", FREE, "--listen-http", FREE];
-    // With this variable, Node names each module that it loads.
-    const node = new RunningBalsa([...words, ...flags], { env: { NODE_DEBUG: "esm" } });
+    const coverage = mkdtempSync(join(directory, "coverage-"));
+    const node = new RunningBalsa([...words, ...flags], { env: { NODE_V8_COVERAGE: coverage } });
     await node.says(isLoaded ? "serves Kafka clients" : "serves metrics");
     await node.says("leader.ready").finally(() => node.child.kill());
-    const { stderr } = await node.finished;
-    const parts = new Set(stderr.match(/file:\/\/\S+\/dist\/bin\/[\w-]+\.js/g));
-    const code = [...parts].map((url) => readFileSync(new URL(url), "utf8")).join("");
-    // The bundler puts the path of each source file before its code.
-    expect(code).toMatch(/^\/\/ \w+\/server\/node-process\./m);
-    expect(/^\/\/ \w+\/kafka\//m.test(code)).toBe(isLoaded);
+    await node.finished;
+    const report = readdirSync(coverage)
+      .map((name) => readFileSync(join(coverage, name), "utf8"))
+      .join("");
+    // The bundler wraps each module in a function that is named after its path.
+    const ran = report.match(
+      /(?<="functionName":"dist\/)[^"]+(?=","ranges":\[\{[^}]*"count":1\})/g,
+    );
+    expect(ran).toContain("server/node-process.js");
+    expect(ran?.some((path) => path.startsWith("kafka/"))).toBe(isLoaded);
   });
 });
 

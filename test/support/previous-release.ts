@@ -27,7 +27,11 @@ const BUILDS = join(ROOT, "node_modules/.cache/balsa-releases");
 /**
  * These scripts build a release's bundled program, which starts faster than the compiler's output.
  */
-const BUILD_STEPS = ["scripts/build-schemas.mjs", "scripts/build-program.mjs"];
+const BUILD_STEPS = [
+  "scripts/build-schemas.mjs",
+  "scripts/build-program.mjs",
+  "scripts/build-testing.mjs",
+];
 /**
  * The configuration for building a release. It lies below `node_modules`, where the compiler emits
  * no excluded file, even if the program imports it.

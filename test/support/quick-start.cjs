@@ -17,16 +17,17 @@ const isBalsa = /\bbin\/balsa(\.js)?$/.test(script ?? "");
 /** A node chooses its own flags for the garbage collector, and tests must see their effect. */
 const isNode = isBalsa && command === "start";
 const isBrief = isBalsa && !isNode && !SIMULATING.includes(command);
+const isNode20 = process.version.startsWith("v20.");
 
 // After a flag has changed, V8 refuses the compiled code that Node has for its own modules.
-if (isBalsa) for (const name of BUILT_IN.split(" ")) require(`node:${name}`);
+if (isBrief || (isBalsa && isNode20)) for (const name of BUILT_IN.split(" ")) require(`node:${name}`);
 
-if (process.version.startsWith("v20.")) setFlagsFromString("--interrupt-budget=1500000");
+if (isNode20) setFlagsFromString("--interrupt-budget=1500000");
 else if (isBrief)
   setFlagsFromString("--invocation-count-for-maglev=5000 --invocation-count-for-turbofan=40000");
 if (isBrief) setFlagsFromString("--no-incremental-marking --semi-space-growth-factor=16");
 
-// Node 20 has no such cache. A script outside the checkout is temporary, and would only fill it.
-// Compiled code fits only one set of flags, so nodes have their own folder.
-if (script === undefined || script.startsWith(ROOT + path.sep))
-  enableCompileCache?.(path.join(ROOT, "node_modules/.cache/balsa-code", isNode ? "node" : "other"));
+// Node 20 has no such cache, and Balsa's command turns on its own. A script outside the checkout is
+// temporary, and would only fill it.
+if (!isBalsa && (script === undefined || script.startsWith(ROOT + path.sep)))
+  enableCompileCache?.(path.join(ROOT, "node_modules/.cache/balsa-code"));

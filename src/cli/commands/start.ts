@@ -1,4 +1,5 @@
 import { defineCommand } from "../command.ts";
+import { saveCompileCache } from "../compile-cache.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { fitHeap, pauseOptimizer, setV8Flags } from "../../server/v8-flags.ts";
@@ -26,7 +27,7 @@ export const start = defineCommand({
   ],
   async run(args) {
     setV8Flags();
-    // This module is loaded first, because loading the node's modules opens about a hundred files.
+    // The limit is checked first, because loading the node's modules opens files too.
     const { portLimits } = await import("../../wire/ports/port-limits.ts");
     const limits = portLimits(openFileLimit());
     const { runNode } = await import("../../server/node-process.ts");
@@ -34,6 +35,7 @@ export const start = defineCommand({
     const resolved = await loadConfig(configFlagsIn(args));
     const logger = openNodeLogger(resolved.config.node.nodeId, args.logFormat);
     exitOnUnexpected(logger);
+    saveCompileCache();
     const running = await runNode(resolved, { limits, logger, halt: exitBecause });
     const { node } = running;
     fitHeap(

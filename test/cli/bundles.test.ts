@@ -1,0 +1,55 @@
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { describe, expect, it } from "vitest";
+import { bundleFor, SMALL_BUNDLES } from "../../src/cli/bundles.ts";
+import { BALSA } from "../../src/cli/command-list.ts";
+import type { CommandEntry, CommandGroup } from "../../src/cli/command.ts";
+import { NotAppliedError } from "../../src/embedding/not-applied-error.ts";
+import { LogError } from "../../src/index.ts";
+import { packagePath } from "../../src/server/package-files.ts";
+
+const built = (path: string): string => readFileSync(packagePath(`dist/${path}`), "utf8");
+
+/** Returns the files that an entry loads, directly or through a function of the command list. */
+function filesOf(entry: CommandEntry | CommandGroup): readonly (string | undefined)[] {
+  if ("commands" in entry) return Object.values(entry.commands).flatMap(filesOf);
+  const loader = /await (\w+)\(\)/.exec(String(entry.load))?.[1];
+  const code = loader ? built("cli/command-list.js").split(`const ${loader} =`)[1] : entry.load;
+  return [/commands\/[\w-]+\.js/.exec(String(code))?.[0]];
+}
+
+describe("the bundles", () => {
+  it.each(Object.entries(SMALL_BUNDLES))("%s has every file of its commands", (name, commands) => {
+    const code = built(`bin/${name}.cjs`);
+    const entries = commands.flatMap((command) => BALSA.commands[command] ?? []);
+    expect(entries).toHaveLength(commands.length);
+    const files = entries.flatMap(filesOf);
+    expect(
+      files.filter(
+        (file) => code.includes(`import("./${file}")`) || !code.includes(`// dist/cli/${file}`),
+      ),
+    ).toEqual([]);
+  });
+
+  it.each([
+    ["start --data-dir x", "node"],
+    ["append start", "client"],
+    ["--help", "client"],
+    ["--help start", "all"],
+    ["--json append x", "all"],
+    ["apend", "all"],
+  ])("run `balsa %s` from %s", (line, name) => {
+    expect(bundleFor(line.split(" "))).toBe(name);
+  });
+
+  it("come with the licenses of the parsers", () => {
+    for (const name of ["yaml", "yargs", "yargs-parser"])
+      expect(built("bin/LICENSES.txt")).toContain(`== ${name} `);
+  });
+
+  it("share the classes of errors between balsa/testing and the other entries", () => {
+    const testing = createRequire(import.meta.url)("balsa/testing") as Record<string, unknown>;
+    expect(testing["LogError"]).toBe(LogError);
+    expect(testing["NotAppliedError"]).toBe(NotAppliedError);
+  });
+});

@@ -78,6 +78,20 @@ const lazyStringWidth = {
 };
 
 /**
+ * Outside `node_modules`, yargs asks for the working directory while it loads. In a deleted
+ * directory, that would throw before the program can report errors.
+ * @type {import("esbuild").Plugin}
+ */
+const yargsWithoutCwd = {
+  name: "yargs without the working directory",
+  setup(bundler) {
+    bundler.onLoad({ filter: /yargs.lib.platform-shims.esm\.mjs$/ }, async ({ path }) => ({
+      contents: (await readFile(path, "utf8")).replace("|| process.cwd()", "|| __dirname"),
+    }));
+  },
+};
+
+/**
  * Builds one file that can run these commands.
  * @param {[name: string, commands: readonly string[]]} bundle
  */
@@ -92,7 +106,7 @@ async function buildSmallBundle([name, commands]) {
     banner: {
       js: `${NOTICE}\n"use strict";\nconst bundleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
-    plugins: [lazyStringWidth, onlyCommands(commands)],
+    plugins: [lazyStringWidth, yargsWithoutCwd, onlyCommands(commands)],
     write: false,
   });
   for (const { path, text } of result.outputFiles) {
@@ -116,7 +130,7 @@ function buildAll() {
     banner: {
       js: `${NOTICE}\nconst require = process.getBuiltinModule("module").createRequire(import.meta.url);`,
     },
-    plugins: [lazyStringWidth],
+    plugins: [lazyStringWidth, yargsWithoutCwd],
   });
 }
 

@@ -1,7 +1,7 @@
-import { existsSync, mkdirSync, statSync } from "node:fs";
+import { mkdirSync, statSync } from "node:fs";
 import nodeModule from "node:module";
-import { homedir } from "node:os";
-import { dirname, isAbsolute, join } from "node:path";
+import { join } from "node:path";
+import { packagePath } from "../server/package-files.ts";
 
 /** Node 20 lacks these functions. */
 const compileCache = nodeModule as {
@@ -9,13 +9,11 @@ const compileCache = nodeModule as {
   flushCompileCache?: () => void;
 };
 
-const WRITABLE_BY_OTHERS = 0o022;
-
 /** Lets Node keep the compiled code of the modules that this process loads from now on. */
 export function useCompileCache(name: string): void {
-  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE, XDG_CACHE_HOME } = process.env;
+  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
   if (!compileCache.enableCompileCache || NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE) return;
-  const folder = privateCacheFolder(XDG_CACHE_HOME);
+  const folder = cacheFolderIn(packagePath("node_modules"));
   if (folder !== undefined) compileCache.enableCompileCache(join(folder, name));
 }
 
@@ -25,25 +23,21 @@ export function saveCompileCache(): void {
 }
 
 /**
- * Creates Balsa's folder among the user's caches. Returns undefined if that fails, or if another
- * user could put code there.
+ * Creates the cache's folder in `modules`. Returns undefined if that fails, or is another user's.
+ *
+ * There the cache is deleted with the installation, and whoever can change it can change the code
+ * anyway. The home directory would not do: a service's home is often its data directory, which
+ * must be empty at the first start.
  */
-export function privateCacheFolder(cacheHome = ""): string | undefined {
+export function cacheFolderIn(modules: string): string | undefined {
   try {
-    const caches = isAbsolute(cacheHome) ? cacheHome : join(homedir(), ".cache");
-    const folder = join(caches, "balsa");
-    // Under `sudo`, the home directory may be another user's, and nothing must be created in it.
-    if (!isAbsolute(caches) || !isPrivate(existsSync(caches) ? caches : dirname(caches)))
-      return undefined;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    return isPrivate(folder) ? folder : undefined;
+    // Under `sudo`, the owner would be left with files that only root can delete.
+    if (statSync(modules).uid !== process.geteuid?.()) return undefined;
+    const folder = join(modules, ".cache/balsa");
+    mkdirSync(folder, { recursive: true, mode: 0o755 });
+    return folder;
   } catch {
     // Without the cache, a start only takes longer.
     return undefined;
   }
-}
-
-function isPrivate(folder: string): boolean {
-  const { uid, mode } = statSync(folder);
-  return uid === process.geteuid?.() && (mode & WRITABLE_BY_OTHERS) === 0;
 }

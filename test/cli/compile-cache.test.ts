@@ -1,48 +1,36 @@
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { privateCacheFolder } from "../../src/cli/compile-cache.ts";
+import { cacheFolderIn } from "../../src/cli/compile-cache.ts";
 
-let home = "";
+let modules = "";
 beforeEach(() => {
-  home = mkdtempSync(join(tmpdir(), "balsa-cache-"));
+  modules = mkdtempSync(join(tmpdir(), "balsa-cache-"));
 });
 afterEach(() => {
   vi.restoreAllMocks();
-  rmSync(home, { recursive: true });
+  rmSync(modules, { recursive: true });
 });
 
 describe("the folder of the compile cache", () => {
-  it("is created for this user alone, and is found again", () => {
-    const folder = join(home, ".cache/balsa");
-    expect(privateCacheFolder(join(home, ".cache"))).toBe(folder);
-    expect(statSync(folder).mode & 0o777).toBe(0o700);
-    expect(privateCacheFolder(join(home, ".cache"))).toBe(folder);
+  it("is writable for this user alone, and is found again", () => {
+    const folder = join(modules, ".cache/balsa");
+    expect(cacheFolderIn(modules)).toBe(folder);
+    expect(statSync(folder).mode & 0o222).toBe(0o200);
+    expect(cacheFolderIn(modules)).toBe(folder);
   });
 
-  it.each([".", "balsa"])("is not used if others can write to %s", (name) => {
-    mkdirSync(join(home, "balsa"), { mode: 0o700 });
-    chmodSync(join(home, name), 0o777);
-    expect(privateCacheFolder(home)).toBeUndefined();
-  });
-
-  it("is not created in another user's home", () => {
-    vi.spyOn(process as { geteuid(): number }, "geteuid").mockReturnValue(statSync(home).uid + 1);
-    expect(privateCacheFolder(join(home, ".cache"))).toBeUndefined();
-    expect(readdirSync(home)).toEqual([]);
+  it("is not created in another user's installation", () => {
+    const other = statSync(modules).uid + 1;
+    vi.spyOn(process as { geteuid(): number }, "geteuid").mockReturnValue(other);
+    expect(cacheFolderIn(modules)).toBeUndefined();
+    expect(readdirSync(modules)).toEqual([]);
   });
 
   it("is not used if it cannot be created", () => {
-    writeFileSync(join(home, "balsa"), "");
-    expect(privateCacheFolder(home)).toBeUndefined();
+    writeFileSync(join(modules, ".cache"), "");
+    expect(cacheFolderIn(modules)).toBeUndefined();
+    expect(cacheFolderIn(join(modules, "missing"))).toBeUndefined();
   });
 });

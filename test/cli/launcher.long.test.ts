@@ -1,0 +1,34 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { packagePath } from "../../src/server/package-files.ts";
+
+const BALSA = packagePath("bin/balsa");
+
+let folder = "";
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-launcher-"));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+describe("the launcher", () => {
+  it("leaves the home empty, which under systemd is the data directory", () => {
+    execFileSync(process.execPath, [BALSA, "start", "--help"], { env: { HOME: folder } });
+    expect(readdirSync(folder)).toEqual([]);
+  });
+
+  it("reports a deleted working directory without a stack trace", () => {
+    const words = [
+      "-c",
+      '/bin/rmdir "$0" && exec "$@"',
+      folder,
+      process.execPath,
+      BALSA,
+      "version",
+    ];
+    const { stderr } = spawnSync("/bin/sh", words, { cwd: folder, env: {}, encoding: "utf8" });
+    expect(stderr).toMatch(/^balsa: ENOENT.*\n$/);
+  });
+});

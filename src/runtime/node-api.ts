@@ -92,7 +92,7 @@ export interface NodeApi {
    */
   logById(id: LogId): LogApi;
   /**
-   * Resolves when a named log is healthy on this node, or is deleted. It need not be open yet.
+   * Resolves when this node knows a named log's leader and settings, or the log is deleted.
    * @throws LogError the reason of the signal, if it aborts first
    */
   waitForLeader(id: LogId, signal: AbortSignal): Promise<void>;

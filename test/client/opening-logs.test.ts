@@ -43,6 +43,18 @@ describe("The creation of a log that its node cannot open", () => {
   });
 });
 
+describe("The creation of a log", () => {
+  it("ends only when its node has the settings, whichever node leads the log", async () => {
+    const { caller, cluster } = await startFaultRig();
+    const client = await cluster.result(caller("n1", "n2", "n3").connect());
+    const node = await cluster.leader();
+    for (const name of ["a", "b", "c"]) {
+      await cluster.result(client.logs.create(name));
+      expect(node.named(name)?.replica().settings.current()).toBeDefined();
+    }
+  });
+});
+
 describe("An append to a log that one node never opens", () => {
   it.each([
     ["hangs", HUNG],

@@ -166,7 +166,7 @@ export class NamedLogs {
     });
   }
 
-  /** Resolves when the log is healthy on this node, or is deleted. It need not be open yet. */
+  /** Resolves when this node knows the log's leader and settings, or the log is deleted. */
   async waitForLeader(id: LogId, signal: AbortSignal): Promise<void> {
     if (!this.#lacksLeader(id)) return;
     const { promise, resolve } = deferred<void>();
@@ -221,7 +221,10 @@ export class NamedLogs {
   }
 
   #lacksLeader(id: LogId): boolean {
-    return this.find(id)?.healthy !== true && !hasDeleted(this.#catalogue, id);
+    const replica = this.find(id)?.recoveredReplica;
+    // A follower knows the leader before it has the settings, which the next call may need.
+    const isReady = replica?.healthy === true && replica.settings.current() !== undefined;
+    return !isReady && !hasDeleted(this.#catalogue, id);
   }
 
   /** @param changed the only log that has changed. If omitted, any log may have changed. */
@@ -546,6 +549,7 @@ export class NamedLogs {
     log.context.members.joined(cluster, preferred);
     log.wait(`recovering the log ${name}`);
     const replica = await log.start();
+    replica?.onApplied(() => this.#wakeWaiters(id));
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
     if (replica !== undefined) this.#announceSoon(log);
     log.changed();

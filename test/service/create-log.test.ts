@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
+import { within } from "../../src/common/scope.ts";
 import { createLog } from "../../src/service/logs.ts";
 
 const LOG = { id: "1-9f2c4be01a7d3355", name: "orders" };
@@ -8,8 +9,8 @@ const LOG = { id: "1-9f2c4be01a7d3355", name: "orders" };
 function create(list, token = "") {
   const node = {
     catalogue: { create: async () => LOG, list },
-    defaultLog: { status: () => ({ raft: { role: "follower" } }) },
-    find: () => undefined,
+    defaultLog: { status: () => ({ raft: { role: "follower" } }), onChange: () => () => undefined },
+    waitForLeader: (_id, signal) => within(signal, new Promise(() => undefined)),
   };
   const request = { name: LOG.name, settings: null, unlimited: [], token };
   return createLog({ node }, request, new AbortController().signal, {});

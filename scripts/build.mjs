@@ -50,4 +50,6 @@ for (const script of BUNDLERS) node(script);
 // npm leaves the lock file out of a package. With this copy, deploy/Dockerfile installs the same
 // versions from a package as from a checkout.
 fs.copyFileSync("package-lock.json", "dist/package-lock.json");
+// In package.json, npm 12 would turn `*.map` into a rule for each file, and pack for a minute.
+fs.writeFileSync("dist/.npmignore", "*.map\n.tsbuildinfo\n.source-hash\n");
 fs.writeFileSync(STAMP, digest);

@@ -48,7 +48,8 @@ export const print = defineCommand({
         { header: "VALUE", value: ({ value }) => settingText(value) },
         { header: "ORIGIN", value: ({ origin }) => origin },
       ]);
-    const { stringify } = await import("yaml");
+    // yaml is CommonJS, so its part of the bundle has only a default export.
+    const { stringify } = (await import("yaml")).default;
     const object = Object.fromEntries(settings.map(({ key, value }) => [key, value]));
     await printObject(writeOut, object, stringify(sectionsOf(settings), { lineWidth: 0 }));
   },

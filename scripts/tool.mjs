@@ -35,6 +35,11 @@ const TOOLS = {
     project: "scripts",
     run: ["dist/scripts/soak.js"],
   },
+  "soak-cluster": {
+    summary: "kills real nodes under load for an hour, and fails if they use ever more",
+    project: "scripts",
+    run: ["dist/scripts/soak-cluster.js"],
+  },
   "remote-storage": {
     summary: "sends gigabytes through an S3 server, with kills and outages",
     project: "scripts",

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { readTree } from "../support/tidy/source-file.ts";
 import { NOT_RUN, RUN_ELSEWHERE } from "./exceptions.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { blockWith, FAULTS, markedBlocks, shellBlocks, WITH_OUTPUT } from "./pages.ts";
+import { blockWith, FAULTS, markedBlocks, REPLICATION, shellBlocks, WITH_OUTPUT } from "./pages.ts";
 import { runLines } from "../support/surface/command-lines.ts";
 
 /** The pages that a reader follows in one folder, in their order. */
@@ -95,7 +95,14 @@ describe("the commands of the manual", () => {
 
   it("are all run, unless they are templates or named exceptions", () => {
     const runnable = PAGES.filter((page) => runnableBlocks(page).length > 0);
-    const followed = [FAULTS, ...PLAIN, ...WITH_TLS, ...WITH_OUTPUT, ...Object.keys(ALONE)];
+    const followed = [
+      FAULTS,
+      REPLICATION,
+      ...PLAIN,
+      ...WITH_TLS,
+      ...WITH_OUTPUT,
+      ...Object.keys(ALONE),
+    ];
     expect(new Set(runnable)).toEqual(new Set(followed));
     expect(PAGES).toEqual(expect.arrayContaining(Object.keys({ ...RUN_ELSEWHERE, ...NOT_RUN })));
   });

@@ -18,6 +18,9 @@ export const WITH_OUTPUT = [
 /** This page is followed line by line, because some of its commands fail or keep running. */
 export const FAULTS = "docs/guide/faults.md";
 
+/** The numbers in this page's output vary, so its test compares them with each other. */
+export const REPLICATION = "docs/guide/replication.md";
+
 export interface Block {
   readonly language: string;
   /**

@@ -94,6 +94,28 @@ describe.each(Object.entries(LOOPS))("The active member, with %s,", (_name, loop
   });
 });
 
+describe('A new group with from: "end"', () => {
+  it("skips no record if its first join hangs and then fails", async () => {
+    const { caller, cluster, orders, simulation } = await startFaultRig();
+    const { connect, host } = caller("n1", "n2", "n3");
+    const client = await cluster.result(connect());
+    const repairs = simulation.hosts.map((node) =>
+      node.disk.fault({ operation: "write", effect: "slow", delayMs: 60_000, times: Infinity }),
+    );
+    // The entry that creates the group waits behind this write, so it reaches no disk.
+    const appending = orders.producer().append({ key: "k", value: "v" });
+    await simulation.runFor(50);
+    const first = client.log("orders").group("g", { from: "end" })[Symbol.asyncIterator]().next();
+    await simulation.runFor(11_000);
+    host.link.isCut = () => true;
+    repairs.push(...simulation.hosts.map((node) => killed(simulation, node)));
+    for (const repair of repairs) repair();
+    const { offset } = await cluster.result(appending);
+    host.link.isCut = () => false;
+    expect((await cluster.result(first)).value).toMatchObject({ offset });
+  });
+});
+
 describe('A running consumer with from: "end" that is deleted', () => {
   const fromEnd: Loop = (log, handle) =>
     printGroup(log, "g", { write: ({ offset }) => handle(offset) }, { from: "end" });
@@ -103,24 +125,6 @@ describe('A running consumer with from: "end" that is deleted', () => {
     await reached(20);
     await cluster.result(log.admin.forgetName("group", "g"));
     await simulation.runFor(1000);
-    await append(1);
-    await reached(21);
-    expect(handled.length).toBe(21);
-  });
-
-  it("repeats no record at a standby that has not heard of the deletion", async () => {
-    const { active, append, cluster, handled, log, reached, simulation, standby } = await start(
-      fromEnd,
-      20,
-    );
-    await simulation.runFor(10_000);
-    standby.host.link.isCut = () => true;
-    await simulation.runFor(4500);
-    active.host.process.end();
-    await simulation.runFor(100);
-    await cluster.result(log.admin.forgetName("group", "g"));
-    standby.host.link.isCut = () => false;
-    await simulation.runFor(4000);
     await append(1);
     await reached(21);
     expect(handled.length).toBe(21);

@@ -23,9 +23,6 @@ export interface MemberSettings {
   readonly lostTurn: (deleted?: LogError) => void;
 }
 
-/** A member that a leader has kept waiting for this long is a standby, so its group exists. */
-const STANDBY_MS = 10_000;
-
 /** Maintains the membership in a group. It opens a new stream to the leader whenever one ends. */
 export class GroupMember {
   /**
@@ -89,18 +86,17 @@ export class GroupMember {
       const served = await serving.catch((thrown) => LogError.from(thrown));
       if (left.aborted) return;
       const reason = binding.failed(address, served);
-      const lastedMs = clock.nowMs() - startedMs;
-      if (this.#isActive || lastedMs > SETTLED_MS) retries.reset();
+      if (this.#isActive || clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
       if (this.#isActive) this.#activation = newActivation();
       this.#isActive = false;
       const isReplaced = reason.code === "PRODUCER_FENCED";
       if (isReplaced) {
         this.#epoch = 0;
+        // The group may have been deleted, and an old offset for "end" would repeat every record
+        // since. After any other error it may not exist yet, and a new offset would skip records.
+        this.#first = undefined;
         this.#settings.lostTurn();
       }
-      // The group may have been deleted. The next join then creates it, and an old offset for "end"
-      // would repeat every record since.
-      if (isReplaced || (this.#epoch === 0 && lastedMs > STANDBY_MS)) this.#first = undefined;
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);

@@ -130,14 +130,11 @@ function writeHead(response: ServerResponse, type: string): void {
 
 /**
  * Whether a request in HTTP/1.0 comes from a proxy that understands chunks, as nginx does. Without
- * chunks, the death of this node would look like the end of the records. A script on a plain
- * socket must get no chunks. It may send `Connection: close` too, but a proxy also passes on the
- * headers of an HTTP library.
+ * chunks, the death of this node would look like the end of the records. nginx may send only `Host`
+ * and `Connection: close`, which a client that knows only HTTP/1.0 has no use for.
  */
 function isFromOldProxy({ httpVersion, headers }: IncomingMessage): boolean {
-  if (httpVersion !== "1.0") return false;
-  const isFromLibrary = "accept" in headers || "accept-encoding" in headers;
-  return "x-forwarded-for" in headers || (headers.connection === "close" && isFromLibrary);
+  return httpVersion === "1.0" && (headers.connection === "close" || "x-forwarded-for" in headers);
 }
 
 /**

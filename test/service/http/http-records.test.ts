@@ -750,7 +750,7 @@ describe("records over HTTP", () => {
     await post(url, "a");
     const ask = async (headers: string) =>
       (await raw(url, `GET /records HTTP/1.0\r\n${headers}\r\n\r\n`).toArray()).join("");
-    const proxied = await ask("host: localhost\r\nconnection: close\r\naccept: */*");
+    const proxied = await ask("host: localhost\r\nconnection: close");
     expect(proxied).toContain("transfer-encoding: chunked\r\n");
     expect(proxied).toContain("x-accel-buffering: no\r\n");
     expect(proxied).toMatch(/\}\n\r\n0\r\n\r\n$/);

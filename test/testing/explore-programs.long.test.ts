@@ -38,14 +38,14 @@ function verdictAfter(work: () => unknown): Promise<string> {
 }
 
 describe("An explored program", () => {
-  it("repeats its work before the test's last wait ends", async () => {
-    const verdict = await verdictOf(async (cluster) => {
-      const sent = cluster.external<string[]>("sent", []);
+  it("repeats its work before the test's last wait ends, without any option or fake", async () => {
+    const exploring = exploreCrashes({ nodes: 1 }, async (cluster) => {
+      const sent: string[] = [];
       await handleOne(cluster, () => sent.push("mail"));
       await cluster.until(() => sent.length > 0);
       assert.equal(sent.length, 1);
     });
-    expect(verdict).toContain("a crash of app after sent.push() #1");
+    await expect(exploring).rejects.toThrow(/a crash of app .*2 !== 1/s);
   });
 
   it("repeats its work before a test without such a wait reads the log", async () => {

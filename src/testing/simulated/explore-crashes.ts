@@ -21,8 +21,7 @@ export interface CrashOptions {
   readonly only?: string | undefined;
   /**
    * The test's last wait lasts until this long after the crash, so that its assertions see work
-   * that is done twice. The default is 0 without an external object. With one it is 15 000, which
-   * is longer than a worker's default lease.
+   * that is done twice. Default 15 000, which is longer than a worker's default lease.
    */
   readonly recoveryMs?: number | undefined;
 }
@@ -193,7 +192,7 @@ async function runWithCrash<Cluster extends ExploredCluster>(
   first: ExploredRun,
 ): Promise<Outcome> {
   const { hasResultThatExpires, options, warnings } = exploration;
-  const defaultMs = first.externals.size === 0 || hasResultThatExpires ? 0 : RECOVERY_MS;
+  const defaultMs = hasResultThatExpires ? 0 : RECOVERY_MS;
   const wait = { pauses: first.pauses, recoveryMs: options.recoveryMs ?? defaultMs };
   const outcome = await runTest(exploration, { crash, ...wait });
   const { addedMs, externals, mistake } = outcome.run;
@@ -202,7 +201,6 @@ async function runWithCrash<Cluster extends ExploredCluster>(
     if (typeof fake !== "function" && fake === first.externals.get(name))
       warnings.add(`the external object ${name} is the same in two runs. ${CREATE_INSIDE}`);
   if (outcome.failure === undefined || options.recoveryMs !== undefined) return outcome;
-  if (first.externals.size === 0) return retryWithRecovery(exploration, outcome);
   if (addedMs === 0) return outcome;
   // The test has not asked for the longer wait, so that wait alone must not fail it.
   if ((await runTest(exploration, wait)).failure === undefined) return outcome;
@@ -212,22 +210,6 @@ async function runWithCrash<Cluster extends ExploredCluster>(
       "it did not wait for the recovery. Set recoveryMs to a time for which its result holds",
   );
   return runWithCrash(exploration, crash, first);
-}
-
-/** A test for 0.5.0 may rely on the wait for the recovery, even without an external object. */
-async function retryWithRecovery<Cluster extends ExploredCluster>(
-  exploration: Progress<Cluster>,
-  outcome: Outcome,
-): Promise<Outcome> {
-  const { hasCrashed, plan, watchedMs } = outcome.run;
-  if (!hasCrashed || watchedMs >= RECOVERY_MS) return outcome;
-  const retried = await runTest(exploration, { ...plan, recoveryMs: RECOVERY_MS });
-  if (retried.failure !== undefined || retried.run.addedMs === 0) return outcome;
-  exploration.warnings.add(
-    "after some crashes, the test passes only if its last wait is lengthened. " +
-      `Set recoveryMs to ${RECOVERY_MS} if that is intended, or to 0 to see the failure`,
-  );
-  return retried;
 }
 
 /** Explains what the name of a crash does not tell. */

@@ -73,7 +73,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
   });
 
   it("cancels one of the slowed frames, and still draws the others", async () => {
-    await page.goto(url);
+    await page.goto("about:blank");
     const drawn = await valueOf(`new Promise((resolve) => {
       const drawn = [];
       const ids = [0, 1, 2].map((at) => requestAnimationFrame(() => drawn.push(at)));
@@ -83,8 +83,18 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(drawn).toEqual([0, 2]);
   });
 
-  it("kills the leader by keyboard, and another node leads", async () => {
+  it("steps from event to event, plays and kills the leader, all by keyboard", async () => {
     await show("#seed=1&at=4000", 4000);
+    await page.keyboard.press("ArrowLeft");
+    await page.keyboard.press("ArrowLeft");
+    const back = Number(await valueOf("viewer.nowMs"));
+    expect(back).toBeLessThan(4000);
+    expect(await valueOf("viewer.isPlaying")).toBe(false);
+    await page.keyboard.press("ArrowRight");
+    expect(await valueOf("viewer.nowMs")).toBeGreaterThan(back);
+    await page.keyboard.press("Space");
+    expect(await valueOf("viewer.isPlaying")).toBe(true);
+    await valueOf("viewer.seek(4000)");
     await page.keyboard.press("2");
     await page.keyboard.press("k");
     await until(`viewer.history.at("n2", viewer.nowMs)?.process === "down"`);
@@ -153,20 +163,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     }
   });
 
-  it("pauses, and steps from event to event", async () => {
-    await show("#seed=1&at=4000", 4000);
-    await page.keyboard.press("ArrowLeft");
-    await page.keyboard.press("ArrowLeft");
-    const back = Number(await valueOf("viewer.nowMs"));
-    expect(back).toBeLessThan(4000);
-    expect(await valueOf("viewer.isPlaying")).toBe(false);
-    await page.keyboard.press("ArrowRight");
-    expect(await valueOf("viewer.nowMs")).toBeGreaterThan(back);
-    await page.keyboard.press("Space");
-    expect(await valueOf("viewer.isPlaying")).toBe(true);
-  });
-
-  it("shows an entry down to its bytes, with its index and its offset", async () => {
+  it("explains its symbols, an entry down to its bytes, and why a segment still exists", async () => {
     await show("#seed=1&at=4000", 4000);
     await student.point("Entry 6, term 1, on n1");
     const details = page.getByRole("region", { name: "Entry 6 on n1" });
@@ -176,28 +173,24 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(text).toMatch(/offset\s+@\d+: its place for readers/);
     expect(text).toMatch(/order \d+/);
     expect(text).toContain("06 00 00 00 00 00 00 00");
-  });
-
-  it("says why a segment still exists", async () => {
-    await show("#seed=1&at=6000", 6000);
+    await student.click("Close the details");
+    await until(`!viewer.isDirty && stage.layout.logRight > 900`);
     await student.point("00000000000000000000.log on n1");
     await student.details.getByText("Footer of the file").waitFor();
     expect(await student.details.innerText()).toMatch(/Why does it still exist\?\s+[A-Z][^\n]+\./);
+    const legend = page.getByRole("region", { name: "Legend" });
+    expect(await legend.innerText()).toMatch(/received\s+synced\s+committed/);
+    await student.click("All symbols");
+    await legend.getByText("corrupt entry").waitFor();
   });
 
-  it("lets arrow keys move among the answers, and begins only with the button", async () => {
+  it("begins a lesson only with the button, keeps its step visible, and restarts it", async () => {
     await page.goto(`${url}#lesson=kill`);
     await student.lesson.getByRole("radio").first().focus();
     for (let presses = 0; presses < 2; presses++) await page.keyboard.press("ArrowDown");
     expect(page.url()).not.toContain("answer=");
     await student.click("Begin");
     expect(page.url()).toContain("answer=2");
-  });
-
-  it("keeps step, details and story visible, and offers a hint and a restart", async () => {
-    await page.goto(`${url}#lesson=kill`);
-    await student.lesson.getByRole("radio").first().check();
-    await student.click("Begin");
     await student.lesson.getByText("Hint").click();
     await student.click("Do it for me");
     await student.until(2);

@@ -95,7 +95,7 @@ export function App({ viewer, state, stage }: AppProps) {
           <Part name="the programs">
             <ProgramRows viewer={viewer} />
           </Part>
-          <Legend lanes={lanes} showsFiles={stage?.layout?.isPolygon !== true} />
+          <Legend lanes={lanes} showsSyncs={viewer.head?.isForeign !== true} />
           <Part name="the controls">
             <Controls viewer={viewer} />
           </Part>

@@ -96,8 +96,8 @@ function columnLayout({ width, height }: Size, nodes: number): Layout {
     snapshotWidth: isSmall ? 64 : 124,
     cellWidth: isSmall ? 13 : 31,
     cellHeight,
-    // On a phone the title and the buttons of a lane take two lines.
-    cellY: laneHeight / 2 - (isSmall ? 2 : isLow ? 9 : 10),
+    // On a phone the title of a lane may take two lines, and its buttons a third.
+    cellY: laneHeight / 2 - (isSmall ? -4 : isLow ? 9 : 10),
     labelGap: isLow ? 12 : 15,
     cursorGaps: isLow ? [14, 27] : isSmall ? [17, 32] : [19, 36],
   };

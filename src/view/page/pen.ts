@@ -1,5 +1,5 @@
 /** `page.css` has this many colours for terms, which are used in turn. */
-const TERM_COLOURS = 6;
+export const TERM_COLOURS = 6;
 
 /** Colours of the page's theme; `page.css` defines them. */
 export interface Theme {

@@ -5,6 +5,9 @@ import { valueWhenThere } from "./chromium.ts";
 /** Shows `count` nodes with their buttons. The first leads, and each other is further behind. */
 export async function showNodes(page: Page, count: number, prefix: string): Promise<void> {
   const voters = Array.from({ length: count }, (_, at) => `${prefix}${at + 1}`);
+  // The longest title is that of a new leader that is cut off.
+  const hasLongTitle = prefix.length === 1;
+  const cut = voters.slice(1).flatMap((node) => [`n1>${node}`, `${node}>n1`]);
   const peers = voters.slice(1).map((node, at) => {
     const matchIndex = 19 - at;
     return { node, state: "replicate", matchIndex, nextIndex: 21, inflightMessages: 0 } as const;
@@ -13,7 +16,7 @@ export async function showNodes(page: Page, count: number, prefix: string): Prom
     const lastIndex = 20 - at;
     const size = { baseOffset: 0, nextOffset: lastIndex, bytes: 500 };
     const change = {
-      ...({ process: "up", term: 1, ready: true, leaderId: `${prefix}1` } as const),
+      ...({ process: "up", term: 1, ready: !hasLongTitle, leaderId: `${prefix}1` } as const),
       ...(at === 0
         ? ({ role: "leader", peers } as const)
         : ({ role: "follower", electionDeadline: [0, 800] } as const)),
@@ -27,6 +30,7 @@ export async function showNodes(page: Page, count: number, prefix: string): Prom
     };
     return { kind: "node", timeMs: 0, node, change };
   });
+  if (hasLongTitle) records.push({ kind: "links", timeMs: 0, cut });
   const head: SceneHead = { balsaScene: 1, verbs: [], isLive: false, title: "", startMs: 0 };
   const text = [head, ...records].map((line) => JSON.stringify(line)).join("\n");
   await page.evaluate(`viewer.openFile(${JSON.stringify(text)});
@@ -46,9 +50,11 @@ export function hiddenLabels(page: Page): Promise<readonly string[]> {
     const heads = [...document.querySelectorAll(".lane-head > *")]
       .map((one) => one.getBoundingClientRect());
     stage.spots.filter(({ x, y, width, height, selection }) => {
-      if (selection?.kind !== "node") return false;
-      const [left, top] = [canvas.left + x, canvas.top + y];
-      const [right, bottom] = [left + width, top + height];
+      if (selection?.kind !== "node" && selection?.kind !== "segment") return false;
+      // The area of a segment begins this far above the letters of its label.
+      const margin = selection.kind === "segment" ? 4 : 0;
+      const [left, top] = [canvas.left + x, canvas.top + y + margin];
+      const [right, bottom] = [left + width, top + height - margin];
       return right > canvas.right || bottom > canvas.bottom + 1 || heads.some((head) =>
         head.left < right && left < head.right && head.top < bottom && top < head.bottom);
     }).map(({ text }) => text);

@@ -19,6 +19,8 @@ describe("balsa lesson", () => {
       .slice(1, -1)
       .map((line) => line.split(" ")[0]);
     expect(ids).toEqual(COURSE.map(({ id }) => id));
+    const listed: unknown = JSON.parse((await balsa(["lesson", "--json"])).stdout.toString());
+    expect(listed).toMatchObject(COURSE.map((_, at) => ({ number: at + 1 })));
   });
 
   it("runs a lesson in simulated nodes, and gives the answer at the end", async () => {

@@ -55,8 +55,8 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
   it("sees segments go, and a snapshot travel to a follower", async () => {
     if (student === undefined) return;
     const { page } = student;
-    const appends = Array.from({ length: 16 }, (_, at) => `${3000 + 300 * at}.append`).join();
-    await page.goto(`${url}#seed=2&variant=quiet&do=2801.kill.n1,${appends},9000.start.n1&at=9500`);
+    const appends = Array.from({ length: 7 }, (_, at) => `${3000 + 200 * at}.append`).join();
+    await page.goto(`${url}#seed=2&variant=short&do=2801.kill.n1,${appends},4500.start.n1&at=4950`);
     const seekAfter = async (name: string, ms: number): Promise<void> => {
       const timeMs = `viewer.history.events.find(({ event }) => event === "${name}")?.timeMs`;
       await page.evaluate(`viewer.seek(${timeMs} + ${ms})`);

@@ -4,8 +4,9 @@ import { COURSE } from "../../src/view/lessons/course.ts";
 
 describe("lessons", () => {
   it("name files that exist, and questions with a right answer", () => {
-    for (const { id, question, sources, scenario, startMs } of COURSE) {
+    for (const { id, question, sources, guide, scenario, startMs } of COURSE) {
       for (const { file } of sources) expect(existsSync(file), `${id}: ${file}`).toBe(true);
+      if (guide !== undefined) expect(existsSync(guide), guide).toBe(true);
       expect(question.choices[question.answer], id).toBeDefined();
       expect(
         scenario.actions.every(({ atMs }) => atMs > startMs),
@@ -13,6 +14,22 @@ describe("lessons", () => {
       ).toBe(true);
     }
     expect(new Set(COURSE.map(({ id }) => id)).size).toBe(COURSE.length);
+  });
+
+  it("offer the streams, as number 21, after the others on replication", () => {
+    expect(COURSE.map(({ number, id }) => `${number} ${id}`).join(", ")).toBe(
+      "1 leader, 2 entry, 3 kill, 4 majority, 5 partition, 6 matching, 7 pause, 8 split, " +
+        "9 figure8, 10 power, 21 stream, 11 reader, 12 once, 13 membership, 14 segments, " +
+        "15 lookup, 16 recovery, 17 retention, 18 snapshot, 19 compaction, 20 bit",
+    );
+  });
+
+  it("reset each setting that their steps change, and never within a step", () => {
+    const settingsIn = (text = "") => text.match(/[\w.]+(?==)/g) ?? [];
+    for (const { id, steps, resetCommand } of COURSE) {
+      const commands = steps.flatMap((step) => step.commands ?? []);
+      expect(settingsIn(resetCommand), id).toEqual(settingsIn(commands.join(" ")));
+    }
   });
 });
 
@@ -42,11 +59,11 @@ describe("the controls of a lesson", () => {
 });
 
 describe("the teacher's page", () => {
-  it("plans every lesson, in the order of the course", () => {
+  it("plans every lesson, under its number", () => {
     const text = readFileSync("docs/guide/teaching.md", "utf8");
-    const rows = [...text.matchAll(/^\| \d+ \| `(\w+)` \| (\d+) \|/gm)];
-    expect(rows.map(([, id, minutes]) => `${id} ${minutes}`)).toEqual(
-      COURSE.map(({ id, minutes }) => `${id} ${minutes}`),
+    const rows = [...text.matchAll(/^\| (\d+) \| `(\w+)` \| (\d+) \|/gm)];
+    expect(rows.map((row) => row.slice(1).join(" ")).toSorted()).toEqual(
+      COURSE.map(({ number, id, minutes }) => `${number} ${id} ${minutes}`).toSorted(),
     );
   });
 });

@@ -38,6 +38,8 @@ const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | n
   ["figure8", "reconnects while the second leader lives", 1, [on("reconnect")]],
   ["figure8", "starts the second leader while the first lives", 3, ALL.map((n) => on("start", n))],
   ["power", "kills all nodes", 0, ALL.map((node) => on("kill", node))],
+  ["stream", "slows the disk of the leader", 2, [on("slow-disk", "leader"), on("append")]],
+  ["stream", "slows both followers", 3, [on("slow-disk", "n3"), on("append")]],
   ["reader", "isolates a node without a reader", 0, [on("isolate", "n1")]],
   ["reader", "kills the node of the reader", 0, [on("kill", "n3")]],
   ["once", "kills a follower", 0, [on("kill", "n3")]],
@@ -63,9 +65,17 @@ const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | n
   ],
   ["compaction", "appends while a node is down", 0, [on("kill", "n1"), ...APPENDS]],
   ["bit", "kills the node before it finds the bit", 1, ALL.map((node) => on("kill", node))],
-  ["stream", "slows the disk of the leader", 2, [on("slow-disk", "leader"), on("append")]],
-  ["stream", "slows both followers", 3, [on("slow-disk", "n3"), on("append")]],
 ];
+
+/** In the other lessons a student only watches, so the run is the same at every pace. */
+const WITH_ACTIONS = COURSE.filter(({ steps }) => steps.some(({ solution }) => solution));
+
+/** Checks that the snapshot replaces most entries, in the lessons that show what it saves. */
+function expectLargeSnapshot({ run, history }: Learner): void {
+  if (!["snapshot", "compaction"].includes(run.lesson.id)) return;
+  const { firstIndex = 1, lastIndex = 0 } = history.at("n1", Infinity) ?? {};
+  expect(firstIndex - 1).toBeGreaterThan(lastIndex / 2);
+}
 
 describe("lessons", () => {
   it.each(COURSE.map(({ id }) => id))(
@@ -81,6 +91,7 @@ describe("lessons", () => {
         if (run.stepsDone === number) await learner.solve();
       }
       expect([run.isFinished, ...learner.told]).toEqual([true]);
+      expectLargeSnapshot(learner);
       expect(storyOf(history).filter(({ text }) => HOLE.test(text))).toEqual([]);
       // No lesson encrypts its log.
       expect(history.events.filter(({ event }) => event === "key.changed")).toEqual([]);
@@ -90,7 +101,7 @@ describe("lessons", () => {
     },
   );
 
-  it.each(COURSE.map(({ id }) => id))("let a slow reader finish %s", async (id) => {
+  it.each(WITH_ACTIONS.map(({ id }) => id))("let a slow reader finish %s", async (id) => {
     const learner = await Learner.begin(id);
     const { run } = learner;
     for (const [number, { solution }] of run.lesson.steps.entries()) {
@@ -99,6 +110,7 @@ describe("lessons", () => {
       if (run.stepsDone === number) await learner.solve(SLOW_READING_MS / 5);
     }
     expect([run.isFinished, ...learner.told]).toEqual([true]);
+    expectLargeSnapshot(learner);
   });
 
   it.each(WRONG_WAYS)("do not pass %s when the learner %s", async (id, _what, right, way) => {

@@ -57,6 +57,11 @@ const HANDED_IN = [
   "#lesson=kill&edition=3&seed=1&do=4905.kill.n2,5077.start.n2&at=5160",
   "#lesson=figure8&edition=3&seed=1&variant=figure8" +
     "&do=3005.isolate.n2,3876.kill.n3,3932.reconnect,5176.kill.n2,5176.start.n3&at=7008",
+  "#lesson=snapshot&edition=3&seed=2&variant=quiet&do=2807.kill.n1," +
+    [2847, 3248, 3553, 3947, 4307, 4707, 5048, 5448, 5807, 6207, 6548, 6948, 7289, 7707]
+      .map((atMs) => `${atMs}.append,`)
+      .join("") +
+    "7832.start.n1&at=8236",
 ];
 
 describe("a lesson", () => {

@@ -16,6 +16,9 @@ import { requireAnswer } from "../supervisor/control.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { ask, say } from "../output/terminal.ts";
 
+/** A program may find a lesson by its position in the list. */
+const BY_NUMBER = COURSE.toSorted((a, b) => a.number - b.number);
+
 export const lesson = defineCommand({
   details:
     "Without a name it lists the course. A lesson runs beside `balsa cluster up`: it says what\n" +
@@ -42,7 +45,7 @@ export const lesson = defineCommand({
   ],
   async run({ name, sandbox, procfile, writeOut }) {
     if (name === undefined)
-      return printRows(writeOut, COURSE, [
+      return printRows(writeOut, writeOut === "table" ? COURSE : BY_NUMBER, [
         { header: "NAME", value: ({ id }) => id },
         { header: "LESSON", value: ({ title }) => title },
         { header: "MINUTES", align: "right", value: ({ minutes }) => minutes },
@@ -92,13 +95,17 @@ interface LessonNodes {
 const TOGETHER_MS = 700;
 
 async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
-  const { title, minutes, text, question, steps, sources } = chosen;
+  const { title, minutes, text, question, steps } = chosen;
   await print(`${title} (${minutes} minutes)`, "", text, "", `Before you begin: ${question.text}`);
   for (const [at, choice] of question.choices.entries()) await print(`  ${at + 1}  ${choice}`);
   const guess = await ask(`Your answer, 1 to ${question.choices.length}: `);
   const run = new LessonRun(chosen, nodes.history, nodes.areReal ? nodes.nowMs : undefined);
   const tellStory = storyTeller(nodes);
   const now = (): string => headlineOf(nodes.history, nodes.nowMs);
+  // A learner who stops halfway needs the command too.
+  const reset = nodes.areReal ? chosen.resetCommand : undefined;
+  if (reset !== undefined)
+    await print("", "This lesson changes settings. If you stop early, reset them:", `    ${reset}`);
   await print("", `Now: ${now()}`);
   for (const [at, step] of steps.entries()) {
     await print("", `Step ${at + 1} of ${steps.length}: ${step.text}`);
@@ -119,19 +126,26 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
       for (const { stage, text } of lookup.steps) await print(`    ${stage.padEnd(7)}  ${text}`);
     await print(`  ✓ done. ${now()}`);
   }
-  const isRight = guess === String(question.answer + 1);
+  await explain(chosen, guess === String(question.answer + 1));
+  if (reset !== undefined) await print("", "Now reset the settings:", `    ${reset}`);
+  const next = COURSE[COURSE.indexOf(chosen) + 1];
+  if (next === undefined) return;
+  const flag = nodes.areReal && next.onRealNodes ? "" : " --sandbox";
+  await print("", `The next lesson: balsa lesson ${next.id}${flag}`);
+}
+
+/** Prints the answer to the lesson's question, and where to read more. */
+async function explain(chosen: Lesson, isRight: boolean): Promise<void> {
+  const { question, raft, balsa, sources, guide } = chosen;
   const verdict = isRight ? "You were right" : "The answer";
   await print("", question.text, `${verdict}: ${question.choices[question.answer]}.`, question.why);
-  await print("", `Raft: ${chosen.raft}`, "", `Balsa's choice: ${chosen.balsa}`);
+  await print("", `Raft: ${raft}`, "", `Balsa's choice: ${balsa}`);
   await print("", "The source that decides it:");
   for (const { file, section } of sources)
     await print(
       `  ${file}${section === undefined ? "" : `, section ${section} of the Raft paper`}`,
     );
-  const next = COURSE[COURSE.indexOf(chosen) + 1];
-  if (next === undefined) return;
-  const flag = nodes.areReal && next.onRealNodes ? "" : " --sandbox";
-  await print("", `The next lesson: balsa lesson ${next.id}${flag}`);
+  if (guide !== undefined) await print("", `Read more in ${guide}`);
 }
 
 /**

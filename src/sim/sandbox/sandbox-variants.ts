@@ -1,6 +1,6 @@
 import type { LogSettings } from "../../statemachine/settings.ts";
 import { REAL_LIMITS, type SimulationOptions } from "../options.ts";
-import type { Scenario, Variant } from "./scenario.ts";
+import { type Scenario, SHORT_SEGMENT_BYTES, type Variant } from "./scenario.ts";
 
 /** Segments are so small that they fill up and are deleted within seconds. */
 const SEGMENT_BYTES = 1800;
@@ -16,6 +16,10 @@ const KEEP_LITTLE: Partial<LogSettings> = { retentionBytes: RETAINED_SEGMENTS * 
 const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
   kept: { settings: {} },
   quiet: {},
+  short: {
+    segmentBytes: SHORT_SEGMENT_BYTES,
+    settings: { retentionBytes: 2 * SHORT_SEGMENT_BYTES },
+  },
   compact: { settings: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } },
   // The producer appends often, and finds a lost append in the log only while it is there.
   retry: { segmentBytes: 9000, settings: {} },

@@ -38,6 +38,8 @@ export const VARIANTS = [
   "kept",
   // Only the user appends.
   "quiet",
+  // Like `quiet`, but the log keeps so little that a snapshot soon replaces most of it.
+  "short",
   // Like `quiet`, but each record has a key, and the log keeps the newest record of each key.
   "compact",
   // The client finds out what became of each append, and sends it again if it is not in the log.
@@ -57,6 +59,9 @@ export const VARIANTS = [
   "stream",
 ] as const;
 export type Variant = (typeof VARIANTS)[number];
+
+/** The size of a segment in the variant `short`. */
+export const SHORT_SEGMENT_BYTES = 900;
 
 /** The group for which `consume` reads. */
 export const GROUP = "billing";

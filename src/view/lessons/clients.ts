@@ -18,6 +18,7 @@ const UNREAD_MAX = 3;
 
 export const READER: Lesson = {
   id: "reader",
+  number: 11,
   title: "What a reader may see",
   minutes: 3,
   text:
@@ -87,6 +88,7 @@ function unresolvedAppends(begin: Moment, now: Moment): number {
 
 export const EXACTLY_ONCE: Lesson = {
   id: "once",
+  number: 12,
   title: "Exactly once",
   minutes: 5,
   text:

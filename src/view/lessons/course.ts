@@ -25,30 +25,38 @@ import { FIGURE_8, LOG_MATCHING, MEMBERSHIP } from "./replication.ts";
 import { STREAM } from "./stream.ts";
 import { hasDetour, wrongTurnOf } from "./wrong-turns.ts";
 
-/** All lessons. Each one uses only words that an earlier one has explained. */
-export const COURSE: readonly Lesson[] = [
-  WHO_LEADS,
-  WAY_OF_AN_ENTRY,
-  KILL_THE_LEADER,
-  TWO_OF_THREE,
-  UNHEARD_LEADER,
-  LOG_MATCHING,
-  SLOW_IS_NOT_DEAD,
-  SPLIT_VOTE,
-  FIGURE_8,
-  POWER_CUT,
-  READER,
-  EXACTLY_ONCE,
-  MEMBERSHIP,
-  SEGMENTS,
-  LOOKUP,
-  RECOVERY,
-  RETENTION,
-  SNAPSHOT,
-  COMPACTION,
-  ONE_BIT,
-  STREAM,
+export interface Chapter {
+  readonly title: string;
+  readonly lessons: readonly Lesson[];
+}
+
+/** Each lesson uses only words that an earlier one has explained. */
+export const CHAPTERS: readonly Chapter[] = [
+  {
+    title: "Elections and replication",
+    lessons: [
+      WHO_LEADS,
+      WAY_OF_AN_ENTRY,
+      KILL_THE_LEADER,
+      TWO_OF_THREE,
+      UNHEARD_LEADER,
+      LOG_MATCHING,
+      SLOW_IS_NOT_DEAD,
+      SPLIT_VOTE,
+      FIGURE_8,
+      POWER_CUT,
+      STREAM,
+    ],
+  },
+  { title: "Clients and members", lessons: [READER, EXACTLY_ONCE, MEMBERSHIP] },
+  {
+    title: "The log on disk",
+    lessons: [SEGMENTS, LOOKUP, RECOVERY, RETENTION, SNAPSHOT, COMPACTION, ONE_BIT],
+  },
 ];
+
+/** All lessons, in the order in which a student takes them. */
+export const COURSE: readonly Lesson[] = CHAPTERS.flatMap(({ lessons }) => lessons);
 
 /** The history is judged at this interval, whatever the speed at which it is shown. */
 const JUDGED_EVERY_MS = 5;

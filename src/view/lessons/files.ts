@@ -26,6 +26,7 @@ function find(now: Moment, targetOf: (view: NodeView) => string): readonly Lesso
 
 export const LOOKUP: Lesson = {
   id: "lookup",
+  number: 15,
   title: "From an offset to a byte",
   minutes: 6,
   text:
@@ -99,6 +100,7 @@ function hasUsed(begin: Moment, now: Moment, operation: string, ending: string):
 
 export const RECOVERY: Lesson = {
   id: "recovery",
+  number: 16,
   title: "After a crash",
   minutes: 6,
   text:

@@ -20,6 +20,7 @@ function hasSuccessor(now: Moment, nodes: readonly string[]): boolean {
 
 export const WHO_LEADS: Lesson = {
   id: "leader",
+  number: 1,
   title: "Who leads?",
   minutes: 3,
   text:
@@ -81,6 +82,7 @@ export const WHO_LEADS: Lesson = {
 
 export const KILL_THE_LEADER: Lesson = {
   id: "kill",
+  number: 3,
   title: "Kill the leader",
   minutes: 4,
   text:
@@ -159,6 +161,7 @@ const ALONE_MS = 1000;
 
 export const TWO_OF_THREE: Lesson = {
   id: "majority",
+  number: 4,
   title: "Two of three",
   minutes: 4,
   text:
@@ -203,7 +206,7 @@ export const TWO_OF_THREE: Lesson = {
         !now.stopped.some((node) => now.ledBefore(node)),
     },
     {
-      text: "Wait for a second. Nothing is committed any more.",
+      text: "Wait for a second. Nothing is committed any more, so an append fails.",
       commands: ["balsa append --timeout 2s hello"],
       hint: "Leave both nodes down. Press Play if time stands still.",
       wrongTurn: (now) =>
@@ -236,6 +239,7 @@ export const TWO_OF_THREE: Lesson = {
 
 export const UNHEARD_LEADER: Lesson = {
   id: "partition",
+  number: 5,
   title: "A leader that nobody hears",
   minutes: 5,
   text:
@@ -308,6 +312,7 @@ export const UNHEARD_LEADER: Lesson = {
 
 export const SLOW_IS_NOT_DEAD: Lesson = {
   id: "pause",
+  number: 7,
   title: "Slow is not dead",
   minutes: 4,
   text:
@@ -388,6 +393,7 @@ const SPLIT_WITHIN_MS = 500;
 
 export const SPLIT_VOTE: Lesson = {
   id: "split",
+  number: 8,
   title: "A split vote",
   minutes: 4,
   text:

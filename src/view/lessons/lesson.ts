@@ -15,6 +15,8 @@ export type Emphasis = "election" | "files";
 export interface Lesson {
   /** The name of the lesson on the command line and in links. */
   readonly id: string;
+  /** Teachers' plans refer to this number, so it stays when the lesson moves in the course. */
+  readonly number: number;
   readonly title: string;
   /** How long a beginner needs for the lesson. */
   readonly minutes: number;
@@ -42,7 +44,11 @@ export interface Lesson {
   readonly controls: readonly Control[];
   /** Whether the lesson can be done with real processes, too. */
   readonly onRealNodes: boolean;
+  /** The shell command that restores the defaults of the settings that the steps change. */
+  readonly resetCommand?: string | undefined;
   readonly sources: readonly LessonSource[];
+  /** The page of the manual to read after the lesson. */
+  readonly guide?: string | undefined;
 }
 
 export interface Question {

@@ -1,3 +1,5 @@
+import { SHORT_SEGMENT_BYTES } from "../../sim/sandbox/scenario.ts";
+import { replacedIndexOf } from "../snapshots.ts";
 import { pausedOf } from "./faults.ts";
 import type { Lesson } from "./lesson.ts";
 import type { Moment } from "../moment.ts";
@@ -8,6 +10,7 @@ const RECORDS_AT_ONCE = 12;
 
 export const WAY_OF_AN_ENTRY: Lesson = {
   id: "entry",
+  number: 2,
   title: "The way of an entry",
   minutes: 3,
   text:
@@ -69,6 +72,7 @@ export const WAY_OF_AN_ENTRY: Lesson = {
 
 export const POWER_CUT: Lesson = {
   id: "power",
+  number: 10,
   title: "What a power cut takes",
   minutes: 4,
   text:
@@ -132,6 +136,7 @@ function segmentBytesOf(moment: Moment): number {
 
 export const SEGMENTS: Lesson = {
   id: "segments",
+  number: 14,
   title: "Segments",
   minutes: 3,
   text:
@@ -176,11 +181,7 @@ export const SEGMENTS: Lesson = {
     },
     {
       text: "Make segments smaller, and append until one of the new size is sealed.",
-      commands: [
-        "balsa config set segment.bytes=1MiB",
-        "seq 300000 | balsa append",
-        "balsa config set segment.bytes=8MiB",
-      ],
+      commands: ["balsa config set segment.bytes=1MiB", "seq 300000 | balsa append"],
       hint: "Open Settings, give segment.bytes 600, and click Set. Then click Append.",
       solution: (now, begin) =>
         segmentBytesOf(now) <= SMALL_SEGMENT_BYTES || segmentBytesOf(begin) <= SMALL_SEGMENT_BYTES
@@ -212,6 +213,7 @@ export const SEGMENTS: Lesson = {
   emphasis: "files",
   controls: ["append", "segments", "settings"],
   onRealNodes: true,
+  resetCommand: "balsa config set segment.bytes=8MiB",
   sources: [{ file: "src/storage/log/segment.ts" }, { file: "docs/internals/formats.md" }],
 };
 
@@ -229,6 +231,7 @@ const KEEP_ALL = "balsa config set segment.bytes=8MiB retention.bytes=unlimited"
 
 export const RETENTION: Lesson = {
   id: "retention",
+  number: 17,
   title: "How a segment goes",
   minutes: 4,
   text:
@@ -263,7 +266,7 @@ export const RETENTION: Lesson = {
   steps: [
     {
       text: "Append, again and again, until the oldest entries are gone from all three nodes.",
-      commands: [KEEP_LITTLE, "seq 1000000 | balsa append", KEEP_ALL],
+      commands: [KEEP_LITTLE, "seq 1000000 | balsa append"],
       hint:
         "Click Append about eight times. It is quicker with a smaller retention.bytes in " +
         "Settings.",
@@ -278,14 +281,29 @@ export const RETENTION: Lesson = {
   emphasis: "files",
   controls: ["append", "segments", "settings"],
   onRealNodes: true,
+  resetCommand: KEEP_ALL,
   sources: [
     { file: "src/runtime/replica/maintenance/retention.ts" },
     { file: "docs/internals/log-maintenance.md" },
   ],
 };
 
+/** A snapshot that replaces a smaller share of the entries looks pointless. */
+const REPLACED_SHARE_MIN = 2 / 3;
+
+/**
+ * Whether a node's snapshot replaces enough entries. The share is required only in the variant
+ * `short`: real nodes may have any history, and links with another variant keep their verdict.
+ */
+function hasReplacedEnough(now: Moment, node: string): boolean {
+  const view = now.viewOf(node);
+  if (view.segmentBytes !== SHORT_SEGMENT_BYTES) return true;
+  return replacedIndexOf(view) >= REPLACED_SHARE_MIN * (view.lastIndex ?? 0);
+}
+
 export const SNAPSHOT: Lesson = {
   id: "snapshot",
+  number: 18,
   title: "Too late for the log",
   minutes: 5,
   text:
@@ -332,8 +350,8 @@ export const SNAPSHOT: Lesson = {
     },
     {
       text:
-        "Append until the leader has deleted entries that the stopped node lacks. At first the " +
-        "leader keeps them for it, so this takes a while.",
+        "Append until a snapshot has replaced most of the leader's log. At first the leader " +
+        "keeps the entries for the stopped node, so this takes a while.",
       commands: [KEEP_LITTLE, "seq 3000000 | balsa append"],
       hint:
         "Leave the node down, and click Append about fifteen times. Choose a higher speed if you " +
@@ -342,10 +360,10 @@ export const SNAPSHOT: Lesson = {
       wrongTurn: (now) =>
         now.stopped.length > 0
           ? undefined
-          : "The node was started while the leader still had its entries. Kill a follower again.",
+          : "The node was started before the leader had deleted enough. Kill a follower again.",
       watch: () => (now) => {
         const { readyLeader: leader } = now;
-        if (leader === undefined) return false;
+        if (leader === undefined || !hasReplacedEnough(now, leader)) return false;
         return now.stopped.some(
           (node) => firstIndexOf(now, leader) > (now.viewOf(node).lastIndex ?? 0) + 1,
         );
@@ -353,18 +371,20 @@ export const SNAPSHOT: Lesson = {
     },
     {
       text: "Start the node again. It receives a snapshot, and then the entries after it.",
-      commands: ["balsa cluster restart", KEEP_ALL],
+      commands: ["balsa cluster restart"],
       hint: "Click Start in its row.",
       solution: startAgain,
       needsAllNodes: true,
       watch: (begin) => (now) => now.happened("snapshot.installed", begin) && now.isLevel,
     },
   ],
-  scenario: { seed: 2, nodes: 3, actions: [], variant: "quiet" },
+  scenario: { seed: 2, nodes: 3, actions: [], variant: "short" },
   startMs: 2800,
   emphasis: "files",
   controls: ["append", "kill"],
   onRealNodes: true,
+  resetCommand: KEEP_ALL,
+  guide: "docs/guide/snapshots.md",
   sources: [
     { file: "src/raft/snapshots.ts", section: "7" },
     { file: "docs/internals/log-maintenance.md" },
@@ -378,6 +398,7 @@ function haveCompacted(begin: Moment, now: Moment): boolean {
 
 export const COMPACTION: Lesson = {
   id: "compaction",
+  number: 19,
   title: "Only the newest of each key",
   minutes: 5,
   text:
@@ -428,7 +449,6 @@ export const COMPACTION: Lesson = {
       commands: [
         "seq 100000 | sed 's/^/customer-1:/' | balsa append -K :",
         "balsa snapshot trigger",
-        "balsa config set cleanup.policy=delete segment.bytes=8MiB",
       ],
       hint: "Click Append three or four more times.",
       solution: append,
@@ -442,6 +462,7 @@ export const COMPACTION: Lesson = {
   emphasis: "files",
   controls: ["append", "compaction", "records", "segments"],
   onRealNodes: true,
+  resetCommand: "balsa config set cleanup.policy=delete segment.bytes=8MiB",
   sources: [
     { file: "src/storage/compaction/merge.ts" },
     { file: "docs/internals/log-maintenance.md" },
@@ -455,6 +476,7 @@ const NOTICED_WITHIN_MS = 10;
 
 export const ONE_BIT: Lesson = {
   id: "bit",
+  number: 20,
   title: "One bit",
   minutes: 4,
   text:

@@ -18,6 +18,7 @@ function killSecondLeader(now: Moment, begin: Moment): readonly LessonAction[] {
 
 export const LOG_MATCHING: Lesson = {
   id: "matching",
+  number: 6,
   title: "How logs become equal",
   minutes: 6,
   text:
@@ -154,6 +155,7 @@ function savedOldEntries(now: Moment, begin: Moment): string | undefined {
 
 export const FIGURE_8: Lesson = {
   id: "figure8",
+  number: 9,
   title: "A majority is not enough",
   minutes: 8,
   text:
@@ -253,6 +255,7 @@ const STILL_MS = 500;
 
 export const MEMBERSHIP: Lesson = {
   id: "membership",
+  number: 13,
   title: "Who belongs to the cluster?",
   minutes: 6,
   text:

@@ -27,6 +27,7 @@ function hasSyncedBatch(now: Moment, begin: Moment): boolean {
 
 export const STREAM: Lesson = {
   id: "stream",
+  number: 21,
   title: "Entries on a stream",
   minutes: 5,
   text:
@@ -115,4 +116,5 @@ export const STREAM: Lesson = {
     { file: "src/raft/replication.ts", section: "5.3" },
     { file: "src/storage/log/writer.ts" },
   ],
+  guide: "docs/guide/replication.md",
 };

@@ -23,10 +23,14 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
           onChange={({ currentTarget }) => viewer.teach(currentTarget.value)}
         >
           <option value="">Choose a lesson</option>
-          {course.map(({ id, title, minutes }, at) => (
-            <option key={id} value={id}>
-              {at + 1}. {title} {id !== run?.lesson.id && `(${minutes} min)`}
-            </option>
+          {viewer.chapters.map((chapter) => (
+            <optgroup key={chapter.title} label={chapter.title}>
+              {chapter.lessons.map(({ id, number, title, minutes }) => (
+                <option key={id} value={id}>
+                  {number}. {title} {id !== run?.lesson.id && `(${minutes} min)`}
+                </option>
+              ))}
+            </optgroup>
           ))}
         </select>
       </header>
@@ -153,10 +157,22 @@ function Doing({ viewer, run }: Props) {
       </ol>
       <h3>What to look at</h3>
       <WatchFor lines={watchFor} />
+      <Reset viewer={viewer} run={run} />
       <details>
         <summary>Read the introduction again</summary>
         <p>{text}</p>
       </details>
+    </div>
+  );
+}
+
+/** Shows the command that resets the settings which a lesson changes on real nodes. */
+function Reset({ viewer, run: { lesson, isFinished } }: Props) {
+  if (viewer.isSandbox || lesson.resetCommand === undefined) return null;
+  return (
+    <div>
+      <p>{isFinished ? "Now reset the settings:" : "If you stop early, reset the settings:"}</p>
+      <pre>{lesson.resetCommand}</pre>
     </div>
   );
 }
@@ -219,7 +235,7 @@ function WrongTurn({ viewer, run, why }: Props & { readonly why: string }) {
 
 function Result({ viewer, run }: Props) {
   const { course = [], shown } = viewer;
-  const { question, sources, raft, balsa, watchFor } = run.lesson;
+  const { question, sources, raft, balsa, watchFor, guide } = run.lesson;
   const next = course[course.indexOf(run.lesson) + 1];
   const given = question.choices[shown.answer ?? -1];
   const isRight = shown.answer === question.answer;
@@ -231,10 +247,16 @@ function Result({ viewer, run }: Props) {
         </span>
         All steps are done. {isRight && "Your answer was right."}
       </h3>
+      <Reset viewer={viewer} run={run} />
       <p>
         {question.text} {!isRight && given !== undefined && `Not: “${given}”. `}
         <b>{question.choices[question.answer]}.</b> {question.why}
       </p>
+      {guide !== undefined && (
+        <p>
+          Read more in <code>{guide}</code>.
+        </p>
+      )}
       <p>
         <b>Raft.</b> {raft}
       </p>

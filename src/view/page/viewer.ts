@@ -8,7 +8,7 @@ import type {
 } from "../../common/scene/scene.ts";
 import type { SandboxAction, SandboxVerb, Scenario } from "../../sim/sandbox/scenario.ts";
 import { SceneHistory } from "../history.ts";
-import type { LessonRun, RewindRun } from "../lessons/course.ts";
+import type { Chapter, LessonRun, RewindRun } from "../lessons/course.ts";
 import type { Control, Emphasis, Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
 import { type Programs, programsOf } from "../programs.ts";
@@ -78,6 +78,7 @@ export class Viewer {
   isDirty = true;
   /** All lessons. They are loaded later, so that the page appears sooner. */
   course: readonly Lesson[] | undefined;
+  chapters: readonly Chapter[] = [];
   lesson: LessonRun | undefined;
   /** True once the learner has answered the question, or if the link is to a run in progress. */
   hasBegun = false;
@@ -200,9 +201,10 @@ export class Viewer {
   }
 
   async loadCourse(): Promise<void> {
-    const { COURSE, LessonRun } = await import("../lessons/course.ts");
+    const { CHAPTERS, COURSE, LessonRun } = await import("../lessons/course.ts");
     this.#LessonRun = LessonRun;
     this.course = COURSE;
+    this.chapters = CHAPTERS;
     this.#openLesson(true);
   }
 

@@ -163,7 +163,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     }
   });
 
-  it("explains its symbols, an entry down to its bytes, and why a segment still exists", async () => {
+  it("explains its symbols, the bytes of an entry, and why a segment still exists", async () => {
     await show("#seed=1&at=4000", 4000);
     await student.point("Entry 6, term 1, on n1");
     const details = page.getByRole("region", { name: "Entry 6 on n1" });

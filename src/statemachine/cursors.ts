@@ -54,7 +54,7 @@ export interface OpenedCursor {
   readonly encrypted: boolean;
   /**
    * A random number that identifies the program which opened the name. That program may open it
-   * again, unless another program has opened it since. A group has 0 or {@link OBSERVER}.
+   * again, unless another program has opened it since. For a group, see {@link groupHolder}.
    */
   readonly holder: number;
   /**
@@ -126,8 +126,23 @@ export function isGroup({ kind }: Pick<Cursor, "kind">): boolean {
   return kind === "group" || kind === "kafkaGroup";
 }
 
-/** The `holder` of a group that is an observer. Earlier releases store it and ignore it. */
-export const OBSERVER = 1;
+/** The `holder` of a group that reads another log. Releases up to 0.5.0 write 0 and ignore it. */
+const OBSERVER = 1;
+const READER = 2;
+
+/**
+ * Returns the `holder` with which such a group is opened. A group of an earlier release never
+ * becomes an observer, or its source would fill the disks after the upgrade.
+ */
+export function groupHolder(known: Cursor | undefined, observes: boolean): number {
+  if (known?.holder === 0) return 0;
+  return observes ? OBSERVER : READER;
+}
+
+/** Whether a caller who may only inspect the source can have opened this group last. */
+export function allowsObserver({ holder, kind }: Cursor): boolean {
+  return kind === "group" && holder !== READER;
+}
 
 /**
  * Whether the caller that opened this group last could only inspect its source. Retention waits for

@@ -189,6 +189,22 @@ describe("A group whose member may only inspect its source", () => {
     // Retention still waits for the group h.
     expect(await start()).toBeLessThanOrEqual(10);
   });
+
+  it("lets retention go on if release 0.5.0 has created the group", async () => {
+    const node = await GuardedNode.create();
+    const sourceId = await node.createTopic("jobs", KEEPS_UNPROCESSED);
+    const jobs = node.log("jobs");
+    for (let i = 0; i < 30; i++) await node.call(ALL_RIGHTS, jobs.id, "Append", { batch });
+    const { cursors } = node.log("default").replica();
+    await node.result(cursors.open("group", "g", { holder: 0, source: jobs.id }));
+    const call = (name: CallName, fields: object) =>
+      node.call(["read", "append", "inspect:jobs"], DEFAULT_LOG.id, name, fields);
+    const [joined] = await call("JoinGroup", { join: { group: "g", sourceId } });
+    await call("Append", { ...(joined as { active: object }).active, batch, producerSequence: 20 });
+    await node.simulation.runFor(15_000);
+    expect(jobs.status().logStartOffset).toBeGreaterThan(0);
+    expect(jobs.status().logStartOffset).toBeLessThanOrEqual(20);
+  });
 });
 
 describe("A leader whose state machine has version 2", () => {

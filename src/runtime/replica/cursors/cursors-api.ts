@@ -56,7 +56,7 @@ export interface CursorsApi {
 }
 
 export interface StampedCursor extends Pick<Cursor, "kind" | "source"> {
-  /** True for a group that was last opened by a caller who may only inspect the source. */
+  /** True for a group whose member needs only the right to inspect the source. */
   readonly observes: boolean;
 }
 

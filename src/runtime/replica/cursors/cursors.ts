@@ -7,14 +7,14 @@ import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import { partitionOf } from "../../../common/partition-name.ts";
 import type { GroupActivity, GroupMemberInfo } from "../../../common/scene/scene.ts";
 import {
+  allowsObserver,
   type Cursor,
   type CursorKind,
   type CursorTable,
+  groupHolder,
   hasExpired,
   isGroup,
-  isObserver,
   MAX_NAMES,
-  OBSERVER,
   type OpenedCursor,
   type SourceId,
 } from "../../../statemachine/cursors.ts";
@@ -108,8 +108,8 @@ export class Cursors implements CursorsApi {
     let opened: OpenedCursor | undefined;
     const { offset, term } = await this.#proposals.changeCursors((cursors) => {
       const known = cursors.find(kind, hash);
-      const { first = 0, resumes = false, source } = opening;
-      const holder = opening.observes === true ? OBSERVER : (opening.holder ?? 0);
+      const { first = 0, observes = false, resumes = false, source } = opening;
+      const holder = opening.holder ?? (source === undefined ? 0 : groupHolder(known, observes));
       checkSource(name, known, source);
       if (known?.stopped === true && opening.next === undefined) throw stopped(name, known.next);
       if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
@@ -209,7 +209,7 @@ export class Cursors implements CursorsApi {
 
   stamped(id: number): StampedCursor | undefined {
     const cursor = this.#proposals.open ? this.#proposals.stampedCursors.get(id) : undefined;
-    return cursor && { kind: cursor.kind, source: cursor.source, observes: isObserver(cursor) };
+    return cursor && { kind: cursor.kind, source: cursor.source, observes: allowsObserver(cursor) };
   }
 
   isFull(kind: CursorKind): boolean {

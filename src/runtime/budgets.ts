@@ -83,8 +83,13 @@ export class NodeBudgets {
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
   readonly cleaning = new CleaningQueue();
-  /** Uploads take turns, because many that share a slow link would all miss their deadlines. */
-  readonly uploads = new Semaphore(1);
+  /**
+   * Many uploads that share a slow link would all miss their deadlines. But if only one could run,
+   * an upload that hangs would hold up all logs.
+   */
+  readonly uploads = new Semaphore(4);
+  /** The logs that have failed upload one at a time, because the link may be too slow for more. */
+  readonly repeatedUploads = new Semaphore(1);
   readonly #snapshots = new Map<NodeId, Semaphore>();
 
   constructor(options: BudgetOptions, ports: BudgetPorts) {

@@ -560,7 +560,8 @@ export class RemoteTier {
    * a log that hangs cannot keep it.
    */
   async #putInTurn(store: RemoteStore, call: Parameters<RemoteStore["put"]>): Promise<void> {
-    const { uploads } = this.#context.budgets;
+    const { budgets } = this.#context;
+    const uploads = this.#failures.size > 0 ? budgets.repeatedUploads : budgets.uploads;
     const waits = !uploads.tryAcquire();
     if (waits) await uploads.acquire();
     try {

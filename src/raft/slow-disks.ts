@@ -6,11 +6,13 @@
 import type { Progress } from "./progress.ts";
 import { diskStalled, hasQuorum, type LeaderState, type RaftState } from "./state.ts";
 
+/** A write may take this many times as long as another on an equal disk, as at a new segment. */
+const WRITE_SPREAD = 10;
 /** A disk that is late by this much hangs, whatever the other disks do. */
 const HUNG_MS = 30_000;
 /** A late follower counts as slow for this long, as it may finish a new segment first. */
 const STILL_SLOW_MS = 3000;
-/** The extra time for a transfer between slow disks. */
+/** The longest extra time for a transfer between slow disks. */
 const SLOW_TRANSFER_MS = 16_000;
 /** The time for an election on slow disks. It grows with each vote until a leader is known. */
 export const VOTE_BACKOFF = { firstMs: 10_000, factor: 3, maxMs: 120_000 } as const;
@@ -35,11 +37,12 @@ export function shouldYieldToFasterDisks(state: RaftState, leader: LeaderState):
   });
 }
 
-/** Whether a follower answers, and was late with its last write or lately during the leader's. */
+/** Whether a follower answers, and writes about as slowly as the leader or has just been late. */
 function isSlowToo(state: RaftState, { lateMs, silentSinceMs, writes }: Progress): boolean {
   const { config, disk, nowMs } = state;
   if (nowMs - silentSinceMs > config.electionTimeoutMsMax) return false;
-  if (isSlow(state, writes.lastMs)) return true;
+  if (isSlow(state, writes.lastMs))
+    return !disk.stalled(nowMs, WRITE_SPREAD * Math.max(writes.lastMs, writes.waitedMs(nowMs)));
   return nowMs - lateMs <= Math.min(STILL_SLOW_MS, disk.entries.waitedMs(nowMs));
 }
 
@@ -49,8 +52,9 @@ function isSlow({ config }: RaftState, writeMs: number): boolean {
 
 /** Returns the extra time for a transfer, which only a slow leader gives to a slow successor. */
 export function transferAllowanceMs(state: RaftState, successor: Progress | undefined): number {
-  if (successor === undefined || !isSlow(state, state.disk.entries.lastMs)) return 0;
-  return isSlowToo(state, successor) ? SLOW_TRANSFER_MS : 0;
+  const ownMs = state.disk.entries.lastMs;
+  if (successor === undefined || !isSlow(state, ownMs) || !isSlowToo(state, successor)) return 0;
+  return Math.min(SLOW_TRANSFER_MS, WRITE_SPREAD * Math.max(ownMs, successor.writes.lastMs));
 }
 
 /**

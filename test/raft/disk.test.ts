@@ -66,6 +66,47 @@ describe("a disk that hangs", () => {
   });
 });
 
+describe("a leader whose follower takes 200 ms for a write", () => {
+  /** Lets time pass while the follower answers heartbeats. */
+  function wait(solo: Solo, durationMs: number, matchIndex: number): void {
+    while (solo.node.answerSent());
+    for (let ms = 0; ms < durationMs; ms += 100) {
+      passTime(solo, 100);
+      solo.receive("n2", appended(1, matchIndex));
+    }
+  }
+
+  function afterSlowWrite(): Solo {
+    const solo = new Solo();
+    solo.lead("n2");
+    solo.sync();
+    solo.receive("n2", appended(1, 1));
+    solo.node.apply();
+    solo.node.propose(["a"]);
+    wait(solo, 200, 1);
+    solo.sync();
+    solo.receive("n2", appended(1, 2));
+    solo.node.apply();
+    return solo;
+  }
+
+  it("waits for its own disk for ten such writes", () => {
+    const solo = afterSlowWrite();
+    solo.node.propose(["b"]);
+    wait(solo, 100, 2);
+    wait(solo, 1800, 3);
+    expect(solo.status.role).toBe("leader");
+    wait(solo, 300, 3);
+    expect(solo.status.role).not.toBe("leader");
+  });
+
+  it("lets a transfer hold up appends for ten such writes", () => {
+    const solo = afterSlowWrite();
+    solo.node.step({ type: "transferRequested", to: "n2" });
+    expect(solo.status.transferAllowanceMs).toBe(2000);
+  });
+});
+
 describe("a disk that stores terms and votes slowly", () => {
   it("gives each election three times as long as the last, the write included", () => {
     const solo = new Solo();

@@ -288,7 +288,8 @@ export class LocalLog implements LogApi {
       logName: this.name,
       received: (from, message) => {
         this.context.metrics.peers.received(from, message);
-        if (message.message.type === "TimeoutNow") this.#replica?.transfer.preference.handedBack();
+        if (message.message.type === "TimeoutNow")
+          this.#replica?.transfer.preference.handedBack(this.context.clock.nowMs());
         return this.#replica?.messages.received(from, message);
       },
       streamOpened: (peer) => {

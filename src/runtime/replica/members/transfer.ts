@@ -141,7 +141,8 @@ export class PreferredLeader {
   }
 
   /** A leader that hands over by itself, as for a planned restart, has not failed. */
-  handedBack(): void {
+  handedBack(nowMs: number): void {
+    if (nowMs - (this.#handedOverMs ?? nowMs) >= LASTING_MS) this.#waitMs = HEALTHY_MS;
     this.#handedOverMs = undefined;
   }
 

@@ -76,6 +76,17 @@ async function predates(
   return periods.every(({ index }) => index <= end.index);
 }
 
+/**
+ * Returns the backups of the cluster that has replaced the others: it has the longest log, and its
+ * backups began after theirs had ended. Returns all backups if no cluster has.
+ */
+export function ofLastCluster(backups: readonly Backup[]): readonly Backup[] {
+  const isOwn = ({ clusterId }: Backup): boolean => clusterId === backups.at(-1)?.clusterId;
+  const own = backups.filter(isOwn);
+  const firstMs = own.reduce((first, { madeAt }) => Math.min(first, madeAt), Infinity);
+  return backups.every((backup) => isOwn(backup) || backup.madeAt < firstMs) ? own : backups;
+}
+
 /** Says why the folder has no newest backup. Returns undefined if it has only one history. */
 export function whyNoNewest(folder: string, histories: readonly History[]): string | undefined {
   if (histories.length < 2) return undefined;

@@ -20,6 +20,7 @@ import {
   retentionWarnings,
   settingsWarnings,
 } from "./added-entries.ts";
+import { ofLastCluster } from "./histories.ts";
 import { type LostState, lostStateOf } from "./lost-state.ts";
 import {
   clusterVersionOf,
@@ -57,7 +58,8 @@ export interface Restored extends RestorePlan {
  * The identity of a directory is written last, so a node refuses to start in an incomplete one.
  * @throws FatalError("config") if a directory is not empty, and the errors of {@link planRestore}
  */
-export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
+export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
+  const options = { ...given, backups: ofLastCluster(given.backups) };
   const { fileSystem, nodes, dryRun = false, keepAll = false, wallMs = 0 } = options;
   for (const { path } of dryRun ? [] : nodes) {
     const [name] = ((await fileSystem.list(path)) ?? []).filter((one) => one !== "lost+found");
@@ -70,6 +72,12 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     ...settingsWarnings(plan),
     ...readerWarnings(plan),
   ];
+  const other = given.backups.findLast((one) => one.clusterId !== options.backups[0]?.clusterId);
+  if (other !== undefined)
+    notes.push(
+      `warning: ${options.folder} also has earlier backups of the cluster ${other.clusterId}, ` +
+        `which are not used; --backup ${other.id} restores the last one`,
+    );
   const lostState = options.to && (await lostStateOf(options, plan.logs[0]));
   const clusterId = dryRun ? undefined : await writeCluster(options, plan);
   return { ...plan, notes, lostState, clusterId };

@@ -173,6 +173,11 @@ class Planner {
         if (found !== undefined && !(found instanceof FatalError) && reachesPoint(found))
           return log;
       }
+    if (named.length === 0 && name !== undefined && name !== DEFAULT_LOG.name)
+      throw new FatalError(
+        "config",
+        `no backup of the last cluster has a log ${name}; next: choose one with --backup ID`,
+      );
     return named.at(-1) ?? { ...DEFAULT_LOG, ofTopic: [DEFAULT_LOG.id] };
   }
 

@@ -736,7 +736,7 @@ describe("a restore from several backups", () => {
     await expect(backUpAll(setBack, disk)).rejects.toThrow("use a new folder");
   });
 
-  it("prunes no folder into which the backups of two clusters were copied", async () => {
+  it("prunes no folder of several clusters, and restores only a later, longer one", async () => {
     const [old, disk] = [await newCluster(47).start(), new SimDisk()];
     await old.fill(1);
     const other = { ...(await backUpAll(old, disk)), id: "20260131T120000Z", clusterId: "c2" };
@@ -744,6 +744,22 @@ describe("a restore from several backups", () => {
     const pruning = pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
     await expect(pruning).rejects.toThrow("several clusters");
     await expect(restoredFromAll(disk)).rejects.toThrow(/several clusters.*--backup/);
+
+    await old.fill(1);
+    const elsewhere = new SimDisk();
+    const longer = await backUpAll(old, elsewhere);
+    for (const path of elsewhere.files()) disk.put(path, elsewhere.readFile(path));
+    const add = (madeAt: number) =>
+      writeBackup(disk.mount(), FOLDER, { ...longer, clusterId: "c3", madeAt });
+    await add(other.madeAt - 1);
+    await expect(restoredFromAll(disk)).rejects.toThrow("several clusters");
+    await add(other.madeAt + 1);
+    await expect(restoredFromAll(disk, { log: "gone", to: { timestamp: 1 } })).rejects.toThrow(
+      "has a log gone",
+    );
+    const { logs, notes } = await restoredFromAll(disk);
+    expect(logs[0].contents.end.offset).toBe(2);
+    expect(notes).toContainEqual(expect.stringContaining("earlier backups of the cluster"));
   });
 
   it.each(["whole", "trimmed"])("does not prefer a longer, %s history", async (kind) => {

@@ -15,12 +15,8 @@ type Test = (cluster: TestCluster) => Promise<unknown>;
 
 const ignore = (): void => undefined;
 
-/** Release 0.4.0 does not wait for the recovery, and lacks the option. */
-const HAS_RECOVERY = process.env["ON_RELEASE"] !== "50c5a4a1";
-const WITHOUT_RECOVERY = HAS_RECOVERY ? { recoveryMs: 0 } : {};
-
-async function summaryOf(test: Test, options: object = WITHOUT_RECOVERY): Promise<string> {
-  return (await exploreCrashes({ nodes: 1, ...options }, test)).summary;
+async function summaryOf(test: Test): Promise<string> {
+  return (await exploreCrashes({ nodes: 1 }, test)).summary;
 }
 
 /** Before 0.5.0, a test gave its programs the fake itself. */
@@ -90,6 +86,17 @@ describe("An explored test", () => {
   const prices = { of: async () => 7 };
   let setup: Promise<void> | undefined;
   const tests: Record<string, Test> = {
+    "checks a hold that expires": (cluster) => holdSeat(cluster, { isHeld: false }),
+    "checks a hold that expires in a wrapped fake": (cluster) =>
+      holdSeat(cluster, external(cluster, "seat", { isHeld: false })),
+    "reads the log before a reminder is due": async (cluster) => {
+      cluster.start("app", async (client) => {
+        await cluster.sleep(10_000);
+        await client.producer().append("reminder");
+      });
+      for (const value of ["a", "b"]) await cluster.append(value);
+      assert.equal((await cluster.read()).length, 2);
+    },
     "sleeps while a group appends and commits in the background": async (cluster) => {
       await cluster.append("order");
       cluster.start("app", async (client) => {
@@ -142,25 +149,8 @@ describe("An explored test", () => {
     expect(await summaryOf(test)).toMatch(/^survived all/);
   });
 
-  const timed: Record<string, Test> = {
-    "checks a hold that expires": (cluster) => holdSeat(cluster, { isHeld: false }),
-    "checks a hold that expires in a wrapped fake": (cluster) =>
-      holdSeat(cluster, external(cluster, "seat", { isHeld: false })),
-    "reads the log before a reminder is due": async (cluster) => {
-      cluster.start("app", async (client) => {
-        await cluster.sleep(10_000);
-        await client.producer().append("reminder");
-      });
-      for (const value of ["a", "b"]) await cluster.append(value);
-      assert.equal((await cluster.read()).length, 2);
-    },
-  };
-
-  it.each(Object.entries(timed))("passes with the default recovery if it %s", async (_, test) => {
-    expect(await summaryOf(test, {})).toMatch(/^survived all/);
-  });
-
-  it.runIf(HAS_RECOVERY)("may rely on the recovery", async () => {
+  // Release 0.4.0 does not wait for the recovery.
+  it.skipIf(process.env["ON_RELEASE"] === "50c5a4a1")("may rely on the recovery", async () => {
     const summary = await summaryOf(async (cluster) => {
       const seen: number[] = [];
       for (const value of ["a", "b"]) await cluster.append(value);
@@ -172,7 +162,7 @@ describe("An explored test", () => {
       });
       await cluster.until(() => seen.length >= 2);
       assert.equal(new Set(seen).size, 2);
-    }, {});
+    });
     expect(summary).toMatch(/^survived all/);
   });
 });

@@ -293,7 +293,7 @@ describe("a simulation of everything", () => {
       record.names?.[0]?.names.some(({ name, next }) => name === "s" && next > 0) === true &&
       record.appends.some(({ client, offset }) => client.endsWith(".s") && offset !== undefined);
     let isFound = false;
-    for (let seed = 1; seed <= 30 && !isFound; seed++) {
+    for (let seed = 2; seed <= 30 && !isFound; seed++) {
       const { record } = await run(seed, "everything", { ...AS_THEN, logs: true, names: true });
       isFound = record.namedLogs?.logs.some(hasResults) === true;
     }

@@ -108,7 +108,8 @@ describe("a program on a real node", () => {
   it("reads plain lines with a handwritten request in HTTP/1.0", async () => {
     const { host, hostname, port } = new URL(`http://${cluster.addresses("n1").http}`);
     const socket = connect(Number(port), hostname);
-    socket.write(`GET /logs/small/records?from=start HTTP/1.0\r\nHost: ${host}\r\n\r\n`);
+    const headers = `Host: ${host}\r\nConnection: close`;
+    socket.write(`GET /logs/small/records?from=start HTTP/1.0\r\n${headers}\r\n\r\n`);
     const [, body = ""] = (await socket.toArray()).join("").split("\r\n\r\n");
     expect(
       body

@@ -48,9 +48,9 @@ export class RecordOutput {
     this.#scheduler = scheduler;
   }
 
-  begin(from: number): void {
+  begin(from: number, bytes?: number): void {
     const type = this.#scheduler === undefined ? LINES_TYPE : EVENTS_TYPE;
-    writeHead(this.#response, type);
+    writeHead(this.#response, type, bytes);
     this.#response.flushHeaders();
     if (this.#scheduler === undefined) return;
     // This id lets a reader resume here even if it loses the node before the first record.
@@ -64,15 +64,18 @@ export class RecordOutput {
    */
   async write(records: readonly LogRecord[], next?: number): Promise<void> {
     this.#passed = next === undefined || records.at(-1)?.offset === next - 1 ? undefined : next - 1;
-    if (records.length === 0) return;
+    if (records.length === 0 || this.#response.write(this.textOf(records))) return;
+    await once(this.#response, "drain", { signal: this.#signal });
+  }
+
+  textOf(records: readonly LogRecord[]): string {
     const lines = records.map((record) => {
       const json = JSON.stringify(recordJson(printed(record)));
       return this.#scheduler === undefined
         ? `${json}\n`
         : `id: ${record.offset}${this.#ofLog}\ndata: ${json}\n\n`;
     });
-    if (this.#response.write(lines.join(""))) return;
-    await once(this.#response, "drain", { signal: this.#signal });
+    return lines.join("");
   }
 
   /**
@@ -118,8 +121,11 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
   response.write(text, () => response.socket?.destroySoon());
 }
 
-function writeHead(response: ServerResponse, type: string): void {
-  if (isFromOldProxy(response.req)) response.setHeader("transfer-encoding", "chunked");
+function writeHead(response: ServerResponse, type: string, bytes?: number): void {
+  // A compaction may change the records after they were measured. The answer then breaks off.
+  response.strictContentLength = true;
+  if (bytes !== undefined) response.setHeader("content-length", bytes);
+  else if (isFromOldProxy(response.req)) response.setHeader("transfer-encoding", "chunked");
   response.writeHead(200, {
     ...SAFE_HEADERS,
     "content-type": `${type}; charset=utf-8`,
@@ -130,11 +136,21 @@ function writeHead(response: ServerResponse, type: string): void {
 
 /**
  * Whether a request in HTTP/1.0 comes from a proxy that understands chunks, as nginx does. Without
- * chunks, the death of this node would look like the end of the records. nginx may send only `Host`
- * and `Connection: close`, which a client that knows only HTTP/1.0 has no use for.
+ * chunks, the death of this node would look like the end of the records.
  */
 function isFromOldProxy({ httpVersion, headers }: IncomingMessage): boolean {
   return httpVersion === "1.0" && (headers.connection === "close" || "x-forwarded-for" in headers);
+}
+
+/**
+ * Whether a request has so few headers that it may come from such a proxy, or from a script on a
+ * plain socket, which must get no chunks. Only an answer that states its length suits both.
+ */
+export function needsLength(request: IncomingMessage): boolean {
+  const isBare = !["accept", "accept-encoding", "x-forwarded-for"].some(
+    (name) => name in request.headers,
+  );
+  return isBare && request.method === "GET" && isFromOldProxy(request);
 }
 
 /**

@@ -7,7 +7,7 @@ import type { LogRecord, TailResponse } from "../../wire/messages/log-messages.t
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
 import type { ServiceContext } from "../context.ts";
 import { acceptsEvents, ignoredBody, meetsConditions } from "./headers.ts";
-import { abortResponse, RecordOutput, SAFE_HEADERS } from "./output.ts";
+import { abortResponse, needsLength, RecordOutput, SAFE_HEADERS } from "./output.ts";
 import { type Query, queryOf } from "./query.ts";
 import { otherPartitions } from "./url.ts";
 import { getKey } from "../keys.ts";
@@ -128,10 +128,47 @@ class HttpRead {
     await this.#send(start, this.#signal);
   }
 
-  /** Sends the records in `first` and those from `#position` on, and then ends the response. */
-  async #send({ first, from, highWatermark }: ReadStart, signal: AbortSignal): Promise<void> {
-    const { from: wanted, key, to } = this.#query;
+  /** Sends the records of the read, and then ends the response. */
+  async #send(start: ReadStart, signal: AbortSignal): Promise<void> {
+    const { key, to } = this.#query;
     const response = this.#response;
+    const from = start.first[0]?.offset ?? start.from;
+    const bytes = needsLength(this.#request) ? await this.#measure(start) : undefined;
+    for await (const records of this.#pages(start, signal)) {
+      if (!response.headersSent) {
+        const isWanted = meetsConditions(this.#request);
+        if (!isWanted) response.writeHead(304, SAFE_HEADERS);
+        else this.#output.begin(from, bytes);
+        if (!isWanted || this.#request.method === "HEAD") break;
+      }
+      const skips = key !== undefined || this.#startMs !== undefined || to !== undefined;
+      await this.#output.write(records, skips ? Math.min(this.#position, this.#end) : undefined);
+      if (this.#left > 0 && this.#position >= this.#end) this.#output.writePosition();
+    }
+    response.end();
+  }
+
+  /** Reads the records once without sending them, and returns the bytes of the answer. */
+  async #measure(start: ReadStart): Promise<number | undefined> {
+    const before = [this.#position, this.#left, this.#startMs] as const;
+    try {
+      let bytes = 0;
+      for await (const records of this.#pages({ ...start, first: [...start.first] }, this.#signal))
+        bytes += Buffer.byteLength(this.#output.textOf(records));
+      return bytes;
+    } catch (thrown) {
+      // The client is to get the records before a corrupt one, in an answer that breaks off.
+      if (LogError.from(thrown).code === "CORRUPT") return undefined;
+      throw thrown;
+    } finally {
+      [this.#position, this.#left, this.#startMs] = before;
+    }
+  }
+
+  /** Yields the records in `first` and those from `#position` on, up to the end of the read. */
+  async *#pages(start: ReadStart, signal: AbortSignal): AsyncIterable<readonly LogRecord[]> {
+    const { first, from, highWatermark } = start;
+    const { from: wanted, key } = this.#query;
     const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key };
     for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
       if (wanted === "start" && from > 0 && message.keyIndexed === true)
@@ -140,23 +177,12 @@ class HttpRead {
       // status.
       const hasNone = message.records.length === 0;
       if (hasNone && message.nextOffset < Math.min(highWatermark, this.#end)) continue;
-      if (!response.headersSent) {
-        const isWanted = meetsConditions(this.#request);
-        if (!isWanted) response.writeHead(304, SAFE_HEADERS);
-        else this.#output.begin(first[0]?.offset ?? from);
-        if (!isWanted || this.#request.method === "HEAD") break;
-      }
       const records = [...first.splice(0), ...this.#select(message)].slice(0, this.#left);
-      const skips = key !== undefined || this.#startMs !== undefined || to !== undefined;
       this.#left -= records.length;
       this.#position = message.nextOffset;
-      await this.#output.write(records, skips ? Math.min(this.#position, this.#end) : undefined);
-      if (this.#left === 0) break;
-      if (this.#position < this.#end) continue;
-      this.#output.writePosition();
-      break;
+      yield records;
+      if (this.#left === 0 || this.#position >= this.#end) return;
     }
-    response.end();
   }
 
   /** Returns the records of a message that lie between the query parameters `from` and `to`. */

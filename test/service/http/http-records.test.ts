@@ -750,11 +750,24 @@ describe("records over HTTP", () => {
     await post(url, "a");
     const ask = async (headers: string) =>
       (await raw(url, `GET /records HTTP/1.0\r\n${headers}\r\n\r\n`).toArray()).join("");
-    const proxied = await ask("host: localhost\r\nconnection: close");
+    const proxied = await ask("host: localhost\r\nconnection: close\r\naccept: */*");
     expect(proxied).toContain("transfer-encoding: chunked\r\n");
     expect(proxied).toContain("x-accel-buffering: no\r\n");
     expect(proxied).toMatch(/\}\n\r\n0\r\n\r\n$/);
     expect(await ask("host: localhost")).toMatch(/\r\n\r\n\{.*\}\n$/);
+  });
+
+  it("state their length if a request may be from nginx or from a plain socket", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    for (let page = 0; page < 3; page++) await post(url, `${"é".repeat(70_000)}\n`.repeat(2));
+    for (const query of ["", "?from=1&limit=3", "?from=@1&to=5", "?from=end"]) {
+      const request = `GET /records${query} HTTP/1.0\r\nhost: localhost\r\nconnection: close\r\n\r\n`;
+      const answer = (await raw(url, request).setEncoding("utf8").toArray()).join("");
+      const [head, body] = answer.split("\r\n\r\n");
+      expect(body).toBe(await (await fetch(url + query)).text());
+      expect(head).toContain(`content-length: ${Buffer.byteLength(body)}\r\n`);
+    }
   });
 
   it("send no 100 to a client of HTTP/1.0", async () => {

@@ -58,7 +58,7 @@ export function checkProducerId({ log, node }: ServiceContext, id: number, calle
   const source = sourceLog(node, cursor.source);
   if (source === undefined || may(caller, "read", source.name)) return;
   if (!may(caller, "inspect", source.name)) throw denied("read", undefined, "the group's source");
-  // A member gets here if it joined at a leader of an earlier release, so it must be able to go on.
+  // A member gets here if it has lost the right `read` since it joined, and must be able to go on.
   if (!cursor.observes)
     throw new LogError("UNAVAILABLE", "the group was joined with other rights to its source", {
       hint: "join the group again",

@@ -30,6 +30,8 @@ export interface Finding extends Harm {
 interface CheckOptions {
   /** Default: all scenarios, and then all seeds. */
   readonly run?: Run;
+  /** A run that is played besides the default ones. */
+  readonly also?: Run | undefined;
   /** Receives the scenes of the runs. */
   readonly record?: (record: SceneRecord) => void;
 }
@@ -66,9 +68,11 @@ export async function check(
 async function grade(
   { lab }: WorkingCopy<Lab>,
   compiled: Compiled,
-  { run, record }: CheckOptions,
+  { run, also, record }: CheckOptions,
 ): Promise<Graded> {
-  const runs = run === undefined ? [...lab.scenarios.map(({ name }) => name), ...SEEDS] : [run];
+  const all = [...lab.scenarios.map(({ name }) => name), ...SEEDS];
+  if (also !== undefined && !all.includes(also)) all.push(also);
+  const runs = run === undefined ? all : [run];
   const order = { compiled, runs, withScene: record !== undefined };
   const clusters = new ClusterResults(runs.length);
   let examples: Stage | undefined;

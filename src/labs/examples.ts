@@ -2,6 +2,7 @@ import { copyOf, judgeCall } from "./judge-call.ts";
 import type { Lab, Task } from "./lab.ts";
 import type { Failure, Stage } from "./report.ts";
 import { type Compiled, StudentCode } from "./student-code.ts";
+import { together } from "./time-limits.ts";
 
 export interface JudgedExamples {
   readonly stage: Stage;
@@ -61,7 +62,7 @@ function judgeFunction(code: StudentCode, named: readonly [string, Task]): Judge
     } else failures.push({ message: `${name}: ${title}`, ...mistake });
     if (outcome.kind === "endless") break;
   }
-  if (failures.length === 0) failures.push(...code.together(() => firstWrongCase(code, named)));
+  if (failures.length === 0) failures.push(...together(() => firstWrongCase(code, named)));
   return { passed: passed + (failures.length === 0 ? 1 : 0), failures, printed, isWritten: true };
 }
 

@@ -9,6 +9,10 @@ import { type BrokenRule, ClusterRun, type Damage, type WrongCall } from "./clus
 import { judgeExamples, type JudgedExamples } from "./examples.ts";
 import type { Lab, Run } from "./lab.ts";
 import { type Compiled, StudentCode } from "./student-code.ts";
+import { ENDLESS_RUN, RUN_CPU_MS, watchdog } from "./time-limits.ts";
+
+/** After a wrong result the grade is known. This time is left to find a run worth watching. */
+const SEARCH_CPU_MS = 15_000;
 
 /** What a run did to the cluster. */
 export interface Harm {
@@ -31,16 +35,19 @@ export type GraderMessage =
 
 /** Not `process.stdout`, which waits for the event loop: a simulation never lets that run. */
 function send(message: GraderMessage): void {
+  if (message.type === "wrong") watchdog.endAfter(SEARCH_CPU_MS);
   writeFileSync(1, `${JSON.stringify(message)}\n`);
 }
 
 export async function grade(job: GradingJob): Promise<void> {
   const { lab: name, compiled, runs, withScene } = job;
+  watchdog.start(RUN_CPU_MS, ENDLESS_RUN);
   const lab = findLab(name) as Lab;
   const examples = judgeExamples(lab, compiled);
   send({ type: "examples", ...examples });
   if (!examples.isComplete) return;
   for (const run of runs) {
+    watchdog.reset();
     // Loaded again, so that a run is the same alone. A time limit would double the time.
     const code = new StudentCode(compiled, examples.hasHung);
     code.load();

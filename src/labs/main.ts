@@ -65,7 +65,7 @@ function print(report: Report, flags: Flags, isAll: boolean): boolean {
 async function smallLab(verb: string, copy: WorkingCopy<Lab>, flags: Flags): Promise<boolean> {
   if (verb === "start") return start(copy, Object.keys(copy.lab.tasks).join(", "));
   const run = runOf(copy.lab, flags);
-  if (verb === "check") return print((await check(copy)).report, flags, true);
+  if (verb === "check") return print((await check(copy, { also: run })).report, flags, true);
   const { watch } = await import("./watch.ts");
   return watch(copy, run, pageOf(flags));
 }

@@ -1,6 +1,7 @@
+import { serialize } from "node:v8";
 import { ClusterRun, type RunListener } from "./cluster-run.ts";
 import { copyOf, judgeCall, type Mistake } from "./judge-call.ts";
-import type { Lab } from "./lab.ts";
+import type { Lab, Task } from "./lab.ts";
 import { type Compiled, StudentCode } from "./student-code.ts";
 
 /** A right solution with one small change. All its loops must end. */
@@ -30,13 +31,21 @@ export async function searchMutants(
   solution: Compiled,
   mutants: readonly Mutant[],
 ): Promise<Verdict[]> {
+  const examples = examplesOf(lab);
   const judged = mutants.map(({ title, compiled }) => {
     const code = loaded(compiled);
-    const verdict: Verdict = { title, example: firstWrongExample(lab, code) };
+    const verdict: Verdict = { title, example: firstWrongExample(examples, code) };
     return { code, verdict };
   });
+  const seen = new Set<string>();
   for (const scenario of lab.scenarios) {
     const called: RunListener["called"] = (named, args, expected) => {
+      // Nodes repeat most calls. Arguments that need no `copy` of their own are plain data.
+      if (named[1].copy === undefined) {
+        const call = serialize([named[0], args]).toString("latin1");
+        if (seen.has(call)) return;
+        seen.add(call);
+      }
       for (const { code, verdict } of judged)
         if (verdict.run === undefined && judgeCall(code, named, args, expected).mistake)
           verdict.run = scenario.name;
@@ -55,12 +64,28 @@ function loaded(compiled: Compiled): StudentCode {
   return code;
 }
 
-function firstWrongExample(lab: Lab, code: StudentCode): Mistake | undefined {
-  for (const [name, task] of Object.entries(lab.tasks))
-    for (const args of [...task.examples.map((example) => example.args), ...task.cases()]) {
-      const expected = task.production(...copyOf(task, args));
-      const { mistake } = judgeCall(code, [name, task], args, expected);
-      if (mistake !== undefined) return mistake;
-    }
+interface Example {
+  readonly named: readonly [string, Task];
+  readonly args: unknown[];
+  readonly expected: unknown;
+}
+
+function examplesOf(lab: Lab): Example[] {
+  return Object.entries(lab.tasks).flatMap((named) => {
+    const [, task] = named;
+    const inputs = [...task.examples.map(({ args }) => args), ...task.cases()];
+    return inputs.map((args) => ({
+      named,
+      args,
+      expected: task.production(...copyOf(task, args)),
+    }));
+  });
+}
+
+function firstWrongExample(examples: readonly Example[], code: StudentCode): Mistake | undefined {
+  for (const { named, args, expected } of examples) {
+    const { mistake } = judgeCall(code, named, args, expected);
+    if (mistake !== undefined) return mistake;
+  }
   return undefined;
 }

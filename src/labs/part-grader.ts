@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import type { Stage } from "./report.ts";
 import type { Compiled } from "./student-code.ts";
+import { ENDLESS_RUN, RUN_CPU_MS, watchdog } from "./time-limits.ts";
 
 /** The runs with which a part of a lab is graded. */
 export interface Selection {
@@ -30,13 +31,15 @@ export interface GradingJob<Part extends string = string> {
   readonly selection: Selection;
 }
 
-/** A message to the parent process. The type `ran` only shows that the grader does not hang. */
-export type GraderMessage = { readonly type: "ran" } | ({ readonly type: "verdict" } & Verdict);
+export interface GraderMessage extends Verdict {
+  readonly type: "verdict";
+}
 
-/** Sends the verdict of `judge` to the parent process. `judge` calls `ran` now and then. */
-export function sendVerdict(judge: (ran: () => void) => Verdict): void {
-  const send = (message: GraderMessage): void => writeFileSync(1, `${JSON.stringify(message)}\n`);
-  send({ type: "verdict", ...judge(() => send({ type: "ran" })) });
+/** Sends the verdict of `judge` to the parent process. */
+export function sendVerdict(judge: () => Verdict): void {
+  watchdog.start(RUN_CPU_MS, ENDLESS_RUN);
+  const message: GraderMessage = { type: "verdict", ...judge() };
+  writeFileSync(1, `${JSON.stringify(message)}\n`);
 }
 
 /** Lists the runs of a part: each scenario with `repeats` seeds, and then the random runs. */

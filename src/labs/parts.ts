@@ -65,7 +65,7 @@ export async function grade({ grader }: LabInParts, job: GradingJob): Promise<Ve
   let message = "the program that runs the code has ended without a result";
   for await (const said of runGrader<GraderMessage>(program)) {
     if (said.type === "verdict") return said;
-    if (said.type === "died") message = said.reason;
+    message = said.reason;
   }
   return { stage: stageOf(job.part, 0, 1, [{ message }]), records: [] };
 }

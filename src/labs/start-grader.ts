@@ -7,13 +7,9 @@ import { packagePath } from "../server/package-files.ts";
 import { bundle } from "./bundle.ts";
 import type { GraderMessage, GradingJob } from "./grader.ts";
 import type { Lab } from "./lab.ts";
+import { ENDLESS_RUN } from "./time-limits.ts";
 
 const HEAP_MB = 1024;
-/** Once the grade is known, a run that is worth watching is looked for during this time. */
-const SEARCH_MS = 15_000;
-/** A run takes about a second. */
-const SILENT_MS = 45_000;
-const HUNG = `a run took more than ${SILENT_MS / 1000} s: does a loop never end for some input?`;
 
 interface Died {
   readonly type: "died";
@@ -47,24 +43,17 @@ export async function* runGrader<Message extends { readonly type: string }>(
   process.once("exit", end);
   // If it cannot take its program, it has ended, and that is reported below.
   child.stdin.on("error", () => undefined).end(program);
-  let search: NodeJS.Timeout | undefined;
-  const silence = setTimeout(end, SILENT_MS);
+  let isGraded = false;
   try {
     for await (const line of readLines(child.stdout)) {
-      silence.refresh();
       const message = parsed(line) as Message | undefined;
-      if (message?.type === "wrong") search ??= setTimeout(end, SEARCH_MS);
+      isGraded ||= message?.type === "wrong";
       if (message !== undefined) yield message;
     }
     await closed;
-    if (child.exitCode !== 0 && search === undefined)
-      yield {
-        type: "died",
-        reason: child.killed ? HUNG : reasonOf(await errors, child.signalCode),
-      };
+    if (child.exitCode !== 0 && !isGraded)
+      yield { type: "died", reason: reasonOf(await errors, child.signalCode) };
   } finally {
-    clearTimeout(search);
-    clearTimeout(silence);
     process.off("exit", end);
     end();
   }
@@ -80,6 +69,7 @@ function parsed(line: string): unknown {
 }
 
 function reasonOf(errors: string, signal: string | null): string {
+  if (errors.includes(ENDLESS_RUN)) return ENDLESS_RUN;
   if (/out of memory|invalid (array|table|size)/i.test(errors))
     return "the code ran out of memory: does a loop add to an array without end?";
   const error = /^\w*Error\b.*/m.exec(errors)?.[0];

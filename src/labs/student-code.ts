@@ -2,6 +2,7 @@ import { SourceMap, type SourceMapPayload } from "node:module";
 import { format, types } from "node:util";
 import { type Context, createContext, Script } from "node:vm";
 import { shown } from "./lab.ts";
+import { finishes } from "./time-limits.ts";
 
 /** What a blank function throws. */
 export const NOT_WRITTEN = "not written yet";
@@ -18,14 +19,8 @@ export type Outcome = { readonly printed: readonly string[] } & (
   | { readonly kind: "blank" | "threw" | "endless"; readonly problem: string }
 );
 
-/** A right function needs microseconds. */
-export const CALL_TIMEOUT_MS = 1500;
-/** A call that got less of a CPU in that time was kept waiting, and is made again. */
-const ENDLESS_CPU_MS = 300;
 const MAX_PRINTED_LINES = 10;
 const MAX_PRINTED_COLUMNS = 300;
-
-const RUN = new Script("balsaLabCall()");
 
 /**
  * A student's functions, with globals of their own. That contains mistakes; it is no defence
@@ -35,7 +30,7 @@ export class StudentCode {
   /** A call has reached its time limit. */
   hasHung = false;
   readonly #compiled: Compiled;
-  #isTimed: boolean;
+  readonly #isTimed: boolean;
   readonly #context: Context;
   readonly #module: { exports: Record<string, unknown> } = { exports: {} };
   #printed: string[] = [];
@@ -48,6 +43,8 @@ export class StudentCode {
       module: this.#module,
       console: consoleOf((values) => addPrinted(this.#printed, values)),
       structuredClone,
+      // A call that waits uses no CPU time, so no limit would end it.
+      Atomics: undefined,
     });
   }
 
@@ -67,35 +64,22 @@ export class StudentCode {
     return this.#run(() => called(...args()));
   }
 
-  /**
-   * Makes many calls under one time limit, which is far cheaper than a limit for each. If the time
-   * runs out, the calls are made again with their own limits, to find the one that does not end.
-   */
-  together<Result>(calls: () => Result): Result {
-    if (!this.#isTimed) return calls();
-    let result: Result | undefined;
-    this.#isTimed = false;
-    const hasEnded = endsWithin(CALL_TIMEOUT_MS, () => void (result = calls()));
-    this.#isTimed = true;
-    return hasEnded ? (result as Result) : calls();
-  }
-
   #run(call: () => unknown): Outcome {
     const printed: string[] = [];
     this.#printed = printed;
     try {
       if (!this.#isTimed) return { kind: "returned", value: call(), printed };
-      const before = process.cpuUsage();
       let value: unknown;
-      if (endsWithin(CALL_TIMEOUT_MS, () => void (value = call())))
-        return { kind: "returned", value, printed };
-      if (!hasComputedSince(before)) return this.#run(call);
+      const attempt = (): void => {
+        printed.length = 0;
+        value = call();
+      };
+      if (finishes(attempt)) return { kind: "returned", value, printed };
     } catch (thrown) {
       return { ...failureOf(this.#compiled, thrown), printed };
     }
     this.hasHung = true;
-    const problem = `did not return within ${CALL_TIMEOUT_MS / 1000} s: does a loop never end?`;
-    return { kind: "endless", problem, printed };
+    return { kind: "endless", problem: "does not return: does a loop never end?", printed };
   }
 }
 
@@ -144,28 +128,3 @@ export function addPrinted(printed: string[], values: unknown[]): string | undef
   printed.push(isLast ? "(and more)" : format(...values).slice(0, MAX_PRINTED_COLUMNS));
   return printed.at(-1);
 }
-
-const TIMED = createContext();
-
-/** Runs `work`, and returns false if it was stopped after `timeout` milliseconds. */
-export function endsWithin(timeout: number, work: () => void): boolean {
-  TIMED["balsaLabCall"] = work;
-  try {
-    RUN.runInContext(TIMED, { timeout, displayErrors: false });
-    return true;
-  } catch (thrown) {
-    if (isTimeout(thrown)) return false;
-    throw thrown;
-  }
-}
-
-export function hasComputedSince(before: NodeJS.CpuUsage): boolean {
-  const { user, system } = process.cpuUsage(before);
-  return (user + system) / 1000 >= ENDLESS_CPU_MS;
-}
-
-function isTimeout(thrown: unknown): boolean {
-  return types.isNativeError(thrown) && "code" in thrown && thrown.code === TIMED_OUT;
-}
-
-const TIMED_OUT = "ERR_SCRIPT_EXECUTION_TIMEOUT";

@@ -5,7 +5,7 @@ import { type Compiled, consoleOf } from "./student-code.ts";
 const FORBIDDEN = {
   timer: ["setTimeout", "setInterval", "setImmediate", "clearTimeout", "clearInterval"],
   clock: ["Date", "performance"],
-  waiting: ["Promise", "queueMicrotask"],
+  waiting: ["Promise", "queueMicrotask", "Atomics"],
   random: ["crypto"],
   world: ["fetch", "process", "require", "Buffer"],
 } as const;

@@ -77,5 +77,5 @@ function bannerOf({ wrong, broken, damage }: Finding): string {
   const result = `First wrong result, ${whereOf(wrong)}: your ${short} ${problem}`;
   if (damage !== undefined) return [...linesOf(damage), result].join("\n");
   if (broken !== undefined) return `${result}\nThen a check of Balsa failed: ${broken.message}`;
-  return wrong.isFatal ? result : `${result}\nNo record was harmed in this run.`;
+  return wrong.isFatal ? result : `${result}\nThe judge has found no harmed record.`;
 }

@@ -3,15 +3,18 @@
 import { readFileSync } from "node:fs";
 import * as grpc from "@grpc/grpc-js";
 import type { Message } from "../raft/starter.ts";
+import { watchdog } from "../time-limits.ts";
 import { openDisk } from "./files.ts";
 import { type Envelope, Peer, serve } from "./network.ts";
 import { Replica } from "./replica.ts";
-import { createNode, explain, openLog, type Solutions, withTimeLimit } from "./solutions.ts";
+import { createNode, explain, openLog, type Solutions } from "./solutions.ts";
 import { commandOf, StateMachine } from "./state-machine.ts";
 import { Storage } from "./storage.ts";
 
 /** The rest of the log's 70 000 bytes is left for the other fields of an entry. */
 const MAX_TEXT_BYTES = 60_000;
+const BLOCKED_CPU_MS = 10_000;
+const ENDLESS = `fails: a call computed for ${BLOCKED_CPU_MS / 1000} s: does a loop never end?`;
 
 type Answer = grpc.sendUnaryData<object>;
 
@@ -34,17 +37,19 @@ process.on("uncaughtException", halt);
 // The input closes when the supervisor ends, even by `kill -9`.
 if (process.env["BALSA_SUPERVISED"]) process.stdin.on("end", () => process.exit()).resume();
 
+// A process in an endless loop would not even notice that its supervisor is gone.
+watchdog.start(BLOCKED_CPU_MS, JSON.stringify({ event: "host", msg: ENDLESS }));
+setInterval(() => watchdog.reset(), 100);
+
 const machine = new StateMachine();
-const replica = withTimeLimit(() => {
-  const log = openLog(solutions.log, openDisk(`data/${id}/log`));
-  return new Replica({
-    id,
-    nodes: new Map([...addresses].map(([name, address]) => [name, new Peer(address)])),
-    storage: new Storage(log, openDisk(`data/${id}/host`)),
-    machine,
-    createNode: (start) => createNode(solutions.raft, start),
-    say,
-  });
+const log = openLog(solutions.log, openDisk(`data/${id}/log`));
+const replica = new Replica({
+  id,
+  nodes: new Map([...addresses].map(([name, address]) => [name, new Peer(address)])),
+  storage: new Storage(log, openDisk(`data/${id}/host`)),
+  machine,
+  createNode: (start) => createNode(solutions.raft, start),
+  say,
 });
 
 /** gRPC would catch the error of a handler, and let the node go on. */
@@ -77,6 +82,11 @@ serve(addresses.get(id) ?? "", {
     machine.waiting.set(command, () => queueMicrotask(() => answer(null, {})));
     call.on("cancelled", () => machine.waiting.delete(command));
     orHalt(() => replica.propose(command));
+  },
+
+  isolate(call: grpc.ServerUnaryCall<{ isIsolated: boolean }, object>, answer: Answer): void {
+    replica.isIsolated = call.request.isIsolated;
+    answer(null, {});
   },
 
   read: (_call: unknown, answer: Answer) => answer(null, { texts: machine.texts }),

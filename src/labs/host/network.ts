@@ -28,6 +28,7 @@ export interface NodeClient extends grpc.Client {
   append: Unary<{ text: string }, object>;
   read: Unary<object, { texts: string[] }>;
   status: Unary<object, NodeStatus>;
+  isolate: Unary<{ isIsolated: boolean }, object>;
 }
 
 const definition = loadSync(packagePath("src/labs/host/lab.proto"), { defaults: true });

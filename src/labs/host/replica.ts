@@ -2,7 +2,6 @@
 import type { Host, Message, RaftNode, Saved, Start } from "../raft/starter.ts";
 import type { NodeStatus, Peer } from "./network.ts";
 import { copyOf } from "./saved-parts.ts";
-import { withTimeLimit } from "./solutions.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { Storage } from "./storage.ts";
 
@@ -21,6 +20,8 @@ interface Setup {
 }
 
 export class Replica {
+  /** An isolated node loses all messages from and to its peers. Clients still reach it. */
+  isIsolated = false;
   readonly #setup: Setup;
   readonly #raft: RaftNode;
   #timer: NodeJS.Timeout | undefined;
@@ -38,7 +39,7 @@ export class Replica {
   }
 
   receive(from: string, message: Message): void {
-    this.#call(() => this.#raft.receive(from, message));
+    if (this.#reaches(from)) this.#call(() => this.#raft.receive(from, message));
   }
 
   propose(command: string): void {
@@ -49,6 +50,10 @@ export class Replica {
     const { role, term, log = [], snapshotIndex = 0 } = this.#raft.status();
     const { lastApplied } = this.#setup.machine;
     return { role, term, snapshotIndex, lastApplied, lastIndex: snapshotIndex + log.length };
+  }
+
+  #reaches(node: string): boolean {
+    return !this.isIsolated || node === this.#setup.id;
   }
 
   #host(): Host {
@@ -67,7 +72,8 @@ export class Replica {
         const peer = nodes.get(to);
         if (peer === undefined) throw new Error(`host.send knows no node "${to}"`);
         // Raft repeats what is lost, so no message need wait for a peer.
-        if (peer.isReady()) this.#outbox.push({ peer, json: JSON.stringify(message) });
+        if (this.#reaches(to) && peer.isReady())
+          this.#outbox.push({ peer, json: JSON.stringify(message) });
       },
       apply: (index, command) => machine.apply(index, command),
       restore: (index, state) => {
@@ -79,12 +85,10 @@ export class Replica {
 
   /** Every event takes this path: a timeout, a message, or a command. */
   #call(callRaft: () => void): void {
-    withTimeLimit(() => {
-      callRaft();
-      this.#saveAndSend();
-      this.#snapshotIfDue();
-      this.#announceLeader();
-    });
+    callRaft();
+    this.#saveAndSend();
+    this.#snapshotIfDue();
+    this.#announceLeader();
   }
 
   /** A message may promise a vote or an entry, so it leaves only when these are durable. */

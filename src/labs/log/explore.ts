@@ -16,13 +16,11 @@ const MAX_CRASHES = 5;
  * Makes the calls, and crashes at each of their moments in many ways. After each recovery the run
  * goes on, and crashes again at a few moments.
  * @param tears how many torn writes are tried at each moment
- * @param ran is called now and then
  */
 export function explore(
   runner: Runner,
   calls: readonly Call[],
   { seed, tears }: { readonly seed: number; readonly tears: number },
-  ran: () => void,
 ): Counterexample | undefined {
   let moments: CrashPoint[] = [];
   let ofCalls: CrashPoint[][] = [];
@@ -44,15 +42,12 @@ export function explore(
       ];
       for (const outcome of outcomes) recover(runner, moment, outcome, random, 1);
     });
-    ran();
   }
   for (const [at, call] of calls.entries()) {
     const later = calls.slice(at + 1).filter(({ type }) => type === "compact");
     if (call.type !== "compact" || later.length < 2) continue;
-    for (const moment of ofCalls[at] ?? []) {
+    for (const moment of ofCalls[at] ?? [])
       found ??= runner.attempt(() => compactAgain(runner, moment, later));
-      ran();
-    }
   }
   return found;
 }

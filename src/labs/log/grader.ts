@@ -3,5 +3,5 @@ import { judge } from "./judge.ts";
 import type { Part } from "./steps.ts";
 
 export function grade({ compiled, part, selection }: GradingJob<Part>): void {
-  sendVerdict((ran) => judge(compiled, part, selection, ran));
+  sendVerdict(() => judge(compiled, part, selection));
 }

@@ -29,12 +29,11 @@ export function scenariosOf(part: Part): object {
   return { ...SCRIPTS[part], ...MEASUREMENTS[part] };
 }
 
-/** Plays the runs of a part until one fails. `ran` is called now and then. */
+/** Plays the runs of a part until one fails. */
 export function judge(
   compiled: Compiled,
   part: Part,
   selection: Selection,
-  ran: () => void = () => undefined,
 ): Verdict<DiskRecording> {
   const program = new StudentProgram(compiled, ADVICE);
   const runs = runsOf(scenariosOf(part), 1, selection);
@@ -42,9 +41,7 @@ export function judge(
   let first: RunResult | undefined;
   for (const [passed, run] of runs.entries()) {
     const measurement = MEASUREMENTS[part][run.scenario ?? ""];
-    const played = measurement
-      ? measure(program, part, measurement)
-      : crash(program, part, run, ran);
+    const played = measurement ? measure(program, part, measurement) : crash(program, part, run);
     first ??= played;
     if (played.broken === undefined) continue;
     const broken = played.record(recorder);
@@ -57,14 +54,14 @@ export function judge(
   return { stage: stageOf(part, runs.length, runs.length, []), records: [recorder.recording()] };
 }
 
-function crash(program: StudentProgram, part: Part, run: Run, ran: () => void): RunResult {
+function crash(program: StudentProgram, part: Part, run: Run): RunResult {
   const { scenario, seed } = run;
   const segmentBytes = part === "records" ? ONE_SEGMENT_BYTES : SMALL_SEGMENT_BYTES;
   const options: RunOptions = { program, part, segmentBytes };
   const calls = SCRIPTS[part][scenario ?? ""] ?? randomScript(part, seed);
   const kind =
     scenario === undefined ? "random" : scenario.startsWith("one-") ? "single" : "scenario";
-  const found = explore(new Runner(options), calls, { seed, tears: TEARS[kind] }, ran);
+  const found = explore(new Runner(options), calls, { seed, tears: TEARS[kind] });
   const record = (recorder: Recorder): Violation | undefined => {
     const steps = found ? shrink(new Runner(options), found) : calls;
     const runner = new Runner({ ...options, recorder });

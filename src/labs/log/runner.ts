@@ -1,4 +1,4 @@
-import { CALL_TIMEOUT_MS, endsWithin, hasComputedSince } from "../student-code.ts";
+import { CALL_CPU_MS, finishes } from "../time-limits.ts";
 import {
   type BootState,
   emptyDisk,
@@ -35,22 +35,20 @@ export class Runner {
   /** Does `work`, which must be able to begin again: a slow machine may need a second attempt. */
   attempt(work: () => void): Counterexample | undefined {
     const { lives } = this;
-    // Each time limit costs a thread, so one limit covers many calls.
-    for (let timeout = CALL_TIMEOUT_MS * (this.options.isLarge ? 4 : 1); ; timeout *= 2) {
-      const cpuBefore = process.cpuUsage();
+    const fromStart = (): void => {
       this.lives = lives;
+      this.#incarnation = undefined;
       this.options.recorder?.rewind(0);
-      try {
-        if (endsWithin(timeout, work)) return undefined;
-        const incarnation = this.#incarnation;
-        const stuckMs = performance.now() - (incarnation?.running?.beganMs ?? Infinity);
-        if (incarnation && stuckMs > timeout / 2 && hasComputedSince(cpuBefore))
-          throw incarnation.endless;
-      } catch (thrown) {
-        if (thrown instanceof Violation)
-          return { broken: thrown, steps: this.#incarnation?.steps ?? [] };
-        throw thrown;
-      }
+      work();
+    };
+    const limitMs = CALL_CPU_MS * (this.options.isLarge ? 4 : 1);
+    try {
+      if (finishes(fromStart, () => this.#incarnation?.running?.beganMs, limitMs)) return undefined;
+      throw (this.#incarnation as Incarnation).endless;
+    } catch (thrown) {
+      if (thrown instanceof Violation)
+        return { broken: thrown, steps: this.#incarnation?.steps ?? [] };
+      throw thrown;
     }
   }
 

@@ -4,5 +4,5 @@ import type { Part } from "./plan.ts";
 import { Program } from "./program.ts";
 
 export function grade({ compiled, part, selection }: GradingJob<Part>): void {
-  sendVerdict((ran) => judge(new Program(compiled), part, selection, ran));
+  sendVerdict(() => judge(new Program(compiled), part, selection));
 }

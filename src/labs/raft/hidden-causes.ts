@@ -1,6 +1,6 @@
 // The guilty message often changes nothing that the judge can see: a vote is counted, or a
 // `matchIndex` rises. Such a message is found by calling its receiver again without it.
-import { CALL_TIMEOUT_MS, endsWithin, hasComputedSince } from "../student-code.ts";
+import { finishes } from "../time-limits.ts";
 import type { Program } from "./program.ts";
 import type { Host, RaftNode, Saved } from "./starter.ts";
 import type { Incarnation, Invocation } from "./invocation.ts";
@@ -27,16 +27,20 @@ export function hiddenCauses(
   const original = new Map<Invocation, string>();
   let calls = 0;
   const isSameWithout = (skipped: ReadonlySet<Invocation>): boolean => {
-    const isSame = withinTime(() => {
+    const callsBefore = calls;
+    let isSame = false;
+    const hasEnded = finishes(() => {
+      calls = callsBefore;
       for (const [invocation, acts] of replay(program, incarnation, skipped)) {
         calls++;
         if (!original.has(invocation)) original.set(invocation, acts);
-        if (original.get(invocation) !== acts) return false;
+        if (original.get(invocation) !== acts) return;
       }
-      return true;
+      isSame = true;
     });
-    if (isSame === undefined) calls = Infinity;
-    return isSame === true;
+    // A node may loop for ever when it lacks a message.
+    if (!hasEnded) calls = Infinity;
+    return isSame;
   };
   let needless = new Set<Invocation>();
   let undecided: readonly Invocation[] = [];
@@ -93,15 +97,5 @@ function* replay(
       note("throws");
     }
     yield [invocation, acts];
-  }
-}
-
-/** Returns undefined if the work does not end. A node may loop for ever when it lacks a message. */
-function withinTime(work: () => boolean): boolean | undefined {
-  for (;;) {
-    const cpuBefore = process.cpuUsage();
-    let result = false;
-    if (endsWithin(CALL_TIMEOUT_MS, () => void (result = work()))) return result;
-    if (hasComputedSince(cpuBefore)) return undefined;
   }
 }

@@ -14,13 +14,8 @@ import { lastMessages, storyLines } from "./story.ts";
 const SEEDS_PER_SCENARIO = 10;
 const MAX_ARGUMENT_COLUMNS = 300;
 
-/** Plays the runs of a part until one fails. `ran` is called after each run that passes. */
-export function judge(
-  program: Program,
-  part: Part,
-  selection: Selection,
-  ran: () => void = () => undefined,
-): Verdict<SceneRecord> {
+/** Plays the runs of a part until one fails. */
+export function judge(program: Program, part: Part, selection: Selection): Verdict<SceneRecord> {
   const runs = runsOf(SCENARIOS[part], SEEDS_PER_SCENARIO, selection);
   const total = runs.length;
   for (const [passed, run] of runs.entries()) {
@@ -32,7 +27,6 @@ export function judge(
       const stage: Stage = { name: part, status: "failed", passed, total, failures };
       return { stage, records: short.records };
     }
-    ran();
   }
   const { records } = play(program, planOf(part, runs[0] as Run), true);
   return { stage: { name: part, status: "passed", passed: total, total, failures: [] }, records };

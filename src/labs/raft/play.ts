@@ -1,6 +1,6 @@
 import { unreachable } from "../../common/assert.ts";
 import type { SceneRecord } from "../../common/scene/scene.ts";
-import { CALL_TIMEOUT_MS, endsWithin, hasComputedSince } from "../student-code.ts";
+import { finishes } from "../time-limits.ts";
 import { type Call, Cluster, leads, type Machine } from "./cluster.ts";
 import { expectFewCopies, expectProgress, expectQuiet, expectSmallDisks } from "./expectations.ts";
 import type { Plan, Step } from "./plan.ts";
@@ -25,33 +25,27 @@ const COMMIT_WAIT_MS = 2000;
 
 /** Runs a plan until it ends or a property breaks. The same plan always gives the same run. */
 export function play(program: Program, plan: Plan, isRecorded = false): RunResult {
-  // Each time limit costs a thread, so one limit covers the whole run and not each call. A run that
-  // was slow, but not stuck in one call, is repeated with twice the limit.
-  for (let timeout = CALL_TIMEOUT_MS; ; timeout *= 2) {
-    const cluster = new Cluster(program, plan, isRecorded);
-    const ended = (violation?: Violation): RunResult => {
-      const { call, time, recorder } = cluster;
-      const { sentMessages, underWay } = cluster.network;
-      for (const { packet, dueMs } of underWay) recorder?.lost(packet, "ended", dueMs);
-      const records = recorder?.finish(violation?.property !== "Termination") ?? [];
-      return { violation, call, endMs: time.nowMs, sentMessages, records };
-    };
-    const run = (): void => {
-      for (const machine of cluster.machines) cluster.start(machine);
-      for (const step of plan.steps) take(cluster, step);
-    };
-    const cpuBefore = process.cpuUsage();
-    try {
-      if (endsWithin(timeout, run)) return ended();
-    } catch (thrown) {
-      if (thrown instanceof Violation) return ended(thrown);
-      throw thrown;
+  let cluster: Cluster | undefined;
+  let violation: Violation | undefined;
+  const run = (): void => {
+    cluster = new Cluster(program, plan, isRecorded);
+    for (const machine of cluster.machines) cluster.start(machine);
+    for (const step of plan.steps) take(cluster, step);
+  };
+  try {
+    if (!finishes(run, () => cluster?.call?.beganMs)) {
+      const { node, name } = cluster?.call ?? {};
+      const message = `On ${node}, ${name} does not return: does a loop never end?`;
+      violation = new Violation("Termination", message, node);
     }
-    const { node, name, beganMs = Infinity } = cluster.call ?? {};
-    if (performance.now() - beganMs < timeout / 2 || !hasComputedSince(cpuBefore)) continue;
-    const message = `On ${node}, ${name} does not return: does a loop never end?`;
-    return ended(new Violation("Termination", message, node));
+  } catch (thrown) {
+    if (!(thrown instanceof Violation)) throw thrown;
+    violation = thrown;
   }
+  const { call, time, recorder, network } = cluster as Cluster;
+  for (const { packet, dueMs } of network.underWay) recorder?.lost(packet, "ended", dueMs);
+  const records = recorder?.finish(violation?.property !== "Termination") ?? [];
+  return { violation, call, endMs: time.nowMs, sentMessages: network.sentMessages, records };
 }
 
 function take(cluster: Cluster, step: Step): void {

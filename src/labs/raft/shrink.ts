@@ -23,15 +23,22 @@ export function shrink(program: Program, failing: Plan, played: RunResult): Plan
   let best = failing;
   let spent = 0;
   let attempts = 0;
+  // Different cuts often leave the same plan.
+  const messagesOfRejected = new Map<string, number>();
   const adopts = (steps: readonly Step[]): boolean => {
     for (let more = 0; more < SEEDS_PER_PLAN; more++) {
       if (spent > MAX_MESSAGES || ++attempts > MAX_ATTEMPTS) return false;
       const plan = { ...best, seed: best.seed + more, steps };
+      const key = JSON.stringify(plan);
+      spent += messagesOfRejected.get(key) ?? 0;
+      if (messagesOfRejected.has(key)) continue;
       const { violation, endMs, sentMessages } = play(program, plan);
       spent += violation?.property === "Termination" ? Infinity : sentMessages;
-      if (violation?.property !== property || endMs > played.endMs) continue;
-      best = plan;
-      return true;
+      if (violation?.property === property && endMs <= played.endMs) {
+        best = plan;
+        return true;
+      }
+      messagesOfRejected.set(key, sentMessages);
     }
     return false;
   };

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { EXIT, Failure } from "../../cli/failure.ts";
 import { packagePath } from "../../server/package-files.ts";
 import { compileCopy, translate } from "../compile.ts";
+import type { Solutions } from "../host/solutions.ts";
 import { grade, type LabInParts } from "../parts.ts";
 import type { Compiled } from "../student-code.ts";
 import type { WorkingCopy } from "../working-copy.ts";
@@ -12,6 +13,18 @@ type Copy = WorkingCopy<LabInParts>;
 
 /** The random runs would take minutes. */
 const SCRIPTED_RUNS = { firstSeed: 1, seeds: 0 };
+
+export const LABS = ["raft", "log"] as const;
+const OUR_FOLDER = "test/labs/";
+
+export function isOurs({ file }: Compiled): boolean {
+  return file.startsWith(OUR_FOLDER);
+}
+
+/** Returns a text such as "OUR raft on YOUR log". */
+export function authorsOf(solutions: Solutions): string {
+  return LABS.map((lab) => `${isOurs(solutions[lab]) ? "OUR" : "YOUR"} ${lab}`).join(" on ");
+}
 
 /** Says whose code runs and why. `folder` remembers the code that has passed. */
 export async function choose(copy: Copy, isUnchecked: boolean, folder: string): Promise<Compiled> {
@@ -38,7 +51,7 @@ export async function choose(copy: Copy, isUnchecked: boolean, folder: string): 
 
 function ours(name: string, reason: string): Promise<Compiled> {
   console.log(`${name}: OUR solution runs, because ${reason}`);
-  const path = `test/labs/${name}/solutions/plain.ts`;
+  const path = `${OUR_FOLDER}${name}/solutions/plain.ts`;
   return translate(path, readFileSync(packagePath(path), "utf8"));
 }
 

@@ -15,10 +15,10 @@ import { connect, type NodeClient, type NodeStatus } from "../host/network.ts";
 
 const NAMES = ["n1", "n2", "n3"];
 const STATUS_TIMEOUT_MS = 2000;
-const CALL_TIMEOUT_MS = 10_000;
+const APPEND_TIMEOUT_MS = 10_000;
 const PATIENCE_MS = 60_000;
-/** The judge allows a leader that steps back only one entry with each heartbeat. */
-export const CATCH_UP_MS = 240_000;
+/** A machine may be busy, and a right leader may step back only one entry with each heartbeat. */
+export const LONG_WAIT_MS = 240_000;
 const POLL_MS = 50;
 
 const within = (ms: number): CallOptions => ({ deadline: Date.now() + ms });
@@ -37,13 +37,17 @@ export async function waitFor<Answer>(
     const answer = await ask();
     if (answer !== undefined && answer !== false) return answer;
   }
-  throw unavailable(`waited ${limitMs / 1000} s in vain for ${what}`);
+  throw unavailable(
+    `waited ${limitMs / 1000} s in vain for ${what}`,
+    "the cause may be the code, or a machine that is too busy",
+  );
 }
 
 export class Member {
   readonly name: string;
   readonly process: ManagedNode;
   readonly #client: NodeClient;
+  #isIsolated = false;
 
   constructor(process: ManagedNode) {
     this.name = process.name;
@@ -51,10 +55,25 @@ export class Member {
     this.#client = connect(process.spec.listenClient);
   }
 
+  /** The isolation ends with the node's process. */
+  get isIsolated(): boolean {
+    return this.#isIsolated && this.process.isUp;
+  }
+
+  async setIsolated(isIsolated: boolean): Promise<void> {
+    const isolate = promisify(this.#client.isolate.bind(this.#client));
+    await isolate({ isIsolated }, within(LONG_WAIT_MS)).catch(() => {
+      throw unavailable(`${this.name} does not answer`);
+    });
+    this.#isIsolated = isIsolated;
+  }
+
   /** Resolves when the node answers, or has ended with an error. */
   async start(): Promise<void> {
+    this.#isIsolated = false;
     this.process.start();
-    await waitFor(`${this.name} to start`, async () => !this.process.isUp || this.status());
+    const isDone = async (): Promise<unknown> => !this.process.isUp || this.status();
+    await waitFor(`${this.name} to start`, isDone, LONG_WAIT_MS);
   }
 
   kill(): Promise<void> {
@@ -69,16 +88,16 @@ export class Member {
 
   async read(): Promise<string[]> {
     const read = promisify(this.#client.read.bind(this.#client));
-    const answer = await read({}, within(CALL_TIMEOUT_MS)).catch(() => undefined);
+    const answer = await read({}, within(LONG_WAIT_MS)).catch(() => undefined);
     if (answer === undefined) throw unavailable(`${this.name} does not answer`);
     return answer.texts;
   }
 
   /** Returns false if the node does not lead. Only then is it safe to send the text again. */
-  async append(text: string): Promise<boolean> {
+  async append(text: string, timeoutMs: number = APPEND_TIMEOUT_MS): Promise<boolean> {
     const append = promisify(this.#client.append.bind(this.#client));
     try {
-      await append({ text }, within(CALL_TIMEOUT_MS));
+      await append({ text }, within(timeoutMs));
       return true;
     } catch (thrown) {
       const { code, details } = thrown as ServiceError;
@@ -104,15 +123,21 @@ export class Cluster {
     this.members = members;
   }
 
-  /** Waits for a leader. If two nodes claim to lead, the newer term counts. */
+  /** The nodes that run and are not isolated. */
+  get linked(): Member[] {
+    return this.members.filter(({ process, isIsolated }) => process.isUp && !isIsolated);
+  }
+
+  /** Waits for a leader that is not isolated. If two nodes claim to lead, the newer term counts. */
   leader(): Promise<Member> {
     return waitFor("a leader", async () => {
-      const all = await Promise.all(this.members.map((member) => member.status()));
+      const { linked } = this;
+      const all = await Promise.all(linked.map((member) => member.status()));
       const term = Math.max(...all.map((status) => status?.term ?? 0));
       const at = all.findIndex((status) => status?.role === "leader" && status.term === term);
-      if (at < 0 && this.members.filter(({ process }) => process.isUp).length < 2)
-        throw unavailable("there is no leader, because a majority is down");
-      return this.members[at];
+      if (at < 0 && linked.length < 2)
+        throw unavailable("there is no leader, because a majority is down or isolated");
+      return linked[at];
     });
   }
 

@@ -1,14 +1,18 @@
 // Nodes are killed while clients append. In the end, every node must have what was acknowledged.
 import { setTimeout as sleep } from "node:timers/promises";
-import { CATCH_UP_MS, type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
+import { LONG_WAIT_MS, type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
 
 const CLIENTS = 4;
 const COMMANDS_BETWEEN_KILLS = 30;
 const PAUSE_MS = 20;
 const LAST_COMMAND = "the end";
 
-/** Returns whether every acknowledged command has survived. */
-export async function killUnderLoad(cluster: Cluster, kills: number): Promise<boolean> {
+/** Returns whether every acknowledged command has survived. `authors` says whose code runs. */
+export async function killUnderLoad(
+  cluster: Cluster,
+  kills: number,
+  authors: string,
+): Promise<boolean> {
   const acknowledged: string[] = [];
   let sent = 0;
   let isLoaded = true;
@@ -37,8 +41,9 @@ export async function killUnderLoad(cluster: Cluster, kills: number): Promise<bo
   }
   await Promise.all(clients);
   if (problems.length === 0) problems = problemsOf(acknowledged, await finalLists(cluster));
-  const survived = `All ${acknowledged.length} acknowledged commands survived on all three nodes.`;
-  console.log(problems.join("\n") || survived);
+  const survived = `All ${acknowledged.length} acknowledged commands survived on all three nodes`;
+  for (const problem of problems) console.log(problem);
+  console.log(`${problems.length === 0 ? survived : "The run has failed"}, with ${authors}.`);
   return problems.length === 0;
 }
 
@@ -56,7 +61,7 @@ function whileAllRun<Answer>(
     if (failed) throw unavailable(`${failed.name} has ended by itself, so the run has failed`);
     return ask();
   };
-  return waitFor(what, askOrFail, CATCH_UP_MS);
+  return waitFor(what, askOrFail, LONG_WAIT_MS);
 }
 
 async function victimsOf(cluster: Cluster, round: number): Promise<[string, readonly Member[]]> {

@@ -4,25 +4,41 @@ import { join } from "node:path";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
 import { reportOf } from "../../cli/failure.ts";
 import { badUsage, unknown } from "../flags.ts";
-import { CATCH_UP_MS, type Cluster, type Member, unavailable, waitFor } from "./cluster.ts";
+import { type Cluster, LONG_WAIT_MS, type Member, unavailable, waitFor } from "./cluster.ts";
 
-const HELP = `append TEXT    appends one command
-fill N         appends N commands
-read [NODE]    shows the last commands that a node has applied
-status         shows the role and the indexes of each node
-files [NODE]   lists the files of a node
-kill NODE      ends a node with SIGKILL
-restart [NODE] starts a node again, or all that are down
-quit           ends the cluster, and keeps its data
-A NODE is n1, n2, n3 or leader.`;
+const HELP = `append TEXT        appends one command
+fill N             appends N commands
+propose NODE TEXT  gives a command to this node only, and waits just a moment
+read [NODE]        shows the last commands that a node has applied
+status             shows the role and the indexes of each node
+files [NODE]       lists the files of a node
+kill NODE          ends a node with SIGKILL
+restart [NODE]     starts a node again, or all that are down
+isolate NODE       cuts a node off from its peers, until heal or its restart
+heal [NODE]        links a node again, or all that are isolated
+quit               ends the cluster, and keeps its data
+A NODE is n1, n2, n3, leader or isolated.`;
 
+const PROPOSE_WAIT_MS = 2000;
 const FILL_AT_ONCE = 10;
 const SHOWN_COMMANDS = 3;
 
 type Command = (cluster: Cluster, argument: string) => Promise<string>;
 
 const COMMANDS = new Map<string, Command>(
-  Object.entries({ append, fill, read, status, files, kill, restart, help: async () => HELP }),
+  Object.entries({
+    append,
+    fill,
+    propose,
+    read,
+    status,
+    files,
+    kill,
+    restart,
+    isolate,
+    heal,
+    help: async () => HELP,
+  }),
 );
 
 /** It is set while a terminal shows the prompt. */
@@ -94,6 +110,21 @@ async function fill(cluster: Cluster, count: string): Promise<string> {
   return `commands acknowledged: ${count}`;
 }
 
+async function propose(cluster: Cluster, words: string): Promise<string> {
+  const [, name = "", text] = /^(\S+)\s+(.+)$/s.exec(words) ?? [];
+  if (text === undefined)
+    throw badUsage("propose needs a node and a text", "for example: propose n1 hello");
+  const member = await find(cluster, name);
+  if (!member.process.isUp) return `${member.name} is down`;
+  try {
+    const leads = await member.append(text, PROPOSE_WAIT_MS);
+    return `${member.name} ${leads ? "has acknowledged the command" : "does not lead"}`;
+  } catch (thrown) {
+    if (reportOf(thrown).code !== "UNAVAILABLE") throw thrown;
+    return `${member.name} has not acknowledged the command yet`;
+  }
+}
+
 async function read(cluster: Cluster, name: string): Promise<string> {
   const member = await find(cluster, name || "leader");
   const texts = await member.read();
@@ -109,7 +140,7 @@ async function status({ members }: Cluster): Promise<string> {
     const cells = now
       ? [now.role, now.term, now.snapshotIndex, now.lastApplied, now.lastIndex]
       : [member.process.isUp ? "no answer" : "down"];
-    rows.push([member.name, ...cells.map(String)]);
+    rows.push([member.name, ...cells.map(String), member.isIsolated ? "isolated" : ""]);
   }
   const lines = rows.map((row) => row.map((cell) => cell.padEnd(10)).join(""));
   return lines.map((line) => line.trimEnd()).join("\n");
@@ -139,23 +170,51 @@ async function restart(cluster: Cluster, name: string): Promise<string> {
   const lines = chosen.map(async (member) => {
     await member.kill();
     await member.start();
-    await waitFor(`${member.name} to catch up`, () => hasCaughtUp(cluster, member), CATCH_UP_MS);
+    await catchUp(cluster, member);
     return `${member.name} is back`;
   });
   return (await Promise.all(lines)).join("\n") || "no node is down";
 }
 
-/** Whether a node has applied as much as the leader, if there is one. */
-async function hasCaughtUp({ members }: Cluster, member: Member): Promise<boolean> {
-  if (!member.process.isUp) throw unavailable(`${member.name} has ended again`);
-  const all = await Promise.all(members.map((each) => each.status()));
-  const applied = all[members.indexOf(member)]?.lastApplied ?? 0;
-  return all.every((other) => other?.role !== "leader" || other.lastApplied <= applied);
+async function isolate(cluster: Cluster, name: string): Promise<string> {
+  const member = await find(cluster, name);
+  if (!member.process.isUp) return `${member.name} is down`;
+  await member.setIsolated(true);
+  return `${member.name} is isolated`;
+}
+
+async function heal(cluster: Cluster, name: string): Promise<string> {
+  const chosen = name === "" ? cluster.members : [await find(cluster, name)];
+  const isolated = chosen.filter(({ isIsolated }) => isIsolated);
+  const lines = isolated.map(async (member) => {
+    await member.setIsolated(false);
+    await catchUp(cluster, member);
+    return `${member.name} is back`;
+  });
+  return (await Promise.all(lines)).join("\n") || "there is nothing to heal";
+}
+
+/** Waits until a node has applied as much as the leader that it can reach, if there is one. */
+async function catchUp(cluster: Cluster, member: Member): Promise<void> {
+  const hasCaughtUp = async (): Promise<boolean> => {
+    if (!member.process.isUp) throw unavailable(`${member.name} has ended again`);
+    const { linked } = cluster;
+    const all = await Promise.all(linked.map((each) => each.status()));
+    const applied = all[linked.indexOf(member)]?.lastApplied ?? 0;
+    return all.every((other) => other?.role !== "leader" || other.lastApplied <= applied);
+  };
+  await waitFor(`${member.name} to catch up`, hasCaughtUp, LONG_WAIT_MS);
 }
 
 async function find(cluster: Cluster, name: string): Promise<Member> {
   if (name === "leader") return cluster.leader();
-  const member = cluster.members.find((each) => each.name === name);
+  const { members } = cluster;
+  const member = members.find((one) => (name === "isolated" ? one.isIsolated : one.name === name));
   if (member !== undefined) return member;
-  throw unknown("node", name || undefined, [...cluster.members.map((each) => each.name), "leader"]);
+  if (name === "isolated") throw badUsage("no node is isolated", "for example: isolate leader");
+  throw unknown("node", name || undefined, [
+    ...members.map((one) => one.name),
+    "leader",
+    "isolated",
+  ]);
 }

@@ -1,18 +1,19 @@
 // This is the command `run`. The nodes that it starts are in ../host.
-import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { EXIT, Failure } from "../../cli/failure.ts";
 import { packagePath } from "../../server/package-files.ts";
 import { lockDirectory } from "../../storage/node-lock.ts";
 import type { ClusterOptions } from "../flags.ts";
-import type { Solutions } from "../host/solutions.ts";
 import { WHOLE_LOG } from "../log/lab.ts";
 import type { LabInParts } from "../parts.ts";
 import { WHOLE_RAFT } from "../raft/lab.ts";
 import type { Compiled } from "../student-code.ts";
+import { WHOLE_LABS } from "../whole-labs.ts";
 import { WorkingCopy } from "../working-copy.ts";
-import { choose } from "./choose.ts";
-import { createCluster } from "./cluster.ts";
+import { authorsOf, choose, isOurs, LABS } from "./choose.ts";
+import { type Cluster, createCluster } from "./cluster.ts";
+import { install } from "./data.ts";
 import { killUnderLoad } from "./kills.ts";
 import { prompt, say } from "./prompt.ts";
 
@@ -30,34 +31,26 @@ export async function run(labs: string | undefined, options: ClusterOptions): Pr
     const codeOf = (lab: LabInParts): Promise<Compiled> =>
       choose(new WorkingCopy(lab, labs), unchecked.includes(lab.name), home);
     const solutions = { raft: await codeOf(WHOLE_RAFT), log: await codeOf(WHOLE_LOG) };
-    if (isFresh || kills !== undefined)
-      rmSync(join(folder, "data"), { recursive: true, force: true });
-    install(folder, solutions);
-    return await runNodes(folder, kills);
+    if (kills !== undefined) rmSync(join(folder, "data"), { recursive: true, force: true });
+    for (const note of install(folder, solutions, isFresh)) say(note);
+    if (kills === undefined) return await runNodes(folder, prompt);
+    const authors = authorsOf(solutions);
+    const hasSurvived = await runNodes(folder, (cluster) => killUnderLoad(cluster, kills, authors));
+    const untried = LABS.filter((lab) => isOurs(solutions[lab]));
+    for (const lab of untried)
+      say(`Your ${lab} did NOT run, so this result says nothing about it.`);
+    // A student whose files were all replaced has passed nothing.
+    const hasFiles = WHOLE_LABS.some((lab) => new WorkingCopy(lab, labs).read() !== undefined);
+    return hasSurvived && !(hasFiles && untried.length === LABS.length);
   } finally {
     await lock.release();
   }
 }
 
-/** Hands the code to the nodes. Other code might take their files for torn, and cut them. */
-function install(folder: string, solutions: Solutions): void {
-  const [file, data] = [join(folder, "solutions.json"), join(folder, "data")];
-  if (existsSync(data)) {
-    const old = (
-      existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {}
-    ) as Partial<Solutions>;
-    for (const lab of ["raft", "log"] as const) {
-      if (old[lab]?.code === solutions[lab].code) continue;
-      const message = `${data} was written with other code for the lab ${lab}`;
-      const hint = "add --fresh, which deletes that data";
-      throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", message, hint);
-    }
-    say("The nodes start with the data of the last run.");
-  }
-  writeFileSync(file, JSON.stringify(solutions));
-}
-
-async function runNodes(folder: string, kills: number | undefined): Promise<boolean> {
+async function runNodes(
+  folder: string,
+  use: (cluster: Cluster) => Promise<boolean>,
+): Promise<boolean> {
   const cluster = await createCluster(folder, say);
   const close = (): Promise<unknown> => Promise.all(cluster.members.map((one) => one.close()));
   process.once("exit", () => void close());
@@ -65,7 +58,7 @@ async function runNodes(folder: string, kills: number | undefined): Promise<bool
     say(`Three nodes start from ${join(folder, "Procfile")}`);
     await Promise.all(cluster.members.map((member) => member.start()));
     await cluster.leader();
-    return await (kills === undefined ? prompt(cluster) : killUnderLoad(cluster, kills));
+    return await use(cluster);
   } finally {
     await close();
   }

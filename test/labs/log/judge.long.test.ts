@@ -7,12 +7,14 @@ import { judge, scenariosOf } from "../../../src/labs/log/judge.ts";
 import { inspect, NOTHING, promisesOf } from "../../../src/labs/log/model.ts";
 import { RULES } from "../../../src/labs/log/rules.ts";
 import { type Part, PARTS } from "../../../src/labs/log/steps.ts";
+import { ENDLESS, judged } from "../judged.ts";
 import { MISTAKES, solution } from "./mistakes.ts";
 
 async function failureOf(text: string, part: Part, scenario?: string) {
   const only = scenario === undefined ? undefined : { scenario, seed: 1 };
   const compiled = await translate("log.ts", text);
-  return judge(compiled, part, { firstSeed: 1, seeds: 1, only }).stage.failures[0];
+  const selection = { firstSeed: 1, seeds: 1, only };
+  return judged([text, part, selection], () => judge(compiled, part, selection));
 }
 
 const guide = readFileSync("docs/guide/log-lab.md", "utf8");
@@ -201,7 +203,7 @@ it.each([
   ["this.disk.size('absent')", /disk\.size finds no file "absent" \(log\.ts:\d+\)/],
   ["this.encode(0, null)", /append threw TypeError: .*, called from append \(log\.ts:\d+\)/],
   ["for (;;) this.disk.sync('0.log')", /append does not return: does a loop never end/],
-  ["for (;;);", /append does not return: does a loop never end/],
+  [`for (;;); ${ENDLESS}`, /append does not return: does a loop never end/],
 ])("explains what is wrong with %s", async (code, message) => {
   const text = solution("plain", {
     "const start = this.size;": `const start = this.size; ${code};`,

@@ -8,13 +8,16 @@ import { play } from "../../../src/labs/raft/play.ts";
 import { Program } from "../../../src/labs/raft/program.ts";
 import { randomScript } from "../../../src/labs/raft/random-script.ts";
 import { shrink } from "../../../src/labs/raft/shrink.ts";
+import { ENDLESS, judged } from "../judged.ts";
 import { GUILTY } from "./guilty.ts";
 import { type Edits, MISTAKES, SINGLE_ENTRIES, solution, WITH_NO_OP } from "./mistakes.ts";
 
 const programOf = async (text: string) => new Program(await translate("raft.ts", text));
 
 async function failureOf(text: string, part: Part, seeds: number, only?: Run) {
-  return judge(await programOf(text), part, { firstSeed: 1, seeds, only }).stage.failures[0];
+  const program = await programOf(text);
+  const selection = { firstSeed: 1, seeds, only };
+  return judged([text, part, selection], () => judge(program, part, selection));
 }
 
 const plain = (edits: Edits) => solution("plain", edits);
@@ -89,7 +92,10 @@ it("tells the story of a node that would loop for ever without a silent message"
     ...MISTAKES.elections["forgets its vote on a heartbeat"],
     "const isLong =": "while (this.asked && this.vote !== null); this.asked = true; const isLong =",
   });
-  const failure = await failureOf(text, "elections", 0, { scenario: "late-candidate", seed: 1 });
+  const failure = await failureOf(text + ENDLESS, "elections", 0, {
+    scenario: "late-candidate",
+    seed: 1,
+  });
   expect(failure?.broken?.rule).toBe("One Vote");
 });
 
@@ -113,7 +119,7 @@ it.each([
   ["this.host.setTimer(NaN)", /needs a number of milliseconds, not NaN/],
   ["this.host.send(0, {})", /knows no node 0 \(raft\.ts:LINE\)/],
   ["this.role = 'Leader'", /role is 'Leader', not follower, candidate or leader/],
-  ["for (;;) console.log('again')", /timeout does not return: does a loop never end/],
+  [`for (;;) console.log('again') ${ENDLESS}`, /timeout does not return: does a loop never end/],
 ])("explains what is wrong with %s", async (code, { source }) => {
   const text = campaignsWith(code);
   const line = text.split("\n").findIndex((each) => each.includes("this.term++")) + 1;

@@ -23,9 +23,10 @@ function lab(words: string, input = "") {
   return { status: ended.status, said: ended.stdout + ended.stderr };
 }
 
-it("follows the guide, and keeps the data for the same code only", () => {
+it("follows the guide, and keeps the data after an edit", () => {
+  handIn("log", logSolution("plain"));
   const guide = readFileSync("docs/guide/your-own-cluster.md", "utf8");
-  const { status, said } = lab("run", guide.match(/(?<=^> ).*\n/gm)!.join(""));
+  const { status, said } = lab("run --unchecked log", guide.match(/(?<=^> ).*\n/gm)!.join(""));
   expect(status, said).toBe(0);
   expect(said).toContain("raft: OUR solution runs, because you have not started this lab.");
   expect(
@@ -35,16 +36,30 @@ it("follows the guide, and keeps the data for the same code only", () => {
       .map((files) => files.includes(" 0.log")),
   ).toEqual([true, false]);
   expect(said).toContain(`${/(n\d) is killed/.exec(said)![1]} | restores a snapshot`);
-  expect(lab("run", "append größer 🪵\nread\n").said).toMatch(/113: .*"goodbye", "größer 🪵"/);
-  handIn("log", logSolution("footer"));
-  expect(lab("run --unchecked log").said).toMatch(/other code for the lab log[^]*--fresh/);
+  const isolated = /(n\d) is isolated/.exec(said)![1];
+  expect(said).toMatch(new RegExp(`${isolated} .* isolated\n(n.*\n)*> heal`));
+  expect(said.split("> propose")[1]).not.toContain(`${isolated} has acknowledged`);
+  expect(said.split("> heal")[1]).toContain(`${isolated} is back`);
+  const prints = { "this.disk = disk;": "this.disk = disk; console.log('my line');" };
+  handIn("log", logSolution("plain", prints));
+  const next = lab("run --unchecked log", "append größer 🪵\nread\n");
+  expect(next.said).toMatch(/113: .*"goodbye", "größer 🪵"/);
+  const output = readFileSync(join(folder, "own-cluster/data/n1/output/node.ndjson"), "utf8");
+  expect(output).toContain("my line");
+});
+
+it("gives no credit for kills in which our solutions stood in", () => {
+  handIn("raft", "export function createNode( {");
+  const { status, said } = lab("run --kills 1");
+  expect(said).toContain("three nodes, with OUR raft on OUR log.\nYour raft did NOT run");
+  expect(status).toBe(1);
 });
 
 it("loses nothing in kills with other right solutions", () => {
   handIn("raft", solution("ticking"));
   handIn("log", logSolution("manifest"));
   const { status, said } = lab("run --kills 3 --unchecked raft --unchecked log");
-  expect(said).toMatch(/All \d+ acknowledged commands survived/);
+  expect(said).toMatch(/All \d+ acknowledged commands survived .* YOUR raft on YOUR log\.\n/);
   expect(status).toBe(0);
 });
 

@@ -11,8 +11,8 @@ const SMALL = { segmentBytes: 1 << 20, snapshotMaxRecordBytes: 1 << 20 };
 const BOUNDED = { ...SMALL, retentionBytes: 8 << 20, retentionKeepUnprocessed: true };
 
 /**
- * Appends numbered records until `signal` aborts. A queue runs them as jobs, and a group copies them
- * to a compacted log. Resolves with their number when both have had them all.
+ * Appends numbered records until `signal` aborts. A queue runs them as jobs, and a group copies
+ * them to a compacted log. Resolves with their number when both have had them all.
  *
  * @throws if the group skips a record, or a call fails
  */

@@ -762,7 +762,8 @@ describe("records over HTTP", () => {
     const [url] = served.urls;
     for (let page = 0; page < 3; page++) await post(url, `${"é".repeat(70_000)}\n`.repeat(2));
     for (const query of ["", "?from=1&limit=3", "?from=@1&to=5", "?from=end"]) {
-      const request = `GET /records${query} HTTP/1.0\r\nhost: localhost\r\nconnection: close\r\n\r\n`;
+      const headers = "host: localhost\r\nconnection: close";
+      const request = `GET /records${query} HTTP/1.0\r\n${headers}\r\n\r\n`;
       const answer = (await raw(url, request).setEncoding("utf8").toArray()).join("");
       const [head, body] = answer.split("\r\n\r\n");
       expect(body).toBe(await (await fetch(url + query)).text());

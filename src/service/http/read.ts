@@ -17,6 +17,8 @@ import { tailMessages } from "../tail.ts";
 
 /** The bytes of records that are converted to text in one step. */
 const PAGE_BYTES = 256 << 10;
+/** A longer answer gets no `Content-Length`, because its first byte would have to wait too long. */
+const MAX_MEASURED_BYTES = 32 << 20;
 
 /**
  * The options with which an HTTP request tails the log. Local consistency is enough, because the
@@ -153,8 +155,11 @@ class HttpRead {
     const before = [this.#position, this.#left, this.#startMs] as const;
     try {
       let bytes = 0;
-      for await (const records of this.#pages({ ...start, first: [...start.first] }, this.#signal))
+      const pages = this.#pages({ ...start, first: [...start.first] }, this.#signal);
+      for await (const records of pages) {
         bytes += Buffer.byteLength(this.#output.textOf(records));
+        if (bytes > MAX_MEASURED_BYTES) return undefined;
+      }
       return bytes;
     } catch (thrown) {
       // The client is to get the records before a corrupt one, in an answer that breaks off.

@@ -771,6 +771,16 @@ describe("records over HTTP", () => {
     }
   });
 
+  it("do not hold back a long answer to state its length", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    // Each of these bytes takes six in JSON.
+    await post(url, `${"\x01".repeat(100_000)}\n`.repeat(60));
+    const request = "GET /records HTTP/1.0\r\nhost: localhost\r\nconnection: close\r\n\r\n";
+    const [head] = await raw(url, request).take(1).toArray();
+    expect(String(head)).toContain("transfer-encoding: chunked\r\n");
+  });
+
   it("send no 100 to a client of HTTP/1.0", async () => {
     await using served = await serve();
     const headers = "host: localhost\r\nexpect: 100-continue\r\ncontent-length: 1";

@@ -69,7 +69,11 @@ export function Legend({ lanes, showsSyncs }: Props) {
     .sort((a, b) => a - b)
     .slice(-TERM_COLOURS);
   return (
-    <section id="legend" aria-label="Legend">
+    <section
+      id="legend"
+      aria-label="Legend"
+      style={{ "--sample": termCssColour(newest.at(-1) ?? 1) }}
+    >
       <ul>
         <li hidden={newest.length === 0}>
           term

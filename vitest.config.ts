@@ -58,6 +58,7 @@ const project = (name: string, include: readonly string[], options: ProjectConfi
     include: [...include],
     execArgv: [...ENGINE_FLAGS],
     setupFiles: ["test/setup.ts"],
+    provide: { project: name },
     ...limits(30),
     ...options,
   },

@@ -2,8 +2,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, inject } from "vitest";
+import { join, relative } from "node:path";
+import { afterAll, expect, inject } from "vitest";
+import { endReusedProcesses } from "./cli/reused-process.ts";
+import { recordCpuTime } from "./support/cpu-time.ts";
 import { isolate, USER_ENVIRONMENT } from "./support/environment.ts";
 import "./support/equal-bytes.ts";
 import "./support/property-settings.ts";
@@ -25,4 +27,9 @@ if (process.env["LIKE_MACOS"] === "1") {
 process.env["NODE_OPTIONS"] = preloaded
   .map((path) => `--require ${JSON.stringify(path)}`)
   .join(" ");
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(async () => {
+  await endReusedProcesses();
+  rmSync(folder, { recursive: true, force: true });
+  const testFile = relative(join(import.meta.dirname, ".."), expect.getState().testPath ?? "");
+  recordCpuTime(inject("project"), testFile);
+});

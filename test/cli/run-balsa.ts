@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../support/until.ts";
+import { runInReusedProcess } from "./reused-process.ts";
 
 /** The built program. Processes under test run from `dist/`, which `npm test` builds first. */
 export const BALSA = fileURLToPath(new URL("../../dist/bin/balsa.js", import.meta.url));
@@ -73,8 +74,29 @@ export class RunningBalsa {
   }
 }
 
-/** Runs one command line to its end. */
+/** These commands start processes or threads, or set flags of V8. */
+const NEED_OWN_PROCESS = /^(start|cluster up|chaos|sim|lesson|view|maelstrom|queue work)\b/;
+
+/** Node and the libraries read their variables only once, but Balsa reads its own each time. */
+const isReadEachTime = (variable: string): boolean => /^(BALSA_|XDG_|HOME$)/.test(variable);
+
+/** Runs one command line to its end, in a reused process if that makes no difference. */
 export function balsa(words: readonly string[], options: RunOptions = {}): Promise<Finished> {
+  const { program = BALSA, nodeFlags, openFiles, env = {} } = options;
+  const isReusable =
+    program === BALSA &&
+    nodeFlags === undefined &&
+    openFiles === undefined &&
+    Object.keys(env).every(isReadEachTime) &&
+    !NEED_OWN_PROCESS.test(words.join(" "));
+  return isReusable ? runInReusedProcess(BALSA, words, options) : balsaProcess(words, options);
+}
+
+/** Runs one command line to its end in a new process, with real pipes. */
+export function balsaProcess(
+  words: readonly string[],
+  options: RunOptions = {},
+): Promise<Finished> {
   const running = new RunningBalsa(words, options);
   running.child.stdin?.end(options.input ?? "");
   return running.finished;

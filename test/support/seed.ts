@@ -10,6 +10,11 @@ export function rounds(few: number): number {
   return few * FACTOR;
 }
 
+/** Returns `few` in every run, and `all` in `npm run fuzz`, which `.ci/release` calls. */
+export function byTier<Few, All>(few: Few, all: All): Few | All {
+  return FACTOR === 1 ? few : all;
+}
+
 function positive(variable: string): number {
   const text = process.env[variable] || "1";
   if (!/^[1-9]\d{0,8}$/.test(text))

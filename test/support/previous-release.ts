@@ -1,11 +1,12 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
 import type * as testing from "../../src/testing/index.ts";
+import { makeOnce } from "./made-once.ts";
 
 /** The releases, oldest first, and the cluster version of each. */
 export const RELEASES = [
@@ -16,6 +17,7 @@ export const RELEASES = [
   { commit: "1a9a60fe", clusterVersion: 9 },
   { commit: "50c5a4a1", clusterVersion: 10 },
   { commit: "9aa2f0c4", clusterVersion: 11 },
+  { commit: "2fdcd24d", clusterVersion: 11 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */
@@ -32,13 +34,22 @@ const BUILD_STEPS = [
   "scripts/build-program.mjs",
   "scripts/build-testing.mjs",
 ];
+/** Only `UPDATE=1`, which lists what the releases export, reads their declarations. */
+const WITH_TYPES = process.env["UPDATE"] === "1";
+/** The compiler makes the same JavaScript of a module without reading what it imports. */
+const WITHOUT_TYPES = { declaration: false, noResolve: true, lib: ["es5"], types: [] };
 /**
  * The configuration for building a release. It lies below `node_modules`, where the compiler emits
  * no excluded file, even if the program imports it.
  */
 const TSCONFIG = {
   extends: "./tsconfig.json",
-  compilerOptions: { noCheck: true, sourceMap: false, jsx: "preserve" },
+  compilerOptions: {
+    noCheck: true,
+    sourceMap: false,
+    jsx: "preserve",
+    ...(!WITH_TYPES && WITHOUT_TYPES),
+  },
   exclude: [],
 };
 
@@ -77,8 +88,8 @@ class Build {
 /** An earlier release. It is built from this repository's history when it is first needed. */
 export class PreviousRelease extends Build {
   constructor(commit: string) {
-    super(join(BUILDS, commit));
-    if (!existsSync(this.directory)) build(commit, this.directory);
+    super(join(BUILDS, WITH_TYPES ? `${commit}.typed` : commit));
+    makeOnce(this.directory, (draft) => build(commit, draft));
   }
 }
 
@@ -88,29 +99,19 @@ export function buildUnderTest(): Build {
   return commit === undefined ? new Build(ROOT) : new PreviousRelease(commit);
 }
 
-/** Builds a release. `directory` appears atomically, even if two test files build at once. */
 function build(commit: string, directory: string): void {
-  mkdirSync(BUILDS, { recursive: true });
-  const draft = mkdtempSync(`${directory}-`);
-  try {
-    const paths = ["src", "proto", "cluster", "scripts", "package.json", "tsconfig.json"];
-    const input = execFileSync("git", ["archive", commit, ...paths], {
-      cwd: ROOT,
-      maxBuffer: 64 << 20,
-    });
-    execFileSync("tar", ["-x", "-C", draft], { input });
-    const compiler = join(ROOT, "node_modules/.bin/tsc");
-    writeFileSync(join(draft, "tsconfig.release.json"), JSON.stringify(TSCONFIG));
-    execFileSync(compiler, ["-p", "tsconfig.release.json", "--singleThreaded"], {
-      cwd: draft,
-      stdio: "inherit",
-    });
-    for (const script of BUILD_STEPS.filter((path) => existsSync(join(draft, path))))
-      execFileSync(process.execPath, [script], { cwd: draft, stdio: "inherit" });
-    renameSync(draft, directory);
-  } catch (error) {
-    if (!existsSync(directory)) throw error;
-  } finally {
-    rmSync(draft, { recursive: true, force: true });
-  }
+  const paths = ["src", "proto", "cluster", "scripts", "package.json", "tsconfig.json"];
+  const input = execFileSync("git", ["archive", commit, ...paths], {
+    cwd: ROOT,
+    maxBuffer: 64 << 20,
+  });
+  execFileSync("tar", ["-x", "-C", directory], { input });
+  const compiler = join(ROOT, "node_modules/.bin/tsc");
+  writeFileSync(join(directory, "tsconfig.release.json"), JSON.stringify(TSCONFIG));
+  execFileSync(compiler, ["-p", "tsconfig.release.json", "--singleThreaded"], {
+    cwd: directory,
+    stdio: "inherit",
+  });
+  for (const script of BUILD_STEPS.filter((path) => existsSync(join(directory, path))))
+    execFileSync(process.execPath, [script], { cwd: directory, stdio: "inherit" });
 }

@@ -24,30 +24,48 @@ import { ManualScheduler } from "../../../transport/manual-scheduler.ts";
 const LAST = { index: LogIndex(9), term: Term(1) };
 const RUN = { first: LAST.index, last: LAST, prevChain: 0, chunks: [], byteLength: 0 };
 
+/** Begins a read at offset 8, which ends when the test settles `read`. */
+function slowRead() {
+  const read = deferred<FrameRun>();
+  const state = {
+    highWatermark: Offset(30),
+    appliedIndex: LAST.index,
+    logStartOffset: Offset(5),
+    encryptionKeys: [],
+  };
+  const log = {
+    tail: { last: LAST },
+    start: { last: { index: 0 } },
+    logStartOffset: Offset(0),
+    locate: () => ({ index: LAST.index }),
+    read: () => read.promise,
+    offsetAfter: () => Offset(22),
+  };
+  const compacted = { upTo: { index: 0 }, segments: () => [] };
+  const reader = new LogReader(testReplicaContext({ log, compacted, state }));
+  reader.applied(true);
+  return { answer: reader.read(Offset(8), 100, "local"), read, state };
+}
+
 describe("a reader of the log", () => {
   // Otherwise the deleted records look like a hole that compaction left.
   it("refuses an offset that is trimmed while it is being read", async () => {
-    const read = deferred<FrameRun>();
-    const state = {
-      highWatermark: Offset(30),
-      appliedIndex: LAST.index,
-      logStartOffset: Offset(5),
-    };
-    const log = {
-      tail: { last: LAST },
-      start: { last: { index: 0 } },
-      logStartOffset: Offset(0),
-      locate: () => ({ index: LAST.index }),
-      read: () => read.promise,
-      offsetAfter: () => Offset(22),
-    };
-    const compacted = { upTo: { index: 0 } };
-    const reader = new LogReader(testReplicaContext({ log, compacted, state }));
-    reader.applied(true);
-    const answer = reader.read(Offset(8), 100, "local");
+    const { answer, read, state } = slowRead();
+    await turns(1);
     state.logStartOffset = Offset(21);
     read.resolve(RUN);
     await expect(answer).rejects.toMatchObject({ code: "OFFSET_TRIMMED", logStartOffset: 21 });
+  });
+
+  it.each([
+    ["as trimmed if a trim has deleted them meanwhile", 21, "OFFSET_TRIMMED"],
+    ["as lost if no trim has deleted them", 5, "UNAVAILABLE"],
+  ])("reports records that vanish during the read %s", async (_how, logStartOffset, code) => {
+    const { answer, read, state } = slowRead();
+    await turns(1);
+    state.logStartOffset = Offset(logStartOffset);
+    read.reject(new LogError("UNAVAILABLE", "the object is lost"));
+    await expect(answer).rejects.toMatchObject({ code });
   });
 
   it("tells the core that readers wait, until a commit finds no waiting reader", async () => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { JOURNAL_PATH } from "../../../src/sim/cluster/journal-file.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
-import { filesOf, LogsCluster } from "./logs-cluster.ts";
+import { filesOf, LogsCluster, withMutedLogs } from "./logs-cluster.ts";
 
 describe("a node whose disk fills up unnoticed", () => {
   it("does not create a new log until there is room", async () => {
@@ -73,6 +73,24 @@ describe("a node that was killed just after it created a log's directory", () =>
       );
       expect(traced).toMatchObject([{ logId: id, facts: { founders: "n1" } }]);
     }
+  });
+});
+
+describe("the wait for the first leader of a log", () => {
+  it("ends without an error if the log is deleted meanwhile", async () => {
+    const muted = new Set<string>();
+    const cluster = await LogsCluster.withLogs(1, {
+      ports: (_nodeId, ports) => withMutedLogs(ports, muted),
+    });
+    const id = await cluster.create("orders");
+    muted.add(id);
+    const waiting = (await cluster.leader()).waitForLeader(id, new AbortController().signal);
+    let hasEnded = false;
+    const ended = waiting.then(() => (hasEnded = true));
+    await cluster.simulation.runFor(1000);
+    expect(hasEnded).toBe(false);
+    await cluster.delete(id);
+    await cluster.result(ended);
   });
 });
 

@@ -497,6 +497,13 @@ describe("a step", () => {
       },
     ],
     ["sends a snapshot to one follower and entries to another", serves("n2", "n3")],
+    [
+      "sends a snapshot and steps down in the same step",
+      {
+        ...{ ...QUIET, before: WITH_NEED, after: { ...FOLLOWER, votedFor: "n1" } },
+        ...effects({ type: "sendSnapshot", to: "n2", term: one }, REPORTED),
+      },
+    ],
   ])("passes if a node %s", (_what, step) => {
     expect(() => checkStep(step)).not.toThrow();
   });

@@ -1,0 +1,84 @@
+import { describe, expect, it, vi } from "vitest";
+import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
+import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
+import type { LogApi } from "../../src/runtime/node-api.ts";
+import { PeerValidation } from "../../src/runtime/peers/peer-validation.ts";
+import { GroupMember } from "./group-member.ts";
+import { KafkaCluster } from "./kafka-cluster.ts";
+
+async function singleNode() {
+  const cluster = new KafkaCluster(1, {}, { nodes: 1 });
+  cluster.simulation.start(cluster.host("n1"));
+  await cluster.leaderOf();
+  return cluster;
+}
+
+describe("the coordinator of Kafka groups", () => {
+  it("hands over if it is cut off from the leader of a topic that a commit needs", async () => {
+    const cluster = await KafkaCluster.start();
+    const id = await cluster.createTopic("orders", { retentionKeepUnprocessed: true });
+    const coordinator = await cluster.leaderOf();
+    const { nodeId: other } = await cluster.follower();
+    const log = cluster.host(await cluster.leaderOf("orders")).node?.find(id) as LogApi;
+    if (log.nodeId !== other) await cluster.result(log.replica().transfer.request(other));
+    await cluster.leaderOf("orders", coordinator);
+    cluster.simulation.network.cut(coordinator, other);
+    cluster.simulation.network.cut(other, coordinator);
+    const commit = async () => {
+      const member = new GroupMember(cluster.connect(await cluster.leaderOf()));
+      return (await cluster.result(member.commit({ orders: 0 })))[0];
+    };
+    const errors = [await commit()];
+    while (errors.at(-1) !== "NONE" && errors.length < 20) {
+      await cluster.simulation.runFor(500);
+      errors.push(await commit());
+    }
+    expect(errors.at(-1)).toBe("NONE");
+    expect(await cluster.leaderOf()).not.toBe(coordinator);
+  });
+
+  it.each([
+    ["a member", null],
+    ["a static member", "a"],
+  ])("keeps %s whose answers wait longer than its session for a commit", async (_, instanceId) => {
+    const cluster = await singleNode();
+    const { kafkaGroups } = (await cluster.leadingLog()).replica().cursors;
+    const { scheduler } = cluster.host("n1").service?.context ?? expect.fail();
+    const store = kafkaGroups.storeMembers.bind(kafkaGroups);
+    using stores = vi.spyOn(kafkaGroups, "storeMembers").mockImplementation(async (...given) => {
+      await new Promise<void>((resolve) => scheduler.after(7000, resolve));
+      return store(...given);
+    });
+    const member = new GroupMember(cluster.connect("n1"), "billing", instanceId);
+    expect(await cluster.result(member.join())).toBe("NONE");
+    expect(stores).toHaveBeenCalled();
+    expect(await cluster.result(member.heartbeat())).toBe("NONE");
+  });
+
+  it("lets a member join when the cluster version is applied, but not stored yet", async () => {
+    using _ = vi.spyOn(PeerValidation.prototype, "reachedVersion").mockResolvedValue();
+    const cluster = await singleNode();
+    expect((await cluster.leadingLog()).status().clusterVersion).toBeLessThan(SINCE_VERSION.kafka);
+    expect(await cluster.result(new GroupMember(cluster.connect("n1")).join())).toBe("NONE");
+  });
+});
+
+describe("a change that a follower forwards to the leader", () => {
+  it("can be retried if a node of another cluster answers at the leader's address", async () => {
+    const cluster = await KafkaCluster.start();
+    const follower = await cluster.follower();
+    const { network } = follower.service?.context ?? expect.fail();
+    const channel = network.channel.bind(network);
+    // The leader is a stranger to a caller that expects another cluster.
+    using _ = vi
+      .spyOn(network, "channel")
+      .mockImplementation((address, _clusterId, logId) => channel(address, "another", logId));
+    const topic = { name: "orders", partitions: 1, replicationFactor: -1 };
+    const topics = [{ ...topic, assignments: [], settings: [] }];
+    const request = { topics, timeoutMs: 5000, validateOnly: false };
+    const answer = await cluster.result(
+      cluster.connect(follower.nodeId).call(CREATE_TOPICS, request),
+    );
+    expect(answer.topics).toMatchObject([{ error: "NOT_CONTROLLER" }]);
+  });
+});

@@ -1,0 +1,30 @@
+import { describe, expect, it } from "vitest";
+import { ClientProcess } from "../../src/sim/calls/client-process.ts";
+import { slowDisk } from "../client/fault-rig.ts";
+import { SmallCluster } from "../support/small-cluster.ts";
+
+const RECORDS = 30;
+
+describe("a tail on a follower whose disk is slow, but does not hang", () => {
+  it("moves to another node when the follower is seconds behind", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const { simulation } = cluster;
+    const follower = await cluster.follower();
+    const caller = new ClientProcess(simulation, simulation.fork());
+    const client = await cluster.result(caller.connect({ endpoints: [follower.nodeId] }));
+    const offsets: number[] = [];
+    const follow = async () => {
+      for await (const { offset } of client.tail({ to: RECORDS })) offsets.push(offset);
+    };
+    const followed = follow();
+    const { calls } = follower.service?.logs.defaultContext ?? {};
+    await cluster.until("the follower serves the tail", () => calls?.isLeaderNeeded === true);
+
+    // Each record fills a segment, which takes several syncs.
+    slowDisk(150)(simulation, follower);
+    for (let at = 0; at < RECORDS; at++) await cluster.append("k", "x".repeat(2500));
+    await cluster.result(followed);
+    expect(offsets).toHaveLength(RECORDS);
+    expect(follower.node?.defaultLog.status().highWatermark).toBeLessThan(RECORDS);
+  });
+});

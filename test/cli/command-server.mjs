@@ -1,7 +1,11 @@
 // Runs one command line after the other for `reused-process.ts`. The commands write to the real
 // stdout and stderr, where a mark follows each of them.
+import fs from "node:fs";
+import nodeModule, { createRequire, syncBuiltinESMExports } from "node:module";
+import { basename } from "node:path";
 import { PassThrough } from "node:stream";
-import { runProcess } from "../../dist/bin/all.js";
+import { fileURLToPath } from "node:url";
+import { bundleFor } from "../../dist/cli/bundles.js";
 
 const [node, , program] = process.argv;
 const emitters = [process, process.stdout, process.stderr];
@@ -18,6 +22,24 @@ for (const name of ["setTimeout", "setInterval"]) {
   });
 }
 
+/** A process remembers the ports of a Procfile, and tests change all but that of the checkout. */
+const FIXED_PROCFILE = fileURLToPath(new URL("../../Procfile", import.meta.url));
+let isSpent = false;
+fs.readFileSync = new Proxy(fs.readFileSync, {
+  apply(read, self, args) {
+    isSpent ||= basename(String(args[0])) === "Procfile" && args[0] !== FIXED_PROCFILE;
+    return Reflect.apply(read, self, args);
+  },
+});
+syncBuiltinESMExports();
+
+/** Loads the bundle that the launcher would choose, because a small one may lack some code. */
+function loadBundle(words) {
+  const bundle = bundleFor(words);
+  if (bundle === "all") return import("../../dist/bin/all.js");
+  return createRequire(import.meta.url)(`../../dist/bin/${bundle}.cjs`);
+}
+
 /** Returns a function that gives `emitter` the listeners that it has now. */
 function saveListeners(emitter) {
   const saved = new Map(emitter.eventNames().map((name) => [name, emitter.listeners(name)]));
@@ -29,6 +51,7 @@ function saveListeners(emitter) {
 }
 
 async function run({ words, cwd, env, input, mark }) {
+  const { runProcess } = await loadBundle(words);
   process.chdir(cwd);
   for (const name of Object.keys(process.env)) delete process.env[name];
   Object.assign(process.env, env);
@@ -47,9 +70,11 @@ async function run({ words, cwd, env, input, mark }) {
   for (const timer of timers) clearTimeout(timer);
   timers.clear();
   for (const restore of restorers) restore();
+  // Node writes this cache at the exit, which a killed process never reaches.
+  nodeModule.flushCompileCache?.();
   process.stdout.write(mark);
   process.stderr.write(mark);
-  process.send({ code: process.exitCode ?? 0 });
+  process.send({ code: process.exitCode ?? 0, isSpent });
 }
 
 process.on("message", (request) => void run(request));

@@ -31,14 +31,19 @@ function readUntil(stream: Readable, mark: string): Promise<Buffer> {
   });
 }
 
+interface End extends Pick<Finished, "code" | "signal"> {
+  /** True if the process has exited, or remembers something that would mislead the next command. */
+  readonly isSpent: boolean;
+}
+
 /** Resolves when the command has ended. Some commands end the whole process. */
-function endOfCommand(child: ChildProcess): Promise<Pick<Finished, "code" | "signal">> {
+function endOfCommand(child: ChildProcess): Promise<End> {
   return new Promise((resolve) => {
-    const end = (code: number | null, signal: NodeJS.Signals | null): void => {
+    const end = (code: End["code"], signal: End["signal"], isSpent = true): void => {
       child.off("exit", end).off("message", answered);
-      resolve({ code, signal });
+      resolve({ code, signal, isSpent });
     };
-    const answered = ({ code }: { code: number }): void => end(code, null);
+    const answered = ({ code, isSpent }: End): void => end(code, null, isSpent);
     child.on("exit", end).on("message", answered);
   });
 }
@@ -58,14 +63,14 @@ export async function runInReusedProcess(
     fork(SERVER, [program], { execArgv: [], silent: true, serialization: "advanced" });
   const mark = randomUUID();
   child.send({ words, cwd, env: { ...process.env, ...env }, input, mark });
-  const [end, stdout, errors] = await Promise.all([
+  const [{ isSpent, ...end }, stdout, errors] = await Promise.all([
     endOfCommand(child),
     readUntil(child.stdout as Readable, mark),
     readUntil(child.stderr as Readable, mark),
   ]);
   const stderr = errors.toString();
   const hasExited = child.exitCode !== null || child.signalCode !== null;
-  if (hasExited || WARNING.test(stderr)) await retire(child);
+  if (isSpent || hasExited || WARNING.test(stderr)) await retire(child);
   else idle.push(child);
   return { ...end, stdout, stderr };
 }

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { asTable } from "../../src/cli/output/output.ts";
+import { eventually } from "../support/until.ts";
 import { SingleNode } from "./single-node.ts";
 
 let node: SingleNode;
@@ -76,7 +77,9 @@ describe("a log with partitions, whose name begins with a dash", () => {
     expect(await run("snapshot trigger --log people")).toMatch(
       /^people@0: took a .*\npeople@1: took no .*\npeople@2: took a /s,
     );
-    expect(await run("tail --log people@2 -o start -e")).not.toContain("secret");
+    await eventually("the compaction has removed the value", async () => {
+      return !(await run("tail --log people@2 -o start -e")).includes("secret");
+    });
   });
 
   it("is deleted only as a whole", async () => {

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
+import { balsa, balsaProcess, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
 /** Runs `balsa start --data-dir d` on a free port, which is all that most commands need. */
 export class SingleNode implements AsyncDisposable {
@@ -28,12 +28,10 @@ export class SingleNode implements AsyncDisposable {
     return join(this.directory, "d");
   }
 
-  /** Runs a command against this node. */
+  /** Runs a command against this node. An input arrives through a real pipe, in its chunks. */
   balsa(words: readonly string[], options: RunOptions = {}): Promise<Finished> {
-    return balsa([...words], {
-      ...options,
-      env: { BALSA_ENDPOINTS: this.address, ...options.env },
-    });
+    const run = options.input === undefined ? balsa : balsaProcess;
+    return run(words, { ...options, env: { BALSA_ENDPOINTS: this.address, ...options.env } });
   }
 
   run(words: readonly string[]): RunningBalsa {

@@ -1,19 +1,31 @@
 import { describe, expect, it } from "vitest";
+import { byTier } from "../support/seed.ts";
 import { cutOff, killed, type NodeFault, paused, startFaultRig } from "./fault-rig.ts";
-import { PUBLIC_CALLS, tryCall } from "./public-calls.ts";
+import { PUBLIC_CALLS, type PublicCall, tryCall } from "./public-calls.ts";
 
 /** In this fault, the leader handles the client's latest message, but its answer is lost. */
 const LOSES_ANSWER = "killed before its answer arrives";
 
 const FAULTS: readonly (readonly [what: string, firstEndpoint: string, fault: NodeFault])[] = [
-  ["killed", "n2", killed],
   [LOSES_ANSWER, "n1", killed],
+  ["killed", "n2", killed],
   ["cut off", "n1", cutOff],
   ["paused", "n1", paused],
 ];
 
+/**
+ * Returns the calls that meet this fault. Each call has its own way to recover from a lost answer.
+ * The other faults meet the retries that all calls share, so they take turns in the first tier.
+ */
+function callsFor(what: string): [string, PublicCall][] {
+  const calls = Object.entries(PUBLIC_CALLS);
+  const others = FAULTS.slice(1).map(([other]) => other);
+  const inTurn = calls.filter((_, at) => others[at % others.length] === what);
+  return what === LOSES_ANSWER ? calls : byTier(inTurn, calls);
+}
+
 describe.each(FAULTS)("If the leader is %s, a client that begins at %s", (what, first, fault) => {
-  it.each(Object.entries(PUBLIC_CALLS))("succeeds at every step of %s", async (_name, call) => {
+  it.each(callsFor(what))("succeeds at every step of %s", async (_name, call) => {
     const rig = await startFaultRig();
     const { cluster, simulation } = rig;
     const failures: string[] = [];

@@ -54,5 +54,8 @@ await build({
   ...COMMON,
   entryPoints: ["dist/testing/index.js"],
   outfile,
+  // With `node --enable-source-maps`, stack traces then name the files of src/.
+  sourcemap: true,
+  sourcesContent: false,
   plugins: [withoutShared],
 });

@@ -6,8 +6,8 @@ import { driverNowMs, type UnexpectedExit } from "./cluster.ts";
 import type { Reaper } from "./reaper.ts";
 import { Throttle } from "./throttle.ts";
 
-/** An error message quotes at most this many lines from the end of a node's output. */
-const QUOTED_LINES = 12;
+/** An error quotes this many of a node's last lines, which is enough for a reason and a stack. */
+const QUOTED_LINES = 24;
 
 export interface NodeCommand {
   /** The command-line arguments of the `node` executable. */

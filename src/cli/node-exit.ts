@@ -1,7 +1,6 @@
 import { AssertionError } from "../common/assert.ts";
-import type { FatalError } from "../common/errors.ts";
+import { bugIn, type FatalError } from "../common/errors.ts";
 import { deferred } from "../common/promises.ts";
-import { isError } from "../common/realms.ts";
 import type { NodeLogger } from "../server/node-logger.ts";
 import { EXIT, reportOf } from "./failure.ts";
 import { say } from "./output/terminal.ts";
@@ -10,8 +9,14 @@ import { onStopSignal } from "./stop-signals.ts";
 
 /** Ends the process at once, without cleaning up: recovery does that at the next start. */
 export function exitBecause(error: FatalError): never {
-  say(`balsa: ${error.message}`);
+  sayReason(error.message, error);
   process.exit(error.exitCode);
+}
+
+/** The stack of a bug comes second, because a supervisor takes the first line for the reason. */
+function sayReason(reason: string, thrown: unknown): void {
+  const stack = bugIn(thrown)?.stack;
+  say(stack === undefined ? `balsa: ${reason}` : `balsa: ${reason}\n${stack}`);
 }
 
 /** Ends the process at any exception that nothing catches. */
@@ -19,8 +24,7 @@ export function exitOnUnexpected(logger: NodeLogger): void {
   const exit = (thrown: unknown) => {
     logger.fatal(thrown);
     const { message, exitCode } = reportOf(thrown);
-    say(`balsa: unexpected: ${message}`);
-    if (process.env["BALSA_DEBUG"] && isError(thrown)) say(thrown.stack ?? "");
+    sayReason(`unexpected: ${message}`, thrown);
     process.exit(thrown instanceof AssertionError ? EXIT.invariant : exitCode);
   };
   process.on("uncaughtException", exit).on("unhandledRejection", exit);

@@ -235,6 +235,13 @@ export class FatalError extends Error {
   }
 }
 
+/** Returns the original error if a bug has halted a node, and undefined for an expected halt. */
+export function bugIn(thrown: unknown): Error | undefined {
+  if (!isError(thrown) || (thrown instanceof FatalError && thrown.kind !== "invariant"))
+    return undefined;
+  return bugIn(thrown.cause) ?? thrown;
+}
+
 /** Returns an error handler that ignores a LogError, and passes everything else to `handle`. */
 export function exceptLogErrors(handle: (thrown: unknown) => void): (thrown: unknown) => void {
   return (thrown) => {

@@ -158,7 +158,7 @@ type Failure =
   | { readonly type: "fatal"; readonly kind: FatalKind; readonly message: string }
   | { readonly type: "log"; readonly code: LogError["code"]; readonly message: string }
   | { readonly type: "unexpected"; readonly exception: Error }
-  | { readonly type: "assertion"; readonly message: string };
+  | { readonly type: "assertion"; readonly exception: Error };
 
 export function failureOf(thrown: unknown): Failure {
   // The fields of an IoError are passed on, because the main thread must know whether a read or a
@@ -169,7 +169,7 @@ export function failureOf(thrown: unknown): Failure {
   }
   if (thrown instanceof FatalError)
     return { type: "fatal", kind: thrown.kind, message: thrown.message };
-  if (thrown instanceof AssertionError) return { type: "assertion", message: thrown.message };
+  if (thrown instanceof AssertionError) return { type: "assertion", exception: thrown };
   const error = LogError.from(thrown);
   if (isError(thrown) && reasonOf(error) === "unexpected")
     return { type: "unexpected", exception: thrown };
@@ -177,7 +177,7 @@ export function failureOf(thrown: unknown): Failure {
 }
 
 /** Rebuilds the error that was thrown in the worker. */
-function errorOf(failure: Failure): Error {
+export function errorOf(failure: Failure): Error {
   switch (failure.type) {
     case "io": {
       const { action, advice, code, fact } = failure;
@@ -186,7 +186,7 @@ function errorOf(failure: Failure): Error {
     case "fatal":
       return new FatalError(failure.kind, failure.message);
     case "assertion":
-      return new AssertionError(failure.message);
+      return new AssertionError(failure.exception.message, { cause: failure.exception });
     case "unexpected":
       return LogError.from(failure.exception);
     case "log":

@@ -1,4 +1,5 @@
 import type { NodeId } from "../common/brand.ts";
+import { bugIn } from "../common/errors.ts";
 import { judge, type Skipped, uncheckedIn, type Violation } from "./checkers/index.ts";
 import { Workload } from "./clients/workload.ts";
 import { createSimulation } from "./cluster/create-simulation.ts";
@@ -98,6 +99,8 @@ export interface RunResult {
   readonly injections: number;
   readonly rareStates: Readonly<Record<string, number>>;
   readonly halts: readonly Halt[];
+  /** The stack of a bug that has halted a node. */
+  readonly stack: string | undefined;
   readonly simulatedMs: number;
   readonly record: RunRecord;
   /** Everything that happened, in order. */
@@ -242,6 +245,7 @@ function resultOf(
     injections,
     rareStates: rareStates.counts,
     halts: simulation.hosts.flatMap(haltOf),
+    stack: simulation.hosts.flatMap(({ halted }) => bugIn(halted)?.stack ?? [])[0],
     simulatedMs: simulation.time.nowMs,
     events: simulation.events,
   };

@@ -33,9 +33,9 @@ export const run = defineCommand({
     const { traceFileOf, writeTrace } = await import("../../sim/campaign/trace-file.ts");
     const result = await runSimulation(options);
     if (args.trace !== undefined) await writeFile(args.trace, writeTrace(traceFileOf(result)));
-    const { violations, skipped, unchecked } = result;
+    const { violations, skipped, stack, unchecked } = result;
     const replay = replayLine(options);
-    const object = { ...summaryOf(result), violations, skipped, unchecked, replay };
+    const object = { ...summaryOf(result), violations, skipped, unchecked, replay, stack };
     await printResult(args.writeOut, object, textOf(result));
     if (args.view) {
       const { openSimulation } = await import("../page/recording.ts");
@@ -63,6 +63,7 @@ function textOf(result: RunResult): string {
     ...violations.map(({ name, message }) => `  VIOLATION   ${name}: ${message}`),
     ...unchecked.map((reason) => `  UNCHECKED   ${reason}`),
   ];
+  if (result.stack !== undefined) lines.push(result.stack);
   if (violations.length + unchecked.length === 0) lines.push("  every checked promise was kept");
   return lines.join("\n");
 }

@@ -13,7 +13,9 @@ export function printFailure(thrown: unknown, words: readonly string[], log?: Co
   const report = withOriginOfLog(reportOf(thrown), log);
   if (wantsJson(words)) say(withLogFlag(asJson(report, log), log?.name));
   else for (const line of asText(report, log)) process.stderr.write(`${line}\n`);
-  if (wantsStack(words) && isError(thrown)) say(withLogFlag(stackOf(thrown), log?.name));
+  const isNodeBug = words[0] === "start" && report.code === "INTERNAL" && !wantsJson(words);
+  if ((isNodeBug || wantsStack(words)) && isError(thrown))
+    say(withLogFlag(stackOf(thrown), log?.name));
   return report.exitCode;
 }
 

@@ -1,3 +1,4 @@
+import { bugIn } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { FailpointRule, Moment, MomentName } from "../../common/moments.ts";
 import type { DiskFault } from "../../chaos/disk-switch.ts";
@@ -224,7 +225,8 @@ export class TestNodes implements NamedNodes {
       const { halted, nodeId, process } = host;
       if (halted === undefined || halted.kind === "removed") continue;
       if (halted.kind === "io" && this.#mayHalt.has(process)) continue;
-      throw new Error(`${nodeId} ended: ${halted.message}`);
+      const cause = bugIn(halted);
+      throw new Error(`${nodeId} ended: ${halted.message}`, cause && { cause });
     }
   }
 

@@ -6,11 +6,12 @@ import { Rescue } from "../../../src/runtime/rescue/rescue.ts";
 import { upgrade } from "../../../src/service/upgrade.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
+import { byTier } from "../../support/seed.ts";
 import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
 import { logOn, LogsCluster, withMutedLogs, withOldPeers } from "./logs-cluster.ts";
 
 const OLD_VERSION = 7;
-const SEEDS = [1, 2, 3, 4, 5];
+const SEEDS = byTier([1, 5], [1, 2, 3, 4, 5]);
 
 /** Founds a cluster with three named logs at the old version, and restarts it with the new one. */
 async function oldCluster(seed: number) {

@@ -132,21 +132,21 @@ describe("a log with key.index", () => {
   });
 
   it.each(["flipped", "cut", "missing", "foreign"])("rebuilds a file that is %s", async (fault) => {
-    const [cluster, other] = [await IndexedCluster.with(7), await IndexedCluster.with(8)];
+    const cluster = await IndexedCluster.with(7);
     await cluster.fill(100);
-    await other.fill(100, 5);
+    const other = fault === "foreign" ? await IndexedCluster.with(8) : undefined;
+    await other?.fill(100, 5);
     await cluster.restartAll(() => {
       for (const host of cluster.simulation.hosts) {
         const path = cluster.keyFiles(host)[0] as string;
-        const { disk } = other.host(host.nodeId);
         if (fault === "flipped") host.disk.flip(path, 4100);
         else if (fault === "cut") host.disk.cut(path, 5000);
         else
           for (const one of cluster.keyFiles(host).slice(0, fault === "missing" ? 1 : 99))
             host.disk.remove(one);
-        if (fault === "foreign")
-          for (const one of other.keyFiles(other.host(host.nodeId)))
-            host.disk.put(one, disk.readFile(one));
+        if (other === undefined) continue;
+        const source = other.host(host.nodeId);
+        for (const one of other.keyFiles(source)) host.disk.put(one, source.disk.readFile(one));
       }
     });
     await cluster.expectRight();

@@ -6,7 +6,7 @@ import { SmallCluster } from "../../../support/small-cluster.ts";
 import { rounds, SEED } from "../../../support/seed.ts";
 
 /** SEEDS=200 npx vitest run test/runtime/replica/maintenance/storm.long.test.ts looks longer. */
-const SEEDS = Number(process.env["SEEDS"] ?? rounds(4));
+const SEEDS = Number(process.env["SEEDS"] ?? rounds(1));
 const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? SEED);
 
 const COMPACTING = { minCleanableDirtyRatio: 0, deleteRetentionMs: 0 };

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { COURSE, LessonRun } from "../../src/view/lessons/course.ts";
 import { storyOf } from "../../src/view/story.ts";
 import { HOLE } from "../support/holes.ts";
+import { byTier } from "../support/seed.ts";
 import { type Action, Learner, on } from "./support/learner.ts";
 
 /** The time that a student reads before acting. No step that needs an action may pass meanwhile. */
@@ -69,6 +70,9 @@ const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | n
 
 /** In the other lessons a student only watches, so the run is the same at every pace. */
 const WITH_ACTIONS = COURSE.filter(({ steps }) => steps.some(({ solution }) => solution));
+/** In these lessons, retention, compaction or a cache can change what a slow reader finds. */
+const DEPEND_ON_PACE = ["partition", "matching", "reader", "lookup", "snapshot", "compaction"];
+const READ_SLOWLY = WITH_ACTIONS.filter(({ id }) => byTier(DEPEND_ON_PACE.includes(id), true));
 
 /** Checks that the snapshot replaces most entries, in the lessons that show what it saves. */
 function expectLargeSnapshot({ run, history }: Learner): void {
@@ -101,7 +105,7 @@ describe("lessons", () => {
     },
   );
 
-  it.each(WITH_ACTIONS.map(({ id }) => id))("let a slow reader finish %s", async (id) => {
+  it.each(READ_SLOWLY.map(({ id }) => id))("let a slow reader finish %s", async (id) => {
     const learner = await Learner.begin(id);
     const { run } = learner;
     for (const [number, { solution }] of run.lesson.steps.entries()) {

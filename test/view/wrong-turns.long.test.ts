@@ -4,7 +4,7 @@ import { SANDBOX_VERBS } from "../../src/sim/sandbox/scenario.ts";
 import { COURSE } from "../../src/view/lessons/course.ts";
 import { LESSON_EDITION, parseAddress } from "../../src/view/page/address.ts";
 import { isSampled } from "../support/sample.ts";
-import { rounds, SEED } from "../support/seed.ts";
+import { byTier, SEED } from "../support/seed.ts";
 import { type Action, Learner, on } from "./support/learner.ts";
 
 /** The number of correct steps, and then the learner's own moves. A number is a wait. */
@@ -65,7 +65,7 @@ const HANDED_IN = [
 ];
 
 describe("a lesson", () => {
-  it.each(WRONG_TURNS.filter(([what], at) => at < 3 || isSampled(what)))(
+  it.each(WRONG_TURNS)(
     "explains it and leads back when the learner %s in %s",
     async (_what, id, right, moves, why, back) => {
       const learner = await Learner.begin(id);
@@ -124,7 +124,7 @@ function clickOf(pick: <T>(from: readonly T[]) => T, nodes: readonly string[]): 
 }
 
 const RANDOM = COURSE.filter(({ id }) => isSampled(id)).flatMap(({ id }, at) =>
-  Array.from({ length: rounds(1) }, (_, round) => [id, SEED + 100 * round + at] as const),
+  Array.from({ length: byTier(1, 2) }, (_, round) => [id, SEED + 100 * round + at] as const),
 );
 
 describe("after random clicks", () => {

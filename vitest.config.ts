@@ -1,15 +1,8 @@
-import { appendFileSync } from "node:fs";
-import { stripVTControlCharacters } from "node:util";
 import { defineConfig } from "vitest/config";
-import {
-  BaseSequencer,
-  type ProjectConfig,
-  type Reporter,
-  type TestSpecification,
-} from "vitest/node";
+import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
 import { ENGINE_FLAGS } from "./src/labs/engine-flags.ts";
-import { testsThatUseNode } from "./test/node-versions.ts";
 import { builtSource } from "./test/support/built-source.ts";
+import { failOnSkip, reportFailures } from "./test/support/ci-reporters.ts";
 
 const longTestsIn = (folders: string): string => `test/{${folders}}/**/*.long.test.ts`;
 
@@ -38,6 +31,21 @@ const MACOS = [
   "test/cli/supervisor/*.test.ts",
   "test/server/*.test.ts",
   "test/storage/node-*.test.ts",
+];
+
+/** What differs between versions of Node: sockets, TLS, files, processes, threads, timers, V8. */
+const VERSIONS = [
+  "test/chaos/{disk-shim,peer-network}.test.ts",
+  "test/cli/{compile-cache,lines,stop-signals,workers/worker-process}.test.ts",
+  "test/cli/supervisor/{managed-node,orphans}.test.ts",
+  "test/client/{connect,usage-warnings}.test.ts",
+  "test/{cluster/kill,embedding/create-node,engines,pino/transport,view/server}.test.ts",
+  "test/{common/realms,kafka/records/compression,testing/simulated-cluster}.test.ts",
+  "test/server/*.test.ts",
+  "test/service/{unexpected-errors,http/http-output,http/http-relay,http/http-server}.test.ts",
+  "test/storage/{node-*,encryption/payload-cipher,log/golden-bytes}.test.ts",
+  "test/transport/{grpc-peer-transport,tls-peers}.test.ts",
+  "test/wire/{closed-connections,grpc/*,ports/*,records/json-records,tls/*}.test.ts",
 ];
 
 const MINUTE_MS = 60_000;
@@ -80,55 +88,12 @@ class LongestFirst extends BaseSequencer {
 /** Under the stand-in for macOS, the tests that need Linux are skipped on purpose. */
 const mustRunAll = process.env["CI"] === "true" && process.env["LIKE_MACOS"] !== "1";
 
-const failOnSkip: Reporter = {
-  onTestRunEnd(modules) {
-    for (const test of modules.flatMap(({ children }) => [...children.allTests("skipped")])) {
-      console.error(`did not run: ${test.fullName}`);
-      process.exitCode = 1;
-    }
-  },
-};
-
-/** `.ci/run` prints this list last, because the end of its long output is what people read. */
-function listFailure(
-  name: string,
-  errors: readonly { message: string; diff?: string }[] = [],
-): void {
-  const file = process.env["FAILURES_FILE"];
-  const [error] = errors;
-  if (file === undefined || error === undefined) return;
-  // The message of a comparison leaves out the values.
-  const text = stripVTControlCharacters(`${error.message} ${error.diff ?? ""}`);
-  appendFileSync(file, `${name}: ${text.replaceAll(/\s+/g, " ").slice(0, 800)}\n`);
-}
-
-const listFailures: Reporter = {
-  onTestModuleEnd(module) {
-    const { children, relativeModuleId: path } = module;
-    for (const suite of [module, ...children.allSuites()]) listFailure(path, suite.errors());
-    for (const test of children.allTests("failed"))
-      listFailure(`${path} > ${test.name}`, test.result().errors);
-  },
-  onTestRunEnd: (_modules, unhandled) => listFailure("unhandled", unhandled),
-};
-
-/** `.ci/run` prints the slowest files of this list. */
-const listDurations: Reporter = {
-  onTestModuleEnd(module) {
-    const file = process.env["DURATIONS_FILE"];
-    if (file === undefined) return;
-    const seconds = Math.round(module.diagnostic().duration / 1000);
-    const where = `${module.project.name}, Node ${process.versions.node}`;
-    appendFileSync(file, `${seconds} s  ${module.relativeModuleId} (${where})\n`);
-  },
-};
-
 export default defineConfig({
   server: { watch: { ignored: ["**/dist/**"] } },
   test: {
     maxWorkers: 2,
     sequence: { sequencer: LongestFirst },
-    reporters: ["default", listFailures, listDurations, ...(mustRunAll ? [failOnSkip] : [])],
+    reporters: ["default", reportFailures, ...(mustRunAll ? [failOnSkip] : [])],
     globalSetup: "test/global-setup.ts",
     // Vitest cannot see which source files a test loads from `dist/`.
     forceRerunTriggers: [`${import.meta.dirname}/{src,proto}/**`],
@@ -142,9 +107,7 @@ export default defineConfig({
       project("python", [PYTHON]),
       project("go", [GO]),
       // These repeat tests, so they exist only if the command line names them.
-      ...(process.argv.includes("versions")
-        ? [project("versions", testsThatUseNode(), SHORT)]
-        : []),
+      ...(process.argv.includes("versions") ? [project("versions", VERSIONS, SHORT)] : []),
       ...(process.argv.includes("macos") ? [project("macos", MACOS)] : []),
     ],
   },

@@ -1,0 +1,52 @@
+# Runs each part of `.ci/run` or `.ci/release` as a job of its own.
+name: Tier
+
+on:
+  workflow_call:
+    inputs:
+      script:
+        type: string
+        required: true
+
+permissions:
+  contents: read
+
+env:
+  SCRIPT: ${{ inputs.script }}
+
+jobs:
+  list:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: list
+        run: echo "parts=$("$SCRIPT" --list | jq -Rcn '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  part:
+    needs: list
+    name: ${{ matrix.part }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+    # The scripts expect root on Debian 12. They start a container engine of their own, and fetch
+    # the other versions of Node.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+      volumes:
+        - /var/lib/docker
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The tests build the earlier releases from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: '"$SCRIPT" "$PART"'
+        env:
+          PART: ${{ matrix.part }}

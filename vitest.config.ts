@@ -10,15 +10,18 @@ const longTestsIn = (folders: string): string => `test/{${folders}}/**/*.long.te
 const SIMULATED = [
   longTestsIn("raft,runtime,sim,storage,view/sandbox"),
   "test/client/{election-at-every-step,lasting-faults,group-races,group-source}.long.test.ts",
-  "test/client/queue-{admin,blame,faults,retention}.long.test.ts",
-  "test/view/{lessons,wrong-turns}.long.test.ts",
+  "test/client/{busy-group,group-batches,key-history,new-leader,read-ranges,topics}.long.test.ts",
+  "test/client/{pipelined-conditions,queue,queue-*,quiet-*,retry-budget}.long.test.ts",
+  "test/kafka/!(port).long.test.ts",
+  "test/service/{key-tail,sleeping-tails,unconfirmed}.long.test.ts",
+  "test/view/{drawings,lessons,why,wrong-turns}.long.test.ts",
 ];
 /** These compute too, but they take a program that is silent for long to be hung. */
 const GRADED = longTestsIn("labs,mutants");
 /** These use Balsa as a whole, so `.ci/run` gives them the oldest version of Node. */
 const SYSTEM = [
   longTestsIn("chaos,cluster,compatibility,containers,embedding,kafka,maelstrom,testing"),
-  longTestsIn("examples,manual,package,scripts"),
+  longTestsIn("examples,manual,package,pino,scripts,transport,wire"),
 ];
 const LONG = "test/**/*.long.test.ts";
 const PYTHON = "test/**/{python,*.python}.test.ts";
@@ -39,8 +42,9 @@ const VERSIONS = [
   "test/cli/{compile-cache,lines,stop-signals,workers/worker-process}.test.ts",
   "test/cli/supervisor/{managed-node,orphans}.test.ts",
   "test/client/{connect,usage-warnings}.test.ts",
-  "test/{cluster/kill,embedding/create-node,engines,pino/transport,view/server}.test.ts",
-  "test/{common/realms,kafka/records/compression,testing/simulated-cluster}.test.ts",
+  "test/{cluster/kill,common/realms,embedding/create-node,engines}.test.ts",
+  "test/{kafka/records/compression,view/server}.test.ts",
+  "test/{pino/transport,testing/simulated-cluster}.long.test.ts",
   "test/server/*.test.ts",
   "test/service/{unexpected-errors,http/http-output,http/http-relay,http/http-server}.test.ts",
   "test/storage/{node-*,encryption/payload-cipher,log/golden-bytes}.test.ts",
@@ -102,12 +106,14 @@ export default defineConfig({
       // The files share processes, so that the simulator is optimized only once in each.
       project("long:simulated", SIMULATED, { isolate: false }),
       project("long:graded", [GRADED]),
-      project("long:system", SYSTEM),
+      project("long:system", SYSTEM, { exclude: SIMULATED }),
       project("long:other", [LONG], { exclude: [...SIMULATED, GRADED, ...SYSTEM] }),
       project("python", [PYTHON]),
       project("go", [GO]),
       // These repeat tests, so they exist only if the command line names them.
-      ...(process.argv.includes("versions") ? [project("versions", VERSIONS, SHORT)] : []),
+      ...(process.argv.includes("versions")
+        ? [project("versions", VERSIONS, { isolate: false })]
+        : []),
       ...(process.argv.includes("macos") ? [project("macos", MACOS)] : []),
     ],
   },

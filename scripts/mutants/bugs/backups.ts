@@ -1,7 +1,7 @@
 import type { Mutant } from "../mutant.ts";
 
 const SOURCE = "Balsa 0.4.0";
-const COVERAGE_TEST = "test/runtime/restore/coverage.test.ts";
+const COVERAGE_TEST = "test/runtime/restore/coverage.long.test.ts";
 const MANY_LOGS_TEST = "test/runtime/restore/many-logs.long.test.ts";
 
 /** Bugs in which a backup or a restore claims more than it has. */

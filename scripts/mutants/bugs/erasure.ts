@@ -86,7 +86,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
         replace: '"CONSISTENCY_LOCAL"',
       },
     ],
-    test: "test/client/topics.test.ts",
+    test: "test/client/topics.long.test.ts",
   },
   {
     name: "producer-age-wraps",
@@ -100,7 +100,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
         replace: "",
       },
     ],
-    test: "test/kafka/going-on.test.ts",
+    test: "test/kafka/going-on.long.test.ts",
   },
   {
     name: "unseen-voter-is-ready",
@@ -114,7 +114,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
         replace: "ready.length < needed",
       },
     ],
-    test: "test/cli/check.test.ts",
+    test: "test/cli/check.long.test.ts",
   },
   {
     source: SOURCE,
@@ -142,7 +142,7 @@ export const ERASURE_BUGS: readonly Mutant[] = [
         replace: "markDisplaced([])",
       },
     ],
-    test: "test/runtime/replica/conflict.test.ts",
+    test: "test/runtime/replica/conflict.long.test.ts",
   },
   {
     source: SOURCE,

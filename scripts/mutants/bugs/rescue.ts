@@ -2,7 +2,7 @@ import type { Mutant } from "../mutant.ts";
 
 const COMMON = {
   source: "the rescue of Balsa 0.4.0, and its relatives",
-  test: "test/runtime/rescue/claims.test.ts",
+  test: "test/runtime/rescue/claims.long.test.ts",
 };
 
 /** Bugs in which a rescue, or the node after it, claims more than was kept. */
@@ -185,7 +185,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
   },
   {
     source: "the remote storage of Balsa 0.4.0",
-    test: "test/runtime/replica/maintenance/remote-copies.test.ts",
+    test: "test/runtime/replica/maintenance/remote-copies.long.test.ts",
     name: "rotten-object-is-trusted",
     title: "all nodes check only the footer of an old object before they delete its segment",
     breaks: "The last intact copies of records are deleted.",
@@ -248,6 +248,6 @@ export const RESCUE_BUGS: readonly Mutant[] = [
         replace: "displaced.includes(id, 1)",
       },
     ],
-    test: "test/runtime/replica/conflict.test.ts",
+    test: "test/runtime/replica/conflict.long.test.ts",
   },
 ];

@@ -87,8 +87,9 @@ describe("a bug that halts a real node", () => {
 describe("an expected halt", () => {
   it.each(["io", "corruption"] as const)("of the kind %s has no stack", (kind) => {
     using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-    using _exit = vi.spyOn(process, "exit").mockReturnValue(undefined as never);
-    exitBecause(new FatalError(kind, "the reason", new Error("the cause")));
+    const error = new FatalError(kind, "the reason", new Error("the cause"));
+    // Vitest replaces `process.exit` with a function that throws.
+    expect(() => exitBecause(error)).toThrow("process.exit");
     expect(write.mock.calls).toEqual([["balsa: the reason\n"]]);
   });
 });

@@ -127,7 +127,7 @@ describe("a disk that is nearly full", () => {
     expect(lowDisk.mayReceive("99", MIB)).toBe(true);
   });
 
-  it("is not filled by entries that arrive during a check (seed 71400060 of kafka)", () => {
+  it("is not filled by entries that arrive during a check", () => {
     const { lowDisk } = testContext({}).budgets;
     let taken = 0;
     while (taken < 100 && lowDisk.mayReceive(DEFAULT_LOG.id, MIB)) taken++;
@@ -136,7 +136,7 @@ describe("a disk that is nearly full", () => {
     expect(lowDisk.mayReceive(DEFAULT_LOG.id, MIB)).toBe(true);
   });
 
-  it("counts the checkpoints that entries will cause (seed 63100213 of everything)", () => {
+  it("counts the checkpoints that entries will cause", () => {
     const { lowDisk } = testContext({}).budgets;
     lowDisk.measured(true, 128 * MIB);
     let taken = 0;

@@ -13,7 +13,6 @@ import { connect } from "../../src/index.ts";
 import { hashOfToken } from "../../src/service/access.ts";
 import { loadProto, LOG_PROTO } from "../../src/wire/protos.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 import { eventually } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
@@ -261,8 +260,10 @@ describe("A stock gRPC client", () => {
 
   it("is not left out of a backup by a program of an earlier release", async () => {
     await using single = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
-    await balsaAt(single, "append", "x");
-    await balsaAt(single, "log", "create", "orders");
+    for (const line of ["append x", "log create orders"])
+      expect(await run(line, { BALSA_ENDPOINTS: single.endpoints.join() })).toMatchObject({
+        code: 0,
+      });
     const { program } = new PreviousRelease("58ebfe4e");
     const words = ["backup", "create", join(directory, "old"), "--endpoints"];
     const { status, stderr } = spawnSync("node", [program, ...words, single.endpoints.join()]);

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Finished } from "./run-balsa.ts";
+import { balsaProcess, type Finished } from "./run-balsa.ts";
 import { eventually } from "../support/until.ts";
 import { SingleNode } from "./single-node.ts";
 import { faultsOf } from "../service/http/exposition-check.ts";
@@ -97,7 +97,8 @@ describe("a log larger than its retention", () => {
 describe("trim", () => {
   it("deletes nothing without --yes when there is no terminal", async () => {
     const before = await segments();
-    const refused = await single.balsa(["segments", "trim", "--before-offset", "1990"]);
+    const words = ["segments", "trim", "--before-offset", "1990", "--endpoints", single.address];
+    const refused = await balsaProcess(words);
     expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining("--yes") });
     expect(await segments()).toEqual(before);
   });

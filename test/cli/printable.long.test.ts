@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { printable, printableLines } from "../../src/common/printable.ts";
-import { BALSA } from "./run-balsa.ts";
+import { BALSA, balsaProcess } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 
 const RAW = "a\u001B[2J\u009B\tb\nfake";
@@ -40,9 +40,13 @@ describe("Text with control characters", () => {
   });
 
   it("is not changed when it is written to a pipe", async () => {
-    expect(await printed("kv", "ls", "-v", "-w", "simple")).toBe(`${RAW}\t${RAW}\n`);
-    expect(await printed("kv", "get", RAW)).toBe(`${RAW}\n`);
-    expect(await printed("tail", "-e")).toBe(`${RAW}\n`);
+    const piped = async (...words: readonly string[]) => {
+      const { stdout, stderr } = await balsaProcess([...words, "--endpoints", single.address]);
+      return `${stdout.toString()}${stderr}`;
+    };
+    expect(await piped("kv", "ls", "-v", "-w", "simple")).toBe(`${RAW}\t${RAW}\n`);
+    expect(await piped("kv", "get", RAW)).toBe(`${RAW}\n`);
+    expect(await piped("tail", "-e")).toBe(`${RAW}\n`);
   });
 
   it.runIf(process.platform === "linux")("does not steer the terminal of a tail", async () => {

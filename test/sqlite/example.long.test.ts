@@ -3,9 +3,9 @@ import { spawnSync } from "node:child_process";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect } from "../../src/index.ts";
+import { balsa } from "../cli/run-balsa.ts";
 import { Dialogue } from "../support/dialogue.ts";
 import { eventually } from "../support/until.ts";
 
@@ -68,7 +68,8 @@ describe("The example of a SQLite database", () => {
       expect(await bodies(program)).toBe("[]");
       await client.admin.triggerSnapshot();
       await eventually("check names the node that lacks a row", async () => {
-        const report = await balsaAt(cluster, "check").catch(({ cause }) => cause.stdout);
+        const { stdout } = await balsa(["check", "--endpoints", cluster.endpoints.join()]);
+        const report = stdout.toString();
         return new RegExp(`${follower}.*the state of its program differs`).test(report);
       });
       await Promise.all(nodes.map((node) => node.end()));

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../../src/chaos/free-ports.ts";
-import { BALSA, balsa } from "../run-balsa.ts";
+import { BALSA, balsa, balsaProcess } from "../run-balsa.ts";
 import { eventually } from "../../support/until.ts";
 import { SingleNode } from "../single-node.ts";
 import { TemporaryCluster } from "../temporary-cluster.ts";
@@ -68,7 +68,7 @@ describe.runIf(process.platform === "linux")("on a terminal", () => {
     expect(terminal.shown).toContain("all records of a key but the newest");
     terminal.press("\r");
     await terminal.shows("nothing was changed");
-    const { stdout } = await node.balsa(set.slice(0, 3));
+    const { stdout } = await balsaProcess(set);
     expect(stdout.toString()).toMatch(/cleanup.policy +compact +delete/);
   });
 });

@@ -7,7 +7,7 @@ import { kills } from "../../scripts/kafka-clients/kills.ts";
 import { Program } from "../../scripts/kafka-clients/program.ts";
 import { Trial } from "../../scripts/kafka-clients/trial.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 

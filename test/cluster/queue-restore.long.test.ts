@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect, type Job } from "../../src/index.ts";
 import { listBackups, logsOf, storedPath } from "../../src/storage/backup/backup-folder.ts";
 import { nodeFileSystem } from "../../src/storage/node-file-system.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { filesOf } from "../../src/chaos/process-config.ts";
-import { runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { runBalsa } from "../support/cluster-commands.ts";
 import { LiveQueues } from "../../src/cli/page/live-queues.ts";
 import { deferred } from "../../src/common/promises.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";

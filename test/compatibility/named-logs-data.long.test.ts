@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";

@@ -1,4 +1,4 @@
-import { runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { runBalsa } from "./cluster-commands.ts";
 import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect, type MemberStatus } from "../../src/index.ts";
 import type { Copy } from "./cluster-history.ts";

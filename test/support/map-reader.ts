@@ -1,6 +1,6 @@
 import { codecs, connect } from "../../src/index.ts";
 import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "./cluster-commands.ts";
 import { LONG_RETRY } from "./until.ts";
 
 /** The map that one reader has built from the log, and the errors that it noticed. */

@@ -4,6 +4,7 @@ import { ProcessCluster, type ProcessClusterOptions } from "../../src/chaos/proc
 import { configureJoiner } from "../../src/chaos/process-config.ts";
 import { type Client, codecs, connect, type MemberStatus } from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
+import { flagsToReach } from "./cluster-commands.ts";
 import { membersOf } from "./cluster-state.ts";
 import { copyDataDirectory } from "./copy-data-directory.ts";
 import { eventually, LONG_RETRY } from "./until.ts";
@@ -92,9 +93,7 @@ export class OperatedCluster implements AsyncDisposable {
   }
 
   async check(): Promise<{ readonly code: number | null; readonly said: string }> {
-    const { endpoints, tls } = this.own;
-    const identity = tls ? ["--tls-ca", tls.ca, "--tls-cert", tls.cert, "--tls-key", tls.key] : [];
-    const { code, stdout } = await balsa(["check", "--endpoints", endpoints.join(), ...identity]);
+    const { code, stdout } = await balsa(["check", ...flagsToReach(this.own)]);
     return { code, said: stdout.toString().replaceAll(/\s+/g, " ") };
   }
 

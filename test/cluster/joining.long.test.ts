@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import type { ClusterMember } from "../../src/client/admin/members.ts";
-import { balsa, RunningBalsa } from "../cli/run-balsa.ts";
+import { balsa, balsaProcess, RunningBalsa } from "../cli/run-balsa.ts";
 import { eventually } from "../support/until.ts";
 
 /** Node processes with one data directory each, which the test starts and stops itself. */
@@ -83,7 +83,8 @@ describe("a node that is started with --join", () => {
       "ignores cluster.voters of its configuration (n1=localhost:1, n2=localhost:2)",
     );
     await moved.says("members update");
-    expect(await balsa(commandIn(moved, "members update"), { env })).toMatchObject({ code: 0 });
+    const updated = await balsaProcess(commandIn(moved, "members update"), { env });
+    expect(updated).toMatchObject({ code: 0 });
     await at(`localhost:${peer3}`, `localhost:${client3}`);
     expect(await balsa(["members", "promote", "n2"], { env })).toMatchObject({ code: 0 });
     expect((await member("n2"))?.role).toBe("voter");

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { readTree } from "../support/tidy/source-file.ts";
 import { NOT_RUN, RUN_ELSEWHERE } from "./exceptions.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { blockWith, FAULTS, markedBlocks, REPLICATION, shellBlocks, WITH_OUTPUT } from "./pages.ts";
+import { FAULTS, markedBlocks, REPLICATION, WITH_OUTPUT } from "./pages.ts";
+import { PAGES, runnableBlocks } from "./runnable.ts";
 import { runLines } from "../support/surface/command-lines.ts";
 
 /** The pages that a reader follows in one folder, in their order. */
@@ -34,17 +34,6 @@ const ALONE = {
   "docs/guide/encryption.md": /^not found in the files$/m,
   "docs/guide/resizing.md": /^n4 +voter /m,
 };
-
-const PAGES = ["README.md", ...readTree(".", "docs").map(({ path }) => path)].filter((path) =>
-  path.endsWith(".md"),
-);
-
-function runnableBlocks(page: string): readonly string[] {
-  const exceptions = Object.keys({ ...RUN_ELSEWHERE[page], ...NOT_RUN[page] });
-  const named = exceptions.map((words) => blockWith(page, words));
-  const leftOut = new Set([...named, ...markedBlocks(page, "template")]);
-  return shellBlocks(page).filter((block) => !leftOut.has(block));
-}
 
 /** These blocks continue the cluster with TLS, although their pages are about the plain one. */
 const NEED_TLS = PLAIN.flatMap((page) => markedBlocks(page, "with-tls"));

@@ -4,11 +4,15 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/embedding/create-node.ts";
 import { connect } from "../../src/index.ts";
+import { balsa } from "../cli/run-balsa.ts";
+import { flagsToReach } from "../support/cluster-commands.ts";
 import { verifyData } from "../support/cluster-state.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const RELEASE = "50c5a4a1";
+/** The first release that remembers a diverged state across a restart. */
+const REMEMBERING = "2fdcd24d";
 const PADDING_BYTES = (1 << 20) - 3;
 const CALL = { timeoutMs: LONG_RETRY.maxElapsedMs };
 
@@ -156,5 +160,47 @@ describe(`an embedded state of release ${RELEASE}`, () => {
     await eventually("the error that an old leader saves nothing", async () =>
       (await saveOn("n3")).includes("has saved no state"),
     );
+  });
+});
+
+/** Stands for a state on disk, if the restarted node gets the same object. */
+function storedCounter() {
+  const stored = { count: 0, position: undefined as string | undefined };
+  return {
+    stored,
+    apply: (_: unknown, position?: string) =>
+      Object.assign(stored, { count: stored.count + 1, position }).count,
+    snapshot: () => Buffer.from(String(stored.count)),
+    restore: () => expect.unreachable("the state is on disk"),
+    stateDigest: () => String(stored.count),
+    storedPosition: () => stored.position,
+  };
+}
+
+describe(`a diverged state on disk of release ${REMEMBERING}`, () => {
+  it("is still named by `check` after the upgrade", async () => {
+    const old = await new PreviousRelease(REMEMBERING).embedding();
+    await using cluster = await ProcessCluster.create();
+    const start = ({ createNode }: typeof present, id: string, stateMachine = storedCounter()) =>
+      createNode({ config: cluster.node(id).configPath, stateMachine });
+    const odd = storedCounter();
+    await using n1 = await start(old, "n1", odd);
+    await using n2 = await start(old, "n2");
+    await using n3 = await start(old, "n3");
+    await n1.append({ value: "x" }, CALL);
+    odd.stored.count++;
+    await eventually("a snapshot", () =>
+      n2.snapshot().then(
+        () => true,
+        () => false,
+      ),
+    );
+    await n1.append({ value: "later" }, CALL);
+    await n1.close();
+
+    await using upgraded = await start(present, "n1", odd);
+    for (const node of [upgraded, n2, n3]) await node.readable(CALL);
+    const { stdout } = await balsa(["check", "--json", ...flagsToReach(cluster)]);
+    expect(String(stdout).match(/n\d(?=: the state of its program differs)/g)).toEqual(["n1"]);
   });
 });

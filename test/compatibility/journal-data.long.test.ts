@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import { codecs, connect } from "../../src/index.ts";
-import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
+import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** The cluster version of the first release in which all logs share one journal. */
@@ -40,6 +40,26 @@ class KilledNode {
         found.push(value);
       expect(found).toEqual(values);
     }
+  }
+
+  /** Lets the client of a release append to each log, and read it. */
+  async serves(library: Library): Promise<void> {
+    await using client = await library.connect({
+      endpoints: this.#cluster.endpoints,
+      retry: LONG_RETRY,
+    });
+    const codec = library.codecs.text;
+    for (const [name, values] of this.#values) {
+      const log = name === "default" ? client : client.log(name);
+      const value = `record ${values.length}`;
+      const { offset } = await log.producer<string>({ codec }).append({ value });
+      expect(offset + 1).toBe(values.push(value));
+      const found = [];
+      for await (const record of log.tail({ from: "start", to: values.length, codec }))
+        found.push(record.value);
+      expect(found).toEqual(values);
+    }
+    expect((await client.admin.status()).members).toMatchObject([{ id: "n1" }]);
   }
 
   /**
@@ -114,8 +134,9 @@ function filesIn(directory: string): Record<string, string> {
 }
 
 describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVersion }) => {
-  it("opens with the entries in its journals, and goes back without losing any", async () => {
-    const { program } = new PreviousRelease(commit);
+  it("opens with its journals, serves its client, and goes back without a loss", async () => {
+    const release = new PreviousRelease(commit);
+    const { program } = release;
     const directory = mkdtempSync(join(tmpdir(), "balsa-journals-"));
     await using cluster = await ProcessCluster.create({ directory, size: 1 });
     await cluster.startAll(program);
@@ -125,6 +146,7 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
     // The first release has no journal.
     await (clusterVersion === 1 ? node.appendAndKill() : node.killWithJournals(program));
     await node.opensWhole();
+    await node.serves(await release.library());
 
     if (clusterVersion >= SHARED_JOURNAL_VERSION) await node.erasesRecords();
     await node.killWithJournals();

@@ -4,12 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
+import { BilledOrders } from "../support/billed-orders.ts";
 import { membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
-import { PreviousRelease } from "../support/previous-release.ts";
+import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
 import { Reminders } from "../support/reminders.ts";
 
 const RELEASE = { commit: "1a9a60fe", clusterVersion: 9 };
@@ -53,5 +54,26 @@ describe(`partitions and jobs for later of release ${RELEASE.commit}`, () => {
     await backedUp.finish();
     await stopHealthy(restored);
     await verifyData(restored);
+  });
+});
+
+/** The rolling upgrade of tier one has this data only for the last release. */
+const LATER = RELEASES.slice(0, -1).filter((one) => one.clusterVersion > RELEASE.clusterVersion);
+
+describe.each(LATER)("partitions, queues and Kafka groups of release $commit", ({ commit }) => {
+  it("continue after a kill, with the client of that release", async () => {
+    const release = new PreviousRelease(commit);
+    const old = await release.library();
+    await using cluster = await ProcessCluster.create({ size: 1, kafka: true });
+    const [orders, reminders] = [new BilledOrders(cluster), new Reminders(cluster)];
+    const round = () => Promise.all([orders.round(old), reminders.round(old)]);
+    await cluster.startAll(release.program);
+    await round();
+    await cluster.kill("n1");
+    await cluster.startAll();
+    await round();
+    await reminders.finish();
+    await stopHealthy(cluster);
+    await verifyData(cluster);
   });
 });

@@ -8,30 +8,27 @@ import { addExports } from "../support/surface/exports.ts";
 import { Surface } from "../support/surface/surface.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** The list of what the releases offer. `UPDATE=1` regenerates it from their programs. */
+/** The list of what the releases offer. `UPDATE=1` adds what the newest one offers. */
 const LIST = new URL("surface.txt", import.meta.url);
 
 /** Collects the surface in the same way for the releases and for the current program. */
-async function surfaceOf(...roots: readonly string[]): Promise<Surface> {
-  const surface = new Surface();
-  for (const root of roots) {
-    await addExports(surface, root);
-    await addCommands(surface, root);
-    await addTables(surface, root);
-    addProtobuf(surface, root);
-    await addAnswers(surface, root);
-    await addSupervised(surface, root);
-  }
+async function surfaceOf(root: string, surface = new Surface()): Promise<Surface> {
+  await addExports(surface, root);
+  await addCommands(surface, root);
+  await addTables(surface, root);
+  addProtobuf(surface, root);
+  await addAnswers(surface, root);
+  await addSupervised(surface, root);
   return surface;
 }
 
 describe("the public surface", () => {
   it("has everything that a release had", async () => {
-    if (process.env["UPDATE"] === "1") {
-      const roots = RELEASES.map(({ commit }) => new PreviousRelease(commit).directory);
-      writeFileSync(LIST, (await surfaceOf(...roots)).text());
-    }
     const released = Surface.parse(readFileSync(LIST, "utf8"));
+    if (process.env["UPDATE"] === "1") {
+      const { directory } = new PreviousRelease(RELEASES.at(-1)?.commit ?? "");
+      writeFileSync(LIST, (await surfaceOf(directory, released)).text());
+    }
     expect(released.missingIn(await surfaceOf(ROOT))).toEqual([]);
   });
 

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ProcessCluster } from "../../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../cluster-commands.ts";
 import { untilSettled } from "../cluster-state.ts";
 import { BALSA } from "../../cli/run-balsa.ts";
 import { TemporaryCluster } from "../../cli/temporary-cluster.ts";
@@ -172,6 +172,7 @@ const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./n
 const SCENARIO =
   "summary: A pause\ncalm: 100ms\nfaults: [{ do: pause, node: follower, for: 100ms }]\n";
 const BAD_FLAGS = 128;
+const PROGRAM = "dist/bin/balsa.js";
 
 const REQUESTS = [
   "GET /",
@@ -203,7 +204,7 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
     kafka: hasQueues,
   });
   const addresses = cluster.nodes.map(({ http }) => http);
-  await cluster.startAll(join(root, "dist/cli/main.js"));
+  await cluster.startAll(join(root, PROGRAM));
   const env = { ...process.env, BALSA_ENDPOINTS: cluster.endpoints.join() };
   const run = (lines: readonly string[]) => addJson(surface, root, lines, { cwd: directory, env });
   await balsaAt(cluster, "wait", "--for", "healthy");
@@ -228,7 +229,7 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
 /** Adds the answers of the commands that talk to the supervisor of the program in `root`. */
 export async function addSupervised(surface: Surface, root: string): Promise<void> {
   await using cluster = await TemporaryCluster.create();
-  const program = join(root, "dist/cli/main.js");
+  const program = join(root, PROGRAM);
   const procfile = cluster.path("Procfile");
   writeFileSync(procfile, readFileSync(procfile, "utf8").replaceAll(BALSA, program));
   writeFileSync(cluster.path("pause.yaml"), SCENARIO);

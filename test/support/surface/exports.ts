@@ -20,8 +20,10 @@ interface Package {
   readonly exports: Readonly<Record<string, { readonly types: string; readonly default: string }>>;
 }
 
-/** Adds the values, types and members of each entry point of the built package in `root`. */
-export async function addExports(surface: Surface, root: string): Promise<void> {
+/** Adds the values, types and members of each entry point of the built package. */
+export async function addExports(surface: Surface, directory: string): Promise<void> {
+  // Behind a symbolic link, no declaration would count as the package's own.
+  const root = realpathSync(directory);
   const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Package;
   const folder = mkdtempSync(join(tmpdir(), "balsa-types-"));
   const config = join(folder, "tsconfig.json");
@@ -33,7 +35,7 @@ export async function addExports(surface: Surface, root: string): Promise<void> 
     const [project] = compiler.updateSnapshot({ openProjects: [config] }).getProjects();
     if (project === undefined) throw new Error(`no declarations in ${root}`);
     const { checker, program } = project;
-    const members = new Members(surface, checker, realpathSync(join(root, "dist")));
+    const members = new Members(surface, checker, join(root, "dist"));
     for (const [path, entry] of Object.entries(exports)) {
       const name = join("balsa", path);
       const values = (await import(pathToFileURL(join(root, entry.default)).href)) as object;

@@ -1,13 +1,14 @@
 import { expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 const PRODUCERS = 4;
-const RECORDS = 15_000;
+const RECORDS = byTier(5000, 15_000);
 /** The number of acknowledgements to wait for before the next change. */
 const PROGRESS = 250;
 

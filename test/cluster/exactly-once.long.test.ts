@@ -13,7 +13,7 @@ const BILLING = "dist/examples/4-group.js";
 const ORDERS = Array.from({ length: 400 }, (_, at) => `order ${at}`);
 
 beforeAll(async () => {
-  const words = ["-p", "docs/examples"];
+  const words = ["-p", "docs/examples", "--noCheck"];
   await promisify(execFile)("node_modules/.bin/tsc", words, { cwd: ROOT });
 });
 

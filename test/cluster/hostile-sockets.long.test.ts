@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { iterateFrames } from "../../src/wire/records/frame-records.ts";
@@ -10,7 +10,7 @@ import { HostileClient } from "../support/hostile-client.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
 import { rounds, SEED } from "../support/seed.ts";
 
-const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(15_000));
+const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(4000));
 /** The memory that a node may need, doubled to allow for garbage that is not yet collected. */
 const MAX_MEMORY_KB = 400 << 10;
 

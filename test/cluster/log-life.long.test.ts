@@ -12,6 +12,7 @@ import {
   untilSettled,
   verifyData,
 } from "../support/cluster-state.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts";
 import { DiskSampler } from "../support/disk-sampler.ts";
@@ -24,7 +25,9 @@ const MIB = 1 << 20;
 const FILE_MIB = 10;
 /** How often the file is appended, at least. `FEED_MIB=200` runs the full size. */
 const FEEDS = Number(process.env["FEED_MIB"] ?? 60) / FILE_MIB;
-const KILLS = 5;
+/** The bound of the disk needs many bytes, but the CPU time grows with the number of records. */
+const JOINED_LINES = byTier(20, 1);
+const KILLS = byTier(2, 5);
 const LAST_KEY = "the end";
 const VERBOSE = process.env["FEED_VERBOSE"] !== undefined;
 
@@ -96,7 +99,7 @@ describe("three processes with segments of 1 MiB that keep 8 MiB", () => {
   const input = join(directory, "lines.txt");
   let lines = 0;
   beforeAll(() => {
-    lines = writeNumberedLines(input, FILE_MIB * MIB);
+    lines = writeNumberedLines(input, FILE_MIB * MIB, JOINED_LINES);
   });
   afterAll(() => rmSync(directory, { recursive: true }));
 
@@ -175,11 +178,11 @@ async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> 
 describe("three processes that compact a package database", () => {
   const start = () =>
     ProcessCluster.start({
-      segmentBytes: "1MiB",
+      segmentBytes: byTier("128KiB", "1MiB"),
       settings: {
         "log.cleanup.policy": "compact",
         "log.min.cleanable.dirty.ratio": "0.1",
-        "snapshot.max.record.bytes.between": "2MiB",
+        "snapshot.max.record.bytes.between": byTier("256KiB", "2MiB"),
       },
     });
 

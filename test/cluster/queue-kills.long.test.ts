@@ -3,11 +3,12 @@ import { codecs, connect } from "../../src/index.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
-const JOBS = 35_000;
+const JOBS = byTier(14_000, 35_000);
 const BATCH = 1000;
-const ROUNDS = 6;
+const ROUNDS = byTier(3, 6);
 /** The 600 keys come in bursts of three, so that many jobs wait for an earlier one. */
 const ORDERS = Array.from({ length: JOBS }, (_, at) => ({
   key: `customer ${Math.floor(at / 3) % 600}`,
@@ -26,7 +27,7 @@ function valuesByKey(records: readonly Keyed[]): ReadonlyMap<Keyed["key"], Keyed
 }
 
 describe("A queue whose nodes and workers are killed", () => {
-  it("writes exactly one result for each of 35 000 jobs, in the order of each key", async () => {
+  it(`writes exactly one result for each of ${JOBS} jobs, in the order of each key`, async () => {
     await using cluster = await ProcessCluster.start({ segmentBytes: "256KiB" });
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const [orders, bills] = [await client.logs.create("orders"), await client.logs.create("bills")];

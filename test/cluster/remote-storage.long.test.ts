@@ -11,15 +11,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { appendFileTo, balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { copyOf, membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 const MIB = 1 << 20;
 /** `FEED_MIB=2000` feeds two gigabytes. */
-const FEED_BYTES = Number(process.env["FEED_MIB"] ?? 24) * MIB;
-const KEPT_BYTES = Number(process.env["KEPT_MIB"] ?? 4) * MIB;
+const FEED_BYTES = Number(process.env["FEED_MIB"] ?? byTier(8, 24)) * MIB;
+const KEPT_BYTES = Number(process.env["KEPT_MIB"] ?? byTier(1, 4)) * MIB;
 const SEGMENT_BYTES = KEPT_BYTES / 4;
 
 let folder: string;

@@ -1,11 +1,12 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import { BilledOrders } from "../support/billed-orders.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
@@ -25,7 +26,7 @@ const SEGMENT_BYTES = "12KiB";
  * The load never stops, but is light enough to leave CPU time for the nodes that start. Appends in
  * flight share batches, so `PROGRESS` takes few commits.
  */
-const LOAD = { inFlight: 8, pauseMs: 400 };
+const LOAD = { inFlight: 8, pauseMs: byTier(1000, 400) };
 const SHORT_PAUSE_MS = 30;
 
 /** Runs `work` under so much load that appends are pending while a node stops or is upgraded. */
@@ -102,7 +103,10 @@ async function needsUpgrade(call: Promise<unknown>): Promise<void> {
   await expect(call).rejects.toMatchObject({ code: "INVALID_ARGUMENT", hint });
 }
 
-describe.each(RELEASES)("a cluster of release $commit", ({ commit, clusterVersion }) => {
+/** Tier one upgrades the first and the last release. `test/compatibility` has all of them. */
+const UPGRADED = RELEASES.filter((_, at) => byTier(at === 0 || at === RELEASES.length - 1, true));
+
+describe.each(UPGRADED)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
     // If this clone lacks the commit, `.ci/run` says so and skips this file.
     const previous = new PreviousRelease(commit);

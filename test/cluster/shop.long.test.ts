@@ -6,20 +6,24 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect, type Log } from "../../src/index.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const SHOP = "dist/examples/10-shop.js";
-const ORDERS = 100_000;
+const ORDERS = byTier(20_000, 100_000);
+/** The orders that come in between two faults. */
+const STEP = ORDERS / 10;
 
 let folder: string;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "balsa-shop-"));
-  await promisify(execFile)("node_modules/.bin/tsc", ["-p", "docs/examples"], { cwd: ROOT });
+  const words = ["-p", "docs/examples", "--noCheck"];
+  await promisify(execFile)("node_modules/.bin/tsc", words, { cwd: ROOT });
 });
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -91,8 +95,10 @@ async function setTax(client: Client): Promise<void> {
 
 async function restored(name: string, ...flags: readonly string[]): Promise<ProcessCluster> {
   const directory = join(folder, name);
-  await runBalsa("restore", join(folder, "backups"), "--data-dir", directory, ...flags);
-  return ProcessCluster.start({ directory });
+  const nodes = byTier(["n1"], ["n1", "n2", "n3"]);
+  const where = ["--data-dir", directory, "--nodes", nodes.join()];
+  await runBalsa("restore", join(folder, "backups"), ...where, ...flags);
+  return ProcessCluster.start({ directory, size: nodes.length });
 }
 
 describe("The shop", () => {
@@ -104,11 +110,11 @@ describe("The shop", () => {
     await using shop = new Shop(cluster, client);
 
     let total = 0;
-    /** Waits until the first of 10 000 more orders is billed, so that the next fault hits work. */
+    /** Waits until the first of the next orders is billed, so that the next fault hits work. */
     const workGoesOn = async () => {
-      await shop.takeOrders(total + 10_000);
+      await shop.takeOrders(total + STEP);
       await shop.billed(total + 1);
-      total += 10_000;
+      total += STEP;
     };
     const killLeaderOf = async (name: string) => {
       const leaderOf = async () => (await client.logs.describe(name)).leader ?? undefined;
@@ -145,7 +151,7 @@ describe("The shop", () => {
   it("continues from a backup that was made under load", async () => {
     await using cluster = await restored("whole");
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
-    expect((await client.log("bills").offsets()).highWatermark).toBeGreaterThan(70_000);
+    expect((await client.log("bills").offsets()).highWatermark).toBeGreaterThan(7 * STEP);
     await using shop = new Shop(cluster, client);
     await shop.takeOrders(ORDERS);
     await shop.billed(ORDERS);
@@ -157,7 +163,7 @@ describe("The shop", () => {
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const bills = client.log("bills");
     // The source grows beyond the group's position again before a member joins.
-    const again = Array.from({ length: 50_000 }, () => "new");
+    const again = Array.from({ length: ORDERS / 2 }, () => "new");
     for (const batch of [again, again]) await client.log("orders").producer().appendBatch(batch);
     const firstOffset = async () => {
       await using billing = bills.group("billing", { source: "orders" });

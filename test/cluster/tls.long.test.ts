@@ -9,7 +9,7 @@ import { connect as connectTls } from "node:tls";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { filesOf } from "../../src/chaos/process-config.ts";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
 import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
 import { observe } from "../../src/cli/health/observed.ts";
@@ -20,6 +20,7 @@ import { TlsCredentials } from "../../src/wire/tls/tls.ts";
 import { secure } from "../../src/wire/tls/tls-client.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { HostileClient } from "../support/hostile-client.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ACCESS = `
@@ -30,7 +31,7 @@ clients:
 /** The number of appends that shows that all nodes still take part. */
 const PROGRESS = 300;
 const LOAD = { inFlight: 16, pauseMs: 40 };
-const HOSTILE_MESSAGES = 3000;
+const HOSTILE_MESSAGES = byTier(600, 3000);
 const FLOOD_CONNECTIONS = 3000;
 
 let cluster: ProcessCluster;

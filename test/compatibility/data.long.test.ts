@@ -6,12 +6,13 @@ import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, runBalsa } from "../../scripts/support/cluster-commands.ts";
+import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { membersOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import type { Client, MemberSegments } from "../../src/index.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 // The release writes its files in each run, so they are never old enough to expire.
@@ -55,7 +56,10 @@ const LOGS = [
 
 type Log = (typeof LOGS)[number];
 
-describe.each(LOGS)(`a log of release ${RELEASE.commit}, $kind and $stored`, (log) => {
+/** The first two logs have each kind and each way of storing. */
+const TRIED = byTier(LOGS.slice(0, 2), LOGS);
+
+describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (log) => {
   it("opens completely after a kill and from a backup, and is upgraded", async () => {
     const release = new PreviousRelease(RELEASE.commit);
     const old = await release.library();

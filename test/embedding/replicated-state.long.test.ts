@@ -6,6 +6,7 @@ import {
   type LogRecord,
   type StateMachine,
 } from "../../src/testing/index.ts";
+import { byTier } from "../support/seed.ts";
 
 const text = new TextDecoder();
 
@@ -33,7 +34,7 @@ const journals = (seed: number, snapshotEveryBytes = 1500) =>
 type Journals = Awaited<ReturnType<typeof journals>>;
 
 /** `SEEDS=1000 npx vitest run test/embedding/replicated-state.long.test.ts` tries more seeds. */
-const SEEDS = Number(process.env["SEEDS"] ?? 8);
+const SEEDS = Number(process.env["SEEDS"] ?? byTier(3, 8));
 const VALUE = "x".repeat(60);
 
 /** Appends at random nodes, and notes what `apply` has returned for which value. */

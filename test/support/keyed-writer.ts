@@ -1,9 +1,11 @@
 import { type Client, codecs, connect, LogError, type Producer } from "../../src/index.ts";
 import { type Change, packageRound } from "./real-input.ts";
+import { byTier } from "./seed.ts";
 import { LONG_RETRY } from "./until.ts";
 
 /** The limit for the bytes of pending appends. */
 const MAX_BUFFERED_BYTES = 1 << 20;
+const MAX_KEYS = byTier(2000, Infinity);
 
 /**
  * Writes rounds of a package database in order, and keeps the map that results from them.
@@ -36,7 +38,7 @@ export class KeyedWriter {
 
   /** Writes one round. Resolves when the producer has all of its records. */
   async round(round: number): Promise<void> {
-    for (const change of packageRound(round)) {
+    for (const change of packageRound(round, MAX_KEYS)) {
       this.#write(change);
       if (this.#producer.bufferedBytes > MAX_BUFFERED_BYTES) await this.#producer.drain();
     }

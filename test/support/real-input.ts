@@ -11,10 +11,13 @@ function realText(): string {
 
 /**
  * Writes a file of about `bytes` bytes. It repeats real lines, each with its number in front.
+ * @param joined the number of real lines in each line of the file
  * @returns the number of lines
  */
-export function writeNumberedLines(path: string, bytes: number): number {
-  const lines = realText().split("\n");
+export function writeNumberedLines(path: string, bytes: number, joined = 1): number {
+  const lines = realText()
+    .split("\n")
+    .flatMap((_, at, all) => (at % joined === 0 ? all.slice(at, at + joined).join(" ") : []));
   const file = openSync(path, "w");
   let count = 0;
   for (let written = 0; written < bytes; ) {
@@ -40,9 +43,9 @@ const UNCHANGED_EVERY = 4;
  * Returns the changes of one upgrade of all packages, field by field. Most keys are written again.
  * Some are deleted, and come back in the next round.
  */
-export function packageRound(round: number): readonly Change[] {
+export function packageRound(round: number, maxKeys: number): readonly Change[] {
   fields ??= packageFields();
-  return fields.flatMap(({ key, value }, at) => {
+  return fields.slice(0, maxKeys).flatMap(({ key, value }, at) => {
     if (round > 0 && at % UNCHANGED_EVERY === round % UNCHANGED_EVERY) return [];
     const deleted = at % DELETED_EVERY === round % DELETED_EVERY;
     return [{ key, value: deleted ? null : `${value} (upgrade ${round})` }];

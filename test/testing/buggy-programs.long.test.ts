@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { exploreCrashes } from "../../src/testing/index.ts";
+import { isSampled } from "../support/sample.ts";
 
 /** For each program: the crash that reveals its bug, and the assertion that then fails. */
 const FINDINGS = [
@@ -24,19 +25,21 @@ type Test = (cluster: unknown, isCorrected: boolean) => Promise<void>;
 const path = `${import.meta.dirname}/support/buggy-programs.mjs`;
 const tests = (await import(path)) as Record<Name, Test>;
 
-describe.each(FINDINGS)("The program %s", (name, crash, symptom) => {
-  // One node and a short recovery are enough for these bugs, and keep the runs cheap.
-  const explore = (isCorrected: boolean) =>
-    exploreCrashes({ nodes: 1, recoveryMs: 4000 }, (cluster) => tests[name](cluster, isCorrected));
+/** One node and a short recovery are enough for these bugs, and keep the runs cheap. */
+const explore = (name: Name, isCorrected: boolean) =>
+  exploreCrashes({ nodes: 1, recoveryMs: 4000 }, (cluster) => tests[name](cluster, isCorrected));
 
-  it(`fails, because ${symptom}`, async () => {
-    const explored = explore(false);
+describe("The program", () => {
+  it.each(FINDINGS)("%s fails with a crash %s, because %s", async (name, crash, symptom) => {
+    const explored = explore(name, false);
     await expect(explored).rejects.toThrow(`fails with a crash of app ${crash}`);
     await expect(explored).rejects.toThrow(symptom);
   });
 
-  it("survives every crash once it is corrected", async () => {
-    const { found, tried } = await explore(true);
+  const sample = FINDINGS.map(([name]) => name).filter(isSampled);
+
+  it.each(sample)("%s survives every crash once it is corrected", async (name) => {
+    const { found, tried } = await explore(name, true);
     expect(tried).toHaveLength(found);
   });
 });

@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import { exploreCrashes, type TestCluster } from "../../src/testing/index.ts";
 import { codecs } from "../../src/index.ts";
 import { blocksOf } from "../manual/pages.ts";
+import { byTier } from "../support/seed.ts";
 
 /** A worker whose work is correct only if no job runs twice, unless it remembers the offsets. */
 function billing(isIdempotent: boolean) {
@@ -120,7 +121,10 @@ describe("The guide to failpoints", () => {
 
   it("has tests that pass", () => {
     const corrected = explore.replace(/(.*done\.add.*\n)(.*\n)/, "$2$1");
-    expect(outputOf(corrected)).toContain(summary);
+    // Tier one tries the same crashes, but ends each run as soon as the work is done.
+    const brief = corrected.replace("seed: 1", "seed: 1, recoveryMs: 0");
+    const [crashes = ""] = summary.split("; watched");
+    expect(outputOf(byTier(brief, corrected))).toContain(byTier(crashes, summary));
     expect(outputOf(once)).toContain("pass 1");
   });
 });

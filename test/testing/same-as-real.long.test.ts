@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { type Log, LogError } from "../../src/index.ts";
 import { type Cluster, createTestCluster, startCluster } from "../../src/testing/index.ts";
+import { byTier } from "../support/seed.ts";
 import { LONG_RETRY } from "../support/until.ts";
 
 function values(count: number, bytes: number): Buffer[] {
@@ -54,6 +55,9 @@ const FIELD_BYTES = 4;
 
 type Case = [title: string, program: Program, count: number, bytes: number, refusal?: string];
 
+/** The first cases are about the sizes of records and batches. */
+const SIZE_CASES = 6;
+
 const CASES: readonly Case[] = [
   ["a record of 200 kB", atOnce(), 1, 200_000],
   ["2000 small records at once", atOnce(), 2000, 100],
@@ -85,7 +89,10 @@ describe.each<[string, () => Promise<Cluster>]>([
   afterAll(() => cluster.close());
 
   describe.each(["default", "named"] as const)("on the %s log", (name) => {
-    it.for(CASES)("gets %s", async ([, program, count, bytes, refusal]) => {
+    // Tier one runs the cases with many records or calls only on the named log.
+    const cases = name === "named" ? CASES : byTier(CASES.slice(0, SIZE_CASES), CASES);
+
+    it.for(cases)("gets %s", async ([, program, count, bytes, refusal]) => {
       const [log, input] = [logs[name], values(count, bytes)];
       const { highWatermark } = await log.offsets();
       const code = await program(log, input, logs.other).then(

@@ -9,10 +9,11 @@ import { runTest } from "./run-test.ts";
 
 /** The program that runs seeds; compiled together with the copy that it judges. */
 const SEED_RUN = "scripts/mutants/seed-run";
-const NEEDED = [
-  ...["src", "package.json", "tsconfig.json", `${SEED_RUN}.ts`],
+const SCRIPTS = [
+  `${SEED_RUN}.ts`,
   ...["mutant", "seed-report", "watch-cores"].map((name) => `scripts/mutants/${name}.ts`),
 ];
+const NEEDED = ["src", "package.json", "tsconfig.json", ...SCRIPTS];
 
 /** A compiled mutant, or why there is none. */
 export type Built =
@@ -25,6 +26,12 @@ export class MutantBuilder {
   /** The compiled source without a mutant. From it, the compiler redoes only what differs. */
   #unchangedDist: string | undefined;
   readonly #failingAnyway = new Map<string, Promise<readonly string[]>>();
+  readonly #checksTypes: boolean;
+
+  /** Without `checksTypes`, only the edited files are compiled. The others come from `dist/`. */
+  constructor({ checksTypes = true } = {}) {
+    this.#checksTypes = checksTypes;
+  }
 
   /** A copy of `src/` with the mutant's edits, compiled; without a mutant: as it is. */
   async build(mutant?: Mutant): Promise<Built> {
@@ -32,14 +39,14 @@ export class MutantBuilder {
     if (stale.length > 0) return { kind: "stale", reasons: stale };
     const copy = this.#copyOf(mutant);
     this.#copySource(copy);
+    plant(join(copy, "src"), mutant?.edits ?? []);
     const dist = join(copy, "dist");
-    if (mutant !== undefined) {
-      plant(join(copy, "src"), mutant.edits);
-      if (this.#unchangedDist !== undefined) cpSync(this.#unchangedDist, dist, { recursive: true });
-    }
-    const output = await compile(copy);
-    if (mutant === undefined) this.#unchangedDist = dist;
+    if (!this.#checksTypes) copyCompiledSource(join(dist, "src"));
+    else if (mutant !== undefined && this.#unchangedDist !== undefined)
+      cpSync(this.#unchangedDist, dist, { recursive: true });
     const touched = mutant?.edits.map(({ file }) => `src/${file}`) ?? [];
+    const output = await compile(copy, this.#checksTypes ? TSCONFIG : withoutTypes(touched));
+    if (mutant === undefined) this.#unchangedDist = dist;
     // Errors in other files do not concern the bug, and the compiler emits in spite of them.
     const errors = output.filter((line) => touched.some((file) => line.startsWith(`${file}(`)));
     if (errors.length > 0) return { kind: "stale", reasons: errors };
@@ -72,8 +79,16 @@ export class MutantBuilder {
     mkdirSync(join(copy, "scripts/mutants"), { recursive: true });
     for (const path of NEEDED) cpSync(repositoryPath(path), join(copy, path), { recursive: true });
     symlinkSync(repositoryPath("node_modules"), join(copy, "node_modules"));
-    writeFileSync(join(copy, "tsconfig.mutant.json"), JSON.stringify(TSCONFIG));
   }
+}
+
+/** Copies the modules that the build has made of `src/`. */
+function copyCompiledSource(target: string): void {
+  const dist = repositoryPath("dist");
+  // Tests may be writing the examples meanwhile.
+  const others = ["bin", "examples", "page", "scripts"].map((name) => join(dist, name));
+  const filter = (path: string) => !others.includes(path) && !/\.(map|d\.ts)$/.test(path);
+  cpSync(dist, target, { recursive: true, filter });
 }
 
 /** Code that an edit leaves unused is not an error. */
@@ -94,8 +109,16 @@ const TSCONFIG = {
   include: [`${SEED_RUN}.ts`],
 };
 
+/** Compiles these files and the scripts, without reading what they import. */
+function withoutTypes(files: readonly string[]): object {
+  const unchecked = { incremental: false, noCheck: true, noResolve: true, lib: ["es5"], types: [] };
+  const compilerOptions = { ...TSCONFIG.compilerOptions, ...unchecked };
+  return { ...TSCONFIG, compilerOptions, include: [...SCRIPTS, ...files] };
+}
+
 /** @returns the compiler's errors, one line each. */
-function compile(folder: string): Promise<readonly string[]> {
+function compile(folder: string, tsconfig: object): Promise<readonly string[]> {
+  writeFileSync(join(folder, "tsconfig.mutant.json"), JSON.stringify(tsconfig));
   const tsc = repositoryPath("node_modules/typescript/bin/tsc");
   const args = [tsc, "-p", "tsconfig.mutant.json", "--pretty", "false", "--singleThreaded"];
   return new Promise((resolve) => {

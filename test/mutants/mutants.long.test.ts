@@ -8,6 +8,7 @@ import { staleEdits } from "../../scripts/mutants/plant.ts";
 import { runSeeds } from "../../scripts/mutants/run-seeds.ts";
 import type { SeedReport } from "../../scripts/mutants/seed-report.ts";
 import { MutantBuilder } from "../../scripts/mutants/builder.ts";
+import { byTier } from "../support/seed.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
@@ -40,10 +41,14 @@ const stale: Mutant = {
   edits: [{ file: "raft/state.ts", find: "is not there", replace: "nor here" }],
 };
 
+/** Checking the types costs more than finding most bugs, so tier one notices only bad syntax. */
+const checksTypes = byTier(false, true);
+const [typo, complaint] = checksTypes ? ["Math.flor(", "flor"] : ["Math.floor((", "')' expected"];
+
 const ill: Mutant = {
   ...harmless,
   name: "ill",
-  edits: [{ file: "common/membership.ts", find: "Math.floor(", replace: "Math.flor(" }],
+  edits: [{ file: "common/membership.ts", find: "Math.floor(", replace: typo }],
 };
 
 describe("the list of planted bugs", () => {
@@ -69,7 +74,7 @@ describe("the list of planted bugs", () => {
 });
 
 describe("a search for a planted bug", () => {
-  const builder = new MutantBuilder();
+  const builder = new MutantBuilder({ checksTypes });
   const guilty: SeedReport[] = [];
   let control: Control;
   let unchanged: string;
@@ -114,7 +119,7 @@ describe("a search for a planted bug", () => {
     expect(await huntFor(stale, 5)).toMatchObject({ kind: "stale", seeds: 0 });
     const outcome = await huntFor(ill, 5);
     expect(outcome).toMatchObject({ kind: "stale", seeds: 0 });
-    if (outcome.kind === "stale") expect(outcome.reasons[0]).toContain("flor");
+    if (outcome.kind === "stale") expect(outcome.reasons[0]).toContain(complaint);
   });
 
   it("ignores a finding that the unchanged source has too", async () => {

@@ -8,18 +8,20 @@ import { transformSync } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SMALL_LABS } from "../../src/labs/small-labs.ts";
 import { bundle } from "../../src/labs/bundle.ts";
+import { check as checkCopy } from "../../src/labs/check.ts";
 import type { Damage } from "../../src/labs/cluster-run.ts";
 import { judgeExamples } from "../../src/labs/examples.ts";
 import type { Lab } from "../../src/labs/lab.ts";
 import type { Verdict } from "../../src/labs/mutant-search.ts";
 import type { Report } from "../../src/labs/report.ts";
 import { ENGINE_FLAGS } from "../../src/labs/engine-flags.ts";
+import { WorkingCopy } from "../../src/labs/working-copy.ts";
 import { parseAddress } from "../../src/view/page/address.ts";
 import { type Mistake, MISTAKES } from "./mistakes.ts";
 import { mutantsOf } from "./mutants.ts";
 import { type Bodies, filledIn, SOLUTIONS } from "./solutions.ts";
 import { UNREACHABLE } from "./unreachable.ts";
-import { isSampled } from "../support/sample.ts";
+import { byTier } from "../support/seed.ts";
 
 const LAB = "dist/labs/main.js";
 const root = mkdtempSync(join(tmpdir(), "balsa labs "));
@@ -87,7 +89,9 @@ async function damagesOf(definition: Lab): Promise<(Damage | null)[]> {
 
 function verdictsOf(definition: Lab): Promise<Verdict[]> {
   const { name } = definition;
-  const args = JSON.stringify([compiledWith(name, { bodies: {} }), mutantsOf(definition)]);
+  const compiled = compiledWith(name, { bodies: {} });
+  const unchanged = { title: "unchanged", compiled };
+  const args = JSON.stringify([compiled, [unchanged, ...mutantsOf(definition)]]);
   const program = `import { findLab } from "./small-labs.js";
     import { searchMutants } from "./mutant-search.js";
     console.log(JSON.stringify(await searchMutants(findLab("${name}"), ...${args})));`;
@@ -124,7 +128,8 @@ describe.each(SMALL_LABS)("lab $name", (definition) => {
   });
 
   it("has an example and a scenario for each wrong mutant that a node can meet", async () => {
-    const verdicts = await verdictsOf(definition);
+    const [unchanged, ...verdicts] = await verdictsOf(definition);
+    expect(unchanged).toEqual({ title: "unchanged" });
     const rejected = verdicts.filter(({ example }) => example !== undefined);
     const unwatched = rejected.filter(({ run }) => run === undefined).map(({ title }) => title);
     expect(rejected.length).toBeGreaterThan(verdicts.length / 2);
@@ -132,14 +137,25 @@ describe.each(SMALL_LABS)("lab $name", (definition) => {
     expect(verdicts.filter(({ example, run }) => run !== undefined && !example)).toEqual([]);
   });
 
+  // The remaining tests run the same code for all labs. Tier one has them for one lab, and gives
+  // the others a seed for each kind of cluster.
+  const hasAllTests = byTier(name === "vote", true);
+  const seeds = hasAllTests ? [] : definition.clusters.map((_, at) => at + 1);
+
+  it.each(seeds)("passes seed %i with a solution that is written differently", async (run) => {
+    const copy = new WorkingCopy(definition, solvedBut(name, {}));
+    const { report } = await checkCopy(copy, { run });
+    expect(statusesOf(report)).toEqual(["passed", "passed", "passed"]);
+    expect(report).toMatchObject({ passed: true, notes: [] });
+  });
+
+  if (!hasAllTests) return;
+
   it("passes all scenarios and seeds with a solution that is written differently", async () => {
     const report = await check(name, solvedBut(name, {}));
     expect(statusesOf(report)).toEqual(["passed", "passed", "passed"]);
     expect(report).toMatchObject({ passed: true, notes: [] });
   });
-
-  // The remaining tests run the same code for all labs.
-  if (name !== "vote" && !isSampled(name)) return;
 
   it("fails with the unchanged skeleton", async () => {
     const folder = newFolder();

@@ -8,6 +8,7 @@ import { play } from "../../../src/labs/raft/play.ts";
 import { Program } from "../../../src/labs/raft/program.ts";
 import { randomScript } from "../../../src/labs/raft/random-script.ts";
 import { shrink } from "../../../src/labs/raft/shrink.ts";
+import { byTier } from "../../support/seed.ts";
 import { ENDLESS, judged } from "../judged.ts";
 import { GUILTY } from "./guilty.ts";
 import { type Edits, MISTAKES, SINGLE_ENTRIES, solution, WITH_NO_OP } from "./mistakes.ts";
@@ -27,13 +28,13 @@ describe.each(PARTS)("the part %s", (part) => {
   const designs = readdirSync("test/labs/raft/solutions").map((file) => file.replace(".ts", ""));
 
   it.each(designs)("accepts the solution %s", async (name) => {
-    expect(await failureOf(solution(name), part, 100)).toBeUndefined();
+    expect(await failureOf(solution(name), part, byTier(15, 100))).toBeUndefined();
   });
 
   it("accepts a slow leader, which sends one entry with each heartbeat", async () => {
     const slow = { "setTimer(50)": "setTimer(120)", "return this.replicate(from);": "return;" };
     const text = plain({ ...WITH_NO_OP, ...SINGLE_ENTRIES, ...slow });
-    expect(await failureOf(text, part, 50)).toBeUndefined();
+    expect(await failureOf(text, part, byTier(10, 50))).toBeUndefined();
   });
 
   it.each(Object.entries(MISTAKES[part]))(

@@ -15,7 +15,9 @@ const cwd = fileURLToPath(new URL("../..", import.meta.url));
 describe("The examples of nodes inside a program", () => {
   beforeAll(async () => {
     // They are compiled into a separate folder, because other tests run the examples meanwhile.
-    await run("node_modules/.bin/tsc", ["-p", "docs/examples", "--outDir", PROGRAMS], { cwd });
+    // `examples.long.test.ts` checks their types.
+    const words = ["-p", "docs/examples", "--outDir", PROGRAMS, "--noCheck"];
+    await run("node_modules/.bin/tsc", words, { cwd });
   });
 
   it("test orders on a simulated cluster", async () => {

@@ -2,7 +2,6 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   cpSync,
-  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -20,6 +19,8 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { dockerBuild, engineAnswers } from "../containers/support/engine.ts";
 import { blocksOf } from "../manual/pages.ts";
+import { copyCheckout } from "../support/checkout.ts";
+import { USER_ENVIRONMENT } from "../support/environment.ts";
 import { readmeProgram } from "../support/readme-program.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
@@ -35,7 +36,9 @@ const PATH = process.env["PATH"]?.split(":").filter((entry) => !entry.endsWith("
 const env = { ...process.env, PATH: PATH?.join(":") };
 
 async function run(cwd: string, program: string, ...words: readonly string[]): Promise<string> {
-  return (await promisify(execFile)(program, words, { cwd, env })).stdout;
+  // To download, npm may need the user's proxy and certificate authorities.
+  const options = { cwd, env: program.endsWith("npm") ? { ...USER_ENVIRONMENT, ...env } : env };
+  return (await promisify(execFile)(program, words, options)).stdout;
 }
 
 function newFolder(name: string): string {
@@ -82,10 +85,9 @@ function lendDependencies(): void {
 
 /** Creates a repository from the current files, with nothing installed or built. */
 beforeAll(async () => {
-  const files = await run(ROOT, "git", "ls-files", "--cached", "--others", "--exclude-standard");
-  for (const file of files.trimEnd().split("\n"))
-    if (existsSync(join(ROOT, file))) cpSync(join(ROOT, file), join(clone, file));
+  copyCheckout(clone);
   await run(clone, "git", "init", "--quiet");
+  await run(clone, "git", "config", "core.compression", "0");
   await run(clone, "git", "add", ".");
   const author = ["-c", "user.name=Test", "-c", "user.email=test@example.org"];
   await run(clone, "git", ...author, "commit", "--no-gpg-sign", "--no-verify", "-qm", "Balsa");

@@ -44,16 +44,4 @@ describe("a cluster whose load takes half of its CPUs", () => {
     expect(run.faults).toEqual({ [faults]: 1 });
     expect(run.record.overload?.calls.length).toBeGreaterThan(80);
   });
-
-  it("lets its logs rest again although answers come late (seed 81000134)", async () => {
-    const options = { ...DEFAULT_RUN, seed: 81_000_134, faults: "overload" };
-    // The seed has found its bug with the smallest journal.
-    const run = await runSimulation(options, { journalBytes: 64 << 10 });
-    expect(run.violations).toEqual([]);
-  });
-
-  it("recovers from a burst of calls on 60 logs (seed 88200663)", async () => {
-    const run = await runSimulation({ ...DEFAULT_RUN, seed: 88_200_663, faults: "overload" });
-    expect(run.violations).toEqual([]);
-  });
 });

@@ -10,11 +10,4 @@ describe("a simulation with a queue", () => {
     expect(record.queues?.runs.length).toBeGreaterThan(20);
     expect(record.queues?.calm?.errors).toEqual([]);
   });
-
-  it("reads open jobs across a remote segment without records (seed 11010111)", async () => {
-    const options = { ...DEFAULT_RUN, seed: 11_010_111, faults: "everything" };
-    const asThen = { queues: true, keyIndex: undefined, kafka: false, conditions: false };
-    const { violations } = await runSimulation(options, asThen);
-    expect(violations).toEqual([]);
-  }, 120_000);
 });

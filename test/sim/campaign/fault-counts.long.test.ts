@@ -1,13 +1,14 @@
 import { describe, expect, it } from "vitest";
-import { PAST_COLUMNS, type PastColumn } from "../../../src/sim/campaign/fault-counts.ts";
+import type { PastColumn } from "../../../src/sim/campaign/fault-counts.ts";
 import { addUp, summaryOf } from "../../../src/sim/campaign/summary.ts";
 import type { Simulation } from "../../../src/sim/cluster/simulation.ts";
 import { FAULT_KINDS, parseMix } from "../../../src/sim/faults/mixes.ts";
 import { comesLast, type FaultKind } from "../../../src/sim/faults/nemesis.ts";
 import type { FaultName } from "../../../src/sim/observations/fault-kinds.ts";
-import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
+import { DEFAULT_RUN, type OptionOverrides, replayLine } from "../../../src/sim/options.ts";
 import { PAST_KINDS } from "../../../src/sim/past/kinds.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
+import { byTier } from "../../support/seed.ts";
 
 interface BlindSpot {
   readonly pasts: readonly PastColumn[];
@@ -58,11 +59,16 @@ const SETTINGS: Partial<Record<FaultName, Setting>> = {
   "old-denial": { nodes: 5 },
 };
 
-const MAX_RUNS = 30;
+const MAX_RUNS = 60;
 /** A cell that should be empty gets this many runs. */
 const BLIND_RUNS = 2;
 /** Playing a past costs more than a fault does, so this many kinds share their first run. */
 const KINDS_PER_RUN = 4;
+/** Most kinds strike within this time, so the first judged run of a kind is no longer. */
+const JUDGED_MS = 10_000;
+
+/** Only `npm run fuzz` plays the pasts for each kind. Otherwise these kinds stand for the rest. */
+const KINDS_WITH_PASTS: readonly FaultName[] = ["kill", "crash-in-first-start"];
 
 /** The cells in which a fault has struck, in any run of this file. */
 const filled = new Set<string>();
@@ -81,17 +87,19 @@ function needsOf(kind: FaultKind): string {
 
 class AllStruck extends Error {}
 
-/** Notes the strikes, and ends the run once all `kinds` have struck. Other tests judge runs. */
-function watchStrikes(simulation: Simulation, kinds: readonly FaultName[]): void {
-  const awaited = new Set(kinds);
+function noteStrikes(simulation: Simulation): void {
   simulation.watchers.push({
     struck: (kind) => {
-      awaited.delete(kind);
       goodSeeds.set(kind, simulation.seed);
       const pasts = simulation.options.past === undefined ? ["none"] : simulation.past;
       for (const past of pasts) filled.add(`${kind} ${past}`);
     },
   });
+}
+
+function endAfterStrikes(simulation: Simulation, kinds: readonly FaultName[]): void {
+  const awaited = new Set(kinds);
+  simulation.watchers.push({ struck: (kind) => void awaited.delete(kind) });
   const runUntil = simulation.runUntil.bind(simulation);
   simulation.runUntil = async (done, maxMs) => {
     const isDone = await runUntil(() => awaited.size === 0 || done(), maxMs);
@@ -109,6 +117,8 @@ async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number)
   const alike = FAULT_KINDS.slice(FAULT_KINDS.indexOf(kind)).filter(
     (other) => needsOf(other) === needsOf(kind) && emptyCells(other, pasts).length > 0,
   );
+  // Other tests judge the faults that come last, and runs with a past.
+  const isJudged = pasts.includes("none") && !comesLast(kind);
   const firstSeed = goodSeeds.get(kind.name) ?? 1;
   for (let run = 1; run <= runs && emptyCells(kind, pasts).length > 0; run++) {
     const names = alike.slice(0, run === 1 ? KINDS_PER_RUN : 1).map(({ name }) => name);
@@ -119,10 +129,15 @@ async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number)
       nodes,
       faults: [...names, ...(pasts.includes("none") ? after : withPast)].join(),
       past: emptyCells(kind, pasts).join(),
+      ...(isJudged && run === 1 && { faultsMs: JUDGED_MS }),
       ...((comesLast(kind) || kind.first) && { faultsMs: 3000 }),
     };
     try {
-      await runSimulation(options, planted, (simulation) => watchStrikes(simulation, names));
+      const { violations } = await runSimulation(options, planted, (simulation) => {
+        noteStrikes(simulation);
+        if (!isJudged) endAfterStrikes(simulation, names);
+      });
+      expect(violations, replayLine(options)).toEqual([]);
     } catch (thrown) {
       if (!(thrown instanceof AllStruck)) throw thrown;
     }
@@ -132,13 +147,15 @@ async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number)
 describe("the table of strikes", () => {
   it.each(FAULT_KINDS)("has no empty cell without a reason for $name", async (kind) => {
     const { pasts: blind = [], reason } = BLIND_SPOTS[kind.name] ?? {};
-    for (const pasts of [["none"], PAST_KINDS] as const) {
+    const hasPasts = byTier(KINDS_WITH_PASTS.includes(kind.name), true);
+    const groups: readonly (readonly PastColumn[])[] = [["none"], hasPasts ? PAST_KINDS : []];
+    for (const pasts of groups) {
       const possible = pasts.filter((past) => !blind.includes(past));
       const impossible = pasts.filter((past) => blind.includes(past));
       await fill(kind, possible, MAX_RUNS);
       await fill(kind, impossible, BLIND_RUNS);
     }
-    expect(emptyCells(kind, PAST_COLUMNS), reason).toEqual(blind);
+    expect(emptyCells(kind, groups.flat()), reason).toEqual(blind);
   });
 
   it("counts strikes for each past of a run, and not a fault that was only drawn", async () => {

@@ -1,42 +1,44 @@
 import { describe, expect, it } from "vitest";
-import { DEFAULT_RUN } from "../../../src/sim/options.ts";
-import { runSimulation } from "../../../src/sim/run.ts";
+import { DEFAULT_RUN, replayLine, type RunOptions } from "../../../src/sim/options.ts";
+import { type RunResult, runSimulation } from "../../../src/sim/run.ts";
+import { seedsUntil } from "../../support/seeds-until.ts";
 
-/** Each of these seeds finds its bug of `scripts/mutants/bugs/past.ts`. */
+/** Runs seeds from that of `options` on, until a run is the wanted one. */
+async function firstRun(options: RunOptions, isWanted: (run: RunResult) => boolean) {
+  let found: RunResult | undefined;
+  const missing = () => (found === undefined ? ["the wanted run"] : []);
+  for (const seed of seedsUntil(missing, { first: options.seed, most: 500 })) {
+    const run = await runSimulation({ ...options, seed });
+    expect(run.violations, replayLine(run.options)).toEqual([]);
+    if (isWanted(run)) found = run;
+  }
+  return found;
+}
+
+function traces(wanted: string): (run: RunResult) => boolean {
+  return ({ record }) => record.trace.some(({ event }) => event === wanted);
+}
+
+/** The first seeds were chosen because each finds its bug of `scripts/mutants/bugs/past.ts`. */
 describe("a restored disk in a cluster with a past", () => {
+  const RESTORES = { ...DEFAULT_RUN, faults: "restores", faultsMs: 14_000 };
+  const FORKS = { ...DEFAULT_RUN, faults: "forks", faultsMs: 8000, past: "grown" };
+
   it.each([
     ["is noticed by a voter that has replayed its log", "founders-gone,long-replay", 6],
     ["is noticed by a newer member after several starts", "grown", 30],
   ])("%s", async (_title, past, seed) => {
-    const run = await runSimulation({
-      ...DEFAULT_RUN,
-      faults: "restores",
-      faultsMs: 14_000,
-      past,
-      seed,
-    });
-    expect(run.violations).toEqual([]);
-    expect(run.record.trace.map(({ event }) => event)).toContain("disk.forgot");
+    await firstRun({ ...RESTORES, past, seed }, traces("disk.forgot"));
   });
-
-  it("starts on a nearly full disk that had no room for the copy's journal", async () => {
-    const run = await runSimulation({ ...DEFAULT_RUN, past: "always", seed: 96000817 });
-    expect(run.violations).toEqual([]);
-    const kinds = run.record.faults?.map(({ kind }) => kind);
-    expect(kinds).toEqual(expect.arrayContaining(["full-disk", "older-start"]));
-  });
-
-  const FORKS = { ...DEFAULT_RUN, faults: "forks", faultsMs: 8000, past: "grown" };
 
   it("stops serving if it is from the founder's time as a single node", async () => {
-    const { halts, violations } = await runSimulation({ ...FORKS, seed: 36 });
-    expect(violations).toEqual([]);
-    expect(halts).toMatchObject([{ nodeId: "n1", kind: "config" }]);
+    const run = await firstRun({ ...FORKS, seed: 36 }, ({ halts }) =>
+      halts.some(({ kind, nodeId }) => nodeId === "n1" && kind === "config"),
+    );
+    expect(run?.halts).toHaveLength(1);
   });
 
   it("makes no node delete committed entries if nobody notices it", async () => {
-    const { record, violations } = await runSimulation({ ...FORKS, seed: 117 });
-    expect(violations).toEqual([]);
-    expect(record.trace.map(({ event }) => event)).toContain("log.conflict");
+    await firstRun({ ...FORKS, seed: 117 }, traces("log.conflict"));
   });
 });

@@ -5,13 +5,6 @@ import { DEFAULT_RUN } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
 
 describe("a mix of faults", () => {
-  /** `run.test.ts` plays hundreds of seeds, and `nemesis.test.ts` each fault alone. */
-  it.each([1, 2, 3])("is survived by a simulated cluster with seed %i", async (seed) => {
-    const { faults, violations } = await runSimulation({ ...DEFAULT_RUN, seed });
-    expect(violations).toEqual([]);
-    expect(Object.keys(faults).length).toBeGreaterThan(2);
-  });
-
   it("injects the same faults when some are left out by number", async () => {
     const options = { ...DEFAULT_RUN, seed: 6, faultsMs: 5000 };
     const injectedWithout = async (skip: readonly number[]) => {

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { FAULT_MIXES } from "../../../src/sim/faults/mixes.ts";
 import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
+import { isSampled } from "../../support/sample.ts";
 
 /** Segments are deleted early, so that a node that was away needs a snapshot. */
 const TRIMMED: OptionOverrides = {
@@ -10,7 +11,8 @@ const TRIMMED: OptionOverrides = {
   settings: { cleanupPolicy: "delete", retentionBytes: 1024 },
 };
 
-const DEFAULT_KINDS = FAULT_MIXES.default.kinds.map(({ name }) => name);
+/** `fault-counts.long.test.ts` judges a run with each kind, so a sample is enough here. */
+const DEFAULT_KINDS = FAULT_MIXES.default.kinds.map(({ name }) => name).filter(isSampled);
 
 describe("the nemesis", () => {
   it.each(DEFAULT_KINDS)("injects %s alone, and the cluster survives it", async (kind) => {

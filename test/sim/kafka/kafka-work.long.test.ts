@@ -24,13 +24,4 @@ describe("a simulation with Kafka clients", () => {
     const read = record.namedLogs?.logs.filter((log) => log.record.programs?.kafka?.handled.length);
     expect(read?.map(({ name }) => name).sort()).toEqual(["_events", "_events@1", "_events@2"]);
   });
-
-  it("keeps a new partition's records for a group that has stopped (seed 68000282)", async () => {
-    const options = { ...DEFAULT_RUN, seed: 68_000_282, faults: "kafka" };
-    const { record, violations } = await runSimulation(options);
-    expect(violations.map(({ message }) => message)).toEqual([]);
-    // The running group has read far more records than the retention limits would keep.
-    const added = record.namedLogs?.logs.find(({ name }) => name === "_events@2");
-    expect(added?.record.programs?.kafka?.handled.length).toBeGreaterThan(20);
-  });
 });

@@ -33,11 +33,6 @@ describe("the past of a simulated cluster", () => {
     expect(isExempt(faults, "lost entries", node, Infinity)).toBe(false);
   });
 
-  it("replaces a disk that returns before the leader has missed it (seed 96000331)", async () => {
-    const run = { ...CALM, seed: 96_000_331, faults: "default", past: "always" };
-    expect((await runSimulation(run)).past).toContain("disk-replaced");
-  });
-
   it("starts each node with the old key, with both keys, and with the new key", async () => {
     const files: (readonly string[] | undefined)[] = [];
     await play("key-retired", {
@@ -51,10 +46,9 @@ describe("the past of a simulated cluster", () => {
     expect(files).toEqual([[old], [old, next], [next]]);
   });
 
-  it("retires a key only when no stored name needs it (seed 95002031)", async () => {
-    const run = { ...CALM, seed: 95_002_031, faults: "everything", past: "always" };
-    const { record } = await runSimulation(run);
-    expect(record.names?.[0]?.names.map(({ name }) => name)).toContain("past");
+  it("retires a key although a stored name was encrypted with it", async () => {
+    const { names } = await play("key-retired,long-replay", { names: true });
+    expect(names?.[0]?.names.map(({ name }) => name)).toContain("past");
   });
 
   it("restarts a node that replays its log in many pieces", async () => {

@@ -1,11 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
+import { rounds } from "../../support/seed.ts";
 import { bruteForceExplains } from "./support/brute-force.ts";
 import { smallHistories } from "./support/small-histories.ts";
 
 /** To try more cases, run `CASES=1000000 npx vitest run test/sim/checkers/exact.long.test.ts`. */
-const CASES = Number(process.env["CASES"] ?? 60_000);
+const CASES = Number(process.env["CASES"] ?? rounds(12_000));
 
 describe("the history checks", () => {
   it(`find something exactly where a search of all orders finds no way (${CASES} runs)`, () => {

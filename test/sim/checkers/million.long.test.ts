@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
 import type { AppendOperation } from "../../../src/sim/observations/history.ts";
 import { longHistory } from "./support/long-history.ts";
-import { rounds } from "../../support/seed.ts";
+import { byTier } from "../../support/seed.ts";
 
 /** `npm run fuzz` raises this to a million. */
-const OPERATIONS = Number(process.env["OPERATIONS"] ?? rounds(200_000));
+const OPERATIONS = Number(process.env["OPERATIONS"] ?? byTier(50_000, 1_000_000));
 
 describe("a long history", () => {
   it(`is judged whole at ${OPERATIONS} operations, and the time is printed`, () => {

@@ -8,6 +8,10 @@ import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { delegating } from "../../support/delegating-transport.ts";
+import { byTier } from "../../support/seed.ts";
+import { seedsUntil } from "../../support/seeds-until.ts";
+
+const SEEDS = { least: byTier(2, 12), most: 100 };
 
 async function atWork(image: ClusterImage, seed: number): Promise<RestartedCluster> {
   const cluster = new RestartedCluster(image, seed);
@@ -84,7 +88,8 @@ describe("corruption in the log of a leader", () => {
   it("stops its appends until the repair, if it lies below the commit index", async () => {
     const image = await prepareImage();
     let repairing = 0;
-    for (let seed = 1; seed <= 12; seed++) {
+    const missing = () => (repairing > 1 ? [] : ["a leader that repairs its log"]);
+    for (const seed of seedsUntil(missing, SEEDS)) {
       const cluster = new RestartedCluster(withoutFetching(image, 2500), seed);
       const { simulation } = cluster;
       for (const { file, position } of entriesOf(image, "last"))
@@ -102,13 +107,13 @@ describe("corruption in the log of a leader", () => {
       }
       expect(await whyNotWhole(cluster)).toBeUndefined();
     }
-    expect(repairing).toBeGreaterThan(1);
   });
 
   it("is cut off above the commit index if a majority denies it in that term", async () => {
     const image = await prepareImage();
     let cutByLeader = 0;
-    for (let seed = 1; seed <= 12; seed++) {
+    const missing = () => (cutByLeader > 0 ? [] : ["a leader that cuts its log"]);
+    for (const seed of seedsUntil(missing, SEEDS)) {
       // Without this delay, another node is nearly always elected and cuts the entry off.
       const cluster = await atWork(withoutFetching(image, 4000), seed);
       const { simulation } = cluster;
@@ -129,6 +134,5 @@ describe("corruption in the log of a leader", () => {
       expect(await whyNotWhole(cluster)).toBeUndefined();
       if (told(cluster, leader.nodeId, "leader.repairing")) cutByLeader++;
     }
-    expect(cutByLeader).toBeGreaterThan(0);
   });
 });

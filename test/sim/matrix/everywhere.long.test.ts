@@ -5,13 +5,13 @@ import { entriesOf } from "../../../src/sim/matrix/entry-cell.ts";
 import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import { indexEntryOf, scatterCorruption } from "../../support/scattered-corruption.ts";
-import { rounds } from "../../support/seed.ts";
+import { rounds, SEED } from "../../support/seed.ts";
 
 describe("corruption on every node at once", () => {
   it("is repaired when each place is intact on some node", async () => {
     const image = await prepareImage();
     const failures: string[] = [];
-    for (let seed = 1; seed <= rounds(12); seed++) {
+    for (let seed = SEED; seed < SEED + rounds(4); seed++) {
       const cluster = new RestartedCluster(image, seed);
       const done = scatterCorruption(cluster, seededRandom(seed));
       cluster.start();

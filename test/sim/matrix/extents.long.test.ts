@@ -4,6 +4,8 @@ import { type ClusterImage, prepareImage } from "../../../src/sim/matrix/cluster
 import type { ExtentFault } from "../../../src/sim/matrix/extent-faults.ts";
 import { countFiles, faultsOf, runFileCell } from "../../../src/sim/matrix/file-cell.ts";
 import { copiesOf } from "../../../src/storage/journal/format.ts";
+import { byTier } from "../../support/seed.ts";
+import { kindOfFile } from "./sample.ts";
 
 function extentsIn(image: ClusterImage): readonly ExtentFault[] {
   return faultsOf(image, "n1", "extent").filter((fault) => fault.kind === "extent");
@@ -25,14 +27,13 @@ async function runOneOfEach(
 describe("an extent of zeros or garbage", () => {
   it.each([
     ["plain", /./],
-    ["compacted", /./],
-    ["compressed", /./],
+    ["compacted", byTier(/snapshots\//, /./)],
+    ["compressed", byTier(/\.log$/, /./)],
     ["journaled", /log-list|logs\/.*\/log\//],
   ] as const)("is repaired in each kind of file: %s", async (kind, files) => {
     const image = await prepareImage(kind);
     const faults = extentsIn(image).filter(({ file, also }) => files.test(file) && !also);
-    const kindOf = ({ file }: ExtentFault) => file.replaceAll(/.*\/|\d/g, "");
-    expect(await runOneOfEach(image, faults, kindOf)).toMatchObject({ halt: 0, failures: [] });
+    expect(await runOneOfEach(image, faults, kindOfFile)).toMatchObject({ halt: 0, failures: [] });
   });
 
   it("halts the node if it takes the newest frame and its index entry", async () => {

@@ -14,6 +14,7 @@ import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { delegating } from "../../support/delegating-transport.ts";
+import { thinned } from "./sample.ts";
 
 /**
  * The tests sample one in this many positions of a log file, and fewer in the identity, hard state
@@ -30,13 +31,16 @@ const EVERY_BESIDE = 211;
 const WITH_A_STORY = [27, 109];
 
 function sampleOf(image: ClusterImage, kind: FileCorruptionKind): readonly InflictedFault[] {
-  return faultsOf(image, "n1", kind).filter((fault, number) => {
-    const every = fault.file.includes("/log/") ? EVERY_IN_LOG : EVERY_ELSEWHERE;
-    const [sealed] = image.sealedFiles;
-    if (fault.kind === "flip" && fault.file === sealed && WITH_A_STORY.includes(fault.position))
-      return true;
-    return kind === "missing" || number % every === 0;
-  });
+  const faults = faultsOf(image, "n1", kind);
+  if (kind === "missing") return faults;
+  const [sealed] = image.sealedFiles;
+  const withStory = faults.filter(
+    (one) => one.kind === "flip" && one.file === sealed && WITH_A_STORY.includes(one.position),
+  );
+  const regular = faults.filter(
+    ({ file }, number) => number % (file.includes("/log/") ? EVERY_IN_LOG : EVERY_ELSEWHERE) === 0,
+  );
+  return [...withStory, ...thinned(regular)];
 }
 
 describe("corruption of files beside the log, and of compressed ones", () => {
@@ -63,7 +67,7 @@ describe("corruption of files beside the log, and of compressed ones", () => {
         ),
       );
       expect(faults.length).toBeGreaterThan(1);
-      for (const [seed, fault] of faults.entries()) {
+      for (const [seed, fault] of thinned(faults).entries()) {
         const { failure, outcome } = await runFileCell(image, fault, seed + 1);
         expect({ failure, fault: corruptionText(fault) }).toMatchObject({ failure: undefined });
         expect(allowed).toContain(outcome);
@@ -108,7 +112,7 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     async (kind) => {
       const image = await prepareImage(kind);
       const results = [];
-      for (const [seed, fault] of faultsOf(image, "n1", "missing").entries())
+      for (const [seed, fault] of thinned(faultsOf(image, "n1", "missing")).entries())
         results.push(await runFileCell(image, fault, seed + 1));
       const { failures, reported } = countFiles(results);
       expect(failures).toEqual([]);

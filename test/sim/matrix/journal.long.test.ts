@@ -10,6 +10,7 @@ import {
 } from "../../../src/sim/matrix/file-cell.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import { SLOT_BYTES } from "../../../src/storage/journal/format.ts";
+import { byTier } from "../../support/seed.ts";
 
 let image: ClusterImage;
 
@@ -59,22 +60,28 @@ describe("a journal that three logs share", () => {
   });
 
   it("loses nothing if one copy of a slot is corrupt", async () => {
-    expect(await sample(flips(false, true), 12)).toMatchObject({ halt: 0, failures: [] });
-    expect(await sample(flips(false, false), 3)).toMatchObject({ halt: 0, failures: [] });
+    expect(await sample(flips(false, true), byTier(3, 12))).toMatchObject({
+      halt: 0,
+      failures: [],
+    });
+    expect(await sample(flips(false, false), byTier(1, 3))).toMatchObject({
+      halt: 0,
+      failures: [],
+    });
   });
 
   it("loses nothing if both copies of a slot are corrupt whose entries have moved", async () => {
-    expect(await sample(flips(true, false), 7)).toMatchObject({ halt: 0, failures: [] });
+    expect(await sample(flips(true, false), byTier(2, 7))).toMatchObject({ halt: 0, failures: [] });
   });
 
   it("halts the node if both copies of a needed slot are corrupt", async () => {
     const faults = flips(true, true);
-    const counts = await sample(faults, faults.length);
-    expect(counts).toMatchObject({ halt: faults.length, failures: [] });
+    const counts = await sample(faults, byTier(3, faults.length));
+    expect(counts).toMatchObject({ halt: counts.cells, failures: [] });
   });
 
   it("halts the node if it is cut or missing", async () => {
-    const cuts = await sample(faultsOf(image, "n1", "cut"), 5);
+    const cuts = await sample(faultsOf(image, "n1", "cut"), byTier(2, 5));
     expect(cuts).toMatchObject({ halt: cuts.cells, failures: [] });
     const missing = await sample([{ kind: "missing", file: JOURNAL_PATH }], 1);
     expect(missing).toMatchObject({ halt: 1, failures: [] });

@@ -11,6 +11,8 @@ import {
 } from "../../../src/sim/matrix/entry-cell.ts";
 import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
+import { isSampled } from "../../support/sample.ts";
+import { SEED } from "../../support/seed.ts";
 
 const CORNERS = [0, 0b111, 0b111_000_000_000, 0b011_011_011_011, 0b001_010_100_001, PATTERNS - 1];
 
@@ -22,8 +24,11 @@ const CORNERS = [0, 0b111, 0b111_000_000_000, 0b011_011_011_011, 0b001_010_100_0
 const WITH_A_STORY = [516, 30];
 
 function sample(every: number): readonly number[] {
-  const regular = Array.from({ length: PATTERNS / every }, (_, i) => i * every + (i % every));
-  return [...new Set([...regular, ...CORNERS, ...WITH_A_STORY])];
+  const regular = Array.from(
+    { length: PATTERNS / every },
+    (_, i) => i * every + ((i + SEED) % every),
+  );
+  return [...new Set([...regular.filter(isSampled), ...CORNERS, ...WITH_A_STORY])];
 }
 
 describe("the matrix of four entries on three nodes", () => {

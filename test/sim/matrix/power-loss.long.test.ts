@@ -5,6 +5,7 @@ import { type ClusterImage, prepareImage } from "../../../src/sim/matrix/cluster
 import { entriesOf } from "../../../src/sim/matrix/entry-cell.ts";
 import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
+import { isSampled } from "../../support/sample.ts";
 
 /** One node's copies of entries in a sealed and in the active segment are corrupt. */
 function damaged(image: ClusterImage): RestartedCluster {
@@ -37,6 +38,7 @@ describe("power loss during a repair", () => {
     ];
     // Before an operation, the disk is as after the previous one.
     for (let at = 1; at <= operations; at++) {
+      if (!isSampled(at)) continue;
       const fate = fates[at % fates.length] ?? (() => ALL_LOST);
       const cluster = damaged(image);
       const { simulation } = cluster;

@@ -1,11 +1,20 @@
 import { describe, expect, it } from "vitest";
 import { slowDisk } from "../../client/fault-rig.ts";
-import { cut, DEGREES } from "./faults.ts";
+import { byTier, SEED } from "../../support/seed.ts";
+import { cut, DEGREES, FAULTS, type LastingFault } from "./faults.ts";
 import { ServedCluster } from "./served-cluster.ts";
 import { limitMsOf, PAIRS, seedOf, SLOW_LIMIT_MS, tryPair } from "./table.ts";
 
 const needsSlowDisk = ({ name, faults }) =>
   name.includes("slow-disk") && limitMsOf(faults, 3) === SLOW_LIMIT_MS;
+
+/** Returns a pair that leaves a majority. Different faults get different partners and roles. */
+function pairThatBeginsWith(first: LastingFault, at: number) {
+  const pairs = PAIRS.filter(
+    ({ faults }) => faults[0].fault === first && limitMsOf(faults, 3) !== undefined,
+  );
+  return pairs[(7 * at) % pairs.length];
+}
 
 async function started(nodes = 3) {
   const cluster = new ServedCluster(1, { nodes });
@@ -29,9 +38,12 @@ describe("The limit of a pair", () => {
 });
 
 describe("A majority", () => {
-  const part = PAIRS.filter((pair, at) => at % (needsSlowDisk(pair) ? 2 : 23) === 0);
-  it.each(part)("serves under $name", async (pair) => {
-    const variant = { seed: seedOf(pair, 1), nodes: 3, degree: DEGREES.usual };
+  const part = byTier(
+    new Set([...FAULTS.map(pairThatBeginsWith), PAIRS.find(needsSlowDisk)]),
+    PAIRS.filter((pair, at) => (at + SEED) % (needsSlowDisk(pair) ? 2 : 23) === 0),
+  );
+  it.each([...part])("serves under $name", async (pair) => {
+    const variant = { seed: seedOf(pair, SEED), nodes: 3, degree: DEGREES.usual };
     expect((await tryPair(pair, variant)).failure).toBeUndefined();
   });
 

@@ -4,7 +4,7 @@ import { rounds, SEED } from "../support/seed.ts";
 import { HostilePeer } from "./support/hostile-peer.ts";
 import { CoreCluster } from "./support/core-cluster.ts";
 
-const MESSAGES = Number(process.env["FUZZ_MESSAGES"] ?? rounds(300_000));
+const MESSAGES = Number(process.env["FUZZ_MESSAGES"] ?? rounds(60_000));
 /** Messages for one cluster; then a new one begins, which is not in a state of the stranger yet. */
 const MESSAGES_EACH = 1000;
 

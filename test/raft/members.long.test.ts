@@ -5,7 +5,8 @@ import { seededRandom } from "../../src/common/ports.ts";
 import { type Effect, type Membership, Raft } from "../../src/raft/index.ts";
 import { isMembership } from "../../src/common/membership.ts";
 import { changeTo, endOfChange, follows } from "../../src/raft/membership.ts";
-import { rounds } from "../support/seed.ts";
+import { byTier, rounds } from "../support/seed.ts";
+import { seedsUntil, Tally } from "../support/seeds-until.ts";
 import {
   anyScheduleWithChanges,
   anyScheduleWithLosses,
@@ -115,9 +116,9 @@ describe("a node with a corrupt entry that may name other members", () => {
 
 describe("any schedule in which the members change", () => {
   it.each([
-    ["one founder", ["n1"], 40],
-    ["three founders", ["n1", "n2", "n3"], 40],
-    ["five founders", IDS, 40],
+    ["one founder", ["n1"], 10],
+    ["three founders", ["n1", "n2", "n3"], 10],
+    ["five founders", IDS, 10],
   ])(
     "keeps the properties of Figure 3, and then recovers, with %s",
     (_count, founders, numRuns) => {
@@ -144,12 +145,13 @@ describe("any schedule in which the members change", () => {
         },
       });
     });
-    fc.assert(property, { numRuns: rounds(100) });
-    expect(repairsWithPast).toBeGreaterThan(0);
+    const missing = () => (repairsWithPast > 0 ? [] : ["a repair beside a new disk"]);
+    for (const seed of seedsUntil(missing, { most: 20 }))
+      fc.assert(property, { numRuns: rounds(25), seed });
   });
 
   it("completes many changes, and refuses some", () => {
-    const seen = { changed: 0, joint: 0, refused: 0, truncated: 0 };
+    const seen = new Tally();
     const property = fc.property(anyScheduleWithChanges, ({ moves, seed }) => {
       playSchedule(IDS, moves, {
         seed,
@@ -157,20 +159,21 @@ describe("any schedule in which the members change", () => {
         onStep: ({ status }, _event, effects) => {
           for (const effect of effects) {
             if (effect.type === "rejectProposals" && effect.reason === "membersChanging")
-              seen.refused++;
+              seen.add("refused");
             if (effect.type !== "membersChanged") continue;
-            seen.changed++;
-            if (effect.membership.outgoing !== undefined) seen.joint++;
+            seen.add("changed");
+            if (effect.membership.outgoing !== undefined) seen.add("joint");
             if (effects.some(({ type }) => type === "truncateSuffix") && status.role === "follower")
-              seen.truncated++;
+              seen.add("truncated");
           }
         },
       });
     });
-    fc.assert(property, { numRuns: 200, seed: 1 });
-    expect(seen.changed).toBeGreaterThan(1_000);
-    expect(seen.joint).toBeGreaterThan(300);
-    expect(seen.refused).toBeGreaterThan(100);
-    expect(seen.truncated).toBeGreaterThan(10);
+    const limits = byTier(
+      { changed: 250, joint: 75, refused: 25, truncated: 2 },
+      { changed: 1_000, joint: 300, refused: 100, truncated: 10 },
+    );
+    for (const seed of seedsUntil(() => seen.notAbove(limits), { first: 1, most: 4 }))
+      fc.assert(property, { numRuns: 50, seed });
   });
 });

@@ -13,7 +13,7 @@ import {
   openRestored,
   restore,
 } from "../support/backup-bench.ts";
-import { sampledOutcomes } from "../../support/sample.ts";
+import { fewOutcomes } from "../support/few-outcomes.ts";
 
 describe("a backup that is interrupted", () => {
   it("exists only when it is complete, wherever the copy is interrupted", async () => {
@@ -24,7 +24,7 @@ describe("a backup that is interrupted", () => {
     };
     const found = new Set<number>();
     for await (const stopped of everyBoundary(() => ({ done: false }), run))
-      for (const { disk, label } of sampledOutcomes(stopped.disk)) {
+      for (const { disk, label } of fewOutcomes(stopped.disk)) {
         const names = await disk.mount().list(FOLDER);
         const { backups, corrupt } =
           names === undefined
@@ -48,7 +48,7 @@ describe("a restore that is interrupted", () => {
     const run = async (fileSystem: FileSystem) => void (await restore(fileSystem, backup));
     disk.kill();
     for await (const stopped of everyBoundary(() => undefined, run, disk)) {
-      for (const outcome of sampledOutcomes(stopped.disk)) {
+      for (const outcome of fewOutcomes(stopped.disk)) {
         const label = `${stopped.label}; ${outcome.label}`;
         const opened = await openRestored(outcome.disk.mount()).catch((error: Error) => error);
         if (opened instanceof Error) ends.add("refused");

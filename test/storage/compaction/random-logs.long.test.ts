@@ -78,7 +78,7 @@ async function bench(offsetMapBytes: number) {
 }
 
 describe.each(COMPACTION_STRATEGIES)("random logs, compacted by %s", (strategy) => {
-  it.each(Array.from({ length: rounds(6) }, (_, at) => SEED + at))(
+  it.each(Array.from({ length: rounds(2) }, (_, at) => SEED + at))(
     "keep the newest record of every key (seed %i)",
     async (seed) => {
       const random = seededRandom(seed);
@@ -127,7 +127,7 @@ describe("the check of random logs", () => {
 });
 
 describe("random logs, compacted by key", () => {
-  it.each(Array.from({ length: rounds(10) }, (_, at) => SEED + at))(
+  it.each(Array.from({ length: rounds(3) }, (_, at) => SEED + at))(
     "keep exactly the records of the model, however small the offset map is (seed %i)",
     async (seed) => {
       const random = seededRandom(1000 + seed);

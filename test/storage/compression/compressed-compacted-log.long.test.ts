@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { crashOutcomes, everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
+import { everyBoundary, SimDisk } from "../../../src/sim/disk/index.ts";
 import type { CompactedLog } from "../../../src/storage/compaction/index.ts";
 import { inflatingFileSystem } from "../../../src/storage/compression/inflating-file-system.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
@@ -12,6 +12,8 @@ import {
   SNAPSHOTS,
 } from "../compaction/support/compacted-log-bench.ts";
 import { SourceLog, type SourceRecord } from "../compaction/support/source-log.ts";
+import { isSampled, sampledOutcomes } from "../../support/sample.ts";
+import { byTier } from "../../support/seed.ts";
 import { compress } from "./support/compress.ts";
 
 const LIMITS = { grainBytes: 512, maxTears: 3, maxSubsetOf: 3 };
@@ -98,6 +100,7 @@ describe("a compressed compacted file", () => {
     const [path] = made.disk.files().filter((name) => name.endsWith(".compacted"));
     const { length } = made.disk.readFile(path as string);
     for (let byte = 0; byte < length; byte++) {
+      if (!isSampled(byte)) continue;
       const disk = made.disk.fork();
       disk.flip(path as string, byte, 1 << (byte % 8));
       const compacted = await opened(inflatingFileSystem(disk.mount()), made).catch(String);
@@ -128,7 +131,7 @@ describe("compressing the files of a compacted log", () => {
       await compressAll(mount, await opened(mount, made));
     };
     for await (const { label, disk } of everyBoundary(() => undefined, run, made.disk))
-      for (const outcome of crashOutcomes(disk, LIMITS)) {
+      for (const outcome of sampledOutcomes(disk, LIMITS)) {
         cells++;
         const compacted = await opened(inflatingFileSystem(outcome.disk.mount()), made);
         expect(await readAll(compacted), `stopped ${label}; ${outcome.label}`).toEqual(
@@ -139,7 +142,7 @@ describe("compressing the files of a compacted log", () => {
         const left = outcome.disk.files().filter((path) => path.endsWith(".deflate"));
         expect(left, `stopped ${label}; ${outcome.label}`).toEqual([]);
       }
-    expect(cells).toBeGreaterThan(100);
+    expect(cells).toBeGreaterThan(byTier(50, 100));
   });
 
   it("deletes the compressed copy of a file that is no longer in use", async () => {

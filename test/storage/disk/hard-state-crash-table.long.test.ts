@@ -16,6 +16,8 @@ import {
 } from "../../../src/storage/disk/hard-state.ts";
 import { encodeRecord, readRecordPair } from "../../../src/storage/disk/paired-record.ts";
 import type { ClusterIdentity } from "../../../src/storage/types.ts";
+import { isSampled, sampledOutcomes } from "../../support/sample.ts";
+import { byTier } from "../../support/seed.ts";
 
 const DIRECTORY = "n1";
 
@@ -77,14 +79,15 @@ function expectNoLostVote(store: HardStateStore, promised: Promised, label: stri
   });
 }
 
-/** Opens what a crash left, crashes that boot too at each of its boundaries, and opens again. */
+/** Opens what a crash left, crashes that boot too at sampled boundaries, and opens again. */
 async function* afterTwoCrashes(outcome: CrashOutcome): AsyncIterable<CrashOutcome> {
   yield { ...outcome, disk: outcome.disk.fork() };
   const boot = async (fileSystem: FileSystem) => {
     await open(fileSystem);
   };
-  for await (const stopped of everyBoundary(() => undefined, boot, outcome.disk))
-    for (const { label, disk } of crashOutcomes(stopped.disk))
+  const isTried = (boundary: string) => isSampled(`${outcome.label} ${boundary}`);
+  for await (const stopped of everyBoundary(() => undefined, boot, outcome.disk, isTried))
+    for (const { label, disk } of sampledOutcomes(stopped.disk))
       yield { label: `${outcome.label}; then ${stopped.label}; ${label}`, disk };
 }
 
@@ -100,7 +103,7 @@ describe("hard state after a crash", () => {
           expectNoLostVote(store, stopped.notes, `${stopped.label}; ${label}`);
           cells++;
         }
-    expect(cells).toBeGreaterThan(1_000);
+    expect(cells).toBeGreaterThan(byTier(200, 1_000));
   });
 
   it("would lose a vote if both files were written before either is synced", async () => {

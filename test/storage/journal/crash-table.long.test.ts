@@ -2,8 +2,8 @@ import { describe, expect, it } from "vitest";
 import { ALL_LOST, SimDisk } from "../../../src/sim/disk/index.ts";
 import { SLOT_BYTES } from "../../../src/storage/journal/format.ts";
 import { withoutSync } from "../../support/altered-file-system.ts";
-import { sampledOutcomes } from "../../support/sample.ts";
 import { digestOf } from "../log/support/disk-digest.ts";
+import { fewOutcomes } from "../support/few-outcomes.ts";
 import {
   A,
   B,
@@ -52,7 +52,7 @@ async function survivesEveryCrash(
   const seen = new Set<string>();
   for (const [at, { label, disk: stopped, promises }] of moments.entries()) {
     const states = JSON.stringify([...promises.values()].map((promise) => promise.states));
-    for (const outcome of sampledOutcomes(stopped, LIMITS)) {
+    for (const outcome of fewOutcomes(stopped, LIMITS)) {
       const key = `${digestOf(outcome.disk)} ${states}`;
       if (seen.has(key)) continue;
       seen.add(key);

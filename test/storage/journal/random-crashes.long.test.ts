@@ -2,7 +2,8 @@ import { describe, expect, it } from "vitest";
 import { type Random, randomInteger, seededRandom } from "../../../src/common/ports.ts";
 import { randomOutcomes, SimDisk } from "../../../src/sim/disk/index.ts";
 import { pick } from "../../support/mutate.ts";
-import { rounds, SEED } from "../../support/seed.ts";
+import { rounds } from "../../support/seed.ts";
+import { seedsUntil } from "../../support/seeds-until.ts";
 import {
   DEFAULT,
   diskIsIdle,
@@ -18,7 +19,7 @@ import {
 } from "./support/journal-node.ts";
 import type { PromisedLog } from "./support/promised-log.ts";
 
-const SEEDS = rounds(40);
+const SEEDS = rounds(10);
 const LIVES = 4;
 const SIZES = [20, 100, 100, 300, 1500, 3000, TWO_SLOTS, TWO_SLOTS, TOO_LARGE];
 
@@ -125,7 +126,8 @@ async function lives(seed: number): Promise<number> {
 describe("logs that share a small journal", () => {
   it(`keep what they acknowledged in many crashes (${SEEDS} seeds)`, async () => {
     let timesFull = 0;
-    for (let seed = SEED; seed < SEED + SEEDS; seed++)
+    const missing = () => (timesFull > 0 ? [] : ["a full journal"]);
+    for (const seed of seedsUntil(missing, { least: SEEDS, most: SEEDS + 30 }))
       timesFull += await lives(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });

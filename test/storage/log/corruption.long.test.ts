@@ -31,8 +31,9 @@ import {
   openLog,
   other,
 } from "./support/log-bench.ts";
+import { isSampled } from "../../support/sample.ts";
 
-// Tries every byte: that takes minutes on a slow machine.
+// `npm run fuzz` tries every byte: that takes minutes on a slow machine.
 vi.setConfig({ testTimeout: 1_200_000 });
 
 describe("a flipped byte", () => {
@@ -92,6 +93,7 @@ describe("a flipped byte", () => {
     disk.kill();
     disk.cut(`${FIRST}.index`, 48 + 2 * INDEX_ENTRY_BYTES);
     for (let byte = 2 * FRAME_BYTES; byte < 5 * FRAME_BYTES; byte++) {
+      if (!isSampled(byte)) continue;
       const harmed = disk.fork();
       harmed.flip(`${FIRST}.log`, byte);
       const verdict = await look(harmed, { frames });

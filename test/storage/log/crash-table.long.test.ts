@@ -16,7 +16,8 @@ import { testKey } from "../../support/encryption.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-bench.ts";
-import { sampledOutcomes } from "../../support/sample.ts";
+import { isSampled } from "../../support/sample.ts";
+import { fewOutcomes } from "../support/few-outcomes.ts";
 import { judged } from "./support/tracked-prefix.ts";
 
 interface CopyStart {
@@ -49,14 +50,14 @@ async function survivesEveryCrash(
 ): Promise<number> {
   const seen = new Set<string>();
   for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act, wrap))
-    for (const outcome of sampledOutcomes(disk, { ...tearsWithJournal(), ...limits })) {
+    for (const outcome of fewOutcomes(disk, { ...tearsWithJournal(), ...limits })) {
       if (!isNew(seen, outcome.disk, tracked)) continue;
       await judged(`stopped ${label}; ${outcome.label}`, expectRecovery(outcome.disk, tracked));
     }
   return seen.size;
 }
 
-/** Does the same, then also stops each recovery at every disk operation and recovers again. */
+/** Does the same, then also stops each recovery at sampled disk operations and recovers again. */
 async function survivesCrashesOfRecovery(
   beginning: CopyStart,
   act: Act,
@@ -65,13 +66,16 @@ async function survivesCrashesOfRecovery(
   const seen = new Set<string>();
   const reopen = (fileSystem: FileSystem): Promise<void> => new TrackedLog().open(fileSystem);
   for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act))
-    for (const outcome of sampledOutcomes(disk, limits)) {
+    for (const outcome of fewOutcomes(disk, limits)) {
       if (!isNew(seen, outcome.disk, tracked)) continue;
-      const recoveries = everyBoundary(() => undefined, reopen, outcome.disk);
+      const crash = `stopped ${label}; ${outcome.label}`;
+      await judged(crash, expectRecovery(outcome.disk.fork(), tracked));
+      const isTried = (boundary: string) => isSampled(`${crash} ${boundary}`);
+      const recoveries = everyBoundary(() => undefined, reopen, outcome.disk, isTried);
       for await (const recovery of recoveries)
-        for (const end of sampledOutcomes(recovery.disk, limits)) {
+        for (const end of fewOutcomes(recovery.disk, limits)) {
           if (!isNew(seen, end.disk, tracked)) continue;
-          const crashes = `stopped ${label}; ${outcome.label}; recovery ${recovery.label}`;
+          const crashes = `${crash}; recovery ${recovery.label}`;
           await judged(`${crashes}; ${end.label}`, expectRecovery(end.disk, tracked));
         }
     }

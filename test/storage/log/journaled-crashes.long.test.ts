@@ -20,7 +20,7 @@ import {
 import { expectRecovery, TrackedLog } from "./support/tracked-log.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 
-const SEEDS = rounds(40);
+const SEEDS = rounds(10);
 const LIVES = 3;
 const SOME_SEGMENTS = { segmentBytes: 3000, segmentMs: undefined };
 const HUGE_SEGMENTS = { segmentBytes: 64 << 20, segmentMs: undefined };

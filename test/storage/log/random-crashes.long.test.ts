@@ -9,7 +9,7 @@ import { CLUSTER, data, newDisk, openLog, other, readAll } from "./support/log-b
 import { parseFrames } from "../../support/log-frames.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 
-const SEEDS = rounds(60);
+const SEEDS = rounds(20);
 const LIVES = 6;
 
 /** Lets the disk do some of its work, but rarely all of it. */

@@ -17,7 +17,7 @@ import {
 } from "./support/corruption-bench.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { append, bytesOf, data, openLog, readAll } from "./support/log-bench.ts";
-import { sampledOutcomes } from "../../support/sample.ts";
+import { fewOutcomes } from "../support/few-outcomes.ts";
 
 const LIMITS = { grainBytes: 128, maxTears: 4, maxSubsetOf: 3 };
 
@@ -55,7 +55,7 @@ async function survivesEveryCrash(
   const run = (fileSystem: FileSystem, told: Told) => mend(wrap(fileSystem), told, made);
   const stops = everyBoundary<Told>(() => ({ repaired: new Set() }), run, from);
   for await (const { label, disk, notes: told } of stops)
-    for (const outcome of sampledOutcomes(disk, LIMITS)) {
+    for (const outcome of fewOutcomes(disk, LIMITS)) {
       const key = `${digestOf(outcome.disk)} ${[...told.repaired].join()}`;
       if (seen.has(key)) continue;
       seen.add(key);

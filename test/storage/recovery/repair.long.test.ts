@@ -12,6 +12,7 @@ import {
 import { LOG, openLog } from "../log/support/log-bench.ts";
 import { killedDisk } from "../support/written-disk.ts";
 import { isSampled } from "../../support/sample.ts";
+import { byTier } from "../../support/seed.ts";
 
 // Tries every byte: that takes minutes on a slow machine.
 vi.setConfig({ testTimeout: 1_200_000 });
@@ -121,7 +122,8 @@ describe("an offline repair", () => {
     const made = await threeSegments(2);
     for (const path of made.disk.files().filter((name) => name !== "data/LOCK")) {
       const { length } = made.disk.readFile(path);
-      for (let byte = 0; byte < length; byte += path.startsWith(LOG) ? 3 : 41) {
+      const step = path.startsWith(LOG) ? byTier(7, 3) : byTier(127, 41);
+      for (let byte = 0; byte < length; byte += step) {
         if (!isSampled(`${path} ${byte}`)) continue;
         await expectHelp(made, (disk) => disk.flip(path, byte));
         await expectHelp(made, (disk) => disk.cut(path, byte));

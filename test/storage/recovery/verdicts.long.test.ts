@@ -23,10 +23,10 @@ import { batchCodec } from "../../../src/wire/records/record-batch.ts";
 import { killedDisk } from "../support/written-disk.ts";
 import { scrubRound } from "../log/support/corruption-bench.ts";
 import { Heard } from "../log/support/log-bench.ts";
-import { SEED } from "../../support/seed.ts";
+import { byTier, SEED } from "../../support/seed.ts";
 
 /** `VERDICTS=all` runs every case (some minutes); otherwise a number of cases of each kind. */
-const { VERDICTS = "60", VERDICTS_SEED = SEED } = process.env;
+const { VERDICTS = byTier("15", "60"), VERDICTS_SEED = SEED } = process.env;
 
 /** What a start, and one round of the scrubber after it, made of a directory. */
 interface Started {

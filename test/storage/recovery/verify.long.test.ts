@@ -7,8 +7,10 @@ import { listSegments } from "../../../src/storage/recovery/list.ts";
 import { isCorruption, noCounts } from "../../../src/storage/recovery/verify.ts";
 import { counted, killedDisk, lines, verify, writtenDisk } from "../support/written-disk.ts";
 import { append, data, type OpenLog, openLog, PATIENT } from "../log/support/log-bench.ts";
+import { isSampled } from "../../support/sample.ts";
+import { byTier } from "../../support/seed.ts";
 
-// Tries every byte: that takes minutes on a slow machine.
+// `npm run fuzz` tries every byte: that takes minutes on a slow machine.
 vi.setConfig({ testTimeout: 1_200_000 });
 
 /** Every byte; of the zeros that fill up a record only some: record-file.test.ts flips them all. */
@@ -71,12 +73,13 @@ describe("verify, on a clean directory", () => {
 });
 
 describe("verify, with one byte flipped", () => {
-  it("names the file and reports corruption, for every byte of every file", async () => {
+  it("names the file and reports corruption, for bytes all over every file", async () => {
     const disk = await writtenDisk();
     const active = (await listSegments(disk.mount(), "data")).at(-1)?.file.replace(".log", "");
     let flips = 0;
     for (const file of disk.files())
       for (const byte of bytesToFlip(file, disk.readFile(file).length)) {
+        if (!isSampled(`${file} ${byte}`)) continue;
         const fork = disk.fork();
         fork.flip(file, byte, 1 << (byte & 7));
         const found = (await verify(fork)).filter((finding) => finding.file === file);
@@ -85,7 +88,7 @@ describe("verify, with one byte flipped", () => {
         // The last index entry of the active segment may be a torn write; everything else is not.
         if (!found.some(isCorruption)) expect(file).toBe(`data/log/${active}.index`);
       }
-    expect(flips).toBeGreaterThan(4_000);
+    expect(flips).toBeGreaterThan(byTier(1_000, 4_000));
   });
 
   it("names the byte where the corrupt frame begins, and its entry", async () => {
@@ -293,7 +296,7 @@ describe("verify, on a running node's directory", () => {
     ["with a journal", PATIENT],
   ])("finds no corruption at any moment of the node's work %s", async (_, scheduler) => {
     const stopped = await writtenDisk();
-    for (let moment = 0; moment < 60; moment++) {
+    for (let moment = 0; moment < 60; moment += byTier(3, 1)) {
       const disk = stopped.fork();
       const opened = await openLog(disk.mount(), undefined, scheduler);
       const writing = write(opened);

@@ -15,7 +15,7 @@ import { verifyDataDirectory } from "../../../../src/storage/recovery/verify.ts"
 import { digestOf } from "./disk-digest.ts";
 import { append, bytesOf, data, Heard, LOG, type OpenLog, openLog, other } from "./log-bench.ts";
 import { parseFrames } from "../../../support/log-frames.ts";
-import { sampledOutcomes } from "../../../support/sample.ts";
+import { isSampled, sampledOutcomes } from "../../../support/sample.ts";
 
 /** A log as it may be found: what comes before it, and its entries. */
 interface Simulation {
@@ -273,7 +273,8 @@ async function crashesOfRecovery(
   const reopen = async (fileSystem: FileSystem): Promise<void> => {
     await openLog(fileSystem);
   };
-  for await (const recovery of everyBoundary(() => undefined, reopen, disk))
+  const isTried = (boundary: string) => isSampled(`${rest.label} ${boundary}`);
+  for await (const recovery of everyBoundary(() => undefined, reopen, disk, isTried))
     for (const end of sampledOutcomes(recovery.disk, rest.limits)) {
       if (!isNew(rest.seen, end.disk, tracked)) continue;
       const label = `${rest.label}; recovery ${recovery.label}; ${end.label}`;

@@ -173,7 +173,7 @@ describe("any schedule in which the members change", () => {
       { changed: 250, joint: 75, refused: 25, truncated: 2 },
       { changed: 1_000, joint: 300, refused: 100, truncated: 10 },
     );
-    for (const seed of seedsUntil(() => seen.notAbove(limits), { first: 1, most: 4 }))
-      fc.assert(property, { numRuns: 50, seed });
+    for (const seed of seedsUntil(() => seen.notAbove(limits), { first: 1, most: byTier(4, 1) }))
+      fc.assert(property, { numRuns: byTier(50, 200), seed });
   });
 });

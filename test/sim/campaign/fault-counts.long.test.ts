@@ -34,7 +34,8 @@ interface Setting {
 }
 
 const SNAPSHOTS: Setting = {
-  after: ["absence"],
+  after: ["absence", "wipe"],
+  withPast: ["absence"],
   planted: { segmentBytes: 1024, settings: { cleanupPolicy: "delete", retentionBytes: 1024 } },
 };
 const COMPACTED: Setting = {

@@ -78,7 +78,7 @@ const project = (name: string, include: readonly string[], options: ProjectConfi
 
 /** These files take minutes. Vitest orders the others by their size or their last duration. */
 const LONGEST =
-  /\/(run|fault-counts|lasting|crash-table|rolling-upgrade|installing|data|page)\.long\./;
+  /\/(fault-counts|everything|rolling-upgrade|surface|installing|data|commands|page)\.long\./;
 
 /** A long file that began last would leave the other cores idle. */
 class LongestFirst extends BaseSequencer {

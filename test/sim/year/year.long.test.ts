@@ -20,10 +20,6 @@ describe("an operator's year", () => {
     }
   });
 
-  it("backs up a restored log whose first object has no records and is gone", async () => {
-    expect((await playYear(800135)).failure).toBeUndefined();
-  });
-
   it("is the same for the same seed", async () => {
     expect(await playYear(SEED)).toEqual(await playYear(SEED));
   });

@@ -50,6 +50,14 @@ describe("an entry with members", () => {
     expect(restored.configuration).toEqual({ index: 5, membership: MEMBERS });
   });
 
+  it("replaces the members of an earlier entry in the next checkpoint", () => {
+    const state = new LogState();
+    const later = { ...MEMBERS, outgoing: undefined };
+    state.apply(frameOf(encodeMembers(MEMBERS)));
+    state.apply(frameOf(encodeMembers(later), 6));
+    expect(state.image().configuration).toEqual({ index: 6, membership: later });
+  });
+
   it.each([
     ["no JSON", "{"],
     ["no members", "{}"],

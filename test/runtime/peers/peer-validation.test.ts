@@ -337,6 +337,17 @@ describe("a voter that was added later", () => {
     }
   });
 
+  it("has no known disk when it is added again, until it has answered again", async () => {
+    const [n1, n4] = [new Node("n1"), new Node("n4")];
+    for (const node of [n1, n4]) node.follows(...now);
+    await n1.meets(n4);
+    n1.follows("n1", "n2");
+    n1.follows(...now);
+    expect(n1.validation.details("n4").diskId).toBeUndefined();
+    await n1.meets(n4);
+    expect(n1.validation.details("n4").diskId).toBe("disk-n4");
+  });
+
   it("counts for nothing on a new disk id until that disk has a mark", async () => {
     const [n1, n4] = [new Node("n1"), new Node("n4")];
     for (const node of [n1, n4]) node.follows(...now);

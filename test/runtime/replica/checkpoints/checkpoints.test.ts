@@ -33,6 +33,13 @@ describe("the state that a start restores", () => {
     expect(restored.changes.map(({ header }) => header.index)).toEqual([10, 11, 12, 13, 14]);
   });
 
+  it("is lost if the log's start is deleted and its only checkpoint is corrupt", async () => {
+    const log = new ControlLog(14);
+    log.start = { last: { index: LogIndex(6), term: Term(1) } };
+    const restored = restoreState(log.store, checkpointsAt([], [6]), FIRST_ORIGIN);
+    await expect(restored).rejects.toMatchObject({ kind: "corruption" });
+  });
+
   it("holds only a few of many later entries, but knows how far they trim", async () => {
     const { store } = new ControlLog(3000);
     const restored = await restoreState(store, checkpointsAt([3]), FIRST_ORIGIN);

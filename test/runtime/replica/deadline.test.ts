@@ -57,4 +57,13 @@ describe("the deadline", () => {
     runAll();
     expect(reachedAtMs).toEqual([]);
   });
+
+  it("can be set again after it was stopped, even to a later time", () => {
+    const { deadline: it, reachedAtMs, runAll } = deadline();
+    it.set(100);
+    it.stop();
+    it.set(200);
+    runAll();
+    expect(reachedAtMs).toEqual([200]);
+  });
 });

@@ -85,6 +85,23 @@ describe("the retention filter", () => {
     expect(filter.keeps({ key: other, tombstone: true, bytes }, 1, 800)).toBe(false);
   });
 
+  it("drops an expired tombstone only if no file is older than those of the merge", () => {
+    const knownTo = 2 as Offset;
+    const order = {
+      index: 2 as LogIndex,
+      snapshotTimestamp: 1000,
+      logStartOffset: 0 as Offset,
+      rules: RULES,
+    };
+    const covers = [{ nextOffset: knownTo, timestamp: 1000 }];
+    const tombstone = { key: bytes("a"), tombstone: true, bytes: bytes("") };
+    const isKept = (oldest: boolean): boolean => {
+      const filter = new RetentionFilter(order, covers, new OffsetMap(1000), knownTo, oldest);
+      return filter.keeps(tombstone, 1, 800);
+    };
+    expect([isKept(true), isKept(false)]).toEqual([false, true]);
+  });
+
   it("counts records from before a clock correction as written at the correction", () => {
     const period = { index: 5 as LogIndex, timestamp: 1000 };
     const order = {

@@ -1,6 +1,7 @@
 import { AssertionError } from "../common/assert.ts";
 import { bugIn, type FatalError } from "../common/errors.ts";
 import { deferred } from "../common/promises.ts";
+import { isError } from "../common/realms.ts";
 import type { NodeLogger } from "../server/node-logger.ts";
 import { EXIT, reportOf } from "./failure.ts";
 import { say } from "./output/terminal.ts";
@@ -15,7 +16,8 @@ export function exitBecause(error: FatalError): never {
 
 /** The stack of a bug comes second, because a supervisor takes the first line for the reason. */
 function sayReason(reason: string, thrown: unknown): void {
-  const stack = bugIn(thrown)?.stack;
+  const wantsAny = process.env["BALSA_DEBUG"] && isError(thrown);
+  const stack = (bugIn(thrown) ?? (wantsAny ? thrown : undefined))?.stack;
   say(stack === undefined ? `balsa: ${reason}` : `balsa: ${reason}\n${stack}`);
 }
 

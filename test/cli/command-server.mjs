@@ -50,6 +50,9 @@ function saveListeners(emitter) {
   };
 }
 
+/** Node ends the real program with this code if its promise never settles. */
+const exitUnsettled = () => process.exit(13);
+
 async function run({ words, cwd, env, input, mark }) {
   const { runProcess } = await loadBundle(words);
   process.chdir(cwd);
@@ -63,7 +66,9 @@ async function run({ words, cwd, env, input, mark }) {
 
   // As with a real process, the command is over only when nothing keeps the event loop alive.
   process.channel.unref();
+  process.once("beforeExit", exitUnsettled);
   await runProcess();
+  process.off("beforeExit", exitUnsettled);
   await new Promise((resolve) => process.once("beforeExit", resolve));
   process.channel.ref();
 

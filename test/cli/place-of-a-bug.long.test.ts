@@ -92,6 +92,15 @@ describe("an expected halt", () => {
     expect(() => exitBecause(error)).toThrow("process.exit");
     expect(write.mock.calls).toEqual([["balsa: the reason\n"]]);
   });
+
+  it("has its stack with BALSA_DEBUG", () => {
+    vi.stubEnv("BALSA_DEBUG", "1");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    const error = new FatalError("io", "the reason");
+    expect(() => exitBecause(error)).toThrow("process.exit");
+    expect(write.mock.calls).toEqual([[`balsa: the reason\n${error.stack}\n`]]);
+  });
 });
 
 describe("a broken invariant in a compaction worker", () => {

@@ -103,12 +103,12 @@ async function needsUpgrade(call: Promise<unknown>): Promise<void> {
   await expect(call).rejects.toMatchObject({ code: "INVALID_ARGUMENT", hint });
 }
 
-/** Tier one upgrades the first and the last release. `test/compatibility` has all of them. */
-const UPGRADED = RELEASES.filter((_, at) => byTier(at === 0 || at === RELEASES.length - 1, true));
+/** These take all paths of the test: the first release, the first with named logs, and the last. */
+const TYPICAL = [0, 2, RELEASES.length - 1];
+const UPGRADED = RELEASES.filter((_, at) => byTier(TYPICAL.includes(at), true));
 
 describe.each(UPGRADED)("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
-    // If this clone lacks the commit, `.ci/run` says so and skips this file.
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
     const hasQueues = clusterVersion >= SINCE_VERSION.queues;

@@ -1,5 +1,5 @@
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { ALL_MUTANTS, findMutant } from "../../scripts/mutants/all-mutants.ts";
 import { Control } from "../../scripts/mutants/control.ts";
 import { hunt } from "../../scripts/mutants/hunt.ts";
@@ -8,7 +8,6 @@ import { staleEdits } from "../../scripts/mutants/plant.ts";
 import { runSeeds } from "../../scripts/mutants/run-seeds.ts";
 import type { SeedReport } from "../../scripts/mutants/seed-report.ts";
 import { MutantBuilder } from "../../scripts/mutants/builder.ts";
-import { byTier } from "../support/seed.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
@@ -41,14 +40,10 @@ const stale: Mutant = {
   edits: [{ file: "raft/state.ts", find: "is not there", replace: "nor here" }],
 };
 
-/** Checking the types costs more than finding most bugs, so tier one notices only bad syntax. */
-const checksTypes = byTier(false, true);
-const [typo, complaint] = checksTypes ? ["Math.flor(", "flor"] : ["Math.floor((", "')' expected"];
-
 const ill: Mutant = {
   ...harmless,
   name: "ill",
-  edits: [{ file: "common/membership.ts", find: "Math.floor(", replace: typo }],
+  edits: [{ file: "common/membership.ts", find: "Math.floor(", replace: "Math.flor(" }],
 };
 
 describe("the list of planted bugs", () => {
@@ -74,7 +69,8 @@ describe("the list of planted bugs", () => {
 });
 
 describe("a search for a planted bug", () => {
-  const builder = new MutantBuilder({ checksTypes });
+  // Checking the types costs more than finding most bugs.
+  const builder = new MutantBuilder({ checksTypes: false });
   const guilty: SeedReport[] = [];
   let control: Control;
   let unchanged: string;
@@ -117,9 +113,11 @@ describe("a search for a planted bug", () => {
 
   it("does not run a bug that no longer fits or does not compile", async () => {
     expect(await huntFor(stale, 5)).toMatchObject({ kind: "stale", seeds: 0 });
-    const outcome = await huntFor(ill, 5);
+    const checking = new MutantBuilder();
+    onTestFinished(() => checking.close());
+    const outcome = await hunt(ill, { builder: checking, control, firstSeed: 1, budgetSeconds: 5 });
     expect(outcome).toMatchObject({ kind: "stale", seeds: 0 });
-    if (outcome.kind === "stale") expect(outcome.reasons[0]).toContain(complaint);
+    if (outcome.kind === "stale") expect(outcome.reasons[0]).toContain("flor");
   });
 
   it("ignores a finding that the unchanged source has too", async () => {

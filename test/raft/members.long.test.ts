@@ -5,8 +5,7 @@ import { seededRandom } from "../../src/common/ports.ts";
 import { type Effect, type Membership, Raft } from "../../src/raft/index.ts";
 import { isMembership } from "../../src/common/membership.ts";
 import { changeTo, endOfChange, follows } from "../../src/raft/membership.ts";
-import { byTier, rounds } from "../support/seed.ts";
-import { seedsUntil, Tally } from "../support/seeds-until.ts";
+import { rounds } from "../support/seed.ts";
 import {
   anyScheduleWithChanges,
   anyScheduleWithLosses,
@@ -116,9 +115,9 @@ describe("a node with a corrupt entry that may name other members", () => {
 
 describe("any schedule in which the members change", () => {
   it.each([
-    ["one founder", ["n1"], 10],
-    ["three founders", ["n1", "n2", "n3"], 10],
-    ["five founders", IDS, 10],
+    ["one founder", ["n1"], 40],
+    ["three founders", ["n1", "n2", "n3"], 40],
+    ["five founders", IDS, 40],
   ])(
     "keeps the properties of Figure 3, and then recovers, with %s",
     (_count, founders, numRuns) => {
@@ -145,13 +144,12 @@ describe("any schedule in which the members change", () => {
         },
       });
     });
-    const missing = () => (repairsWithPast > 0 ? [] : ["a repair beside a new disk"]);
-    for (const seed of seedsUntil(missing, { most: 20 }))
-      fc.assert(property, { numRuns: rounds(25), seed });
+    fc.assert(property, { numRuns: rounds(100) });
+    expect(repairsWithPast).toBeGreaterThan(0);
   });
 
   it("completes many changes, and refuses some", () => {
-    const seen = new Tally();
+    const seen = { changed: 0, joint: 0, refused: 0, truncated: 0 };
     const property = fc.property(anyScheduleWithChanges, ({ moves, seed }) => {
       playSchedule(IDS, moves, {
         seed,
@@ -159,21 +157,20 @@ describe("any schedule in which the members change", () => {
         onStep: ({ status }, _event, effects) => {
           for (const effect of effects) {
             if (effect.type === "rejectProposals" && effect.reason === "membersChanging")
-              seen.add("refused");
+              seen.refused++;
             if (effect.type !== "membersChanged") continue;
-            seen.add("changed");
-            if (effect.membership.outgoing !== undefined) seen.add("joint");
+            seen.changed++;
+            if (effect.membership.outgoing !== undefined) seen.joint++;
             if (effects.some(({ type }) => type === "truncateSuffix") && status.role === "follower")
-              seen.add("truncated");
+              seen.truncated++;
           }
         },
       });
     });
-    const limits = byTier(
-      { changed: 250, joint: 75, refused: 25, truncated: 2 },
-      { changed: 1_000, joint: 300, refused: 100, truncated: 10 },
-    );
-    for (const seed of seedsUntil(() => seen.notAbove(limits), { first: 1, most: byTier(4, 1) }))
-      fc.assert(property, { numRuns: byTier(50, 200), seed });
+    fc.assert(property, { numRuns: 200, seed: 1 });
+    expect(seen.changed).toBeGreaterThan(1_000);
+    expect(seen.joint).toBeGreaterThan(300);
+    expect(seen.refused).toBeGreaterThan(100);
+    expect(seen.truncated).toBeGreaterThan(10);
   });
 });

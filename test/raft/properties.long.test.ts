@@ -1,51 +1,41 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Effect, RaftEvent } from "../../src/raft/index.ts";
-import { byTier, rounds } from "../support/seed.ts";
-import { seedsUntil, Tally } from "../support/seeds-until.ts";
+import { rounds } from "../support/seed.ts";
 import {
   anyScheduleWithCorruption,
   anyScheduleWithTrims,
   playSchedule,
 } from "./support/any-schedule.ts";
 
-/** The limits of a census are meant for this many batches of schedules. */
-const FULL_BATCHES = 6;
-const BATCH = 50;
+/** How often each event, message, effect and trace event was seen. */
+class Census {
+  readonly #seen = new Map<string, number>();
 
-/** Fails unless the schedules cause each event, message or effect more often than its limit. */
-function takeCensus(
-  schedules: typeof anyScheduleWithTrims,
-  limits: Readonly<Record<string, number>>,
-): void {
-  const census = new Tally();
-  const onStep = (_node: unknown, event: RaftEvent, effects: readonly Effect[]): void => {
-    census.add(event.type === "received" ? event.message.type : event.type);
+  readonly onStep = (_node: unknown, event: RaftEvent, effects: readonly Effect[]): void => {
+    this.#count(event.type === "received" ? event.message.type : event.type);
     for (const effect of effects) {
-      census.add(effect.type);
-      if (effect.type === "trace") census.add(effect.event);
-      if (effect.type === "installSnapshot" && effect.keepSuffix) census.add("suffixKept");
+      this.#count(effect.type);
+      if (effect.type === "trace") this.#count(effect.event);
+      if (effect.type === "installSnapshot" && effect.keepSuffix) this.#count("suffixKept");
     }
   };
-  const property = fc.property(schedules, ({ moves, seed }) => {
-    playSchedule(["n1", "n2", "n3"], moves, { seed, onStep });
-  });
-  const share = byTier(1 / FULL_BATCHES, 1);
-  const scaled = Object.entries(limits).map(([what, limit]) => [what, limit * share]);
-  const missing = () => census.notAbove(Object.fromEntries(scaled));
-  // The counts need known seeds. The common one is not among them, because its schedules have run.
-  for (const seed of seedsUntil(missing, { first: 2, most: FULL_BATCHES }))
-    fc.assert(property, { numRuns: BATCH, seed });
-  // Disks keep everything that was synced here, so such a report would be false.
-  expect(census.of("peer.forgot")).toBe(0);
+
+  of(what: string): number {
+    return this.#seen.get(what) ?? 0;
+  }
+
+  #count(what: string): void {
+    this.#seen.set(what, this.of(what) + 1);
+  }
 }
 
 describe("any schedule of messages, syncs, crashes, cut links, corruption and full disks", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 50],
-    ["five", ["n1", "n2", "n3", "n4", "n5"], 30],
-    ["two", ["n1", "n2"], 40],
-    ["one", ["n1"], 20],
+    ["three", ["n1", "n2", "n3"], 250],
+    ["five", ["n1", "n2", "n3", "n4", "n5"], 150],
+    ["two", ["n1", "n2"], 200],
+    ["one", ["n1"], 100],
   ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
     const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
       playSchedule(ids, moves, { seed });
@@ -54,27 +44,40 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
   });
 
   it("causes every rare event often enough", () => {
-    takeCensus(anyScheduleWithCorruption, {
+    const census = new Census();
+    const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
+      playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
+    });
+    // The counts need a known seed. It is not the common one, whose schedules ran above.
+    fc.assert(property, { numRuns: 300, seed: 2 });
+    const rarest = {
       truncateSuffix: 10,
       "leader.steppedDown": 20,
       rejectProposals: 20,
       "leader.repairing": 20,
-      "election.won": 200,
-      commit: 200,
-      readReady: 200,
-      readRejected: 200,
-      streamClosed: 200,
-      faultyChanged: 200,
-    });
+    };
+    for (const [what, least] of Object.entries(rarest))
+      expect(census.of(what), what).toBeGreaterThan(least);
+    // Disks keep everything that was synced here, so such a report would be false.
+    expect(census.of("peer.forgot")).toBe(0);
+    const common = [
+      "election.won",
+      "commit",
+      "readReady",
+      "readRejected",
+      "streamClosed",
+      "faultyChanged",
+    ];
+    for (const what of common) expect(census.of(what), what).toBeGreaterThan(200);
   });
 });
 
 describe("any schedule in which logs are truncated as well", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 20],
-    ["five", ["n1", "n2", "n3", "n4", "n5"], 20],
-    ["two", ["n1", "n2"], 40],
-    ["one", ["n1"], 20],
+    ["three", ["n1", "n2", "n3"], 100],
+    ["five", ["n1", "n2", "n3", "n4", "n5"], 100],
+    ["two", ["n1", "n2"], 200],
+    ["one", ["n1"], 100],
   ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
     const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
       playSchedule(ids, moves, { seed });
@@ -83,12 +86,21 @@ describe("any schedule in which logs are truncated as well", () => {
   });
 
   it("causes every rare event often enough", () => {
-    takeCensus(anyScheduleWithTrims, {
+    const census = new Census();
+    const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
+      playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
+    });
+    // The counts need a known seed. It is not the common one, whose schedules ran above.
+    fc.assert(property, { numRuns: 300, seed: 2 });
+    const least = {
       prefixTruncated: 1_000,
       sendSnapshot: 500,
       snapshotInstalled: 300,
       discardSnapshot: 10,
       suffixKept: 3,
-    });
+    };
+    for (const [what, often] of Object.entries(least))
+      expect(census.of(what), what).toBeGreaterThan(often);
+    expect(census.of("peer.forgot")).toBe(0);
   });
 });

@@ -1,10 +1,6 @@
 import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryPath } from "../../../scripts/support/repository-path.ts";
-import { copyCheckout } from "../../support/checkout.ts";
 import { USER_ENVIRONMENT } from "../../support/environment.ts";
 
 const run = promisify(execFile);
@@ -27,13 +23,7 @@ export async function engineAnswers(): Promise<boolean> {
 
 /** Builds the image of deploy/Dockerfile from the current source. */
 export async function buildImage(): Promise<void> {
-  const checkout = mkdtempSync(join(tmpdir(), "balsa-image-"));
-  try {
-    copyCheckout(checkout);
-    await dockerBuild(checkout, ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."]);
-  } finally {
-    rmSync(checkout, { recursive: true, force: true });
-  }
+  await dockerBuild(repositoryPath("."), ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."]);
 }
 
 /** Runs `docker build` with these arguments, on a base image that needs no registry. */

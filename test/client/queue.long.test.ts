@@ -454,7 +454,7 @@ describe("A worker", () => {
   });
 
   it("ends when retention has deleted jobs, unless it may skip them", async () => {
-    const { order, orders, start, written } = await startRig();
+    const { bills, order, orders, start, written } = await startRig();
     await order(numbered(1));
     const stop = new AbortController();
     const first = start(bill, { signal: stop.signal });
@@ -468,6 +468,7 @@ describe("A worker", () => {
     expect(await start(bill).done).toMatchObject({ code: "OFFSET_TRIMMED" });
     start(bill, { onTrimmed: "skip-to-start" });
     expect(await written(2)).toEqual(["bill 0", "bill 3"]);
+    expect(await bills.admin.queues()).toMatchObject([{ totals: { compacted: 0, lost: 2 } }]);
   });
 
   it("ends if its first job is deleted before the queue exists, unless it may skip", async () => {

@@ -17,7 +17,7 @@ function withN2On(diskId: string, context: LogContext): LogContext {
 
 /** Returns the marks of a named log on n1. Unlike the default log, it has n2 on the old disk. */
 function namedLog() {
-  const defaultLog = withN2On("new", testContext());
+  const defaultLog = withN2On("new", testContext()) as never;
   const policy = { ...DEFAULT_LOG_POLICY, managesCluster: false };
   const context = withN2On("old", testContext({ defaultLog, policy }));
   const known = new Map(["n2", "n3"].map((nodeId) => [nodeId, markOf("old")]));

@@ -8,6 +8,7 @@ import { staleEdits } from "../../scripts/mutants/plant.ts";
 import { runSeeds } from "../../scripts/mutants/run-seeds.ts";
 import type { SeedReport } from "../../scripts/mutants/seed-report.ts";
 import { MutantBuilder } from "../../scripts/mutants/builder.ts";
+import { byTier } from "../support/seed.ts";
 
 const SOURCE = fileURLToPath(new URL("../../src", import.meta.url));
 
@@ -87,21 +88,36 @@ describe("a search for a planted bug", () => {
   const huntFor = (mutant: Mutant, budgetSeconds: number, firstSeed = 1) =>
     hunt(mutant, { builder, control, firstSeed, budgetSeconds });
 
+  /** Returns what a search finds, without running its seed again on the unchanged source. */
+  async function findingsWithoutControl(mutant: Mutant, firstSeed: number) {
+    const built = await builder.build(mutant);
+    if (built.kind === "stale") throw new Error(built.reasons.join("\n"));
+    const range = { firstSeed, budgetSeconds: BUDGET_SECONDS, simulation: mutant.simulation };
+    const run = await runSeeds(built.seedRun, range);
+    return run.guilty?.found;
+  }
+
+  async function findingsWithControl(mutant: Mutant, firstSeed: number) {
+    const outcome = await huntFor(mutant, BUDGET_SECONDS, firstSeed);
+    return outcome.kind === "found" ? outcome.report.found : undefined;
+  }
+
   // Each search begins at a seed that has found its bug before, and continues if that seed fails
   // to.
   it.each([
-    ["import-hole", /imports|aborted/, 16],
-    ["wrong-cluster", /right-cluster|lost/, 2],
+    ["import-hole", /imports|aborted/, 20],
+    ["wrong-cluster", /right-cluster|lost/, 3],
     ["starved-heartbeat", /finished-work/, 4],
     ["kafka-false-duplicate", /lost|divergence/, 1],
     ["kafka-false-out-of-range", /delivery/, 1],
     ["unfit-leader-stays", /progress/, 1],
     ["stream-stays-paused", /progress/, 1],
   ])("finds %s by the right check", async (name, check, seed) => {
-    const outcome = await huntFor(named(name), BUDGET_SECONDS, seed);
-    expect(outcome.kind).toBe("found");
-    if (outcome.kind === "found")
-      expect(outcome.report.found.map((finding) => finding.name).join()).toMatch(check);
+    // A control is one more seed of the unchanged source, so tier one runs it for one bug only.
+    const hasControl = byTier(name === "unfit-leader-stays", true);
+    const search = hasControl ? findingsWithControl : findingsWithoutControl;
+    const found = await search(named(name), seed);
+    expect(found?.map((finding) => finding.name).join()).toMatch(check);
   });
 
   it("finds nothing where there is no bug", async () => {

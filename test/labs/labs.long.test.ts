@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { transformSync } from "esbuild";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it } from "vitest";
 import { SMALL_LABS } from "../../src/labs/small-labs.ts";
 import { bundle } from "../../src/labs/bundle.ts";
 import { check as checkCopy } from "../../src/labs/check.ts";
@@ -69,32 +69,33 @@ function compiledWith(name: string, { bodies }: Pick<Mistake, "bodies">) {
   return { file: `${name}.ts`, code, map };
 }
 
-/** Plays the scenario of each mistake, all in one process. */
-async function damagesOf(definition: Lab): Promise<(Damage | null)[]> {
+interface Played {
+  /** The damage of each mistake in its scenario. */
+  readonly damages: readonly (Damage | null)[];
+  /** The verdicts on the unchanged solution and then on each mutant. */
+  readonly verdicts: readonly Verdict[];
+}
+
+/** Plays the mistakes and the mutants in one process, because a start costs more than a run. */
+function playedOf(definition: Lab): Promise<Played> {
   const { name } = definition;
   const runs = MISTAKES[name]!.map((mistake) => [mistake.scenario, compiledWith(name, mistake)]);
+  const compiled = compiledWith(name, { bodies: {} });
+  const unchanged = { title: "unchanged", compiled };
+  const args = JSON.stringify([compiled, [unchanged, ...mutantsOf(definition)]]);
   const program = `import { findLab } from "./small-labs.js";
     import { ClusterRun } from "./cluster-run.js";
+    import { searchMutants } from "./mutant-search.js";
     import { StudentCode } from "./student-code.js";
     const [lab, damages] = [findLab("${name}"), []];
+    const verdicts = await searchMutants(lab, ...${args});
     for (const [name, compiled] of ${JSON.stringify(runs)}) {
       const code = new StudentCode(compiled, false);
       code.load();
       const scenario = lab.scenarios.find((each) => each.name === name);
       damages.push(await new ClusterRun(lab, code, { wrong() {} }).play(scenario));
     }
-    console.log(JSON.stringify(damages));`;
-  return resultOf(definition, program);
-}
-
-function verdictsOf(definition: Lab): Promise<Verdict[]> {
-  const { name } = definition;
-  const compiled = compiledWith(name, { bodies: {} });
-  const unchanged = { title: "unchanged", compiled };
-  const args = JSON.stringify([compiled, [unchanged, ...mutantsOf(definition)]]);
-  const program = `import { findLab } from "./small-labs.js";
-    import { searchMutants } from "./mutant-search.js";
-    console.log(JSON.stringify(await searchMutants(findLab("${name}"), ...${args})));`;
+    console.log(JSON.stringify({ damages, verdicts }));`;
   return resultOf(definition, program);
 }
 
@@ -111,24 +112,21 @@ describe.each(SMALL_LABS)("lab $name", (definition) => {
   const { name, tasks } = definition;
 
   const mistakes = MISTAKES[name]!;
+  let playing: Promise<Played> | undefined;
+  const played = () => (playing ??= playedOf(definition));
 
   describe("with a typical mistake", () => {
-    let damages: (Damage | null)[] = [];
-    beforeAll(async () => {
-      damages = await damagesOf(definition);
-    }, 300_000);
-
-    it.each(mistakes)("fails an example and harms a record if $title", (mistake) => {
+    it.each(mistakes)("fails an example and harms a record if $title", async (mistake) => {
       const { stage } = judgeExamples(definition, compiledWith(name, mistake));
       expect(stage.failures[0]?.call).toContain(Object.keys(mistake.bodies)[0]);
-      const damage = damages[mistakes.indexOf(mistake)];
+      const damage = (await played()).damages[mistakes.indexOf(mistake)];
       expect(damage?.message).toMatch(mistake.damage);
       if (mistake.entry !== undefined) expect(damage?.index).toBe(mistake.entry);
     });
   });
 
   it("has an example and a scenario for each wrong mutant that a node can meet", async () => {
-    const [unchanged, ...verdicts] = await verdictsOf(definition);
+    const [unchanged, ...verdicts] = (await played()).verdicts;
     expect(unchanged).toEqual({ title: "unchanged" });
     const rejected = verdicts.filter(({ example }) => example !== undefined);
     const unwatched = rejected.filter(({ run }) => run === undefined).map(({ title }) => title);

@@ -7,6 +7,7 @@ import { judge, scenariosOf } from "../../../src/labs/log/judge.ts";
 import { inspect, NOTHING, promisesOf } from "../../../src/labs/log/model.ts";
 import { RULES } from "../../../src/labs/log/rules.ts";
 import { type Part, PARTS } from "../../../src/labs/log/steps.ts";
+import { byTier } from "../../support/seed.ts";
 import { ENDLESS, judged } from "../judged.ts";
 import { MISTAKES, solution } from "./mistakes.ts";
 
@@ -26,6 +27,13 @@ const FUNCTIONS: Readonly<Record<Part, readonly string[]>> = {
   truncation: ["firstOffset", "truncateFrom", "saveSnapshot", "snapshot"],
   compaction: ["compact"],
 };
+
+const DESIGNS = ["footer", "manifest"];
+
+/** Tier one gives each part the plain solution and one of the other designs, in turn. */
+function designsOf(part: Part): readonly string[] {
+  return byTier([DESIGNS[PARTS.indexOf(part) % DESIGNS.length]!], DESIGNS);
+}
 
 const MISREADS = /^openLog\(\) +<-- mishandles the incomplete write to "0.log"/;
 const KEEPS_TAIL = /^openLog\(\) +<-- leaves the bytes .* in "0.log"/;
@@ -62,7 +70,7 @@ describe.each(PARTS)("the part %s", (part) => {
     expect(await failureOf(text, part)).toBeUndefined();
   });
 
-  it.each(["footer", "manifest"])("accepts the solution %s", async (name) => {
+  it.each(designsOf(part))("accepts the solution %s", async (name) => {
     for (const scenario of [lastScript, longRun])
       expect(await failureOf(solution(name), part, scenario)).toBeUndefined();
   });
@@ -97,7 +105,7 @@ it("expects guilty steps only of known mistakes", () => {
   expect(names).toEqual(expect.arrayContaining(Object.keys(GUILTY)));
 });
 
-it.each(["footer", "manifest"])("accepts three compactions of the solution %s", async (name) => {
+it.each(designsOf("compaction"))("accepts three compactions of the solution %s", async (name) => {
   expect(await failureOf(solution(name), "compaction", "three-compactions")).toBeUndefined();
 });
 

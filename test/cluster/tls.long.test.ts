@@ -1,10 +1,12 @@
 import { X509Certificate } from "node:crypto";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { copyFileSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { get } from "node:https";
 import { createConnection, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
+import { text as textOf } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
@@ -32,7 +34,11 @@ clients:
 const PROGRESS = 300;
 const LOAD = { inFlight: 16, pauseMs: 40 };
 const HOSTILE_MESSAGES = byTier(600, 3000);
-const FLOOD_CONNECTIONS = 3000;
+/** A sixth of the strangers is still more than a peer port has room for. */
+const STRANGERS = byTier(600, 1000);
+const FLOOD_CONNECTIONS = 3 * STRANGERS;
+/** Strangers reconnect together in waves. Each wave exceeds the limits of the peer ports. */
+const WAVE_MS = 1000;
 
 let cluster: ProcessCluster;
 let certificates: string;
@@ -46,7 +52,7 @@ beforeEach(async () => {
   const clients = ["--client", "admin", "--client", "reader"];
   await runBalsa("certs", "create", "n1", "n2", "n3", ...clients, "--dir", certificates);
   const settings = { "access.file": accessFile };
-  cluster = await ProcessCluster.start({ directory, certificates, settings });
+  cluster = await ProcessCluster.start({ directory, certificates, settings, http: true });
 });
 
 afterEach(async () => cluster.remove());
@@ -75,6 +81,21 @@ async function endOfConnections(files: ReturnType<typeof filesOf>): Promise<void
     return new Promise((resolve) => socket.once("close", resolve));
   });
   await Promise.all(ended);
+}
+
+/** Waits until the node's peer port has refused handshakes, and closed connections to make room. */
+async function untilFlooded(nodeId: string): Promise<void> {
+  const files = filesOf(certificates, "admin");
+  const [ca, cert, key] = [files.ca, files.cert, files.key].map((path) => readFileSync(path));
+  const url = `https://${cluster.node(nodeId).http}/metrics`;
+  await eventually(`the flood exceeds the limits of ${nodeId}`, async () => {
+    const page = await new Promise<string>((resolve, reject) => {
+      get(url, { ca, cert, key }, (response) => resolve(textOf(response))).on("error", reject);
+    });
+    return ["flood", "replaced"].every((reason) =>
+      new RegExp(`port="peer",reason="${reason}"} [1-9]`).test(page),
+    );
+  });
 }
 
 function connectAs(tls: TlsFiles) {
@@ -194,7 +215,7 @@ describe("a cluster with TLS", () => {
   it("serves clients, and takes a node back, during a flood of handshakes", async () => {
     const addresses = cluster.endpoints;
     const peers = cluster.nodes.map(({ peer }) => peer);
-    const flood = new Flood([...peers, ...addresses], 1000, await clientHello());
+    const flood = new Flood([...peers, ...addresses], STRANGERS, await clientHello());
     await eventually("the flood", () => flood.opened > FLOOD_CONNECTIONS);
     const tls = filesOf(certificates, "admin");
     const clients = await AppendingClients.start(1, addresses, { ...LOAD, tls });
@@ -204,6 +225,7 @@ describe("a cluster with TLS", () => {
     await balsaAt(cluster, "wait", "--for", "healthy");
     const { opened } = flood;
     await eventually("the flood goes on", () => flood.opened > opened);
+    for (const nodeId of cluster.nodeIds) await untilFlooded(nodeId);
     flood.stop();
     await clients.stop();
     expect(clients.appends.filter(({ outcome }) => outcome !== "acknowledged")).toEqual([]);
@@ -244,6 +266,7 @@ class Flood {
   }
 
   #connect(at: number): void {
+    if (this.#stopped) return;
     const [host = "", port] = this.#targets[at % this.#targets.length]?.split(":") ?? [];
     const localAddress = `127.0.1.${1 + (at % 250)}`;
     const socket = createConnection({ host, port: Number(port), localAddress }).resume();
@@ -257,7 +280,8 @@ class Flood {
     socket.once("close", () => {
       this.#sockets.delete(socket);
       // The pause spares the CPU, which the nodes share.
-      if (!this.#stopped) setTimeout(() => this.#connect(at), 200);
+      const pauseMs = byTier(WAVE_MS - (Date.now() % WAVE_MS), 200);
+      setTimeout(() => this.#connect(at), pauseMs);
     });
   }
 }

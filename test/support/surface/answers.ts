@@ -5,10 +5,9 @@ import { join } from "node:path";
 import { ProcessCluster } from "../../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../cluster-commands.ts";
 import { untilSettled } from "../cluster-state.ts";
-import { BALSA } from "../../cli/run-balsa.ts";
+import { BALSA, balsa, type RunOptions } from "../../cli/run-balsa.ts";
 import { TemporaryCluster } from "../../cli/temporary-cluster.ts";
 import { eventually } from "../until.ts";
-import { runLines } from "./command-lines.ts";
 import type { Surface } from "./surface.ts";
 
 /** Commands that print JSON, in an order in which each has something to show. */
@@ -205,7 +204,7 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   });
   const addresses = cluster.nodes.map(({ http }) => http);
   await cluster.startAll(join(root, PROGRAM));
-  const env = { ...process.env, BALSA_ENDPOINTS: cluster.endpoints.join() };
+  const env = { BALSA_ENDPOINTS: cluster.endpoints.join() };
   const run = (lines: readonly string[]) => addJson(surface, root, lines, { cwd: directory, env });
   await balsaAt(cluster, "wait", "--for", "healthy");
   await run(WRITING);
@@ -253,20 +252,16 @@ async function addJson(
   surface: Surface,
   root: string,
   lines: readonly string[],
-  where: Parameters<typeof runLines>[2],
+  where: RunOptions,
 ): Promise<void> {
-  const printed = await runLines(
-    root,
-    lines.map((line) => line.replace(/ -- |$/, " --json$&")),
-    where,
-  );
-  for (const [at, { code, stdout, stderr }] of printed.entries()) {
-    const line = lines[at] ?? "";
+  for (const line of lines) {
+    const words = line.replace(/ -- |$/, " --json$&").split(" ");
+    const { code, stdout, stderr } = await balsa(words, { ...where, program: join(root, PROGRAM) });
     const fails = FAILING.includes(line);
     // An earlier release lacks the command.
     if (code === BAD_FLAGS && !fails) continue;
     if (fails) surface.add(`exit code of \`${line}\``, String(code));
-    for (const value of valuesIn(fails ? stderr : stdout))
+    for (const value of valuesIn(fails ? stderr : stdout.toString()))
       surface.addKeys(`json \`${line}\``, withoutChance(value));
   }
 }

@@ -39,7 +39,7 @@ import {
   type Stage,
 } from "../support/faulty-link.ts";
 import { ProcessWatch } from "../support/process-watch.ts";
-import { SEED } from "../support/seed.ts";
+import { byTier, SEED } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 // Nodes, clients and links share this process, so one watch sees the errors and leaks of all. The
@@ -118,6 +118,17 @@ async function released(link: FaultyLink, what: string): Promise<void> {
 
 function faultsAt(stages: readonly Stage[], hasTls: boolean, random: Random): ConnectionFault[] {
   return fromAccept(stages, hasTls).flatMap((stage) => ConnectionFault.allAt(stage, random));
+}
+
+/**
+ * Returns the faults for one stage of gRPC, whose cases cost most. Tier one has each kind in one
+ * direction, which alternates. The other direction runs in the test with the other use of TLS.
+ */
+function grpcFaultsAt(stage: Stage, hasTls: boolean, random: Random): ConnectionFault[] {
+  const all = ConnectionFault.allAt(stage, random);
+  if (!HTTP2_STAGES.includes(stage)) return all;
+  const shift = HTTP2_STAGES.indexOf(stage) + Number(hasTls);
+  return all.filter((_, place) => byTier((place + shift) % 2 === 0, true));
 }
 
 /** Uses calls, and streams of each kind. Resolves with the values that a tail has read. */
@@ -215,7 +226,9 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
       const random = seededRandom(SEED);
       await using node = await startNode("n1", hasTls);
       const tls = hasTls ? await identities("n1", "admin") : undefined;
-      const runs = faultsAt(HTTP2_STAGES, hasTls, random).map(async (fault, number) => {
+      const stages = fromAccept(HTTP2_STAGES, hasTls);
+      const faults = stages.flatMap((stage) => grpcFaultsAt(stage, hasTls, random));
+      const runs = faults.map(async (fault, number) => {
         // Half of the programs give up and close the client before it has noticed a stall.
         const [givesUp, timeLimitMs] = [random.next() < 0.5, 1000 * random.next()];
         const givenUp = new AbortController();
@@ -240,7 +253,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
     it(`does not keep two peers from committing, ${how}`, async () => {
       const random = seededRandom(SEED);
       const runs = fromAccept(HTTP2_STAGES, hasTls).map(async (stage) => {
-        const faults = ConnectionFault.allAt(stage, random);
+        const faults = grpcFaultsAt(stage, hasTls, random);
         const [peer1, peer2] = [freeAddress(), freeAddress()];
         const [client1, client2] = [freeAddress(), freeAddress()];
         const tls = async (to: Name, from: Name) => (hasTls ? identities(to, from) : undefined);

@@ -1,6 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
@@ -160,8 +161,10 @@ async function compactAll(cluster: ProcessCluster): Promise<void> {
   await compactedTo(cluster, index, cluster.nodeIds);
 }
 
-const ROUNDS = 25;
-const WIPED_AFTER = 12;
+const ROUNDS = byTier(10, 25);
+const WIPED_AFTER = byTier(5, 12);
+/** The pause between the rounds during the kills, which leaves CPU time for a node that starts. */
+const ROUND_PAUSE_MS = byTier(1000, 0);
 
 /** Restarts the node with an empty disk, once the others lack the first entry of the log. */
 async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> {
@@ -205,7 +208,10 @@ describe("three processes that compact a package database", () => {
     await loseDisk(cluster, "n3");
     let storming = true;
     const write = async () => {
-      while (storming || round < ROUNDS) await writer.round(round++);
+      while (storming || round < ROUNDS) {
+        await writer.round(round++);
+        if (storming) await sleep(ROUND_PAUSE_MS);
+      }
     };
     const storm = killStorm(cluster, { seed: 2, kills: KILLS }).finally(() => (storming = false));
     const [fell] = await Promise.all([storm, write()]);

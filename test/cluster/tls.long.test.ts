@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { text as textOf } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { filesOf } from "../../src/chaos/process-config.ts";
 import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
@@ -44,7 +44,7 @@ let cluster: ProcessCluster;
 let certificates: string;
 let accessFile: string;
 
-beforeEach(async () => {
+async function startCluster(): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-tls-"));
   certificates = join(directory, "certs");
   accessFile = join(directory, "access.yaml");
@@ -53,9 +53,7 @@ beforeEach(async () => {
   await runBalsa("certs", "create", "n1", "n2", "n3", ...clients, "--dir", certificates);
   const settings = { "access.file": accessFile };
   cluster = await ProcessCluster.start({ directory, certificates, settings, http: true });
-});
-
-afterEach(async () => cluster.remove());
+}
 
 /** Counts how often `text` occurs in the output of all nodes. */
 function said(text: string): number {
@@ -102,7 +100,10 @@ function connectAs(tls: TlsFiles) {
   return connect({ endpoints: cluster.endpoints, tls, retry: LONG_RETRY });
 }
 
-describe("a cluster with TLS", () => {
+describe("a cluster with TLS whose files change", () => {
+  beforeEach(startCluster);
+  afterEach(async () => cluster.remove());
+
   it("loses no append while its certificates and its authority are replaced", async () => {
     const admin = filesOf(certificates, "admin");
     const before = filesOf(join(certificates, ".."), "before");
@@ -171,6 +172,11 @@ describe("a cluster with TLS", () => {
     writeFileSync(accessFile, `${ACCESS}revoked: ["${serialNumber}"]`);
     await expect(ofAdmin.next()).rejects.toThrow("its certificate was revoked");
   });
+});
+
+describe("a cluster with TLS", () => {
+  beforeAll(startCluster);
+  afterAll(async () => cluster.remove());
 
   it("keeps working while strangers send all kinds of messages", async () => {
     const { peer: peerAddress, client: clientAddress } = cluster.node("n1");
@@ -189,6 +195,26 @@ describe("a cluster with TLS", () => {
     expect(cluster.casualties()).toEqual([]);
     await using client = await connectAs(filesOf(certificates, "admin"));
     expect((await client.offsets()).highWatermark).toBe(1);
+  });
+
+  it("serves clients, and takes a node back, during a flood of handshakes", async () => {
+    const addresses = cluster.endpoints;
+    const peers = cluster.nodes.map(({ peer }) => peer);
+    const flood = new Flood([...peers, ...addresses], STRANGERS, await clientHello());
+    await eventually("the flood", () => flood.opened > FLOOD_CONNECTIONS);
+    const tls = filesOf(certificates, "admin");
+    const clients = await AppendingClients.start(1, addresses, { ...LOAD, tls });
+    await cluster.kill("n1");
+    await eventually("appends go on", () => clients.acknowledged > PROGRESS);
+    cluster.start("n1");
+    await balsaAt(cluster, "wait", "--for", "healthy");
+    const { opened } = flood;
+    await eventually("the flood goes on", () => flood.opened > opened);
+    for (const nodeId of cluster.nodeIds) await untilFlooded(nodeId);
+    flood.stop();
+    await clients.stop();
+    expect(clients.appends.filter(({ outcome }) => outcome !== "acknowledged")).toEqual([]);
+    expect(cluster.casualties()).toEqual([]);
   });
 
   it("is checked without a handshake for each log, which a node would refuse", async () => {
@@ -210,26 +236,6 @@ describe("a cluster with TLS", () => {
     unsubscribe("net.client.socket", count);
     expect(opened).toBeGreaterThan(0);
     expect(opened).toBeLessThan(30);
-  });
-
-  it("serves clients, and takes a node back, during a flood of handshakes", async () => {
-    const addresses = cluster.endpoints;
-    const peers = cluster.nodes.map(({ peer }) => peer);
-    const flood = new Flood([...peers, ...addresses], STRANGERS, await clientHello());
-    await eventually("the flood", () => flood.opened > FLOOD_CONNECTIONS);
-    const tls = filesOf(certificates, "admin");
-    const clients = await AppendingClients.start(1, addresses, { ...LOAD, tls });
-    await cluster.kill("n1");
-    await eventually("appends go on", () => clients.acknowledged > PROGRESS);
-    cluster.start("n1");
-    await balsaAt(cluster, "wait", "--for", "healthy");
-    const { opened } = flood;
-    await eventually("the flood goes on", () => flood.opened > opened);
-    for (const nodeId of cluster.nodeIds) await untilFlooded(nodeId);
-    flood.stop();
-    await clients.stop();
-    expect(clients.appends.filter(({ outcome }) => outcome !== "acknowledged")).toEqual([]);
-    expect(cluster.casualties()).toEqual([]);
   });
 });
 

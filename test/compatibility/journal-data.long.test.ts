@@ -8,7 +8,6 @@ import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import { codecs, connect } from "../../src/index.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
-import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** The cluster version of the first release in which all logs share one journal. */
@@ -134,13 +133,6 @@ function filesIn(directory: string): Record<string, string> {
   return Object.fromEntries(files.map((path) => [path, hashOf(path)]));
 }
 
-/** Tier one goes back to the first and last release without the shared journal, and with it. */
-const GOING_BACK = [false, true].flatMap((isShared) =>
-  RELEASES.filter((one) => one.clusterVersion >= SHARED_JOURNAL_VERSION === isShared)
-    .filter((_, at, all) => byTier(at === 0 || at === all.length - 1, true))
-    .map(({ commit }) => commit),
-);
-
 describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVersion }) => {
   it("opens with its journals, serves its client, and goes back without a loss", async () => {
     const release = new PreviousRelease(commit);
@@ -155,7 +147,6 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
     await (clusterVersion === 1 ? node.appendAndKill() : node.killWithJournals(program));
     await node.opensWhole();
     await node.serves(await release.library());
-    if (!GOING_BACK.includes(commit)) return;
 
     if (clusterVersion >= SHARED_JOURNAL_VERSION) await node.erasesRecords();
     await node.killWithJournals();

@@ -7,6 +7,9 @@ import { balsa, RunningBalsa } from "./run-balsa.ts";
 const directory = mkdtempSync(join(tmpdir(), "balsa-sim-"));
 const trace = join(directory, "t.ndjson");
 
+/** These tests are about the commands, so the simulations are as small as they can be. */
+const SMALL = ["--nodes", "1", "--faults", "process", "--duration", "1s", "--past", "none"];
+
 function text({ stdout }: { readonly stdout: Buffer }): string {
   return stdout.toString();
 }
@@ -32,18 +35,20 @@ describe("balsa sim", () => {
   });
 
   it("searches in worker processes and ends with one line of JSON", async () => {
-    const search = await balsa(["sim", "search", "--seeds", "10", "--duration", "2s", "--json"]);
+    // A worker takes four seeds at a time, so both get some.
+    const words = ["sim", "search", "--seeds", "5", "--workers", "2", ...SMALL, "--json"];
+    const search = await balsa(words);
     expect(search.code).toBe(0);
     const last = text(search).trimEnd().split("\n").at(-1) ?? "";
     const { seeds, violations, rareStates, ...rest } = JSON.parse(last) as Record<string, unknown>;
-    expect({ seeds, violations }).toEqual({ seeds: 10, violations: 0 });
+    expect({ seeds, violations }).toEqual({ seeds: 5, violations: 0 });
     expect(rareStates).toHaveProperty(["client.append.acknowledged"]);
     expect(rest).toHaveProperty("simulatedSeconds");
     expect(rest).toHaveProperty("cpuSeconds");
   });
 
   it("ends a search with Ctrl-C, and prints what it has found until then", async () => {
-    const words = ["sim", "search", "--seeds", "100000", "--duration", "1s", "--json"];
+    const words = ["sim", "search", "--seeds", "100000", "--workers", "1", ...SMALL, "--json"];
     const search = new RunningBalsa(words);
     await search.says("of 100000 seeds");
     search.child.kill("SIGINT");
@@ -61,8 +66,8 @@ describe("balsa sim", () => {
   });
 
   it.each([
-    ["sim search --seeds 0", 9, "none of 0 seeds had anything to check"],
-    ["sim matrix --only 999999", 3, "there is no such cell"],
+    ["sim search --seeds 0 --workers 1", 9, "none of 0 seeds had anything to check"],
+    ["sim matrix --only 999999 --jobs 1", 3, "there is no such cell"],
     ["sim run --faults kil", 3, 'no fault or mix is called "kil"'],
     ["sim run --past old", 3, 'no past is called "old"'],
     ["sim run --skip 1-", 3, '"1-" is neither a number nor a range'],

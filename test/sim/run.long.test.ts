@@ -34,7 +34,7 @@ describe("a simulation", () => {
     [4, "default", "always"],
     [5, "everything", byTier("none", "always")],
   ])("is the same run when seed %i of the mix %s is repeated", async (seed, faults, past) => {
-    const options = { ...DEFAULT_RUN, seed, faults, past, faultsMs: 6000 };
+    const options = { ...DEFAULT_RUN, seed, faults, past, faultsMs: byTier(2000, 6000) };
     const first = await runSimulation(options);
     const second = await runSimulation(options);
     expect(holesIn(first.events)).toEqual([]);

@@ -41,8 +41,11 @@ const SNAPSHOTS: Setting = {
 const COMPACTED: Setting = {
   planted: { keys: 8, settings: { cleanupPolicy: "compact", snapshotMaxRecordBytes: 1024 } },
 };
-/** After a past, these faults kill a node themselves, and need all others to run. */
-const DOWN: Setting = { after: ["kill-of-all"], withPast: [] };
+/**
+ * These faults seldom find a node that is down. If the members may change, or after a past, they
+ * kill one themselves. `promote-member` allows such changes, but has no learner to promote.
+ */
+const DOWN: Setting = { after: ["promote-member"], withPast: [] };
 
 const SETTINGS: Partial<Record<FaultName, Setting>> = {
   restart: { after: ["kill"] },
@@ -62,11 +65,16 @@ const SETTINGS: Partial<Record<FaultName, Setting>> = {
 
 const MAX_RUNS = 60;
 /** A cell that should be empty gets this many runs. */
-const BLIND_RUNS = 2;
+const BLIND_RUNS = byTier(1, 2);
 /** Playing a past costs more than a fault does, so this many kinds share their first run. */
 const KINDS_PER_RUN = 4;
 /** Most kinds strike within this time, so the first judged run of a kind is no longer. */
 const JUDGED_MS = 10_000;
+/** The faults of a judged run go on for this long after all of its kinds have struck. */
+const AFTER_STRIKES_MS = byTier(1000, Infinity);
+
+/** `lasting.long.test.ts` and `overload.long.test.ts` see the faults that come last strike. */
+const KINDS = FAULT_KINDS.filter((kind) => byTier(!comesLast(kind), true));
 
 /** Only `npm run fuzz` plays the pasts for each kind. Otherwise these kinds stand for the rest. */
 const KINDS_WITH_PASTS: readonly FaultName[] = ["kill", "crash-in-first-start"];
@@ -109,6 +117,23 @@ function endAfterStrikes(simulation: Simulation, kinds: readonly FaultName[]): v
   };
 }
 
+function shortenFaults(simulation: Simulation, kinds: readonly FaultName[], ms: number): void {
+  const awaited = new Set(kinds);
+  let endMs = Infinity;
+  simulation.watchers.push({
+    struck: (kind) => {
+      if (awaited.delete(kind) && awaited.size === 0)
+        endMs = simulation.time.nowMs + AFTER_STRIKES_MS;
+    },
+  });
+  const runFor = simulation.runFor.bind(simulation);
+  simulation.runFor = async (durationMs) => {
+    if (durationMs !== ms) return runFor(durationMs);
+    simulation.runFor = runFor;
+    await simulation.runUntil(() => simulation.time.nowMs >= endMs, durationMs);
+  };
+}
+
 /**
  * Tries further seeds until the kind has struck after each of these pasts. It begins with a seed
  * that has worked before, because the seed decides what a run may corrupt.
@@ -136,7 +161,8 @@ async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number)
     try {
       const { violations } = await runSimulation(options, planted, (simulation) => {
         noteStrikes(simulation);
-        if (!isJudged) endAfterStrikes(simulation, names);
+        if (isJudged) shortenFaults(simulation, names, options.faultsMs);
+        else endAfterStrikes(simulation, names);
       });
       expect(violations, replayLine(options)).toEqual([]);
     } catch (thrown) {
@@ -146,7 +172,7 @@ async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number)
 }
 
 describe("the table of strikes", () => {
-  it.each(FAULT_KINDS)("has no empty cell without a reason for $name", async (kind) => {
+  it.each(KINDS)("has no empty cell without a reason for $name", async (kind) => {
     const { pasts: blind = [], reason } = BLIND_SPOTS[kind.name] ?? {};
     const hasPasts = byTier(KINDS_WITH_PASTS.includes(kind.name), true);
     const groups: readonly (readonly PastColumn[])[] = [["none"], hasPasts ? PAST_KINDS : []];

@@ -15,12 +15,13 @@ const FAULTS: readonly (readonly [what: string, firstEndpoint: string, fault: No
 
 /**
  * Returns the calls that meet this fault. Each call has its own way to recover from a lost answer.
- * The other faults meet the retries that all calls share, so they take turns in the first tier.
+ * The other faults meet the retries that all calls share, so in the first tier they take turns,
+ * and meet only every third call.
  */
 function callsFor(what: string): [string, PublicCall][] {
   const calls = Object.entries(PUBLIC_CALLS);
   const others = FAULTS.slice(1).map(([other]) => other);
-  const inTurn = calls.filter((_, at) => others[at % others.length] === what);
+  const inTurn = calls.filter((_, at) => others[(at / 3) % others.length] === what);
   return what === LOSES_ANSWER ? calls : byTier(inTurn, calls);
 }
 

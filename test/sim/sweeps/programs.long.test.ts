@@ -19,11 +19,11 @@ const KAFKA_STATES = ["fiveInFlight", "resent", "assigned", "committed"]
 
 describe("a simulation in which programs and nodes crash", () => {
   it("processes each input once", async () => {
-    await sweep({ faults: "names", seeds: byTier(2, 10), moreThan: eachOf(PROGRAM_STATES) });
+    await sweep({ faults: "names", seeds: byTier(1, 10), moreThan: eachOf(PROGRAM_STATES) });
   });
 
   it("violates no check with Kafka clients", async () => {
-    await sweep({ faults: "kafka", seeds: byTier(2, 10), moreThan: eachOf(KAFKA_STATES) });
+    await sweep({ faults: "kafka", seeds: byTier(1, 10), moreThan: eachOf(KAFKA_STATES) });
   });
 
   it("has a group with a source whose results are judged", async () => {

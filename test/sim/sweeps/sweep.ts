@@ -17,6 +17,7 @@ const EXTRA_SEEDS = byTier(40, 500);
 interface Sweep extends Partial<Pick<RunOptions, "nodes" | "past">> {
   readonly faults: string;
   readonly seeds: number;
+  readonly maxFaultsMs?: number;
   readonly planted?: OptionOverrides;
   /**
    * Further seeds run until each of these has happened more often than its limit. A key names a
@@ -28,13 +29,14 @@ interface Sweep extends Partial<Pick<RunOptions, "nodes" | "past">> {
 
 /** Runs consecutive seeds of a mix, by default with the pasts that they draw, and judges them. */
 export async function sweep(wanted: Sweep): Promise<void> {
-  const { inspect, moreThan = {}, planted, seeds, ...chosen } = wanted;
+  const { inspect, maxFaultsMs = Infinity, moreThan = {}, planted, seeds, ...chosen } = wanted;
   const tally = new Tally();
   const range = { least: seeds, most: seeds + EXTRA_SEEDS };
   for (const seed of seedsUntil(() => tally.notAbove(moreThan), range)) {
     const options = { ...DEFAULT_RUN, past: "drawn", ...chosen, seed };
     // Shorter faults pay for the CPU time of a past.
-    const faultsMs = planPast(options).length > 0 ? 15_000 : options.faultsMs;
+    const usualMs = planPast(options).length > 0 ? 15_000 : options.faultsMs;
+    const faultsMs = Math.min(usualMs, maxFaultsMs);
     const result = await runSimulation({ ...options, faultsMs }, planted);
     const found = [...result.violations, ...holesIn(result.events)];
     expect(found, replayLine(result.options)).toEqual([]);

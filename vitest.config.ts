@@ -107,7 +107,8 @@ export default defineConfig({
       project("long:simulated", SIMULATED, { isolate: false }),
       project("long:graded", [GRADED]),
       project("long:system", SYSTEM, { exclude: SIMULATED }),
-      project("long:other", [LONG], { exclude: [...SIMULATED, GRADED, ...SYSTEM] }),
+      // These share processes too, because loading the source costs over a second for each file.
+      project("long:other", [LONG], { exclude: [...SIMULATED, GRADED, ...SYSTEM], isolate: false }),
       project("python", [PYTHON]),
       project("go", [GO]),
       // These repeat tests, so they exist only if the command line names them.

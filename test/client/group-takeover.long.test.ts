@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { printGroup } from "../../src/client/groups/print-group.ts";
 import { codecs, type Log } from "../../src/client/index.ts";
+import { byTier } from "../support/seed.ts";
 import { killed, startFaultRig } from "./fault-rig.ts";
 
 type Loop = (log: Log, handle: (offset: number) => Promise<void>) => Promise<void>;
@@ -63,8 +64,15 @@ async function start(loop: Loop, length: number, name = "orders") {
   return { ...rig, active, append, errors, handled, log, reached, standby };
 }
 
-describe.each(Object.entries(LOOPS))("The active member, with %s,", (_name, loop) => {
-  it.each(["the leader", "all nodes"])("stops while it is cut off from %s", async (what) => {
+const CUTS = ["the leader", "all nodes"];
+
+/** Tier one cuts each kind of loop off from all nodes, and only the first also from the leader. */
+function cutsOf(name: string): readonly string[] {
+  return name === Object.keys(LOOPS)[0] ? CUTS : byTier(["all nodes"], CUTS);
+}
+
+describe.each(Object.entries(LOOPS))("The active member, with %s,", (name, loop) => {
+  it.each(cutsOf(name))("stops while it is cut off from %s", async (what) => {
     const { active, append, cluster, errors, handled, reached, standby } = await start(loop, 80);
     active.host.link.isCut = (address) => what === "all nodes" || address === "n1";
     await append(20);

@@ -4,6 +4,7 @@ import { codecs, type Job } from "../../src/index.ts";
 import { LocalLog } from "../../src/runtime/local-log.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
+import { byTier } from "../support/seed.ts";
 import { bill, type Handler, never, numbered, startRig } from "./queue-rig.ts";
 
 const billsOf = (count: number) => numbered(count).map((value) => `bill ${value}`);
@@ -254,7 +255,9 @@ describe("When the cluster stays away", () => {
 });
 
 describe("A queue with order by key", () => {
-  it.each([1, 2])("keeps the order and writes results once under faults (%i)", async (seed) => {
+  const SEEDS = byTier([1], [1, 2]);
+
+  it.each(SEEDS)("keeps the order and writes results once under faults (%i)", async (seed) => {
     const { cluster, order, start, written } = await startRig({ seed });
     await order(keyed(400, 12));
     const handler = async (job: Job<string>) => {

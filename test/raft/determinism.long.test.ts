@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { type Effect, Raft, type RaftEvent } from "../../src/raft/index.ts";
+import { rounds } from "../support/seed.ts";
 import { anySchedule, playSchedule } from "./support/any-schedule.ts";
 import { raftConfig } from "./support/raft-config.ts";
 
@@ -21,7 +22,7 @@ describe("the core", () => {
     const property = fc.property(anySchedule, ({ moves, seed }) => {
       expect(outputOf(seed, moves)).toBe(outputOf(seed, moves));
     });
-    fc.assert(property, { numRuns: 30 });
+    fc.assert(property, { numRuns: rounds(10) });
   });
 
   it("behaves differently with another seed", () => {

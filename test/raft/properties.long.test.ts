@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Effect, RaftEvent } from "../../src/raft/index.ts";
-import { rounds } from "../support/seed.ts";
+import { byTier, rounds } from "../support/seed.ts";
 import {
   anyScheduleWithCorruption,
   anyScheduleWithTrims,
@@ -30,9 +30,14 @@ class Census {
   }
 }
 
+/** The tests that count rare events judge three nodes too, so tier one needs no more of them. */
+function threeNodes(numRuns: number): [string, string[], number][] {
+  return byTier([], [["three", ["n1", "n2", "n3"], numRuns]]);
+}
+
 describe("any schedule of messages, syncs, crashes, cut links, corruption and full disks", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 250],
+    ...threeNodes(250),
     ["five", ["n1", "n2", "n3", "n4", "n5"], 150],
     ["two", ["n1", "n2"], 200],
     ["one", ["n1"], 100],
@@ -74,7 +79,7 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
 
 describe("any schedule in which logs are truncated as well", () => {
   it.each([
-    ["three", ["n1", "n2", "n3"], 100],
+    ...threeNodes(100),
     ["five", ["n1", "n2", "n3", "n4", "n5"], 100],
     ["two", ["n1", "n2"], 200],
     ["one", ["n1"], 100],

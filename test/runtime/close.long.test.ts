@@ -9,7 +9,7 @@ import {
   type SimulationOptions,
 } from "../../src/sim/options.ts";
 import { Simulation } from "../../src/sim/cluster/simulation.ts";
-import { rounds } from "../support/seed.ts";
+import { byTier } from "../support/seed.ts";
 
 const LIMIT_MS = 20_000;
 
@@ -58,7 +58,7 @@ describe("a node", () => {
     { work: "deletes or compacts segments", draw: drawMaintenance },
     { work: "moves segments to a remote store", draw: drawRemoteStorage },
   ])("writes nothing after it is closed while it $work", async ({ draw }) => {
-    for (let seed = 1; seed <= rounds(4); seed++) {
+    for (let seed = 1; seed <= byTier(2, 20); seed++) {
       const random = seededRandom(seed);
       const sizes = drawSimulationOptions(random, 3);
       const drawn: SimulationOptions = draw(random, sizes, { always: true, compacted: false });

@@ -102,7 +102,10 @@ describe("an append", () => {
     nodes = await startNodes();
   });
 
-  afterAll(() => nodes[Symbol.asyncDispose]());
+  afterAll(async () => {
+    await nodes[Symbol.asyncDispose]();
+    vi.restoreAllMocks();
+  });
 
   afterEach(() => {
     trace.disable();

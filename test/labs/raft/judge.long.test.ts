@@ -24,17 +24,23 @@ async function failureOf(text: string, part: Part, seeds: number, only?: Run) {
 const plain = (edits: Edits) => solution("plain", edits);
 const campaignsWith = (code: string) => plain({ "this.term++;": `this.term++; ${code};` });
 
-describe.each(PARTS)("the part %s", (part) => {
-  const designs = readdirSync("test/labs/raft/solutions").map((file) => file.replace(".ts", ""));
+const DESIGNS = readdirSync("test/labs/raft/solutions").map((file) => file.replace(".ts", ""));
 
-  it.each(designs)("accepts the solution %s", async (name) => {
-    expect(await failureOf(solution(name), part, byTier(15, 100))).toBeUndefined();
+/** The last part needs the code of all parts, so tier one gives the others one design each. */
+function designsOf(part: Part): readonly string[] {
+  const inTurn = [DESIGNS[(PARTS.indexOf(part) + 1) % DESIGNS.length]!];
+  return part === PARTS.at(-1) ? DESIGNS : byTier(inTurn, DESIGNS);
+}
+
+describe.each(PARTS)("the part %s", (part) => {
+  it.each(designsOf(part))("accepts the solution %s", async (name) => {
+    expect(await failureOf(solution(name), part, byTier(8, 100))).toBeUndefined();
   });
 
   it("accepts a slow leader, which sends one entry with each heartbeat", async () => {
     const slow = { "setTimer(50)": "setTimer(120)", "return this.replicate(from);": "return;" };
     const text = plain({ ...WITH_NO_OP, ...SINGLE_ENTRIES, ...slow });
-    expect(await failureOf(text, part, byTier(10, 50))).toBeUndefined();
+    expect(await failureOf(text, part, byTier(5, 50))).toBeUndefined();
   });
 
   it.each(Object.entries(MISTAKES[part]))(
@@ -45,7 +51,7 @@ describe.each(PARTS)("the part %s", (part) => {
       expect(["No Exception", "Interface"]).not.toContain(failure?.broken?.rule);
       expect(failure?.story?.join("\n")).toMatch(GUILTY[title]!);
       const earlier = PARTS[PARTS.indexOf(part) - 1];
-      for (let seed = 1; earlier !== undefined && seed <= 5; seed++)
+      for (let seed = 1; earlier !== undefined && seed <= byTier(2, 5); seed++)
         expect(await failureOf(plain(edits), earlier, 0, { seed })).toBeUndefined();
     },
   );
@@ -59,9 +65,9 @@ it("needs no code of a later part", async () => {
     "this.log.push(": "throw (",
     "return { role, term,": "return { role, term } || {",
   };
-  expect(await failureOf(plain(first), "elections", 20)).toBeUndefined();
-  expect(await failureOf(plain(second), "replication", 20)).toBeUndefined();
-  expect(await failureOf(plain(third), "persistence", 20)).toBeUndefined();
+  expect(await failureOf(plain(first), "elections", byTier(8, 20))).toBeUndefined();
+  expect(await failureOf(plain(second), "replication", byTier(8, 20))).toBeUndefined();
+  expect(await failureOf(plain(third), "persistence", byTier(8, 20))).toBeUndefined();
 });
 
 it("shrinks a random failure to a few steps, which repeat from the seed", async () => {

@@ -64,7 +64,8 @@ it(
     await members("replace", old, "n7", await cluster.startNew("n7"));
     expect(await cluster.removed(old)).toBe(0);
 
-    for (const nodeId of cluster.nodeIds) {
+    // The first tier restarts only the oldest member and the newest one.
+    for (const nodeId of byTier(cluster.nodeIds.toSpliced(1, 3), cluster.nodeIds)) {
       await cluster.kill(nodeId, "SIGTERM");
       cluster.start(nodeId);
       await balsaAt(cluster, "wait", "--for", "healthy");

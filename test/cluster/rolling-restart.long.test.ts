@@ -6,6 +6,7 @@ import { balsaAt } from "../support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 /** The number of calls to wait for before the next node is stopped. */
@@ -63,8 +64,8 @@ describe("a rolling restart", () => {
     };
 
     await progress();
-    // Each round restarts the leader, so that the leadership moves three times.
-    for (let round = 0; round < 3; round++) {
+    // Each round restarts the leader, so that the leadership moves each time.
+    for (let round = 0; round < byTier(2, 3); round++) {
       const leader = await cluster.waitForLeader();
       await cluster.kill(leader, "SIGTERM");
       await progress();

@@ -103,8 +103,8 @@ async function needsUpgrade(call: Promise<unknown>): Promise<void> {
   await expect(call).rejects.toMatchObject({ code: "INVALID_ARGUMENT", hint });
 }
 
-/** These take all paths of the test: the first release, the first with named logs, and the last. */
-const TYPICAL = [0, 2, RELEASES.length - 1];
+/** The first release with named logs raises the version of each log. The last has all features. */
+const TYPICAL = [2, RELEASES.length - 1];
 const UPGRADED = RELEASES.filter((_, at) => byTier(TYPICAL.includes(at), true));
 
 describe.each(UPGRADED)("a cluster of release $commit", ({ commit, clusterVersion }) => {

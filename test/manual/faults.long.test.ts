@@ -1,10 +1,16 @@
 import { describe, expect, it } from "vitest";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, waitForOutput } from "./guide-folder.ts";
 import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
 
 const KEPT = /^verdict +every promise was kept$/gm;
 const REPAIRED = /n3 entry \d+ is repaired, from n[12]$/m;
+
+/** In the first tier, `run-chaos.long.test.ts` runs these scenarios on their own nodes already. */
+const REPEATED = /^balsa chaos run (leader-kills|everything) .*--own.*\n/m;
+const forTier = (script: string): string => byTier(script.replace(REPEATED, ""), script);
+const CHAOS_RUNS = byTier(1, 2);
 
 /** Runs one line of the guide to faults as the guide says, and returns what it has printed. */
 async function type(folder: GuideFolder, line: string): Promise<string> {
@@ -57,8 +63,8 @@ describe("the guide to faults", () => {
       "--faults all": "--faults all --duration 2s",
       "--view": "--view --duration 2s",
     });
-    const printed = await typeAll(await GuideFolder.create(), shortened);
-    expect(printed.match(KEPT)).toHaveLength(2);
+    const printed = await typeAll(await GuideFolder.create(), forTier(shortened));
+    expect(printed.match(KEPT)).toHaveLength(CHAOS_RUNS);
     expect(printed).toMatch(/^ {2}every checked promise was kept$/m);
   });
 });
@@ -81,7 +87,8 @@ describe("the page on testing", () => {
       "--duration 10m": "--seed 1 --duration 3s",
     });
     const folder = await GuideFolder.create();
-    expect((await folder.run(`balsa cluster up --detach\n${script}`)).match(KEPT)).toHaveLength(2);
+    const printed = await folder.run(`balsa cluster up --detach\n${forTier(script)}`);
+    expect(printed.match(KEPT)).toHaveLength(CHAOS_RUNS);
   });
 });
 

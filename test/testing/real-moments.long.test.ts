@@ -1,8 +1,21 @@
 import { afterAll, beforeAll, describe, it } from "vitest";
 import { type RealCluster, startCluster } from "../../src/testing/index.ts";
 import type { Client } from "../../src/index.ts";
+import { byTier } from "../support/seed.ts";
 import { LONG_RETRY } from "../support/until.ts";
 import { MOMENT_PROOFS } from "./support/moments.ts";
+
+/** The first tier proves these only in the simulator, and a neighbour of each on real nodes. */
+const SIMILAR = [
+  "append.stamped",
+  "append.leaderSynced",
+  "election.won",
+  "snapshot.saved",
+  "job.finished",
+];
+const PROOFS = Object.entries(MOMENT_PROOFS).filter(([moment]) =>
+  byTier(!SIMILAR.includes(moment), true),
+);
 
 describe("the moments of real nodes", () => {
   let cluster: RealCluster;
@@ -15,6 +28,6 @@ describe("the moments of real nodes", () => {
 
   afterAll(() => cluster?.close());
 
-  for (const [moment, proof] of Object.entries(MOMENT_PROOFS))
+  for (const [moment, proof] of PROOFS)
     it(`at ${moment}, ${proof.title}`, () => proof.run(cluster, client));
 });

@@ -1,4 +1,5 @@
 import { beforeAll, describe, expect, it } from "vitest";
+import { SINCE_VERSION } from "../../../src/common/cluster-version.ts";
 import { MAX_OPEN_JOBS } from "../../../src/common/limits.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import { LogsCluster, withOldPeers } from "../logs/logs-cluster.ts";
@@ -116,5 +117,15 @@ describe("max.compaction.lag.ms in a cluster that was founded at version 8", () 
     expect(await problems()).toMatchObject([ignored]);
     await cluster.result(admin.changeSettings(LAG));
     expect(await problems()).toEqual([]);
+  });
+});
+
+describe("A cluster that was founded before named logs", () => {
+  it("refuses to create a log", async () => {
+    const cluster = await LogsCluster.withLogs(1, {
+      ports: (_, ports) => withOldPeers(ports, SINCE_VERSION.logs - 1, () => true),
+    });
+    const { logs } = await connectTo(cluster, "n1");
+    await expect(cluster.result(logs.create("orders"))).rejects.toMatchObject(NEEDS_UPGRADE);
   });
 });

@@ -382,12 +382,15 @@ groups:
           fix: Give every node the same file; `balsa check` names the nodes that differ
 
       - alert: BalsaCertificateExpires
-        expr: balsa_certificate_expiry_seconds < 30 * 24 * 3600
+        expr: >-
+          balsa_certificate_expiry_seconds < 30 * 24 * 3600
+          unless balsa_certificate_expiry_seconds > balsa_certificate_warning_seconds
         labels: { severity: warning }
         annotations:
-          summary: The certificate of {{ $labels.instance }} ({{ $labels.of }}) expires within 30 days
+          summary: The certificate of {{ $labels.instance }} ({{ $labels.of }}) expires soon
           fix: >-
             `balsa certs renew NODE` makes a new certificate and key, to copy over the old files;
+            an intermediate needs a new chain from its issuer;
             for the authority, follow the three steps in `balsa certs renew --help`
       - alert: BalsaSyncsSlow
         expr: >-

@@ -224,6 +224,12 @@ export class LogNode implements NodeApi {
     return this.#notAdded !== undefined;
   }
 
+  /** Whether the cluster has other members. A node that knows no voter is about to join some. */
+  get hasPeers(): boolean {
+    const { peers, voters } = this.#context.members;
+    return peers.length > 0 || voters.length === 0;
+  }
+
   logsAwaiting(nodeId: NodeId): readonly string[] {
     return this.#members.awaitedBy(nodeId);
   }

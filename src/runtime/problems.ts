@@ -11,7 +11,7 @@ export const PROBLEM_KINDS = {
   },
   certificateFiles: {
     severity: "critical",
-    fix: "correct the files: the node reads them again by itself, and cannot start with them",
+    fix: "correct the files: the node tries them again by itself; do not restart it before then",
   },
   clock: {
     severity: "warning",

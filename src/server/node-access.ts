@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { createHash, type X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { LogError, withoutHint } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
@@ -19,6 +19,16 @@ const REFRESH_MS = 1000;
 const WARNINGS_PER_MINUTE = 10;
 const DAY_MS = 86_400_000;
 const WARN_DAYS = 30;
+/** Files with a problem are read again after this many checks, because time alone may cure it. */
+const RETRY_CHECKS = 5;
+
+/** A certificate on the node's own chain. */
+interface Expiry {
+  readonly of: "node" | "intermediate" | "authority";
+  readonly certificate: X509Certificate;
+  /** How long before its end the warnings begin. */
+  readonly warnMs: number;
+}
 
 /**
  * Holds a running node's certificates and its callers' rights, and reloads them when files change.
@@ -32,9 +42,12 @@ export class NodeAccess {
   readonly #logger: NodeLogger;
   /** What was wrong with the files when they were last read. */
   problems: readonly Problem[] = [];
-  /** The version of the files at the last check, and when they were last read without a problem. */
+  /** The version of the files at the last check, and when they were last read. */
   #version = "";
-  #versionInForce = "";
+  #versionRead = "";
+  #hadPeers = false;
+  #checksUntilRetry = Number.POSITIVE_INFINITY;
+  #sparedSerial: string | undefined;
   #warnedMs = Number.NEGATIVE_INFINITY;
 
   private constructor(config: NodeConfig, logger: NodeLogger, tls: TlsCredentials | undefined) {
@@ -59,14 +72,24 @@ export class NodeAccess {
     const made = new NodeAccess(config, logger, tls);
     await made.#readRules();
     made.#warnOfExpiry();
+    made.#warnOfSpared();
     return made;
   }
 
   addMetrics(metrics: NodeMetrics): void {
     metrics.gauge(
       "balsa_certificate_expiry_seconds",
-      "Seconds until this node's certificate expires, and until the newest authority does.",
-      () => this.#expiries().map(({ of, inMs }) => ({ labels: { of }, value: inMs / 1000 })),
+      "Seconds until this node's certificate expires, and until the authorities above it do.",
+      () =>
+        this.#expiries().map(({ of, certificate }) => ({
+          labels: { of },
+          value: (expiryOf(certificate) - systemClock.wallMs()) / 1000,
+        })),
+    );
+    metrics.gauge(
+      "balsa_certificate_warning_seconds",
+      "How long before that expiry the warnings begin.",
+      () => this.#expiries().map(({ of, warnMs }) => ({ labels: { of }, value: warnMs / 1000 })),
     );
     metrics.gauge(
       "balsa_file_hash",
@@ -90,6 +113,7 @@ export class NodeAccess {
   watch(
     ports: readonly Pick<GrpcPort, "endRefused">[],
     renewConnections: () => Promise<void>,
+    hasPeers: () => boolean,
   ): () => void {
     let reading = false;
     const check = () => {
@@ -100,20 +124,23 @@ export class NodeAccess {
       // A disk that hangs must not keep expired certificates alive.
       if (reading) return;
       reading = true;
-      void this.#readFiles(renewConnections).finally(() => (reading = false));
+      void this.#readFiles(renewConnections, hasPeers()).finally(() => (reading = false));
     };
     let cancel = systemScheduler.after(REFRESH_MS, check);
     return () => cancel();
   }
 
   /** Reloads the files if they have changed. It never rejects. */
-  async #readFiles(renewConnections: () => Promise<void>): Promise<void> {
+  async #readFiles(renewConnections: () => Promise<void>, hasPeers: boolean): Promise<void> {
     // While a file is being written it may be empty, which would take all rights away, and files
     // that are being replaced do not fit together. So they must be the same at two checks.
     const before = this.#version;
     this.#version = await this.#versionOfFiles();
-    if (this.#version !== before || this.#version === this.#versionInForce) return;
-    const [certificateFiles, accessFile] = await Promise.all([
+    if (this.#version !== before) return;
+    const isKnown = this.#version === this.#versionRead && hasPeers === this.#hadPeers;
+    if (isKnown && --this.#checksUntilRetry > 0) return;
+    if (this.tls !== undefined) this.tls.roles = hasPeers ? ["server", "client"] : ["server"];
+    const [refused, accessFile] = await Promise.all([
       problemOf(async () => {
         if (!(await this.tls?.refresh())) return;
         this.#logger.say("uses the new certificate files");
@@ -121,11 +148,16 @@ export class NodeAccess {
       }),
       problemOf(() => this.#readRules()),
     ]);
+    // Other nodes judge the files as this one does. The clients of a single node may not.
+    const certificateFiles = refused ?? (hasPeers ? await this.tls?.fault() : undefined);
     const problems = problemsOf({ certificateFiles, accessFile });
     for (const { what } of problems)
       if (!this.problems.some((known) => known.what === what)) this.#logger.warn(what);
     this.problems = problems;
-    if (problems.length === 0) this.#versionInForce = this.#version;
+    this.#versionRead = this.#version;
+    this.#hadPeers = hasPeers;
+    this.#checksUntilRetry = problems.length > 0 ? RETRY_CHECKS : Number.POSITIVE_INFINITY;
+    this.#warnOfSpared();
   }
 
   /** Returns a text that changes whenever a file, its owner or its permissions change. */
@@ -153,29 +185,55 @@ export class NodeAccess {
     if (this.tls !== undefined) this.tls.revoked = rules.revoked;
   }
 
-  #expiries(): readonly { readonly of: string; readonly file: string; readonly inMs: number }[] {
+  /** Warns once that `revoked` does not apply to an intermediate above this node. */
+  #warnOfSpared(): void {
     const { tls } = this;
-    if (tls?.certificate === undefined) return [];
-    const nowMs = systemClock.wallMs();
-    const authorityMs = Math.max(...tls.authorities.map(expiryOf));
-    return [
-      { of: "node", file: tls.files.cert ?? "", inMs: expiryOf(tls.certificate) - nowMs },
-      { of: "authority", file: tls.files.ca, inMs: authorityMs - nowMs },
-    ];
+    const spared = tls?.issuers?.intermediates.find((one) => tls.revoked.has(one.serialNumber));
+    if (spared !== undefined && spared.serialNumber !== this.#sparedSerial)
+      this.#logger.warn(
+        `revoked serial ${spared.serialNumber} is also that of ${subjectOf(spared)}, which ` +
+          "stays trusted for as long as this node's own certificate depends on it",
+      );
+    this.#sparedSerial = spared?.serialNumber;
+  }
+
+  #expiries(): readonly Expiry[] {
+    const { certificate, issuers } = this.tls ?? {};
+    if (certificate === undefined || issuers === undefined) return [];
+    const warnMs = WARN_DAYS * DAY_MS;
+    // Tools renew short-lived certificates by themselves, often when a third of the life is left.
+    const lifeMs = expiryOf(certificate) - Date.parse(certificate.validFrom);
+    const found: Expiry[] = [{ of: "node", certificate, warnMs: Math.min(warnMs, lifeMs / 4) }];
+    const [first] = issuers.intermediates.toSorted((a, b) => expiryOf(a) - expiryOf(b));
+    if (first !== undefined) found.push({ of: "intermediate", certificate: first, warnMs });
+    const root = issuers.root ?? issuers.intermediates.at(-1);
+    if (root !== undefined) found.push({ of: "authority", certificate: root, warnMs });
+    return found;
   }
 
   /** Warns of certificates that expire soon, at most once a day. */
   #warnOfExpiry(): void {
     const nowMs = systemClock.wallMs();
     if (nowMs - this.#warnedMs < DAY_MS) return;
-    this.#warnedMs = nowMs;
-    for (const { file, inMs, of } of this.#expiries()) {
-      const fix =
-        of === "node" ? "`balsa certs renew`" : "`balsa certs renew --help` has the steps";
-      if (inMs < WARN_DAYS * DAY_MS)
-        this.#logger.warn(`${file} expires on ${dayOf(nowMs + inMs)}: ${fix}`);
+    const { ca, cert } = this.#config.tls ?? {};
+    for (const { certificate, of, warnMs } of this.#expiries()) {
+      if (expiryOf(certificate) - nowMs >= warnMs) continue;
+      this.#warnedMs = nowMs;
+      const [file, fix] = {
+        node: [cert, "`balsa certs renew`"],
+        intermediate: [
+          `${subjectOf(certificate)} above ${cert}`,
+          "get a new chain from its issuer",
+        ],
+        authority: [ca, "`balsa certs renew --help` has the steps"],
+      }[of];
+      this.#logger.warn(`${file} expires on ${dayOf(expiryOf(certificate))}: ${fix}`);
     }
   }
+}
+
+function subjectOf({ subject = "" }: X509Certificate): string {
+  return `the intermediate authority "${subject.replaceAll("\n", ", ")}"`;
 }
 
 async function problemOf(read: () => Promise<void>): Promise<string | undefined> {

@@ -1,3 +1,4 @@
+import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,4 +18,23 @@ it("replaces an authority without a key only when asked, and says who is locked 
   expect((await certs("renew", "--only-authority")).stderr).toContain("`balsa certs renew n1 ");
   writeFileSync(join(dir, "n1.crt"), "garbage");
   expect((await certs("renew", "n1")).stderr).toContain("n1.crt: has no valid certificate");
+});
+
+it("signs with the authority's key in either format, and explains any other key", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "balsa-certs-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const create = (node: string) => balsa(["certs", "create", node, "--dir", dir]);
+  await create("n1");
+  const path = join(dir, "ca.key");
+  const own = createPrivateKey(readFileSync(path));
+  const rsa = generateKeyPairSync("rsa", { modulusLength: 1024 }).privateKey;
+  writeFileSync(path, rsa.export({ type: "pkcs8", format: "pem" }));
+  expect(await create("n2")).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining("ca.key: is not an ECDSA P-256 key"),
+  });
+  writeFileSync(path, readFileSync(join(dir, "n1.key")));
+  expect((await create("n2")).stderr).toContain("ca.key: does not belong to");
+  writeFileSync(path, own.export({ type: "sec1", format: "pem" }));
+  expect((await create("n2")).code).toBe(0);
 });

@@ -92,7 +92,8 @@ const FAULTS: Decisions = {
 /** The calls of `logger.warn`, by the start of their argument. */
 const WARNINGS: Decisions = {
   // Settings without an effect are reported at the start, to the person who starts the node.
-  "needs nobody": "notice",
+  // So is a revoked serial number that an intermediate above the node also has.
+  "needs nobody": "notice revoked",
   // This warning shows as the problem `accessFile` or `certificateFiles`.
   accessFile: "what",
   // The other lasting warnings about a state show as `statePaused` or `stateDiverged`.

@@ -3,52 +3,21 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { validFor } from "../../src/cli/authority.ts";
-import { NodeAccess } from "../../src/server/node-access.ts";
-import type { NodeLogger } from "../../src/server/node-logger.ts";
-import { systemScheduler } from "../../src/common/system-ports.ts";
-import { resolveConfig } from "../../src/runtime/config/config.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { TestAuthority } from "../support/certificates.ts";
-import { eventually } from "../support/until.ts";
+import { checkUntil, openAccess, watch } from "./watched-access.ts";
 
 let authority: TestAuthority;
 beforeEach(async () => (authority = await TestAuthority.create()));
 afterEach(() => authority[Symbol.dispose]());
 
-/** Creates the access control of n1, and collects the warnings that it logs. */
+/** Opens n1 with a certificate of 200 days' life, of which `days` are left. */
 async function open(days: number, accessFile?: string) {
-  const { ca, cert, key } = await authority.files("balsa:node:n1", { validity: validFor(days) });
-  const tls = { "tls-ca": ca, "tls-cert": cert, "tls-key": key, "access-file": accessFile };
-  const flags = { "data-dir": "d", ...tls };
-  const { config } = resolveConfig({ flags, environment: {}, file: undefined });
-  const warnings: string[] = [];
-  const warn = (message: string) => warnings.push(message.replace(authority.directory, ""));
-  const logger = { warn, say: () => undefined } as unknown as NodeLogger;
-  return { access: await NodeAccess.open(config, logger), warnings };
-}
-
-/** Watches the files, and returns a function that does what the timer does every second. */
-function watch(access: NodeAccess): () => void {
-  let check: (() => void) | undefined;
-  // This applies only during the call, because timers left by other tests may be set again.
-  const keepingTimer = <T>(call: () => T): T => {
-    using _timer = vi.spyOn(systemScheduler, "after").mockImplementation((_delayMs, run) => {
-      check = run;
-      return () => (check = undefined);
-    });
-    return call();
-  };
-  onTestFinished(keepingTimer(() => access.watch([], () => Promise.resolve())));
-  return () => keepingTimer(() => check?.());
-}
-
-function checkUntil(what: string, check: () => void, holds: () => boolean | undefined) {
-  return eventually(what, () => {
-    check();
-    return holds();
-  });
+  const { to } = validFor(days);
+  const validity = { from: new Date(to.getTime() - 200 * 86_400_000), to };
+  return openAccess(await authority.files("balsa:node:n1", { validity }), accessFile);
 }
 
 describe("a node's certificate", () => {

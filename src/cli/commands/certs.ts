@@ -1,4 +1,4 @@
-import { randomBytes, X509Certificate } from "node:crypto";
+import { createPrivateKey, type KeyObject, randomBytes, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
@@ -19,6 +19,9 @@ const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
 /** Every node certificate includes these hosts, so that it also works on the node's own machine. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
+const LOST_KEY =
+  "--dir must name the folder with ca.crt and ca.key; if the key is lost, " +
+  "`balsa certs renew --help` has the steps that replace the authority on all nodes and clients";
 
 const flags = {
   dir: { default: "certs", read: parsePath, describe: "Directory of the files" },
@@ -223,8 +226,29 @@ async function newAuthority(dir: string, older = ""): Promise<Authority> {
 
 async function readAuthority(dir: string): Promise<Authority> {
   const { Authority } = await import("../authority.ts");
-  const key = readText(authorityPath(dir));
-  return Authority.read({ certificate: readText(join(dir, "ca.crt")), key });
+  const path = authorityPath(dir);
+  const text = readText(path);
+  const certificate = readCertificate(join(dir, "ca.crt"));
+  const key = signingKeyIn(text);
+  if (key === undefined)
+    throw invalidValue(
+      path,
+      "is not an ECDSA P-256 key without a password, the only kind with which Balsa signs",
+      "issue the certificates with the tool that made this authority, or name an empty --dir",
+    );
+  if (!certificate.checkPrivateKey(key))
+    throw invalidValue(path, "does not belong to the first certificate in ca.crt", LOST_KEY);
+  const pkcs8 = String(key.export({ type: "pkcs8", format: "pem" }));
+  return Authority.read({ certificate: certificate.toString(), key: pkcs8 });
+}
+
+function signingKeyIn(text: string): KeyObject | undefined {
+  try {
+    const key = createPrivateKey(text);
+    return key.asymmetricKeyDetails?.namedCurve === "prime256v1" ? key : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 async function issue(
@@ -290,8 +314,5 @@ function hostsOf({ subjectAltName = "" }: X509Certificate): readonly string[] {
 }
 
 function readText(path: string): string {
-  const hint =
-    "--dir must name the folder with ca.crt and ca.key; if the key is lost, " +
-    "`balsa certs renew --help` has the steps that replace the authority on all nodes and clients";
-  return readTextFileSync(path, { hint });
+  return readTextFileSync(path, { hint: LOST_KEY });
 }

@@ -33,8 +33,10 @@ import { inEveryLog } from "./named-logs.ts";
 import { checkQueues } from "./queues.ts";
 
 const DAY_SECONDS = 86_400;
+/** The period of warnings for older nodes, which do not report one. */
 const EXPIRES_SOON_DAYS = 30;
-const EXPIRES_NOW_DAYS = 3;
+/** The last part of that period, in which an expiry is critical. */
+const EXPIRES_NOW_SHARE = 0.1;
 /**
  * Nodes try to reach each other only every ten seconds, so a restarted node gets this much time.
  */
@@ -164,16 +166,19 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   certificates(cluster) {
     return ofMetrics(cluster, "no certificate expires soon", (nodeId, page) => {
       const expiries = page.get("balsa_certificate_expiry_seconds") ?? [];
-      const [first] = expiries.toSorted((a, b) => a.value - b.value);
-      if (first === undefined) return [];
-      const inDays = first.value / DAY_SECONDS;
-      if (inDays > EXPIRES_SOON_DAYS) return [];
-      const when =
-        inDays > 0 ? `expires in ${ageText(inDays * DAY_SECONDS * 1000)}` : "has expired";
-      const level = inDays > EXPIRES_NOW_DAYS ? warning : critical;
-      return first.labels["of"] === "authority"
-        ? [level(`the authority of ${nodeId} ${when}`, RENEW_AUTHORITY)]
-        : [level(`the certificate of ${nodeId} ${when}`, renewal(nodeId))];
+      const periods = page.get("balsa_certificate_warning_seconds") ?? [];
+      return expiries.flatMap(({ labels: { of }, value }) => {
+        const period = periods.find(({ labels }) => labels["of"] === of)?.value;
+        const share = value / (period ?? EXPIRES_SOON_DAYS * DAY_SECONDS);
+        if (share > 1) return [];
+        const when = value > 0 ? `expires in ${ageText(value * 1000)}` : "has expired";
+        const level = share > EXPIRES_NOW_SHARE ? warning : critical;
+        if (of === "authority")
+          return [level(`the authority of ${nodeId} ${when}`, RENEW_AUTHORITY)];
+        if (of === "intermediate")
+          return [level(`an intermediate authority of ${nodeId} ${when}`, RENEW_CHAIN)];
+        return [level(`the certificate of ${nodeId} ${when}`, renewal(nodeId))];
+      });
     });
   },
 };
@@ -203,6 +208,7 @@ const SHOW_ELECTIONS =
 const RENEW_AUTHORITY =
   "`balsa certs renew --help` has the three steps that replace it; every node and every client " +
   "needs the new files";
+const RENEW_CHAIN = "get a new chain from its issuer, for every node and client that has this one";
 const SEE_CORRUPTION = "see the check `corruption`";
 const SEE_LOG = "the log of that node says more";
 

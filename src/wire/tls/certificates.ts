@@ -34,10 +34,7 @@ export function expiryOf({ validTo }: { readonly validTo: string }): number {
 /** The maximum length of a party's certificate chain, including its own certificate. */
 export const MAX_CHAIN = 10;
 
-/**
- * The certificate of the other party and those above it, as far as they are known. It is read
- * without `getPeerX509Certificate()`, which on Node 20 and 22 takes the chain off the socket.
- */
+/** The certificate of the other party and those above it, as far as they are known. */
 export function chainOf(socket: TLSSocket): readonly X509Certificate[] {
   const found: X509Certificate[] = [];
   // The result is empty without a certificate, and null once the socket is closed.
@@ -47,41 +44,67 @@ export function chainOf(socket: TLSSocket): readonly X509Certificate[] {
     // A root is its own issuer.
     next = next.issuerCertificate === next ? undefined : next.issuerCertificate;
   }
+  const last = found.at(-1);
+  if (last === undefined || isRoot(last) || !socket.authorized) return found;
+  // Node loses intermediates that were sent out of order. This call has them all, but is only a
+  // last resort, because on Node 20 and 22 it takes the chain off the socket.
+  let sent = socket.getPeerX509Certificate()?.issuerCertificate;
+  for (let count = 1; sent !== undefined && count < MAX_CHAIN; count++) {
+    found.push(sent);
+    sent = sent.issuerCertificate;
+  }
   return found;
 }
 
+function isRoot(certificate: X509Certificate): boolean {
+  return certificate.checkIssued(certificate);
+}
+
+/** The authorities above a certificate. */
+export interface Issuers {
+  readonly intermediates: readonly X509Certificate[];
+  /** This is undefined if the path ends at a trusted intermediate. */
+  readonly root: X509Certificate | undefined;
+}
+
 /**
- * The intermediate authorities on a path of signatures from the certificate to one of
+ * The authorities on a path of signatures from the certificate to one of
  * `authorities`; undefined if there is no such path. Like OpenSSL, it tries `authorities` before
  * what the party `showed`, and newer certificates before older ones.
  */
-export function intermediatesOf(
+export function issuersOf(
   certificate: X509Certificate,
   authorities: readonly X509Certificate[],
   showed: readonly X509Certificate[],
-): readonly X509Certificate[] | undefined {
+): Issuers | undefined {
   const newestFirst = (a: X509Certificate, b: X509Certificate) => expiryOf(b) - expiryOf(a);
   const untried = new Set([...authorities.toSorted(newestFirst), ...showed.filter(({ ca }) => ca)]);
-  const above = (one: X509Certificate): readonly X509Certificate[] | undefined => {
+  const above = (one: X509Certificate): Issuers | undefined => {
     for (const issuer of untried) {
       if (!one.checkIssued(issuer) || !one.verify(issuer.publicKey)) continue;
       untried.delete(issuer);
       const isTrusted = authorities.includes(issuer);
-      if (isTrusted && issuer.checkIssued(issuer)) return [];
-      const rest = above(issuer) ?? (isTrusted ? [] : undefined);
-      if (rest !== undefined) return [issuer, ...rest];
+      if (isTrusted && isRoot(issuer)) return { intermediates: [], root: issuer };
+      const rest = above(issuer);
+      if (rest !== undefined || isTrusted)
+        return { intermediates: [issuer, ...(rest?.intermediates ?? [])], root: rest?.root };
     }
     return undefined;
   };
   return above(certificate);
 }
 
-export function expiredAmong(intermediates: readonly X509Certificate[]): string | undefined {
+/** Says so if the certificate or one of its intermediates has expired. */
+export function expiredAmong(
+  certificate: X509Certificate,
+  { intermediates }: Issuers,
+): string | undefined {
+  if (expiryOf(certificate) < systemClock.wallMs()) return expired(certificate);
   const found = intermediates.find((one) => expiryOf(one) < systemClock.wallMs());
   return found && `its intermediate authority expired on ${dayOf(expiryOf(found))}`;
 }
 
-export function expired({ validTo }: { readonly validTo: string }): string {
+function expired({ validTo }: { readonly validTo: string }): string {
   return `its certificate expired on ${dayOf(Date.parse(validTo))}`;
 }
 

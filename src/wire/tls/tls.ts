@@ -1,19 +1,19 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
-import type { SecureContextOptions, TLSSocket } from "node:tls";
+import { createSecureContext, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { invalid } from "../../common/errors.ts";
-import { systemClock } from "../../common/system-ports.ts";
+import { messageOf } from "../../common/realms.ts";
 import { isPipe, readTextFile } from "../../common/system-text-file.ts";
 import {
   chainOf,
-  expired,
   expiredAmong,
-  expiryOf,
-  intermediatesOf,
+  type Issuers,
+  issuersOf,
   MAX_CHAIN,
   nameOf,
   wordsOf,
 } from "./certificates.ts";
+import { type Role, tryHandshake } from "./trial-handshake.ts";
 
 /** Paths of PEM files. They are read again for new connections, so they can be replaced. */
 export interface TlsFiles {
@@ -30,6 +30,7 @@ interface Loaded {
   readonly options: SecureContextOptions;
   readonly authorities: readonly X509Certificate[];
   readonly certificate: X509Certificate | undefined;
+  readonly issuers: Issuers | undefined;
 }
 
 /** A party whose certificate was accepted, for as long as its connection is open. */
@@ -39,8 +40,8 @@ interface Accepted {
   readonly between: readonly X509Certificate[];
   /** The authorities against which it was last checked. The handshake may have used older ones. */
   trustedBy: Loaded | undefined;
-  /** The intermediate authorities between the certificate and `trustedBy`. */
-  intermediates: readonly X509Certificate[];
+  /** The authorities above the certificate, or undefined if `trustedBy` has none of them. */
+  issuers: Issuers | undefined;
 }
 
 /**
@@ -52,16 +53,20 @@ export class TlsCredentials {
   readonly #owner: string | undefined;
   /** The serial numbers of revoked certificates. */
   revoked: ReadonlySet<string> = new Set();
+  /** The roles that this process needs. New files must not lose one of them. */
+  roles: readonly Role[];
   #loaded: Loaded;
   readonly #open = new Map<Socket, Accepted>();
 
   private constructor(files: TlsFiles, owner: string | undefined, loaded: Loaded) {
     this.files = files;
     this.#owner = owner;
+    this.roles = owner === undefined ? ["client"] : ["server", "client"];
     this.#loaded = loaded;
   }
 
   /**
+   * There are no earlier files to fall back on, so files that only some parties refuse are loaded.
    * @param owner the name that this process's certificate must have, such as `balsa:node:n1`
    * @throws LogError INVALID_ARGUMENT naming the file and what is wrong with it
    */
@@ -83,32 +88,69 @@ export class TlsCredentials {
     return this.#loaded.authorities;
   }
 
+  /** The authorities above the certificate of this process. */
+  get issuers(): Issuers | undefined {
+    return this.#loaded.issuers;
+  }
+
   /**
    * Reads the files again; resolves with whether they changed.
    * @throws LogError as {@link load}; the earlier content stays in use
    */
   async refresh(): Promise<boolean> {
-    const texts = await readAll(this.files, this.#loaded.texts);
-    if (texts.every((text, at) => text === this.#loaded.texts[at])) return false;
-    this.#loaded = loadedFrom(this.files, texts, this.#owner);
+    const earlier = this.#loaded;
+    const texts = await readAll(this.files, earlier.texts);
+    if (texts.every((text, at) => text === earlier.texts[at])) return false;
+    const loaded = loadedFrom(this.files, texts, this.#owner);
+    const faults = await this.#faultsIn(loaded);
+    const known = faults.size > 0 ? await this.#faultsIn(earlier) : faults;
+    // To keep files that fail in the same role would only let them expire.
+    for (const [role, fault] of faults) if (!known.has(role)) throw invalid(fault);
+    this.#loaded = loaded;
     return true;
+  }
+
+  /** Returns why a party with the same authorities would refuse the files in use, if it would. */
+  async fault(): Promise<string | undefined> {
+    const [first] = (await this.#faultsIn(this.#loaded)).values();
+    return first;
+  }
+
+  async #faultsIn({ certificate, options }: Loaded): Promise<ReadonlyMap<Role, string>> {
+    const faults = new Map<Role, string>();
+    if (certificate === undefined) return faults;
+    const refusals = await tryHandshake(options);
+    const { ca, cert } = this.files;
+    for (const role of this.roles) {
+      const code = refusals[role];
+      if (code !== undefined) faults.set(role, `${cert}: ${explain(code, role, certificate, ca)}`);
+    }
+    return faults;
   }
 
   /** Returns why a correctly signed certificate is refused, or undefined if it is acceptable. */
   #faultOf(accepted: Accepted): string | undefined {
     const { certificate, between } = accepted;
-    if (expiryOf(certificate) < systemClock.wallMs()) return expired(certificate);
     if (this.revoked.has(certificate.serialNumber)) return "its certificate was revoked";
     if (accepted.trustedBy !== this.#loaded) {
-      const found = intermediatesOf(certificate, this.#loaded.authorities, between);
-      if (found === undefined)
-        return "its certificate is from an authority that is not trusted any more";
+      accepted.issuers = issuersOf(certificate, this.#loaded.authorities, between);
       accepted.trustedBy = this.#loaded;
-      accepted.intermediates = found;
     }
-    if (accepted.intermediates.some(({ serialNumber }) => this.revoked.has(serialNumber)))
+    const { issuers } = accepted;
+    if (issuers === undefined)
+      return "its certificate is from an authority that is not trusted any more";
+    if (issuers.intermediates.some((one) => this.#isRevoked(one)))
       return "its certificate is from an intermediate authority that was revoked";
-    return expiredAmong(accepted.intermediates);
+    return expiredAmong(certificate, issuers);
+  }
+
+  /**
+   * A serial number is unique only for one issuer. If it is that of an intermediate above this
+   * process, it is taken to mean another certificate, because everybody would be locked out.
+   */
+  #isRevoked(intermediate: X509Certificate): boolean {
+    if (!this.revoked.has(intermediate.serialNumber)) return false;
+    return !this.issuers?.intermediates.some(({ raw }) => raw.equals(intermediate.raw));
   }
 
   /** Ends connections whose certificates have expired, were revoked, or lost their authority. */
@@ -124,7 +166,7 @@ export class TlsCredentials {
     const [certificate, ...between] = chainOf(socket);
     if (certificate === undefined) return "it has no certificate";
     if (!socket.authorized) return wordsOf(String(socket.authorizationError), certificate);
-    const accepted = { certificate, between, trustedBy: undefined, intermediates: [] };
+    const accepted = { certificate, between, trustedBy: undefined, issuers: undefined };
     const fault = this.#faultOf(accepted);
     if (fault !== undefined) return fault;
     this.#open.set(socket, accepted);
@@ -147,33 +189,53 @@ function readAll({ ca, cert, key }: TlsFiles, earlier?: Texts): Promise<Texts> {
 }
 
 const MAKE = "`balsa certs create` makes certificates";
-const RENEW = "`balsa certs renew` makes a new one";
+const RENEW = "`balsa certs renew` makes a new one; or get a new chain from its issuer";
+/** Where files without a final line end were joined. OpenSSL reads neither of the two blocks. */
+const JOINT = /(-----END [A-Z ]+-----)[ \t]*(?=-----BEGIN )/g;
 
-/** Checks all that can be checked without the other party. @throws LogError INVALID_ARGUMENT */
+/** Refuses files that are of no use in any role. @throws LogError INVALID_ARGUMENT */
 function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): Loaded {
-  const [ca = "", cert, key] = texts;
+  const [ca = "", chain = "", key = ""] = texts.map((text) => text?.replace(JOINT, "$1\n"));
   const authorities = certificatesIn(files.ca, ca);
   if (files.cert === undefined || files.key === undefined)
-    return { texts, options: { ca }, authorities, certificate: undefined };
-  const [certificate, ...between] = certificatesIn(files.cert, cert ?? "");
+    return { texts, options: { ca }, authorities, certificate: undefined, issuers: undefined };
+  const [certificate, ...between] = certificatesIn(files.cert, chain);
   if (certificate === undefined) throw invalid(`${files.cert}: is empty`, MAKE);
-  if (!certificate.checkPrivateKey(privateKeyIn(files.key, key ?? "")))
+  if (!certificate.checkPrivateKey(privateKeyIn(files.key, key)))
     throw invalid(`${files.key} does not belong to ${files.cert}`, "replace both files together");
-  if (expiryOf(certificate) < systemClock.wallMs())
-    throw invalid(`${files.cert}: ${expired(certificate)}`, RENEW);
-  const intermediates = intermediatesOf(certificate, authorities, between.slice(0, MAX_CHAIN));
-  if (intermediates === undefined)
+  const issuers = issuersOf(certificate, authorities, between.slice(0, MAX_CHAIN));
+  if (issuers === undefined)
     throw invalid(
       `${files.cert}: no authority in ${files.ca} has signed it`,
       `${MAKE}; intermediate certificates belong in ${files.cert}, after the first one`,
     );
-  const fault = expiredAmong(intermediates);
-  if (fault !== undefined)
-    throw invalid(`${files.cert}: ${fault}`, "get a new chain from its issuer");
+  const fault = expiredAmong(certificate, issuers);
+  if (fault !== undefined) throw invalid(`${files.cert}: ${fault}`, RENEW);
   const name = nameOf(certificate.subjectAltName);
   if (owner !== undefined && name !== owner)
     throw invalid(`${files.cert}: is for ${name}, not for ${owner}`, "is it another node's file?");
-  return { texts, options: { ca, cert, key }, authorities, certificate };
+  const options = { ca, cert: [certificate, ...between].join(""), key };
+  try {
+    createSecureContext(options);
+  } catch (thrown) {
+    throw invalid(`${files.cert}: OpenSSL refuses it: ${messageOf(thrown)}`, MAKE);
+  }
+  return { texts, options, authorities, certificate, issuers };
+}
+
+/** Explains the result of a handshake to the owner of the files. */
+function explain(code: string, role: Role, certificate: X509Certificate, ca: string): string {
+  switch (code) {
+    case "INVALID_PURPOSE":
+      return `it, or an authority above it, lacks the purpose ${role}Auth`;
+    case "UNABLE_TO_GET_ISSUER_CERT":
+      return `the root of its chain is missing from ${ca}`;
+    case "CERT_NOT_YET_VALID":
+    case "CERT_HAS_EXPIRED":
+      return wordsOf(code, certificate);
+    default:
+      return `OpenSSL refuses it: ${code}`;
+  }
 }
 
 function certificatesIn(path: string, text: string): readonly X509Certificate[] {

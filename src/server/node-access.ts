@@ -112,9 +112,10 @@ export class NodeAccess {
    */
   watch(
     ports: readonly Pick<GrpcPort, "endRefused">[],
-    renewConnections: () => Promise<void>,
-    hasPeers: () => boolean,
+    transport: { renewConnections(): Promise<void> },
+    node: { readonly hasPeers: boolean },
   ): () => void {
+    const renewConnections = () => transport.renewConnections();
     let reading = false;
     const check = () => {
       cancel = systemScheduler.after(REFRESH_MS, check);
@@ -124,7 +125,7 @@ export class NodeAccess {
       // A disk that hangs must not keep expired certificates alive.
       if (reading) return;
       reading = true;
-      void this.#readFiles(renewConnections, hasPeers()).finally(() => (reading = false));
+      void this.#readFiles(renewConnections, node.hasPeers).finally(() => (reading = false));
     };
     let cancel = systemScheduler.after(REFRESH_MS, check);
     return () => cancel();
@@ -232,8 +233,8 @@ export class NodeAccess {
   }
 }
 
-function subjectOf({ subject = "" }: X509Certificate): string {
-  return `the intermediate authority "${subject.replaceAll("\n", ", ")}"`;
+function subjectOf({ subject }: X509Certificate): string {
+  return `the intermediate authority "${subject}"`.replaceAll("\n", ", ");
 }
 
 async function problemOf(read: () => Promise<void>): Promise<string | undefined> {

@@ -112,11 +112,7 @@ export async function runNode(
       access: access.access,
     });
     const guarded: Pick<GrpcPort, "endRefused">[] = [service.port, transport.port];
-    const stopWatching = access.watch(
-      guarded,
-      () => transport.renewConnections(),
-      () => node.hasPeers,
-    );
+    const stopWatching = access.watch(guarded, transport, node);
     open.push(service, { close: async () => stopWatching() });
     Object.assign(ports, { client: service.port, peer: transport.port });
     addPortMetrics(metrics, ports);

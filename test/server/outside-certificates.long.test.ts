@@ -67,9 +67,9 @@ function checkOf(access: NodeAccess): string {
 }
 
 /** Starts n1. `renew` resolves with "taken", or with the problem that n1 reports. */
-async function started(texts: Texts, hasPeers = () => true) {
+async function started(texts: Texts, node = { hasPeers: true }) {
   const { access, warnings } = await openAccess(write("n1", texts));
-  const check = watch(access, hasPeers);
+  const check = watch(access, node);
   const problem = () => access.problems[0]?.what.replaceAll(`${directory}/`, "");
   const renew = async (next: Texts) => {
     const before = access.tls?.options;
@@ -107,10 +107,7 @@ describe("a renewal", () => {
     ["lacks the purpose serverAuth", () => textsOf(N1, { purposes: ["clientAuth"] })],
     ["above it, lacks the purpose clientAuth", () => below({ purposes: ["serverAuth"] })],
     ["is not valid yet", () => textsOf(N1, { days: [1, 9] })],
-    [
-      "root of its chain is missing from",
-      async () => ({ ...(await textsOf(N1)), ca: issuer.pem }),
-    ],
+    ["root of its chain is missing from", async () => ({ ...(await textsOf(N1)), ca: issuer.pem })],
     ["OpenSSL refuses it", async () => ({ ...(await textsOf(N1)), ca: `# ${root.pem}` })],
   ])("leaves the earlier files in use, and says: %s", async (reason, make) => {
     const { access, renew } = await started(await textsOf(N1));
@@ -130,10 +127,10 @@ describe("a renewal", () => {
   });
 
   it("may have only serverAuth, until the node is not alone any more", async () => {
-    let hasPeers = false;
-    const { check, problem, renew } = await started(await textsOf(N1), () => hasPeers);
+    const node = { hasPeers: false };
+    const { check, problem, renew } = await started(await textsOf(N1), node);
     expect(await renew(await textsOf(N1, { purposes: ["serverAuth"] }))).toBe("taken");
-    hasPeers = true;
+    node.hasPeers = true;
     await checkUntil("the problem", check, () => problem()?.endsWith("purpose clientAuth"));
   });
 
@@ -163,7 +160,7 @@ it.each<[string, () => Promise<Texts>]>([
   ["a start in the future", () => textsOf(N1, { days: [1, 9] })],
   ["no root", async () => ({ ...(await textsOf(N1)), ca: issuer.pem })],
 ])("files with %s still start a single node, and can be renewed", async (_, make) => {
-  const { renew } = await started(await make(), () => false);
+  const { renew } = await started(await make(), { hasPeers: false });
   expect(await renew(await make())).toBe("taken");
 });
 

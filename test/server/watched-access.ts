@@ -19,7 +19,7 @@ export async function openAccess({ ca, cert, key }: TlsFiles, accessFile?: strin
 }
 
 /** Watches the files, and returns a function that does what the timer does every second. */
-export function watch(access: NodeAccess, hasPeers = () => true): () => void {
+export function watch(access: NodeAccess, node = { hasPeers: true }): () => void {
   let check: (() => void) | undefined;
   // This applies only during the call, because timers left by other tests may be set again.
   const keepingTimer = <T>(call: () => T): T => {
@@ -29,7 +29,8 @@ export function watch(access: NodeAccess, hasPeers = () => true): () => void {
     });
     return call();
   };
-  onTestFinished(keepingTimer(() => access.watch([], () => Promise.resolve(), hasPeers)));
+  const transport = { renewConnections: () => Promise.resolve() };
+  onTestFinished(keepingTimer(() => access.watch([], transport, node)));
   return () => keepingTimer(() => check?.());
 }
 

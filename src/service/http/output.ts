@@ -62,9 +62,14 @@ export class RecordOutput {
    * Writes the records, and resolves when the response has room for more.
    * @param next the offset at which the read continues
    */
-  async write(records: readonly LogRecord[], next?: number): Promise<void> {
+  write(records: readonly LogRecord[], next?: number): Promise<void> {
     this.#passed = next === undefined || records.at(-1)?.offset === next - 1 ? undefined : next - 1;
-    if (records.length === 0 || this.#response.write(this.textOf(records))) return;
+    return this.writeText(this.textOf(records));
+  }
+
+  /** Writes a result of `textOf`, and resolves when the response has room for more. */
+  async writeText(text: string | Buffer): Promise<void> {
+    if (text.length === 0 || this.#response.write(text)) return;
     await once(this.#response, "drain", { signal: this.#signal });
   }
 
@@ -122,8 +127,6 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
 }
 
 function writeHead(response: ServerResponse, type: string, bytes?: number): void {
-  // A compaction may change the records after they were measured. The answer then breaks off.
-  response.strictContentLength = true;
   if (bytes !== undefined) response.setHeader("content-length", bytes);
   else if (isFromOldProxy(response.req)) response.setHeader("transfer-encoding", "chunked");
   response.writeHead(200, {

@@ -17,8 +17,8 @@ import { tailMessages } from "../tail.ts";
 
 /** The bytes of records that are converted to text in one step. */
 const PAGE_BYTES = 256 << 10;
-/** A longer answer gets no `Content-Length`, because its first byte would have to wait too long. */
-const MAX_MEASURED_BYTES = 32 << 20;
+/** An answer is held back up to this size, so that its length can be stated. */
+const MAX_HELD_BYTES = 8 << 20;
 
 /**
  * The options with which an HTTP request tails the log. Local consistency is enough, because the
@@ -47,6 +47,8 @@ interface ReadStart {
   readonly from: number;
   readonly highWatermark: number;
 }
+
+type Pages = AsyncIterable<readonly LogRecord[]>;
 
 class HttpRead {
   readonly #context: ServiceContext;
@@ -135,12 +137,13 @@ class HttpRead {
     const { key, to } = this.#query;
     const response = this.#response;
     const from = start.first[0]?.offset ?? start.from;
-    const bytes = needsLength(this.#request) ? await this.#measure(start) : undefined;
-    for await (const records of this.#pages(start, signal)) {
+    const pages = this.#pages(start, signal);
+    const holds = needsLength(this.#request) && meetsConditions(this.#request);
+    for await (const records of holds ? this.#holdBack(pages, from) : pages) {
       if (!response.headersSent) {
         const isWanted = meetsConditions(this.#request);
         if (!isWanted) response.writeHead(304, SAFE_HEADERS);
-        else this.#output.begin(from, bytes);
+        else this.#output.begin(from);
         if (!isWanted || this.#request.method === "HEAD") break;
       }
       const skips = key !== undefined || this.#startMs !== undefined || to !== undefined;
@@ -150,28 +153,39 @@ class HttpRead {
     response.end();
   }
 
-  /** Reads the records once without sending them, and returns the bytes of the answer. */
-  async #measure(start: ReadStart): Promise<number | undefined> {
-    const before = [this.#position, this.#left, this.#startMs] as const;
-    try {
-      let bytes = 0;
-      const pages = this.#pages({ ...start, first: [...start.first] }, this.#signal);
-      for await (const records of pages) {
-        bytes += Buffer.byteLength(this.#output.textOf(records));
-        if (bytes > MAX_MEASURED_BYTES) return undefined;
+  /**
+   * Holds the answer back, and sends it with its length if it is small. Otherwise it sends what it
+   * holds as chunks, and yields the remaining pages.
+   */
+  async *#holdBack(pages: Pages, from: number): Pages {
+    const [output, share] = [this.#output, this.#share];
+    const held: Buffer[] = [];
+    const release = async (length?: number): Promise<void> => {
+      output.begin(from, length);
+      for (let text = held.shift(); text !== undefined; text = held.shift()) {
+        await output.writeText(text);
+        share.sent(text.length);
       }
-      return bytes;
+    };
+    try {
+      for await (const records of pages)
+        if (this.#response.headersSent) yield records;
+        else {
+          const text = Buffer.from(output.textOf(records));
+          held.push(text);
+          share.queued(text.length);
+          if (share.unsentBytes > this.#context.readers.allowed(MAX_HELD_BYTES)) await release();
+        }
     } catch (thrown) {
       // The client is to get the records before a corrupt one, in an answer that breaks off.
-      if (LogError.from(thrown).code === "CORRUPT") return undefined;
+      if (held.length > 0 && LogError.from(thrown).code === "CORRUPT") await release();
       throw thrown;
-    } finally {
-      [this.#position, this.#left, this.#startMs] = before;
     }
+    if (!this.#response.headersSent) await release(share.unsentBytes);
   }
 
   /** Yields the records in `first` and those from `#position` on, up to the end of the read. */
-  async *#pages(start: ReadStart, signal: AbortSignal): AsyncIterable<readonly LogRecord[]> {
+  async *#pages(start: ReadStart, signal: AbortSignal): Pages {
     const { first, from, highWatermark } = start;
     const { from: wanted, key } = this.#query;
     const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key };

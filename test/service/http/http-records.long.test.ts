@@ -18,6 +18,8 @@ import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 
 const FREE = "127.0.0.1:0";
 const FOLLOW = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
+/** A read as nginx passes it on for a program that sends no headers of its own. */
+const BARE_READ = "GET /records HTTP/1.0\r\nhost: localhost\r\nconnection: close\r\n\r\n";
 const LAST_CHUNK = "\r\n0\r\n\r\n";
 
 interface Served extends AsyncDisposable {
@@ -775,10 +777,43 @@ describe("records over HTTP", () => {
     await using served = await serve();
     const [url] = served.urls;
     // Each of these bytes takes six in JSON.
-    await post(url, `${"\x01".repeat(100_000)}\n`.repeat(60));
-    const request = "GET /records HTTP/1.0\r\nhost: localhost\r\nconnection: close\r\n\r\n";
-    const [head] = await raw(url, request).take(1).toArray();
-    expect(String(head)).toContain("transfer-encoding: chunked\r\n");
+    await post(url, `${"\x01".repeat(100_000)}\n`.repeat(20));
+    const answer = (await raw(url, BARE_READ).toArray()).join("");
+    expect(answer.slice(0, 500)).toContain("transfer-encoding: chunked\r\n");
+    const offsets = [...answer.matchAll(/"offset":(\d+)/g)].map(([, offset]) => Number(offset));
+    expect(offsets).toEqual(Array.from({ length: 20 }, (_, at) => at));
+    expect(answer.endsWith(LAST_CHUNK)).toBe(true);
+  });
+
+  it("are whole for nginx if a compaction removes records that were just read", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    for (const value of ["a", "b", "c"]) await post(url, value);
+    const whole = await (await fetch(url)).text();
+    const node = served.cluster.node("n1");
+    const readLog = node.read.bind(node);
+    // Every read after the first finds only the last record.
+    vi.spyOn(node, "read")
+      .mockImplementation((_, ...rest) => readLog(Offset(2), ...rest))
+      .mockImplementationOnce(readLog);
+    const [head, body] = (await raw(url, BARE_READ).toArray()).join("").split("\r\n\r\n");
+    expect(body).toBe(whole);
+    expect(head).toContain(`content-length: ${whole.length}\r\n`);
+  });
+
+  it.each([
+    ["CORRUPT", /^HTTP\/1.1 200 .*transfer-encoding: chunked.*"value":"a"[^\n]*\n\r\n$/s],
+    ["OFFSET_TRIMMED", /^HTTP\/1.1 4.*"OFFSET_TRIMMED"/s],
+  ] as const)("do not look whole to nginx if the read ends with %s", async (code, expected) => {
+    await using served = await serve();
+    const [url] = served.urls;
+    for (const value of ["a", "b"]) await post(url, value);
+    const node = served.cluster.node("n1");
+    const readLog = node.read.bind(node);
+    vi.spyOn(node, "read").mockImplementation((from, _, ...rest) =>
+      from === 0 ? readLog(from, 1, ...rest) : Promise.reject(new LogError(code, "it is gone")),
+    );
+    expect((await raw(url, BARE_READ).toArray()).join("")).toMatch(expected);
   });
 
   it("send no 100 to a client of HTTP/1.0", async () => {

@@ -6,10 +6,20 @@ interface HeldAppend extends Caller {
   write(): void;
 }
 
+/** How many records `apply` has yet to get. */
+interface Backlog {
+  /** Counts up to this node's last append. */
+  own(): number;
+  /** Counts the later records of other clients too. */
+  whole(): number;
+}
+
 /** This many appends may be under way before the first `apply` has shown its speed. */
 const UNMEASURED_APPENDS = 16;
-/** The backlog may take this share of an append's time. Other nodes fill the same log. */
-const BACKLOG_SHARE = 0.25;
+/** The own backlog may take this share of an append's time. Other nodes fill the same log. */
+const OWN_SHARE = 0.25;
+/** The whole backlog may take nearly all of it, or a steady importer would starve the program. */
+const WHOLE_SHARE = 0.9;
 /** An append is held for this share of its time at most. It needs the rest to be committed. */
 const HOLDING_SHARE = 0.9;
 /** After a pause of this length the sample begins again, because other commands may follow. */
@@ -23,13 +33,12 @@ const RECENT = { records: 1024, ms: 4000 };
  */
 export class AppendAdmission {
   readonly #context: StateContext;
-  readonly #backlog: () => number;
+  readonly #backlog: Backlog;
   readonly #held: WaitingCallers<HeldAppend>;
   #sample = { records: 0, ms: 0 };
   #measuredAtMs = 0;
 
-  /** @param backlog returns how many records `apply` needs to reach this node's last append */
-  constructor(context: StateContext, backlog: () => number) {
+  constructor(context: StateContext, backlog: Backlog) {
     this.#context = context;
     this.#backlog = backlog;
     this.#held = new WaitingCallers(context);
@@ -84,10 +93,16 @@ export class AppendAdmission {
   }
 
   #hasRoom(leftMs: number): boolean {
-    const backlog = this.#backlog();
+    return (
+      this.#fits(this.#backlog.own(), leftMs * OWN_SHARE) &&
+      this.#fits(this.#backlog.whole(), leftMs * WHOLE_SHARE)
+    );
+  }
+
+  #fits(backlog: number, limitMs: number): boolean {
     if (backlog === 0) return true;
     if (this.#sample.records === 0 && backlog >= UNMEASURED_APPENDS) return false;
-    return this.#timeFor(backlog) <= leftMs * BACKLOG_SHARE;
+    return this.#timeFor(backlog) <= limitMs;
   }
 
   /** A running method is expected to need as long again as it has taken so far. */
@@ -109,7 +124,7 @@ export class AppendAdmission {
     return new LogError(
       "BACKPRESSURE",
       `the record is not written, because ${node.nodeId} would not apply it within ` +
-        `${timeoutMs} ms: its state has a backlog of ${this.#backlog()}${busy}`,
+        `${timeoutMs} ms: its state has a backlog of ${this.#backlog.whole()}${busy}`,
       { hint: "append it again later; if this lasts, run `balsa check`" },
     );
   }

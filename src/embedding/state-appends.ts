@@ -39,9 +39,12 @@ export class StateAppends<Result> {
 
   constructor(context: StateContext<Result>) {
     this.#context = context;
-    // Later records of other clients do not count, or those clients could starve this program.
-    const backlog = () => Math.max(0, this.#acknowledgedTo - this.#next) + this.#unacknowledged;
-    this.#admission = new AppendAdmission(context, backlog);
+    const backlogTo = (end: number): number =>
+      Math.max(0, end - this.#next, this.#acknowledgedTo - this.#next) + this.#unacknowledged;
+    this.#admission = new AppendAdmission(context, {
+      own: () => backlogTo(0),
+      whole: () => backlogTo(context.log.highWatermark),
+    });
   }
 
   async append(input: AppendInput, options: StateAppendOptions): Promise<Result> {

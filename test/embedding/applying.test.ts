@@ -17,6 +17,37 @@ describe("A slow apply", () => {
     expect(await run(append())).toBe(written);
   });
 
+  it("has an append refused, and not written, behind another client's long backlog", async () => {
+    const { logOf, run, sleep, start, write } = await stateCluster();
+    for (let count = 0; count < 60; count++) await write({ value: "imported" });
+    const state = await start(journal({ apply: ({ offset }) => sleep(200).then(() => offset) }));
+    await run(sleep(1000));
+    await expect(run(state.append({ value: "a" }, { timeoutMs: 2000 }))).rejects.toMatchObject({
+      code: "BACKPRESSURE",
+      outcome: "failed",
+      message: expect.stringMatching(/a backlog of 4\d/),
+    });
+    await run(state.readable({ timeoutMs: 20_000 }));
+    expect(logOf().status().nextOffset).toBe(60);
+  });
+
+  it("serves the program beside an importer whose steady backlog fits the timeout", async () => {
+    const { run, sleep, start, write } = await stateCluster();
+    for (let count = 0; count < 7; count++) await write({ value: "imported" });
+    const state = await start(journal({ apply: ({ offset }) => sleep(200).then(() => offset) }));
+    let answer: unknown;
+    for (let count = 0; count < 20; count++) {
+      await run(sleep(200));
+      await write({ value: "imported" });
+      if (count === 3)
+        state.append({ value: "a" }, { timeoutMs: 2000 }).then(
+          (offset) => (answer = offset),
+          (error: unknown) => (answer = error),
+        );
+    }
+    expect(answer).toBe(11);
+  });
+
   it("is forgotten after a pause, so that a quick burst is not paced by it", async () => {
     const { run, sleep, start } = await stateCluster();
     const state = await start(

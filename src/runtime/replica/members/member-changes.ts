@@ -263,12 +263,14 @@ export class MemberChanges implements MembersApi {
   async awaitAnswers(needed: readonly NodeId[]): Promise<void> {
     const { clock, core, members, options, scheduler, validation } = this.#context;
     const longestMs = NEEDED_VOTER_TIMEOUTS * options.electionTimeoutMsMax;
-    const endMs = clock.nowMs() + longestMs;
+    let endMs = clock.nowMs() + longestMs;
     const round = Math.max(...core.status().peers.map(({ readRound }) => readRound));
-    while (!this.#isStopped && clock.nowMs() < endMs) {
+    while (!this.#isStopped && clock.nowMs() <= endMs) {
       const missing = core.status().peers.filter((one) => !one.admitted || one.readRound < round);
       const answered = needed.filter((voter) => !missing.some(({ peer }) => peer === voter));
       const hasMajority = answered.length >= majorityOf(needed);
+      // This is long enough to notice a dead voter. A distant one must not hold up the change.
+      if (hasMajority) endMs = Math.min(endMs, clock.nowMs() + options.electionTimeoutMsMax);
       const mayAnswer = (one: PeerProgressStatus): boolean => {
         const isPatient = !hasMajority && validation.handshakes.isReachable(one.peer);
         const silentMsMax = isPatient ? longestMs : options.electionTimeoutMsMax;

@@ -15,7 +15,8 @@ export interface MembersApi {
   /**
    * Waits until each voter has answered the linearizable read that the caller has just made, or has
    * been silent for an election timeout. Until then, `unavailable` misses a voter that has just
-   * died, and on a new leader every dead one. The wait is longer while `needed` lack a majority.
+   * died, and on a new leader every dead one. The wait is longer while `needed` lack a majority,
+   * and ends at most one election timeout after that majority has answered.
    */
   awaitAnswers(needed: readonly NodeId[]): Promise<void>;
   /** Returns the other members that do not answer, or whose disk does not count for a majority. */

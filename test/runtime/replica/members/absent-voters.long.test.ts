@@ -53,6 +53,19 @@ describe("the removal of one of three voters", () => {
     },
   );
 
+  it("does not wait for the answers of that voter, if it is far away", async () => {
+    const { admin, cluster, leader, simulation, third } = await started();
+    const degree = { ...DEGREES.usual, roundTripMs: 6000 };
+    const distant = FAULTS.find(({ name }) => name === "distant");
+    distant?.begin({ simulation, host: third, peer: leader, degree });
+    await simulation.runFor(8000);
+    const startMs = simulation.time.nowMs;
+    await cluster.result(admin.removeMember(third.nodeId));
+    expect(simulation.time.nowMs - startMs).toBeLessThan(2500);
+    for (const log of simulation.logs)
+      expect(log.configuration.membership.voters).not.toContain(third.nodeId);
+  });
+
   it("is not begun in a named log that another voter has just stopped answering", async () => {
     const { admin, cluster, next, simulation, third } = await started();
     simulation.watchers.push({

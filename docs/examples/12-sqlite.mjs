@@ -61,6 +61,9 @@ function execute({ key, value }) {
 }
 
 const stateMachine = {
+  // Raise this when the digest changes. Only nodes of the same version compare their digests.
+  stateVersion: 2,
+
   apply(record, position) {
     // The change and its position are one transaction, so no record takes effect twice.
     db.exec("BEGIN");

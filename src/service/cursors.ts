@@ -9,6 +9,7 @@ import type {
   GroupPlace,
 } from "../runtime/replica/cursors/cursors-api.ts";
 import type { KafkaGroupsApi } from "../runtime/replica/cursors/kafka-groups-api.ts";
+import type { SourceId } from "../statemachine/cursors.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   ForgetNameRequest,
@@ -31,6 +32,7 @@ import {
   checkKafkaGroup,
   describeSources,
   onlyObserves,
+  retentionWarning,
 } from "./group-sources.ts";
 import { firstLine } from "./work-options.ts";
 
@@ -196,16 +198,16 @@ class GroupStream {
       firstMayRise,
       source,
       observes: onlyObserves(this.#context.node, source, this.#call),
-      activated: (opened) => this.#activated(opened),
+      activated: (opened) => this.#activated(opened, source),
       ended: (reason) => this.#end(reason),
     });
   }
 
-  #activated(opened: CursorOpened): void {
+  #activated(opened: CursorOpened, source: SourceId | undefined): void {
     this.#opened = opened;
     const { epoch, id, next, term } = opened;
     const active = { producerId: id, producerEpoch: epoch, nextOffset: next, term };
-    this.#call.write({ active });
+    this.#call.write({ active, warning: retentionWarning(this.#context.node, source, this.#call) });
   }
 
   /**

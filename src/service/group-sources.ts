@@ -40,6 +40,28 @@ export function onlyObserves(node: NodeApi, source: SourceId | undefined, caller
   return log !== undefined && !may(caller, "read", log.name);
 }
 
+/** Returns a warning if a group's source deletes nothing because the caller may only inspect it. */
+export function retentionWarning(
+  node: NodeApi,
+  source: SourceId | undefined,
+  caller: Caller,
+): string | undefined {
+  // Only a right to all logs covers the empty name.
+  if (source === undefined || may(caller, "read", "")) return undefined;
+  const log = node.logs().find(({ id }) => id === source);
+  if (log?.recoveredReplica === undefined || may(caller, "read", log.name)) return undefined;
+  const { maintenance, settings } = log.recoveredReplica;
+  if (settings.current()?.retentionKeepUnprocessed !== true) return undefined;
+  // A node that does not know all consumers yet warns too, because the group may never join again.
+  const by = maintenance.unprocessed()?.by;
+  if (by !== "only observers" && by !== "unknown") return undefined;
+  return (
+    `has only the right inspect to the log ${log.name}, which has retention.keep.unprocessed. ` +
+    "Such a log deletes nothing until a consumer has the right read. " +
+    `Give this program the right read:${log.name}, and restart it.`
+  );
+}
+
 /**
  * Checks the producer id of an append. An append moves the cursor with that id, and such ids are
  * easy to guess. So the caller needs the rights with which it could have opened the cursor.

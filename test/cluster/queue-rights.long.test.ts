@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { filesOf } from "../../src/chaos/process-config.ts";
 import { runBalsa } from "../support/cluster-commands.ts";
@@ -43,6 +43,8 @@ beforeAll(async () => {
   grant("loses-other", [...FULL, "read:other"]);
   grant("no-source", ["read:bills", "append:bills"]);
   grant("no-append", ["read:orders", "read:bills"]);
+  grant("observer", ["read:bills", "append:bills", "inspect:kept", "inspect:orders"]);
+  grant("consumer", ["read:bills", "append:bills", "read:kept"]);
   grant("planner", ["append:later"]);
   grant("auditor", ["inspect:*"]);
   grant("redriver", ["inspect:hooks", "inspect:letters", "append:hooks"]);
@@ -234,4 +236,24 @@ describe("A caller with few rights", () => {
     const { shown } = await source.page("bills", { queue });
     expect(shown?.jobs[0]).toMatchObject({ state: "parked", error: "secret error" });
   });
+});
+
+it("warns a group once if its right inspect keeps retention from deleting", async () => {
+  const kept = await admin.logs.create("kept", { retentionKeepUnprocessed: true });
+  await kept.producer().append({ value: "one" });
+  const emitted = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => emitted.mockRestore());
+  const warningsAfter = async (token: string, name: string, source: string) => {
+    await using client = await connectWith(token);
+    await using group = client.log("bills").group(name, { source });
+    await group[Symbol.asyncIterator]().next();
+    return emitted.mock.calls.map(([text]) => text);
+  };
+  expect(await warningsAfter("observer", "elsewhere", "orders")).toEqual([]);
+  const warnings = [expect.stringMatching(/the group "first" .* the right read:kept/)];
+  expect(await warningsAfter("observer", "first", "kept")).toEqual(warnings);
+  expect(await warningsAfter("observer", "first", "kept")).toEqual(warnings);
+  expect(await warningsAfter("consumer", "second", "kept")).toEqual(warnings);
+  // The second group lets retention go on, so a further observer does no harm.
+  expect(await warningsAfter("observer", "third", "kept")).toEqual(warnings);
 });

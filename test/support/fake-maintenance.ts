@@ -12,6 +12,7 @@ import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/s
 /** A fake of the maintenance and the settings. It records calls, and the test sets its state. */
 export class FakeMaintenance implements MaintenanceApi {
   readonly calls: string[] = [];
+  readonly unprocessed = () => undefined;
   current: LogSettings = DEFAULT_LOG_SETTINGS;
   segments: readonly SegmentRetention[] = [];
   snapshot: SnapshotStatus = { index: LogIndex(0), checkpoints: [], corrupt: [], transfers: [] };

@@ -58,7 +58,7 @@ export class MemberStream {
     this.#context = context;
     this.#channel = channel;
     const listener: ClientListener<JoinGroupResponse> = {
-      message: (message) => this.#receive(message),
+      message: (message) => this.#receive(message, join.group),
       end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
     };
     this.#call = channel.duplex("JoinGroup", listener, false);
@@ -161,9 +161,11 @@ export class MemberStream {
     });
   }
 
-  #receive({ active, committed }: JoinGroupResponse): void {
+  #receive({ active, committed, warning }: JoinGroupResponse, group: string): void {
     if (this.#life.signal.aborted) return;
     this.heardMs = this.#context.clock.nowMs();
+    if (warning !== undefined)
+      this.#context.mistakes?.report(`the group ${JSON.stringify(group)}`, warning, () => warning);
     if (active !== null) {
       this.#opened = active;
       this.#activated(active);

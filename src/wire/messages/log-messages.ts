@@ -254,6 +254,10 @@ export interface JoinGroupResponse {
   readonly active: GroupOpened | null;
   /** The answer to the request's `commit`. */
   readonly committed?: number | undefined;
+  /**
+   * A problem that the member's program should show to its operator. It comes only with `active`.
+   */
+  readonly warning?: string | undefined;
 }
 
 export interface GroupOpened {

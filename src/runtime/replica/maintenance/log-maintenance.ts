@@ -16,7 +16,7 @@ import {
 } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
 import { ConsumerMonitor } from "../holds/consumer-monitor.ts";
-import type { VisibilityCheck } from "../holds/consumers.ts";
+import type { Unprocessed, VisibilityCheck } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import { emptiedTo, usesCompacted } from "../log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -427,6 +427,10 @@ export class LogMaintenance implements MaintenanceApi {
     // A consumer would take the trim for a loss, so it may first pass the offsets, if it still can.
     const waiting = usesCompacted(this.#context) ? this.#watch.unprocessed() : undefined;
     return (waiting?.offset ?? end) < end ? undefined : end;
+  }
+
+  unprocessed(): Unprocessed | undefined {
+    return this.#watch.unprocessed();
   }
 
   #needLeader(): void {

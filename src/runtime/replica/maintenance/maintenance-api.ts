@@ -3,7 +3,7 @@ import type { CompactedCorruption } from "../../../storage/compaction/types.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { WireSnapshotCleanup } from "../../../wire/messages/admin-messages.ts";
 import type { SavedState } from "../embedded-state.ts";
-import type { VisibilityCheck } from "../holds/consumers.ts";
+import type { Unprocessed, VisibilityCheck } from "../holds/consumers.ts";
 
 /**
  * The maintenance commands that operators can run on a log. Only the leader changes the log, and a
@@ -31,6 +31,8 @@ export interface MaintenanceApi {
    * @param withoutRecords if true, also rolls a segment that has other changes but no records
    */
   roll(withoutRecords?: boolean): Promise<LogIndex>;
+  /** Returns the oldest record that a consumer still needs, or undefined if none is needed. */
+  unprocessed(): Unprocessed | undefined;
   /**
    * Explains why each segment is kept. Compacted segments come first, then those of the log, oldest
    * first.

@@ -1,6 +1,7 @@
-// Makes dist/bin/, the program that people run, out of what tsc has made. Node's module loader
-// costs more than most of the modules that it loads, so a node or a frequent command is one file.
-import { mkdir, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
+// Makes dist/bin/, the program that people run, out of what tsc has made. Each command runs from
+// one file. Node's module loader costs more than most of the modules that it loads, and a command
+// that loaded a part late would miss it after a new build or installation.
+import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { build } from "esbuild";
 import { SMALL_BUNDLES } from "#dist/cli/bundles.js";
@@ -12,8 +13,6 @@ const folder = join(root, "dist/bin");
  * earlier round again.
  */
 const PROGRAM = "dist/cli/run-process.js";
-/** Old parts are kept this long, because a running program may still load them after a rebuild. */
-const OLD_PARTS_STAY_MS = 86_400_000;
 const NOTICE = "// LICENSES.txt has the licenses of the bundled packages.";
 /** These parsers are bundled. All other packages stay outside, so that a user can update them. */
 const BUNDLED = ["hysnappy", "unbash", "yaml", "yargs"];
@@ -92,10 +91,11 @@ const yargsWithoutCwd = {
 };
 
 /**
- * Builds one file that can run these commands.
- * @param {[name: string, commands: readonly string[]]} bundle
+ * Builds one file that can run these commands, or all commands.
+ * @param {string} name
+ * @param {readonly string[]} [commands]
  */
-async function buildSmallBundle([name, commands]) {
+async function buildBundle(name, commands) {
   const result = await build({
     ...COMMON,
     entryPoints: { [name]: PROGRAM },
@@ -106,7 +106,7 @@ async function buildSmallBundle([name, commands]) {
     banner: {
       js: `${NOTICE}\n"use strict";\nconst bundleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
-    plugins: [lazyStringWidth, yargsWithoutCwd, onlyCommands(commands)],
+    plugins: [lazyStringWidth, yargsWithoutCwd, ...(commands ? [onlyCommands(commands)] : [])],
     write: false,
   });
   for (const { path, text } of result.outputFiles) {
@@ -120,20 +120,6 @@ async function buildSmallBundle([name, commands]) {
   return result;
 }
 
-/** Builds all commands. Code that only some of them need goes into separate files. */
-function buildAll() {
-  return build({
-    ...COMMON,
-    entryPoints: { all: PROGRAM },
-    splitting: true,
-    // yaml is CommonJS, and requires modules of Node.
-    banner: {
-      js: `${NOTICE}\nconst require = process.getBuiltinModule("module").createRequire(import.meta.url);`,
-    },
-    plugins: [lazyStringWidth, yargsWithoutCwd],
-  });
-}
-
 /** @param {string} path the folder of a package */
 async function licenseOf(path) {
   const { name, version } = JSON.parse(await readFile(resolve(root, path, "package.json"), "utf8"));
@@ -145,14 +131,12 @@ async function licenseOf(path) {
 await mkdir(folder, { recursive: true });
 const results = await Promise.all([
   build({ ...COMMON, entryPoints: { balsa: "dist/cli/launcher.js" } }),
-  buildAll(),
-  ...Object.entries(SMALL_BUNDLES).map(buildSmallBundle),
+  buildBundle("all"),
+  ...Object.entries(SMALL_BUNDLES).map(([name, commands]) => buildBundle(name, commands)),
 ]);
-for (const name of await readdir(folder)) {
-  const path = join(folder, name);
-  if (results.some(({ metafile }) => `dist/bin/${name}` in metafile.outputs)) continue;
-  if (Date.now() - (await stat(path)).mtimeMs > OLD_PARTS_STAY_MS) await rm(path);
-}
+for (const name of await readdir(folder))
+  if (!results.some(({ metafile }) => `dist/bin/${name}` in metafile.outputs))
+    await rm(join(folder, name));
 
 const bundledPackages = results
   .flatMap(({ metafile }) => Object.keys(metafile.inputs))

@@ -8,8 +8,5 @@ import type * as program from "./run-process.ts";
 const bundle = bundleFor(process.argv.slice(2));
 // Compiled code fits only one set of V8's flags, and a node changes them.
 useCompileCache(bundle === "node" ? "node" : "commands");
-const loaded: unknown =
-  bundle === "all"
-    ? await import(new URL("all.js", import.meta.url).href)
-    : createRequire(import.meta.url)(`./${bundle}.cjs`);
+const loaded: unknown = createRequire(import.meta.url)(`./${bundle}.cjs`);
 await (loaded as typeof program).runProcess();

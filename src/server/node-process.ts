@@ -19,6 +19,7 @@ import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
+import { hideDataFromGit } from "./git-ignore.ts";
 import { holdFreePort } from "./held-port.ts";
 import { limitedWarnings } from "./limited-warnings.ts";
 import { momentHook } from "./moment-hook.ts";
@@ -60,13 +61,12 @@ export async function runNode(
   const config = held === undefined ? configured : withClientPort(configured, held.port);
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
   const access = await NodeAccess.open(config, logger);
-  const { tls } = access;
   const time = { clock: systemClock, scheduler: systemScheduler, random: systemRandom };
   const transport = new GrpcPeerTransport({
     nodeId: config.node.nodeId,
     listen: config.listenPeer,
     limits: limits.peer,
-    tls,
+    tls: access.tls,
     warn: (message) => access.warn(message),
     route: await supervisedRoute(config.node.nodeId),
     ...time,
@@ -93,6 +93,7 @@ export async function runNode(
   });
   if (embedded !== undefined)
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
+  await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> }[] = [compactionWorkers, node];
   const close = async () => {
@@ -108,7 +109,7 @@ export async function runNode(
       configuration: settings,
       metrics,
       limits: limits.client,
-      tls,
+      tls: access.tls,
       access: access.access,
     });
     const guarded: Pick<GrpcPort, "endRefused">[] = [service.port, transport.port];

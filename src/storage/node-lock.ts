@@ -272,13 +272,25 @@ async function ownerOfSocket(
   return undefined;
 }
 
-/** The last word of a `LOCK` whose process had a claim. */
+/** The fourth word of a `LOCK` whose process had a claim. */
 const CLAIMED = "claimed";
 
 /** The owner of a directory. */
 interface Holder extends ProcessIdentity {
   /** Whether the owner had a claim. The first version of Balsa did not use claims. */
   readonly claimed: boolean;
+  /** The device and inode of the directory that it has claimed. Releases up to 0.6.0 omit them. */
+  readonly inode: string | undefined;
+}
+
+async function inodeOf(directory: string): Promise<string> {
+  const { dev, ino } = await failing("look at", directory, fs.stat(directory, { bigint: true }));
+  return `${dev}:${ino}`;
+}
+
+/** Whether `LOCK` came with a copy of another directory, in which its owner may still run. */
+async function isCopied({ inode }: Holder, directory: string): Promise<boolean> {
+  return inode !== undefined && inode !== (await inodeOf(directory));
 }
 
 /** Reads `LOCK`. Returns undefined if the file is missing or a crash left it half written. */
@@ -291,14 +303,17 @@ async function readHolder(file: string): Promise<Holder | undefined> {
     return failing("read", file, Promise.reject(error));
   }
   const words = text.trim().split(" ");
-  const [pid, startedAt, bootId, claimed] = words.map((word) => (word === "-" ? undefined : word));
+  const [pid, startedAt, bootId, claimed, inode] = words.map((word) =>
+    word === "-" ? undefined : word,
+  );
   if (!/^[1-9]\d*$/.test(pid ?? "")) return undefined;
-  return { pid: Number(pid), startedAt, bootId, claimed: claimed === CLAIMED };
+  return { pid: Number(pid), startedAt, bootId, claimed: claimed === CLAIMED, inode };
 }
 
 async function writeHolder(file: string, directory: string, claimed: boolean): Promise<void> {
   const { startedAt = "-", bootId = "-" } = await identify(process.pid);
-  const text = `${process.pid} ${startedAt} ${bootId}${claimed ? ` ${CLAIMED}` : ""}\n`;
+  const rest = claimed ? ` ${CLAIMED} ${await inodeOf(directory)}` : "";
+  const text = `${process.pid} ${startedAt} ${bootId}${rest}\n`;
   await fs.rm(file, { force: true });
   try {
     await fs.writeFile(file, text, { flag: "wx", mode: 0o600 });
@@ -321,5 +336,16 @@ async function mayBeElsewhere({ claimed, bootId }: Holder): Promise<boolean> {
  */
 export async function runningHolderOf(directory: string): Promise<number | undefined> {
   const holder = await readHolder(path.join(directory, LOCK_FILE)).catch(() => undefined);
-  return holder !== undefined && (await verdictOn(holder)) === "running" ? holder.pid : undefined;
+  if (holder === undefined || (await isCopied(holder, directory))) return undefined;
+  return (await verdictOn(holder)) === "running" ? holder.pid : undefined;
+}
+
+/**
+ * Whether the directory is a copy of one that a running process has locked. Its `LOCK` keeps nodes
+ * out, because they might call the original's peers.
+ */
+export async function hasCopiedLock(directory: string): Promise<boolean> {
+  const holder = await readHolder(path.join(directory, LOCK_FILE)).catch(() => undefined);
+  if (holder === undefined || !(await isCopied(holder, directory))) return false;
+  return (await verdictOn(holder)) === "running";
 }

@@ -1,15 +1,21 @@
 import { createServer } from "node:net";
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   renameSync,
+  rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { packagePath } from "../../src/server/package-files.ts";
+import { stagedIn } from "../support/git.ts";
 import { eventually } from "../support/until.ts";
-import type { RunningBalsa } from "./run-balsa.ts";
+import { RunningBalsa } from "./run-balsa.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
 async function appends(cluster: TemporaryCluster, value: string): Promise<void> {
@@ -32,7 +38,13 @@ describe("a local cluster in the foreground", () => {
     expect(code).toBe(130);
     expect(await cluster.survivors()).toEqual([]);
     expect(readdirSync(cluster.directory).sort()).toEqual(["Procfile", "cluster", "data"]);
-    expect(readdirSync(cluster.path("data")).sort()).toEqual(["last-run.json", "n1", "n2", "n3"]);
+    expect(readdirSync(cluster.path("data")).sort()).toEqual([
+      ".gitignore",
+      "last-run.json",
+      "n1",
+      "n2",
+      "n3",
+    ]);
     expect(existsSync(cluster.path("data", "n1", "node.ndjson"))).toBe(true);
   });
 
@@ -79,10 +91,44 @@ describe("a running local cluster", () => {
 
   beforeAll(async () => {
     cluster = await TemporaryCluster.create();
-    supervisor = await cluster.up();
+    // The supervisor's program is deleted while it runs, as by a new installation.
+    const installed = cluster.path("installed");
+    cpSync(packagePath("dist/bin"), join(installed, "dist/bin"), {
+      recursive: true,
+      filter: (path) => !path.endsWith(".map"),
+    });
+    for (const name of ["package.json", "node_modules", "dist/page"])
+      symlinkSync(packagePath(name), join(installed, name));
+    const program = join(installed, "dist/bin/balsa.js");
+    supervisor = new RunningBalsa(["cluster", "up"], { program, cwd: cluster.directory });
+    await supervisor.says("try, in another terminal");
+    cluster.file();
+    rmSync(join(installed, "dist"), { recursive: true });
   });
 
   afterAll(() => cluster[Symbol.asyncDispose]());
+
+  it("keeps its files and new keys out of git, but not the files of the user", async () => {
+    await appends(cluster, "a");
+    await cluster.balsa(["certs", "create", "n1"]);
+    for (const name of ["data/cities.csv", "data/n1/notes.txt"])
+      writeFileSync(cluster.path(name), "");
+    expect(stagedIn(cluster.directory).filter((name) => /^(data|certs)/.test(name))).toEqual([
+      ...["certs/ca.crt", "certs/n1.crt", "data/cities.csv", "data/n1/notes.txt"],
+    ]);
+  });
+
+  it("leaves a copy of its folder with other ports to a cluster of its own", async () => {
+    await cluster.balsa(["log", "create", "orders"]);
+    await cluster.balsa(["wait", "--for", "caught-up", "--log", "orders"]);
+    await using copy = await cluster.copy();
+    const remove = ["log", "delete", "orders", "--yes"];
+    expect(await copy.balsa(remove)).toMatchObject({ code: 2 });
+    expect(await copy.balsa(["cluster", "down"])).toMatchObject({ code: 2 });
+    await copy.up();
+    expect(await copy.balsa(remove)).toMatchObject({ code: 0 });
+    expect(await cluster.balsa(remove)).toMatchObject({ code: 0 });
+  });
 
   it("refuses a second supervisor, a wipe, and an unknown name, in one line each", async () => {
     const second = await cluster.balsa(["cluster", "up"]);
@@ -98,7 +144,7 @@ describe("a running local cluster", () => {
     expect(node).toMatchObject({ code: 6 });
   });
 
-  it("hands its leadership over on request, and restarts all nodes one by one", async () => {
+  it("hands its leadership over, and restarts all nodes although its program is gone", async () => {
     await appends(cluster, "before");
     const shown = await cluster.balsa(["leader", "show", "--json"]);
     const { leader } = JSON.parse(shown.stdout.toString()) as { leader: string };

@@ -36,7 +36,6 @@ syncBuiltinESMExports();
 /** Loads the bundle that the launcher would choose, because a small one may lack some code. */
 function loadBundle(words) {
   const bundle = bundleFor(words);
-  if (bundle === "all") return import("../../dist/bin/all.js");
   return createRequire(import.meta.url)(`../../dist/bin/${bundle}.cjs`);
 }
 

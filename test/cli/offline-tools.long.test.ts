@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";
 import { eventually } from "../support/until.ts";
-import { balsa } from "./run-balsa.ts";
+import { balsa, RunningBalsa } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 
 let single: SingleNode;
@@ -159,6 +159,20 @@ describe("verify", () => {
     writeFileSync(path, whole);
     const json = await balsa(["verify", path, "--json"]);
     expect(JSON.parse(json.stdout.toString())).toMatchObject({ paths: [{ path, ok: true }] });
+  });
+
+  it.each(["verify", "dump"])("keeps the verdict of %s when its reader has gone", async (name) => {
+    const directory = copyOf(`unread-${name}`);
+    const path = join(directory, "log", sealed);
+    const exitCodeOf = async (...paths: readonly string[]) => {
+      const running = new RunningBalsa([name, ...paths]);
+      running.child.stdout?.destroy();
+      return (await running.finished).code;
+    };
+    expect(await exitCodeOf(path)).toBe(0);
+    writeFileSync(path, readFileSync(path).fill(1, 200, 210));
+    // `verify` prints the verdict on the first path before it reads the second.
+    expect(await exitCodeOf(...(name === "verify" ? [single.dataDirectory] : []), path)).toBe(8);
   });
 
   it("refuses a path that is not a log", async () => {

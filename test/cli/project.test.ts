@@ -1,10 +1,23 @@
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { resolveEndpoints } from "../../src/cli/connection/endpoints.ts";
 import { envFileNotice } from "../../src/cli/supervisor/env-file.ts";
+import {
+  type ClusterFile,
+  clusterFilePath,
+  writeClusterFile,
+} from "../../src/cli/supervisor/cluster-file.ts";
 
 const DEFAULTS = "127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103";
 const OWN = "127.0.0.1:8101";
@@ -58,6 +71,34 @@ describe("the endpoints of a command in a project", () => {
     const found = [await endpointsIn("src/deep"), await endpointsIn(".")];
     expect(said).toEqual([]);
     expect(found).toEqual([expected, expected]);
+  });
+
+  it.each([
+    ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103", DEFAULTS],
+    [OWN, "127.0.0.1:8102", "far:7101", `${OWN},127.0.0.1:8102`],
+  ])("include the local voters that programs embed: %s, %s, %s", async (n1, n2, n3, expected) => {
+    save("Procfile", `a: node app.js n2\nb: node app.js n3\nn1: ${START} --config n1.yaml`);
+    const voters = "voters: { n1: 127.0.0.1:7201, n2: 127.0.0.1:7202, n3: 127.0.0.1:7203 }";
+    save("n1.yaml", `cluster: { ${voters}, clients: { n1: ${n1}, n2: ${n2}, n3: ${n3} } }`);
+    expect([await endpointsIn("."), said]).toEqual([expected, []]);
+  });
+
+  it("are all default ones if a node on one of them joins nodes of other programs", async () => {
+    save("Procfile", `a: node app.js\nn3: ${START} --config n3.yaml`);
+    save("n3.yaml", "node: { id: n3 }\ncluster: { join: 127.0.0.1:7201 }");
+    expect([await endpointsIn("."), said]).toEqual([DEFAULTS, []]);
+  });
+
+  it("are the supervisor's in a renamed project, but not in a copy", async () => {
+    save("first/Procfile", LINE);
+    const file = { version: 1, supervisor: {}, endpoints: ["a:1"] } as unknown as ClusterFile;
+    await writeClusterFile(clusterFilePath(join(folder, "first")), file);
+    cpSync(join(folder, "first"), join(folder, "copy"), { recursive: true });
+    renameSync(join(folder, "first"), join(folder, "renamed"));
+    expect([await endpointsIn("copy"), await endpointsIn("renamed")]).toEqual([OWN, "a:1"]);
+    // On some file systems, the inode of a folder changes while it stays in its place.
+    renameSync(join(folder, "copy"), join(folder, "first"));
+    expect(await endpointsIn("first")).toBe("a:1");
   });
 
   it("are the default ones, with one warning, if only foreman knows the port", async () => {

@@ -103,11 +103,12 @@ describe("balsa queue work", () => {
     await stdoutOf("queue delete q --log missing --yes");
   });
 
-  it("ends when the reader of its output has gone, and fails no job for that", async () => {
+  it("fails when the reader of its output has gone, but fails no job for that", async () => {
     await logWith("piped", "a", "b", "c");
     const worker = startWorker("--log piped --max-attempts 2 -e", "cat");
     worker.child.stdout?.destroy();
-    expect(await worker.finished).toMatchObject({ code: 0 });
+    const { code, stderr } = await worker.finished;
+    expect([code, stderr]).toEqual([6, expect.stringContaining("jobs may be left")]);
     expect(await described("piped")).toMatchObject({ lag: 3, parked: 0 });
     await stdoutOf("queue delete q --log piped --yes");
   });

@@ -1,5 +1,6 @@
 import {
   appendFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -10,7 +11,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import type { ClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
+import { type ClusterFile, readClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
 import { signalGroup, liveProcesses } from "../../src/cli/supervisor/processes.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
@@ -59,6 +60,15 @@ export class TemporaryCluster implements AsyncDisposable {
     }
   }
 
+  /** Returns a project with other ports, and with a copy of this one's `data`. */
+  async copy(): Promise<TemporaryCluster> {
+    const copy = await TemporaryCluster.create(this.#program);
+    // Sockets cannot be copied, unfinished files vanish, and the reserve is large.
+    const filter = (path: string) => !/\/LOCK\.|\.partial$|\/RESERVE$/.test(path);
+    cpSync(this.path("data"), copy.path("data"), { recursive: true, filter });
+    return copy;
+  }
+
   path(...names: readonly string[]): string {
     return join(this.directory, ...names);
   }
@@ -102,7 +112,8 @@ export class TemporaryCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    if (this.hasFile) this.file();
+    // The file of a copy may still describe the processes of the original.
+    if (readClusterFile(this.path("data", "cluster.json")) !== undefined) this.file();
     const supervisors = this.#seen.map(({ supervisor }) => supervisor);
     for (const { pid } of await liveProcesses(supervisors)) process.kill(pid, "SIGKILL");
     for (const { child } of this.#running) child.kill("SIGKILL");

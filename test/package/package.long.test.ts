@@ -79,7 +79,7 @@ describe("the installed package", () => {
       balsa("cluster", "down");
     }
     expect(readdirSync(join(here, "data")).toSorted()).toEqual([
-      ...["last-run.json", "n1", "n2", "n3", "supervisor.log"],
+      ...[".gitignore", "last-run.json", "n1", "n2", "n3", "supervisor.log"],
     ]);
     expect(existsSync(join(installed, "data"))).toBe(false);
   });

@@ -69,7 +69,8 @@ describe("the lock of a data directory", () => {
   it("names the process that owns it", async () => {
     const lock = await lockDirectory(directory);
     const text = await readFile(lockFile(), "utf8");
-    expect(text).toBe(`${await lineOf(process.pid)} claimed\n`);
+    const { dev, ino } = await stat(directory, { bigint: true });
+    expect(text).toBe(`${await lineOf(process.pid)} claimed ${dev}:${ino}\n`);
     expect(text).toMatch(isLinux ? /^\d+ \d+ [\da-f-]{36} / : /^\d+ \w+_\d\d:\d\d:\d\d_\d{4} - /);
     await lock.release();
   });

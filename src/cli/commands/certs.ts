@@ -14,6 +14,7 @@ import { replaceFile } from "../replace-file.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
 import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
+import { hideFromGit } from "../../server/git-ignore.ts";
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
@@ -218,6 +219,7 @@ async function newAuthority(dir: string, older = ""): Promise<Authority> {
   const { Authority, validFor } = await import("../authority.ts");
   const name = `balsa ${randomBytes(4).toString("hex")}`;
   const made = await Authority.create(name, validFor(AUTHORITY_DAYS));
+  await hideFromGit(dir, ["ca.key"]);
   replaceFile(authorityPath(dir), made.pem.key, 0o600);
   replaceFile(join(dir, "ca.crt"), made.pem.certificate + older, 0o644);
   say(`${join(dir, "ca.crt")}: the authority; whoever has ca.key can join the cluster`);
@@ -261,6 +263,7 @@ async function issue(
   for (const subject of subjects) {
     const made: IssuedCertificate = await authority.issue(subject, validFor(days));
     const path = join(dir, subject.file);
+    await hideFromGit(dir, [`${subject.file}.key`]);
     replaceFile(`${path}.key`, made.key, 0o600);
     replaceFile(`${path}.crt`, made.certificate, 0o644);
     say(`${path}.crt, .key: ${subject.name}, for ${days} days`);

@@ -35,6 +35,17 @@ import { onHangup } from "../hangup.ts";
 import { downLines } from "../supervisor/failed-start.ts";
 import { onCtrlC, onStopSignal } from "../stop-signals.ts";
 import { envFileNotice } from "../supervisor/env-file.ts";
+import { hideFromGit, removeGitIgnore } from "../../server/git-ignore.ts";
+import { adoptCopiedData } from "../supervisor/copied-data.ts";
+
+/** The files of a supervisor in `data`, with their unfinished copies. */
+const SUPERVISOR_FILES = [
+  "cluster.json*",
+  "last-run.json*",
+  "proxies.json*",
+  "failpoints.ndjson",
+  "supervisor.log",
+];
 
 export const up = defineCommand({
   details:
@@ -84,6 +95,10 @@ export const up = defineCommand({
       requireNamedOrKnown(cluster);
       await removeData(cluster);
     }
+    await adoptCopiedData(cluster);
+    const data = join(cluster.directory, "data");
+    mkdirSync(data, { recursive: true });
+    await hideFromGit(data, SUPERVISOR_FILES);
     const flags = [...(proxies ? ["--proxies"] : []), ...(failpoints ? ["--failpoints"] : [])];
     if (detach) return startDetached(cluster, procfile, flags, writeOut);
     const [first] = cluster.processes;
@@ -137,7 +152,6 @@ async function startDetached(
 ): Promise<void> {
   const directory = dirname(resolve(procfile));
   const path = join(directory, "data", "supervisor.log");
-  mkdirSync(dirname(path), { recursive: true });
   // The log contains the secret address of the page, so it is created again with a private mode.
   rmSync(path, { force: true });
   const log = openSync(path, "w", 0o600);
@@ -284,8 +298,12 @@ export const wipe = defineCommand({
       );
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     const removed = await removeData(cluster);
-    rmSync(join(cluster.directory, "data", "supervisor.log"), { force: true });
+    const data = join(cluster.directory, "data");
+    rmSync(join(data, "supervisor.log"), { force: true });
     rmSync(lastRunPath(cluster.directory), { force: true });
+    // A copy of a project may still have the file of the original's supervisor.
+    removeClusterFile(clusterFilePath(cluster.directory));
+    await removeGitIgnore(data, SUPERVISOR_FILES);
     const text =
       removed.length === 0 ? "there was nothing to delete" : `deleted ${removed.join(", ")}`;
     await printObject(writeOut, { removed }, text);

@@ -25,6 +25,7 @@ import type { OutputFormat } from "../output/output.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable, printableLines } from "../../common/printable.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
+import { hasReaderLeft } from "../output/terminal.ts";
 
 export const dump = defineCommand({
   details:
@@ -89,6 +90,7 @@ export const dump = defineCommand({
     // Print while reading, because a log may be larger than memory.
     for (const path of paths)
       for await (const item of itemsOf(path)) {
+        if (hasReaderLeft()) break;
         const { index, fault } = item;
         if (fault !== undefined) corrupt ??= `${item.place}: ${fault}`;
         // Only intact items are filtered by range. Corrupt items are always shown.

@@ -9,7 +9,7 @@ import { offsetOrTime, parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/printable.ts";
 import { TextMarks } from "../../wire/records/input-encoding.ts";
-import { forStdout, say } from "../output/terminal.ts";
+import { exitWhenReaderLeaves, forStdout, say } from "../output/terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;
 const changeFlags = {
@@ -106,6 +106,7 @@ export const ls = defineCommand({
     ["kv ls -w ndjson", "one JSON object a key, with value and offset"],
   ],
   async run(args) {
+    exitWhenReaderLeaves();
     const { prefix, values, writeOut } = args;
     await withView(args, async (view) => {
       const print = new Printer(writeOut);
@@ -133,6 +134,7 @@ export const watch = defineCommand({
     ["kv watch svc/ -o 0 -w ndjson", "the whole history that the log still has"],
   ],
   async run(args) {
+    exitWhenReaderLeaves();
     const { prefix, offset: start, count = Number.POSITIVE_INFINITY, writeOut } = args;
     const from = start !== undefined && "offset" in start ? start.offset : start;
     await withView(args, async (view) => {

@@ -13,6 +13,7 @@ import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
 import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { logFormatFlag } from "./start.ts";
 import { onStopSignal } from "../stop-signals.ts";
+import { exitWhenReaderLeaves } from "../output/terminal.ts";
 
 /**
  * A line can hold the largest message between nodes in base64, which is more than a client needs.
@@ -39,6 +40,7 @@ export const maelstrom = defineCommand({
     ["maelstrom --data-dir data/workbench", "one that keeps its log"],
   ],
   async run({ dataDir, logFormat }) {
+    exitWhenReaderLeaves();
     const [{ MaelstromNode }, { nodeFileSystem }, { openNodeLogger }] = await Promise.all([
       import("../../maelstrom/maelstrom-node.ts"),
       import("../../storage/node-file-system.ts"),

@@ -23,7 +23,7 @@ import { type ArgumentsOf, defineCommand, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { invalidValue } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
-import { say } from "../output/terminal.ts";
+import { exitWhenReaderLeaves, say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";
 import { jobInputOf } from "../queues/job-input.ts";
 import { CommandFailure, JobProcesses } from "../queues/job-processes.ts";
@@ -198,6 +198,8 @@ export const work = defineCommand({
   async run(args) {
     const [program = "", ...words] = args.command;
     requireProgram(program);
+    // Working on would finish jobs whose output nobody gets.
+    exitWhenReaderLeaves("the worker stops, and jobs may be left in the queue");
     const from = args.from === undefined ? undefined : parseFrom("--from", args.from);
     const both = args.giveUpExit?.find((code) => args.retryLaterExit?.includes(code));
     if (both !== undefined)

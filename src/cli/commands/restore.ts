@@ -17,6 +17,7 @@ import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 import { folderFlag, noBackup } from "./backup.ts";
 import { parseUntil } from "../records/read-position.ts";
+import { hideDataFromGit } from "../../server/git-ignore.ts";
 
 export const restore = defineCommand({
   details:
@@ -84,6 +85,7 @@ export const restore = defineCommand({
     });
     const { clusterId, leftOut, logs, lostState, notes } = restored;
     const paths = directories.map(({ path }) => path);
+    if (!dryRun) for (const path of paths) await hideDataFromGit(path);
     const [defaultLog, ...named] = logs.map(summaryOf);
     const used = new Set(logs.flatMap((own) => own.backups.map((one) => one.id)));
     const made = {

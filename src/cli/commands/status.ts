@@ -24,6 +24,7 @@ import { asTable, type Column, printObject, printRows, wrapped, write } from "..
 import { Screen } from "../output/screen.ts";
 import { replacedUpTo, stillKeptText } from "../output/snapshot-text.ts";
 import { onCtrlC } from "../stop-signals.ts";
+import { exitWhenReaderLeaves } from "../output/terminal.ts";
 
 export const status = defineCommand({
   details:
@@ -121,6 +122,7 @@ async function watchStatus(
   const intervalMs = Math.max(MIN_INTERVAL_MS, wantedIntervalMs);
   const answerMs = Math.max(intervalMs, Math.min(args.timeout, MAX_ANSWER_MS));
   const screen = new Screen(process.stdout);
+  exitWhenReaderLeaves();
   onCtrlC(() => process.exit(EXIT.interrupted));
   for (;;) {
     let text: string;

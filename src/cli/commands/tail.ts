@@ -10,7 +10,7 @@ import { BufferedOutput } from "../output/buffered-output.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { parseTemplate } from "../records/record-text.ts";
-import { forStdout, exitOnOutputError, say } from "../output/terminal.ts";
+import { exitWhenReaderLeaves, forStdout, onOutputError, say } from "../output/terminal.ts";
 import { printFailure } from "../output/print-failure.ts";
 import { parseFrom, parseUntil } from "../records/read-position.ts";
 import { onStopSignal } from "../stop-signals.ts";
@@ -85,6 +85,7 @@ export const tail = defineCommand({
     ["tail --group billing", "continues where the group was"],
   ],
   async run(args) {
+    exitWhenReaderLeaves();
     checkGroup(args);
     checkLast(args);
     if (args.format !== undefined && (args.writeOut === "json" || args.writeOut === "ndjson"))
@@ -187,7 +188,7 @@ async function printAsMember(
     setTimeout(() => abandon.abort(), LAST_WRITE_MS).unref();
   });
   // Ignore the error event, because the failing write reports the same error.
-  process.stdout.on("error", () => {}).off("error", exitOnOutputError);
+  process.stdout.on("error", () => {}).off("error", onOutputError);
   let isWriting = false;
   const write = async (record: LogRecord): Promise<void> => {
     print(record);
@@ -201,13 +202,13 @@ async function printAsMember(
   try {
     await printGroup(log, name, { write }, { ...reading, ...signals });
   } catch (thrown) {
-    if (isError(thrown) && "syscall" in thrown) exitOnOutputError(thrown as Error);
+    if (isError(thrown) && "syscall" in thrown) onOutputError(thrown as Error);
     // Exit explicitly, because the unfinished write would keep the process alive.
     if (isWriting) process.exit(printFailure(thrown, process.argv, commandLogOf(args)));
     throw thrown;
   }
   if (isWriting) process.exit();
-  process.stdout.on("error", exitOnOutputError);
+  process.stdout.on("error", onOutputError);
 }
 
 /** Yields the wanted records as they arrive. */

@@ -37,11 +37,12 @@ async function endpointsOfProcfile(directory: string, text: string): Promise<rea
   // This is loaded late, because a command beside a running supervisor does not need it.
   const { clientAddressesIn } = await import("../supervisor/local-cluster.ts");
   try {
-    const { addresses, nodes } = await clientAddressesIn(text, directory);
+    const { addresses, joins, nodes } = await clientAddressesIn(text, directory);
+    if (!addresses.every((one) => DEFAULT_ENDPOINTS.includes(one))) return addresses;
     // The other nodes may have the other default ports, and must be found while these are down.
-    if (addresses.length < nodes && addresses.every((one) => DEFAULT_ENDPOINTS.includes(one)))
+    if (addresses.length < nodes)
       throw new InvalidValue(`it has ${nodes} nodes, but shows only ${addresses.join(", ")}`);
-    return addresses;
+    return joins ? DEFAULT_ENDPOINTS : addresses;
   } catch (thrown) {
     // Another tool may run these lines on the default ports, with variables that only it knows.
     say(

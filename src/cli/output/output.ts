@@ -3,6 +3,7 @@ import type { OfTopic } from "../../client/index.ts";
 import { printable, printableLines } from "../../common/printable.ts";
 import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
 import { exactName } from "../../common/partition-name.ts";
+import { hasReaderLeft } from "./terminal.ts";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
@@ -182,8 +183,9 @@ export function writeText(text: string): Promise<void> {
 
 /** Writes to stdout, and waits if the reader is slow. */
 export async function write(data: string | Uint8Array): Promise<void> {
-  if (data.length === 0) return;
-  if (!process.stdout.write(data)) await once(process.stdout, "drain");
+  if (data.length === 0 || hasReaderLeft()) return;
+  // An error ends the wait, and `onOutputError` handles it.
+  if (!process.stdout.write(data)) await once(process.stdout, "drain").catch(() => {});
 }
 
 /** Returns the width in columns. Every character that tables use is one column wide. */

@@ -34,21 +34,45 @@ export function sayWhileWaiting(why: () => string): Disposable {
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
-/** Ends the process when its output cannot be written. */
+let isOutputClosed = false;
+let onOutputClosed: (() => void) | undefined;
+
+/** Ends the process when its output cannot be written, unless the reader has only gone away. */
 export function exitWhenOutputFails(): void {
-  process.stdout.on("error", exitOnOutputError);
+  process.stdout.on("error", onOutputError);
   // Messages that cannot be printed are lost.
   process.stderr.on("error", () => {});
 }
 
 /**
- * Ends the process: without an error when the reader has gone away (`| head`), else with a message,
- * for example when the disk is full.
+ * When the reader has gone away (`| head`), a command goes on without output, so that its exit code
+ * is still its verdict. Any other error, such as a full disk, ends the process with a message.
  */
-export function exitOnOutputError(error: NodeJS.ErrnoException): never {
-  if (error.code === "EPIPE") process.exit(0);
-  say(`balsa: the output cannot be written: ${error.message}`);
-  process.exit(EXIT.io);
+export function onOutputError(error: NodeJS.ErrnoException): void {
+  if (error.code !== "EPIPE") {
+    say(`balsa: the output cannot be written: ${error.message}`);
+    process.exit(EXIT.io);
+  }
+  isOutputClosed = true;
+  onOutputClosed?.();
+}
+
+/** Whether the reader of stdout has gone away. */
+export function hasReaderLeft(): boolean {
+  return isOutputClosed;
+}
+
+/**
+ * Ends the process when the reader of stdout goes away. That is a success if printing is the
+ * command's only work.
+ * @param unfinished says what other work is left undone, which makes it a failure
+ */
+export function exitWhenReaderLeaves(unfinished?: string): void {
+  onOutputClosed = () => {
+    if (unfinished === undefined) process.exit(EXIT.ok);
+    say(`balsa: the reader of the output has gone: ${unfinished}`);
+    process.exit(EXIT.io);
+  };
 }
 
 /**

@@ -1,4 +1,4 @@
-import { readFileSync, rmSync } from "node:fs";
+import { readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { ProcessIdentity } from "../../storage/node-process-identity.ts";
@@ -56,10 +56,30 @@ export function lastRunPath(directory: string): string {
   return join(directory, "data", "last-run.json");
 }
 
+/**
+ * Identifies the folder in which a supervisor has written its file. A renamed folder keeps its
+ * inode, and a folder on a file system without stable inodes keeps its path. A copy keeps neither.
+ */
+interface Origin {
+  readonly path: string;
+  readonly inode: string;
+}
+
+function originOf(file: string): Origin {
+  const path = realpathSync(dirname(file));
+  const { dev, ino } = statSync(path, { bigint: true });
+  return { path, inode: `${dev}:${ino}` };
+}
+
+/** Returns undefined for a file that was copied from another folder, whose cluster it describes. */
 export function readClusterFile(path: string): ClusterFile | undefined {
   try {
-    const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile;
-    return file.version === 1 ? file : undefined;
+    const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile & { origin?: Origin };
+    const here = originOf(path);
+    // Earlier releases omit the origin.
+    const { origin = here } = file;
+    const isOwn = origin.path === here.path || origin.inode === here.inode;
+    return file.version === 1 && isOwn ? file : undefined;
   } catch {
     // There is no file.
     return undefined;
@@ -70,7 +90,8 @@ export function readClusterFile(path: string): ClusterFile | undefined {
 export async function writeClusterFile(path: string, file: ClusterFile): Promise<void> {
   const partial = `${path}.partial`;
   await mkdir(dirname(path), { recursive: true });
-  await writeFile(partial, `${JSON.stringify(file, undefined, 2)}\n`, { mode: 0o600 });
+  const text = JSON.stringify({ ...file, origin: originOf(path) }, undefined, 2);
+  await writeFile(partial, `${text}\n`, { mode: 0o600 });
   await rename(partial, path);
 }
 

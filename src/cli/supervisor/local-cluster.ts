@@ -107,17 +107,20 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
   return { directory, processes, isProcfileForeign: isForeign, isBuiltIn: lines === BUILT_IN };
 }
 
-/**
- * Returns the client addresses of a Procfile's nodes, as far as the files alone tell them, and the
- * number of nodes.
- * @throws the error of the first node if they tell none
- */
-export async function clientAddressesIn(
-  text: string,
-  directory: string,
-): Promise<{ readonly addresses: readonly string[]; readonly nodes: number }> {
+/** What the files of a Procfile tell about its cluster without running anything. */
+interface KnownAddresses {
+  /** The client addresses of its nodes, and of their fellow voters on this machine. */
+  readonly addresses: readonly string[];
+  /** The number of lines that start a node. */
+  readonly nodes: number;
+  /** Whether a node joins a cluster, whose other members its files do not name. */
+  readonly joins: boolean;
+}
+
+/** @throws the error of the first node if the files tell no address */
+export async function clientAddressesIn(text: string, directory: string): Promise<KnownAddresses> {
   const { literalNodeStart, startsNode } = await import("./shell-line.ts");
-  const addressOf = async (command: string): Promise<string> => {
+  const nodeOf = async (command: string) => {
     const { words, directory: folder, environment } = literalNodeStart(command, directory);
     const flags = flagsIn(words);
     const path = resolve(folder, withHome(flags["config"] ?? environment["BALSA_CONFIG"] ?? ""));
@@ -128,13 +131,22 @@ export async function clientAddressesIn(
     const advertised = node.clientAddresses?.get(node.nodeId) ?? listenClient;
     // A node in a container is reached at the port that is forwarded to it.
     const isForwarded = isWildcardAddress(listenClient) && isLoopback(advertised);
-    return isForwarded ? advertised : localAddress(listenClient);
+    return { ...node, address: isForwarded ? advertised : localAddress(listenClient) };
   };
-  const addresses = commandsIn(text).filter(startsNode).map(addressOf);
-  const results = await Promise.allSettled(addresses);
+  const nodes = commandsIn(text).filter(startsNode).map(nodeOf);
+  const results = await Promise.allSettled(nodes);
   const known = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
-  if (known.length === 0) await Promise.all(addresses);
-  return { addresses: [...new Set(known)], nodes: addresses.length };
+  if (known.length === 0) await Promise.all(nodes);
+  // Other lines may start programs that embed the other voters.
+  const others = known
+    .flatMap(({ clientAddresses }) => [...clientAddresses])
+    .filter(([id, address]) => isLoopback(address) && !known.some(({ nodeId }) => nodeId === id))
+    .map(([, address]) => address);
+  return {
+    addresses: [...new Set([...known.map(({ address }) => address), ...others])],
+    nodes: nodes.length,
+    joins: known.some(({ join }) => join !== undefined),
+  };
 }
 
 function commandsIn(text: string): readonly string[] {

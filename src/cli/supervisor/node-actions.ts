@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { LogError } from "../../common/errors.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { type FailpointRule, type Moment, placeText } from "../../common/moments.ts";
@@ -365,7 +366,11 @@ export class NodeActions {
     const { connection } = this.#supervisor;
     return connection
       .askStatus(this.#supervisor.endpoints(), POLL_TIMEOUT_MS, logId)
-      .catch(() => []);
+      .catch((thrown: unknown) => {
+        // A fault of the supervisor itself must not look like nodes that are down.
+        if (thrown instanceof LogError) return [];
+        throw thrown;
+      });
   }
 
   /**

@@ -1,10 +1,18 @@
 import { existsSync, readFileSync, rmdirSync, rmSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { join, relative, resolve } from "node:path";
+import { removeGitIgnore } from "../../server/git-ignore.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
-import { IDENTITY_FILE, isBalsaFile, LOCK_FILE, pairOf } from "../../storage/disk/layout.ts";
+import {
+  BALSA_FILE_PATTERNS,
+  IDENTITY_FILE,
+  isBalsaFile,
+  LOCK_FILE,
+  pairOf,
+} from "../../storage/disk/layout.ts";
 import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { hasCopiedLock } from "../../storage/node-lock.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
 import { lastRunPath } from "./cluster-file.ts";
@@ -77,6 +85,8 @@ export function requireNamedOrKnown(cluster: LocalCluster): void {
 export async function removeData({ processes }: LocalCluster): Promise<readonly string[]> {
   const present: string[] = [];
   for (const node of processes) if (await hasOwnData(node)) present.push(node.dataDirectory);
+  for (const directory of present)
+    if (await hasCopiedLock(directory)) rmSync(join(directory, LOCK_FILE));
   const locks = [];
   try {
     for (const directory of present) locks.push(await nodeFileSystem.lock(directory));
@@ -115,6 +125,7 @@ function isData(name: string): boolean {
 
 /** Deletes the identity last, so an interrupted deletion can be repeated. */
 async function empty(directory: string): Promise<void> {
+  await removeGitIgnore(directory, BALSA_FILE_PATTERNS);
   const identity = pairOf(IDENTITY_FILE);
   const names = (await nodeFileSystem.list(directory)) ?? [];
   for (const name of [

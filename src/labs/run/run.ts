@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { EXIT, Failure } from "../../cli/failure.ts";
+import { hideFromGit } from "../../server/git-ignore.ts";
 import { packagePath } from "../../server/package-files.ts";
 import { lockDirectory } from "../../storage/node-lock.ts";
 import type { ClusterOptions } from "../flags.ts";
@@ -26,6 +27,7 @@ export async function run(labs: string | undefined, options: ClusterOptions): Pr
   // Kills begin without data, and leave alone what the student has appended.
   const folder = kills === undefined ? home : join(home, "kills");
   mkdirSync(folder, { recursive: true });
+  await hideFromGit(home, ["*"]);
   const lock = await lockDirectory(folder);
   try {
     const codeOf = (lab: LabInParts): Promise<Compiled> =>

@@ -50,6 +50,9 @@ const OURS: ReadonlySet<string> = new Set([
   "lost+found",
 ]);
 
+/** The names of {@link isBalsaFile} as patterns of a shell. */
+export const BALSA_FILE_PATTERNS: readonly string[] = [...OURS, `${CLAIM_PREFIX}*`, "node.ndjson*"];
+
 /** Whether a new data directory may contain this name. `node.ndjson` holds the node's messages. */
 export function isBalsaFile(name: string): boolean {
   return OURS.has(name) || name.startsWith(CLAIM_PREFIX) || name.startsWith("node.ndjson");

@@ -5,6 +5,7 @@ import { MOMENTS_FILE } from "../../chaos/moment-log.ts";
 import { FatalError, invalid, LogError } from "../../common/errors.ts";
 import { isError } from "../../common/realms.ts";
 import { TEST_RECORDING_FILE } from "../../common/scene/test-recording.ts";
+import { hideFromGit } from "../../server/git-ignore.ts";
 import { parseObject } from "../../sim/campaign/trace-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
 import { lockDirectory } from "../../storage/node-lock.ts";
@@ -38,6 +39,7 @@ export async function claimDirectory(directory: string, nodes: number): Promise<
     const earlier = Number(parseObject(await readFile(marker, "utf8"))?.["nodes"] ?? 0);
     await clear(directory, earlier, nodes);
     await writeFile(marker, `${JSON.stringify({ nodes })}\n`);
+    await hideFromGit(directory, [MARKER, "LOCK", "LOCK.*", ...namesOf(nodes)]);
     return lock;
   } catch (thrown) {
     await lock?.release();

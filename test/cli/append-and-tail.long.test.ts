@@ -288,6 +288,16 @@ describe("tail", () => {
     expect(told).toBe("code 0\n");
   });
 
+  it.each(["tail -o start", "kv watch -o 0", "status --watch"])(
+    "ends the endless `%s` with 0 when its reader has gone",
+    async (line) => {
+      await single.balsa(["kv", "put", "key", "value"]);
+      const running = single.run(line.split(" "));
+      running.child.stdout?.destroy();
+      expect(await running.finished).toMatchObject({ code: 0 });
+    },
+  );
+
   it("waits for a slow reader, and loses nothing", async () => {
     const running = single.run(["tail", "-o", "start", "-e"]);
     const { stdout } = running.child;

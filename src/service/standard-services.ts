@@ -4,7 +4,7 @@ import type { MessageTypeDefinition, PackageDefinition } from "@grpc/proto-loade
 import type * as reflectionLibrary from "@grpc/reflection";
 import type * as healthLibrary from "grpc-health-check";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { loadProto, protoLoader, publicPackages } from "../wire/protos.ts";
+import { loadProto, protoLoader, publicPackages } from "./proto-files.ts";
 
 /** Loads the libraries of these services on demand. `import` would load them with this module. */
 const load = createRequire(import.meta.url) as {

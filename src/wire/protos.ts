@@ -1,9 +1,5 @@
-import { createRequire } from "node:module";
-import { resolve } from "node:path";
-import { fileURLToPath } from "node:url";
 import type { MethodDefinition } from "@grpc/grpc-js";
-import type * as loaderLibrary from "@grpc/proto-loader";
-import type { Options, PackageDefinition } from "@grpc/proto-loader";
+import type { Options } from "@grpc/proto-loader";
 import protobuf from "protobufjs/light.js";
 import type { AdminService } from "./messages/admin-messages.ts";
 import {
@@ -27,18 +23,8 @@ export const LOG_PROTO = "balsa/log/v1/log.proto";
 export const ADMIN_PROTO = "balsa/admin/v1/admin.proto";
 export const RAFT_PROTO = "balsa/raft/v1/raft.proto";
 
-const OPTIONS: Options = { longs: Number, enums: String, defaults: true };
-
-/** Loads `@grpc/proto-loader` on demand, because most processes never need it. */
-export function protoLoader(): typeof loaderLibrary {
-  return createRequire(import.meta.url)("@grpc/proto-loader") as typeof loaderLibrary;
-}
-
-/** Loads a file by its path below `proto/` or by its full path. Clients use `schemaOf` instead. */
-export function loadProto(file: string, options: Options = {}): PackageDefinition {
-  const root = fileURLToPath(new URL("../../proto/", import.meta.url));
-  return protoLoader().loadSync(resolve(root, file), { ...OPTIONS, ...options });
-}
+/** The form of decoded messages. */
+export const DECODING: Options = { longs: Number, enums: String, defaults: true };
 
 type Schema = ReturnType<typeof schemaOf>;
 
@@ -84,7 +70,7 @@ function encode(type: protobuf.Type, message: object): Buffer {
 }
 
 function decode(type: protobuf.Type, bytes: Buffer): object {
-  return type.toObject(type.decode(bytes), OPTIONS);
+  return type.toObject(type.decode(bytes), DECODING);
 }
 
 function loadService(file: string, name: string): Record<string, Method<object, object>> {
@@ -161,10 +147,4 @@ function withPlainReplication(service: RaftService): RaftService {
       responseDeserialize: (bytes) => decodePlainBatch(bytes) ?? logs.responseDeserialize(bytes),
     },
   };
-}
-
-/** Loads the public files for gRPC reflection, with the names of their fields unchanged. */
-export function publicPackages(): PackageDefinition {
-  const keepCase = true;
-  return { ...loadProto(LOG_PROTO, { keepCase }), ...loadProto(ADMIN_PROTO, { keepCase }) };
 }

@@ -13,13 +13,8 @@ import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { callStream, callUnary } from "../../src/wire/grpc/grpc-channel.ts";
 import type { GuardedCall } from "../../src/wire/grpc/grpc-port.ts";
-import {
-  ADMIN_PROTO,
-  adminService,
-  loadProto,
-  LOG_PROTO,
-  logService,
-} from "../../src/wire/protos.ts";
+import { loadProto } from "../../src/service/proto-files.ts";
+import { ADMIN_PROTO, adminService, LOG_PROTO, logService } from "../../src/wire/protos.ts";
 import type { Caller } from "../../src/wire/tls/tls-server.ts";
 import { FakeNode } from "../support/fake-node.ts";
 import { until } from "../support/until.ts";

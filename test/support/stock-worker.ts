@@ -7,7 +7,8 @@ import {
 } from "@grpc/grpc-js";
 import type { LogError } from "../../src/common/errors.ts";
 import type { Job, JobId, WorkResponse } from "../../src/wire/messages/log-messages.ts";
-import { loadProto, LOG_PROTO } from "../../src/wire/protos.ts";
+import { loadProto } from "../../src/service/proto-files.ts";
+import { LOG_PROTO } from "../../src/wire/protos.ts";
 import { fromStatus } from "../../src/wire/status.ts";
 import { until } from "./until.ts";
 

@@ -3,13 +3,12 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
 import { accept } from "../../src/wire/call-network.ts";
+import { loadProto, publicPackages } from "../../src/service/proto-files.ts";
 import {
   ADMIN_PROTO,
   adminService,
-  loadProto,
   LOG_PROTO,
   logService,
-  publicPackages,
   RAFT_PROTO,
   raftService,
 } from "../../src/wire/protos.ts";

@@ -2,13 +2,8 @@ import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { fromJSON, type PackageDefinition } from "@grpc/proto-loader";
 import { describe, expect, it } from "vitest";
-import {
-  ADMIN_PROTO,
-  LOG_PROTO,
-  loadProto,
-  RAFT_PROTO,
-  stockService,
-} from "../../src/wire/protos.ts";
+import { loadProto } from "../../src/service/proto-files.ts";
+import { ADMIN_PROTO, LOG_PROTO, RAFT_PROTO, stockService } from "../../src/wire/protos.ts";
 import { schemaOf } from "../../src/wire/schemas.ts";
 
 const BUILT = new URL("../../dist/wire/schemas.js", import.meta.url).href;

@@ -1,6 +1,7 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import fc from "fast-check";
-import { loadProto, LOG_PROTO, logService } from "../../../src/wire/protos.ts";
+import { loadProto } from "../../../src/service/proto-files.ts";
+import { LOG_PROTO, logService } from "../../../src/wire/protos.ts";
 import type { BatchRecord } from "../../../src/wire/records/record-batch.ts";
 
 const publicLog = loadProto(LOG_PROTO)["balsa.log.v1.Log"] as Record<string, unknown>;

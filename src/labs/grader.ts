@@ -1,12 +1,12 @@
 /*
  * The program that runs a student's code. `start-grader.ts` bundles it with the production code,
- * and reads its messages from standard output.
+ * and reads its messages.
  */
-import { writeFileSync } from "node:fs";
 import type { SceneRecord } from "../common/scene/scene.ts";
 import { findLab } from "./small-labs.ts";
 import { type BrokenRule, ClusterRun, type Damage, type WrongCall } from "./cluster-run.ts";
 import { judgeExamples, type JudgedExamples } from "./examples.ts";
+import { sendToParent } from "./grader-channel.ts";
 import type { Lab, Run } from "./lab.ts";
 import { type Compiled, StudentCode } from "./student-code.ts";
 import { ENDLESS_RUN, RUN_CPU_MS, watchdog } from "./time-limits.ts";
@@ -33,10 +33,9 @@ export type GraderMessage =
   | { readonly type: "wrong"; readonly run: Run; readonly wrong: WrongCall }
   | { readonly type: "ran"; readonly run: Run; readonly harm: Harm };
 
-/** Not `process.stdout`, which waits for the event loop: a simulation never lets that run. */
 function send(message: GraderMessage): void {
   if (message.type === "wrong") watchdog.endAfter(SEARCH_CPU_MS);
-  writeFileSync(1, `${JSON.stringify(message)}\n`);
+  sendToParent(message);
 }
 
 export async function grade(job: GradingJob): Promise<void> {

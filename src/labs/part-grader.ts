@@ -1,5 +1,5 @@
 // A part of a lab is graded in a process of its own, which may run out of memory.
-import { writeFileSync } from "node:fs";
+import { sendToParent } from "./grader-channel.ts";
 import type { Stage } from "./report.ts";
 import type { Compiled } from "./student-code.ts";
 import { ENDLESS_RUN, RUN_CPU_MS, watchdog } from "./time-limits.ts";
@@ -39,7 +39,7 @@ export interface GraderMessage extends Verdict {
 export function sendVerdict(judge: () => Verdict): void {
   watchdog.start(RUN_CPU_MS, ENDLESS_RUN);
   const message: GraderMessage = { type: "verdict", ...judge() };
-  writeFileSync(1, `${JSON.stringify(message)}\n`);
+  sendToParent(message);
 }
 
 /** Lists the runs of a part: each scenario with `repeats` seeds, and then the random runs. */

@@ -1,10 +1,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { readLines } from "../cli/lines.ts";
 import { ENGINE_FLAGS } from "./engine-flags.ts";
+import { WITHOUT_DEBUGGER } from "../server/debugger.ts";
 import { packagePath } from "../server/package-files.ts";
 import { bundle } from "./bundle.ts";
+import { GRADER_CHANNEL } from "./grader-channel.ts";
 import type { GraderMessage, GradingJob } from "./grader.ts";
 import type { Lab } from "./lab.ts";
 import { ENDLESS_RUN } from "./time-limits.ts";
@@ -36,16 +39,19 @@ export async function* runGrader<Message extends { readonly type: string }>(
   program: string,
 ): AsyncGenerator<Message | Died> {
   const flags = [...ENGINE_FLAGS, `--max-old-space-size=${HEAP_MB}`, "--input-type=module"];
-  const child = spawn(process.execPath, flags, { cwd: packagePath(".") });
+  const child = spawn(process.execPath, [...WITHOUT_DEBUGGER, ...flags], {
+    cwd: packagePath("."),
+    stdio: ["pipe", "ignore", "pipe", "pipe"],
+  });
   const closed = once(child, "close");
-  const errors = text(child.stderr);
+  const errors = text(child.stderr as Readable);
   const end = (): void => void child.kill("SIGKILL");
   process.once("exit", end);
   // If it cannot take its program, it has ended, and that is reported below.
-  child.stdin.on("error", () => undefined).end(program);
+  child.stdin?.on("error", () => undefined).end(program);
   let isGraded = false;
   try {
-    for await (const line of readLines(child.stdout)) {
+    for await (const line of readLines(child.stdio[GRADER_CHANNEL] as Readable)) {
       const message = parsed(line) as Message | undefined;
       isGraded ||= message?.type === "wrong";
       if (message !== undefined) yield message;

@@ -1,4 +1,4 @@
-import { once } from "node:events";
+import { on } from "node:events";
 import { parentPort, Worker, workerData } from "node:worker_threads";
 import type { NodeId } from "../common/brand.ts";
 import type { PeerProxy } from "../server/peer-proxies.ts";
@@ -44,8 +44,10 @@ export class LinkThread implements Links {
   static async open(proxiedPeers: Peers, env: NodeJS.ProcessEnv): Promise<LinkThread> {
     const data: ThreadData = { proxiedPeers, done: new Int32Array(new SharedArrayBuffer(4)) };
     const worker = new Worker(THIS_FILE, { workerData: data, execArgv: [], env });
-    const [proxies] = (await once(worker, "message")) as [PeerProxy[]];
-    return new LinkThread(worker, data.done, proxies);
+    // In watch mode, Node sends messages of its own, which are objects.
+    for await (const [message] of on(worker, "message", { close: ["exit"] }))
+      if (Array.isArray(message)) return new LinkThread(worker, data.done, message);
+    throw new Error("the proxies between the nodes ended at their start");
   }
 
   setCut(from: NodeId, to: NodeId, cut: boolean): void {

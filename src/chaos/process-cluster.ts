@@ -7,6 +7,7 @@ import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
+import { WITHOUT_DEBUGGER } from "../server/debugger.ts";
 import { PROXIES_VARIABLE } from "../server/peer-proxies.ts";
 import { type ChaosCluster, driverNowMs } from "./cluster.ts";
 import { confirmedLeader } from "./confirmed-leader.ts";
@@ -361,7 +362,14 @@ export class ProcessCluster implements ChaosCluster, AsyncDisposable {
     // The user's `BALSA_` variables are meant for other nodes, so these nodes do not inherit them.
     const inherited = Object.entries(environment).filter(([name]) => !name.startsWith("BALSA_"));
     return {
-      args: [...flags, program, "start", "--config", this.node(nodeId).configPath],
+      args: [
+        ...WITHOUT_DEBUGGER,
+        ...flags,
+        program,
+        "start",
+        "--config",
+        this.node(nodeId).configPath,
+      ],
       env: {
         ...Object.fromEntries(inherited),
         [SWITCH_VARIABLE]: this.disks?.pathOf(nodeId),

@@ -77,8 +77,10 @@ function advised(error: string, isStrict: boolean): string {
 function typeErrors(path: string, isStrict: boolean): Promise<string[]> {
   const flags = ["--strict", String(isStrict), ...TYPE_CHECK];
   const args = [packagePath("node_modules/typescript/bin/tsc"), ...flags, basename(path)];
+  // A debugger or a loader is not meant for the compiler, all of whose output counts as errors.
+  const env = { ...process.env, NODE_OPTIONS: "" };
   return new Promise((resolve, reject) => {
-    execFile(process.execPath, args, { cwd: dirname(path) }, (error, stdout) => {
+    execFile(process.execPath, args, { cwd: dirname(path), env }, (error, stdout) => {
       if (error !== null && stdout === "") return reject(error);
       // Lines that explain an error are indented.
       const errors = stdout.split(/\r?\n(?=\S)/).filter((lines) => lines !== "");

@@ -14,6 +14,8 @@ import type {
 
 /** This relative path works from `src/server/`, `dist/server/` and `dist/bin/`. */
 const ENTRY = new URL("../../dist/server/system-compaction-worker.js", import.meta.url);
+/** A thread inherits `--input-type` from its program, and Node then refuses a file as its entry. */
+const IMPORT_ENTRY = `import(${JSON.stringify(ENTRY)})`;
 
 interface Job {
   readonly work: Work;
@@ -85,7 +87,7 @@ export class SystemCompactionWorkers implements CompactionWorkers {
 
   #start(): Worker | undefined {
     if (this.#all.size >= this.#threads) return undefined;
-    const worker = new Worker(ENTRY, { workerData: this.#keys });
+    const worker = new Worker(IMPORT_ENTRY, { eval: true, workerData: this.#keys });
     // An idle thread does not keep the process running.
     worker.unref();
     this.#all.add(worker);
@@ -118,7 +120,9 @@ export class SystemCompactionWorkers implements CompactionWorkers {
     this.#running.add(job);
     worker.on("message", (answer: FromWorker) => {
       if (answer.kind === "result") job.resolve(answer.result);
-      else job.reject(errorOf(answer.failure));
+      else if (answer.kind === "failed") job.reject(errorOf(answer.failure));
+      // In watch mode, Node sends messages of its own.
+      else return;
       ended(true);
     });
     worker.on("error", lost);

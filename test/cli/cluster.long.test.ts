@@ -228,6 +228,19 @@ describe("a detached local cluster", () => {
     expect(readdirSync(cluster.path("data", "n1"))).toEqual([".gitkeep"]);
   });
 
+  it("gives a node's own reason for its end, and not what a debugger has printed", async () => {
+    await using cluster = await TemporaryCluster.create();
+    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
+    const debugged = "$& NODE_OPTIONS=--inspect=127.0.0.1:0 FORCE_COLOR=1";
+    writeFileSync(cluster.path("Procfile"), procfile.replace(/^n\d:/gm, debugged));
+    for (const id of ["n1", "n2", "n3"]) {
+      mkdirSync(cluster.path("data", id), { recursive: true });
+      writeFileSync(cluster.path("data", id, "holiday.jpg"), "");
+    }
+    const { stdout, stderr } = await cluster.balsa(["cluster", "up"]);
+    expect(stdout.toString() + stderr).toMatch(/exit code 3: \S*holiday\.jpg is not Balsa's/);
+  });
+
   it("reports why it did not start, with the exit code of the node", async () => {
     await using cluster = await TemporaryCluster.create();
     for (const id of ["n1", "n2", "n3"]) {

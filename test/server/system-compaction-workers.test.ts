@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -74,6 +75,22 @@ describe("compaction on worker threads", () => {
     const later = await open("b");
     await compactAll(later, source);
     expect(later.counters.recordsDropped).toBe(230);
+  });
+
+  it("does not take a message of Node's watch mode for a result", async () => {
+    process.once("worker", (thread) => thread.emit("message", { "watch:import": ["file:///a"] }));
+    const prefix = await open("a");
+    await compactAll(prefix, source);
+    expect(prefix.counters.recordsDropped).toBe(230);
+  });
+
+  it("starts its threads in a program that was given as text", () => {
+    const program = `import { SystemCompactionWorkers } from "${BUILT.href}";
+      const workers = new SystemCompactionWorkers(1);
+      await workers.compress({}).catch(({ message }) => console.log(message));`;
+    const printed = execFileSync(process.execPath, ["--input-type=module", "--eval", program]);
+    // Only a thread that has started can find fault with the empty task.
+    expect(String(printed)).toMatch(/undefined/);
   });
 
   it("also compresses on the threads, several files at once", async () => {

@@ -31,7 +31,8 @@ function asJson(
 }
 
 function asText({ message, hint }: FailureReport, log?: CommandLog): readonly string[] {
-  const color = wantsColor(process.stderr);
+  // A supervisor quotes these lines, and a test runner may have set `FORCE_COLOR`.
+  const color = wantsColor(process.stderr) && process.env["BALSA_SUPERVISED"] === undefined;
   const linesOf = (text: string) => printableLines(withLogFlag(text, log?.name)).split("\n");
   const lines = linesOf(message).map((line) => `${paint(color, "red", "balsa:")} ${line}`);
   if (hint === undefined) return lines;

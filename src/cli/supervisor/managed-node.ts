@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
 import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
+import { isNoticeOfNode } from "../../server/debugger.ts";
 import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line.ts";
 import { onLine } from "../lines.ts";
 import type { ProcessReport, ProcessState } from "./cluster-file.ts";
@@ -62,7 +63,7 @@ export class ManagedNode {
   #endedAtMs: number | undefined;
   #transitions: readonly Transition[] = [];
   #expected = false;
-  /** The first line on stderr that is not a JSON log line. */
+  /** The first line on stderr that is neither a JSON log line nor a notice of Node. */
   #firstError = "";
   #role: ProcessReport["role"] = "unknown";
   #term = 0;
@@ -132,7 +133,7 @@ export class ManagedNode {
     this.#recordTransition();
     child.stdin?.on("error", () => {});
     this.#read(child.stdout);
-    this.#read(child.stderr, (line) => (this.#firstError ||= line));
+    this.#read(child.stderr, (line) => (this.#firstError ||= isNoticeOfNode(line) ? "" : line));
     this.#ended = this.#watch(child);
   }
 

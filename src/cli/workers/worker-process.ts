@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from "node:child_process";
-import { once } from "node:events";
+import { on } from "node:events";
+import { WITHOUT_DEBUGGER } from "../../server/debugger.ts";
 import { ignoreHangupWithoutTerminal } from "../hangup.ts";
 
 /**
@@ -60,7 +61,7 @@ class WorkerProcess<Q, A> {
 
   constructor(file: string) {
     this.#process = fork(file, {
-      execArgv: [...inheritedOptions(), ...ENGINE_OPTIONS],
+      execArgv: [...inheritedOptions(), ...WITHOUT_DEBUGGER, ...ENGINE_OPTIONS],
       serialization: "advanced",
     });
     this.#process.on("error", (error) => this.#gone.abort(error));
@@ -80,13 +81,20 @@ class WorkerProcess<Q, A> {
   async ask(question: Q): Promise<A> {
     // Racing with a promise of the exit would keep every answer in memory until the exit.
     const { signal } = this.#gone;
-    const answered = once(this.#process, "message", { signal }).catch((thrown: unknown) => {
-      throw signal.aborted ? signal.reason : thrown;
-    });
-    if (!signal.aborted) this.#process.send(question as object);
-    const [{ answer, cpuSeconds }] = (await answered) as [Answered<A>];
-    this.#cpuSeconds = cpuSeconds;
-    return answer;
+    signal.throwIfAborted();
+    const messages = on(this.#process, "message", { signal }) as AsyncIterable<[Answered<A>]>;
+    this.#process.send(question as object);
+    try {
+      for await (const [message] of messages) {
+        // In watch mode, Node sends messages of its own.
+        if (!("answer" in message)) continue;
+        this.#cpuSeconds = message.cpuSeconds;
+        return message.answer;
+      }
+    } catch (thrown) {
+      if (!signal.aborted) throw thrown;
+    }
+    throw signal.reason;
   }
 
   /** Lets the process end after its last answer. */

@@ -1,5 +1,5 @@
 import { fileURLToPath } from "node:url";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { withWorkers } from "../../../src/cli/workers/worker-process.ts";
 
 const DOUBLING = fileURLToPath(new URL("./doubling-worker.mjs", import.meta.url));
@@ -13,6 +13,12 @@ describe("worker processes", () => {
     });
     expect(answers).toEqual([2, 4, 6, 8, 10]);
     expect(cpuSeconds).toBeGreaterThanOrEqual(5);
+  });
+
+  it("do not wait for the debugger that is meant for their parent", async () => {
+    vi.stubEnv("NODE_OPTIONS", "--inspect-brk=127.0.0.1:0");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await withWorkers<number, number>(DOUBLING, 1, async (ask) => expect(await ask(1)).toBe(2));
   });
 
   it("share the questions", async () => {

@@ -1,6 +1,7 @@
 import { on } from "node:events";
 import { parentPort, Worker, workerData } from "node:worker_threads";
 import type { NodeId } from "../common/brand.ts";
+import { WITHOUT_DEBUGGER } from "../server/debugger.ts";
 import type { PeerProxy } from "../server/peer-proxies.ts";
 import type { Links } from "./cluster.ts";
 import { PeerNetwork } from "./peer-network.ts";
@@ -43,7 +44,11 @@ export class LinkThread implements Links {
 
   static async open(proxiedPeers: Peers, env: NodeJS.ProcessEnv): Promise<LinkThread> {
     const data: ThreadData = { proxiedPeers, done: new Int32Array(new SharedArrayBuffer(4)) };
-    const worker = new Worker(THIS_FILE, { workerData: data, execArgv: [], env });
+    const worker = new Worker(THIS_FILE, {
+      workerData: data,
+      execArgv: [...WITHOUT_DEBUGGER],
+      env,
+    });
     // In watch mode, Node sends messages of its own, which are objects.
     for await (const [message] of on(worker, "message", { close: ["exit"] }))
       if (Array.isArray(message)) return new LinkThread(worker, data.done, message);

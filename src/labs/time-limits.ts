@@ -94,7 +94,7 @@ class Watchdog {
     this.#limitMs = limitMs;
     this.reset();
     const workerData = { deadline: this.#deadline, message };
-    new Worker(WATCHDOG_THREAD, { eval: true, execArgv: [], workerData }).unref();
+    new Worker(WATCHDOG_THREAD, { eval: true, execArgv: [], env: {}, workerData }).unref();
   }
 
   reset(): void {

@@ -11,6 +11,7 @@ import type {
   CompressionResult,
   CompressionTask,
 } from "../storage/compaction/index.ts";
+import { breaksAtStart, WITHOUT_DEBUGGER } from "./debugger.ts";
 
 /** This relative path works from `src/server/`, `dist/server/` and `dist/bin/`. */
 const ENTRY = new URL("../../dist/server/system-compaction-worker.js", import.meta.url);
@@ -87,7 +88,9 @@ export class SystemCompactionWorkers implements CompactionWorkers {
 
   #start(): Worker | undefined {
     if (this.#all.size >= this.#threads) return undefined;
-    const worker = new Worker(IMPORT_ENTRY, { eval: true, workerData: this.#keys });
+    // Flags can only be inherited or replaced as a whole, and the thread may need a loader's.
+    const flags = breaksAtStart() ? { execArgv: [...WITHOUT_DEBUGGER] } : {};
+    const worker = new Worker(IMPORT_ENTRY, { eval: true, workerData: this.#keys, ...flags });
     // An idle thread does not keep the process running.
     worker.unref();
     this.#all.add(worker);

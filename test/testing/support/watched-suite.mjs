@@ -26,6 +26,8 @@ void test("a cluster with a slow node takes the lines of a logger", async () => 
   pino(transport).info("hello");
   const client = await cluster.connect();
   assert.match((await firstRecord(client)).value, /hello/);
+  // The thread of a transport does not keep the process alive by itself.
+  transport.ref();
   transport.end();
   await once(transport, "close");
   await cluster.close();

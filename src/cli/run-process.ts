@@ -1,3 +1,6 @@
+import { useNameService } from "../wire/name-lookup.ts";
+import { bundleFor } from "./bundles.ts";
+import { LookupProcess } from "./connection/lookup-process.ts";
 import { runCommandLine } from "./program.ts";
 import { exitWhenOutputFails, neverWaitForTerminal } from "./output/terminal.ts";
 import { ignoreHangupWithoutTerminal } from "./hangup.ts";
@@ -7,5 +10,9 @@ export async function runProcess(): Promise<void> {
   ignoreHangupWithoutTerminal();
   exitWhenOutputFails();
   neverWaitForTerminal();
-  process.exitCode = await runCommandLine(process.argv.slice(2));
+  const words = process.argv.slice(2);
+  using lookups = new LookupProcess();
+  // A node runs for long, so a second process would cost it more than a late exit does.
+  if (bundleFor(words) !== "node") useNameService(lookups);
+  process.exitCode = await runCommandLine(words);
 }

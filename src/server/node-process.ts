@@ -22,6 +22,7 @@ import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
 import { hideDataFromGit } from "./git-ignore.ts";
 import { holdFreePort } from "./held-port.ts";
 import { limitedWarnings } from "./limited-warnings.ts";
+import { loopbackWarnings } from "./loopback-names.ts";
 import { momentHook } from "./moment-hook.ts";
 import { NodeAccess } from "./node-access.ts";
 import type { NodeLogger } from "./node-logger.ts";
@@ -60,6 +61,7 @@ export async function runNode(
   using held = portOf(listenClient) === 0 ? await holdFreePort(hostOf(listenClient)) : undefined;
   const config = held === undefined ? configured : withClientPort(configured, held.port);
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
+  for (const warning of await loopbackWarnings(config)) logger.warn(warning);
   const access = await NodeAccess.open(config, logger);
   const time = { clock: systemClock, scheduler: systemScheduler, random: systemRandom };
   const transport = new GrpcPeerTransport({

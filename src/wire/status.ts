@@ -1,4 +1,5 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
+import { isFailure } from "../common/connection-failures.ts";
 import { type ErrorReason, withReason } from "../common/error-reasons.ts";
 import {
   CLOSED_IN_HANDSHAKE,
@@ -250,11 +251,22 @@ function bareStatus(code: unknown, details: string): Bare {
       // grpc-js passes on only the text of the error with which a connection failed.
       if (why.includes(CLOSED_IN_HANDSHAKE))
         return { code: "UNAVAILABLE", message: why, reached, reason: "closedInHandshake" };
-      if (!why.includes(NO_TLS)) return { code: "UNAVAILABLE", message: why, reached };
+      if (!why.includes(NO_TLS))
+        return { code: "UNAVAILABLE", reached, ...namingProxy(why, details) };
       const hint = "compare the certificates: `balsa certs list`";
       return { code: "UNAVAILABLE", message: why, reached, hint, reason: "noTls" };
     }
     default:
       return { code: "UNAVAILABLE", message, reached: true };
   }
+}
+
+/** Adds the proxy to the reason why a connection failed, if the connection went through one. */
+function namingProxy(why: string, details: string): Pick<Bare, "message" | "hint"> {
+  const proxy = STATUS_WORDING.resolutionNote.exec(details)?.[1];
+  if (proxy === undefined) return { message: why };
+  const hint = "to connect without the proxy, add the node's host to no_proxy";
+  // The usual words for a refused connection would say that the node is down.
+  if (isFailure(why, "refused")) return { message: `nothing listens at ${proxy}`, hint };
+  return { message: why.includes(proxy) ? why : `${why} (through ${proxy})`, hint };
 }

@@ -1,9 +1,11 @@
+import { setMaxListeners } from "node:events";
 import { createConnection, type LookupFunction } from "node:net";
 import { isFailure, REFUSED } from "../../common/connection-failures.ts";
 import { hostOf, portOf } from "../../common/address.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { lookUp } from "../../wire/name-lookup.ts";
+import { proxyOf } from "../../wire/proxy-choice.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { findProject, projectAbove } from "./project.ts";
 
@@ -15,14 +17,18 @@ const CONNECT_TIMEOUT_MS = 2_000;
  * @throws Failure when nothing listens at any endpoint
  */
 export async function requireReachable(endpoints: readonly string[]): Promise<void> {
+  const reached = new AbortController();
+  setMaxListeners(0, reached.signal);
   const attempts = endpoints.map(async (endpoint) => {
-    const proxy = await proxyOf(endpoint);
-    const reason = await connectError(proxy ?? endpoint);
+    const proxy = proxyOf(endpoint)?.address;
+    const reason = await connectError(proxy ?? endpoint, reached.signal);
     const place = proxy === undefined ? endpoint : `${endpoint} through the proxy ${proxy}`;
     if (reason !== undefined) throw new Error(`${place}: ${reason}`);
   });
   try {
     await Promise.any(attempts);
+    // An attempt that hangs would delay the exit.
+    reached.abort();
   } catch (thrown) {
     const reasons = (thrown as AggregateError).errors.map((error) => (error as Error).message);
     const above = projectAbove();
@@ -40,15 +46,6 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
   }
 }
 
-/**
- * Returns the proxy for an endpoint, if any. The gRPC module that chooses the proxy is slow to
- * load, so it is loaded only if a `*_proxy` variable is set.
- */
-async function proxyOf(endpoint: string): Promise<string | undefined> {
-  if (!Object.keys(process.env).some((name) => name.endsWith("_proxy"))) return undefined;
-  return (await import("../../wire/grpc/calls.ts")).proxyOf(endpoint);
-}
-
 /** Returns a DNS lookup that `signal` cancels, so that a slow one does not delay the exit. */
 function lookupUntil(signal: AbortSignal): LookupFunction {
   return (host, _options, done) =>
@@ -59,7 +56,7 @@ function lookupUntil(signal: AbortSignal): LookupFunction {
 }
 
 /** Returns why a connection to the address fails, or undefined if something listens there. */
-export function connectError(endpoint: string): Promise<string | undefined> {
+export function connectError(endpoint: string, signal?: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve) => {
     const ended = new AbortController();
     const socket = createConnection({
@@ -74,6 +71,7 @@ export function connectError(endpoint: string): Promise<string | undefined> {
       resolve(reason);
     };
     socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle("no answer"));
+    signal?.addEventListener("abort", () => settle("no answer"), { signal: ended.signal });
     socket.once("connect", () => settle(undefined));
     socket.once("error", (error: NodeJS.ErrnoException) => settle(describeSocketError(error)));
   });
@@ -118,7 +116,7 @@ export async function connectErrorText(
 }
 
 async function usesTls(endpoint: string): Promise<boolean> {
-  if ((await proxyOf(endpoint)) !== undefined) return false;
+  if (proxyOf(endpoint) !== undefined) return false;
   const { connect: connectTls } = await import("node:tls");
   return new Promise((resolve) => {
     const [host, port] = [hostOf(endpoint), portOf(endpoint)];

@@ -279,7 +279,7 @@ export class HttpRecords {
     if (leaderId !== undefined && leaderId !== context.log.nodeId) {
       const mayRelay = exchange.isRelayable === true && !(RELAYED in request.headers);
       const leader = mayRelay ? await this.#leaderUrl(exchange) : undefined;
-      if (leader !== undefined) return this.#relay(exchange, context, leader);
+      if (leader !== undefined) return this.#relay(exchange, context, leader, leaderId);
       // A follower refuses early, before the client sends megabytes to the wrong node.
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     }
@@ -293,11 +293,16 @@ export class HttpRecords {
   }
 
   /** Passes the request on to the leader, and the leader's answer back. */
-  async #relay(exchange: Exchange, { log }: ServiceContext, leader: string): Promise<void> {
+  async #relay(
+    exchange: Exchange,
+    { log }: ServiceContext,
+    leader: string,
+    leaderId: string,
+  ): Promise<void> {
     const { request, response } = exchange;
     const headers = { ...request.headers, [CLUSTER_ID_KEY]: log.status().clusterId ?? "" };
     if (log.id !== DEFAULT_LOG.id) Object.assign(headers, { [LOG_ID_KEY]: log.id });
-    using relay = new Relay(leader, headers, this.#options);
+    using relay = new Relay(leader, leaderId, headers, this.#options);
     await relay.connect();
     if (awaitsContinue(request)) response.writeContinue();
     const { status, retryAfter, body } = await relay.send(this.#chunksOf(exchange, "unknown"));

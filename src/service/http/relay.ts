@@ -8,11 +8,12 @@ import {
 import { request as secureRequest } from "node:https";
 import type { Socket } from "node:net";
 import { json } from "node:stream/consumers";
-import type { TLSSocket } from "node:tls";
+import { checkServerIdentity, type TLSSocket } from "node:tls";
 import { isLoopback } from "../../common/address.ts";
 import { LogError, type Outcome } from "../../common/errors.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { Scope, within } from "../../common/scope.ts";
+import { nameOf } from "../../wire/tls/certificates.ts";
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
 
 /** Marks a request that a follower has passed on, so that no node passes it on again. */
@@ -53,7 +54,7 @@ export class Relay implements Disposable {
   readonly #scope = new Scope();
   readonly #answer: Promise<IncomingMessage>;
 
-  constructor(url: string, headers: IncomingHttpHeaders, options: RelayOptions) {
+  constructor(url: string, leaderId: string, headers: IncomingHttpHeaders, options: RelayOptions) {
     const { tls } = options;
     const { host, hostname } = new URL(url);
     const isLocal = isLoopback(`${hostname}:0`);
@@ -67,8 +68,14 @@ export class Relay implements Disposable {
     this.#outgoing = (tls === undefined ? plainRequest : secureRequest)(url, {
       method: "POST",
       headers: { ...Object.fromEntries(passed), [RELAYED]: "1" },
+      // A new agent uses no proxy, whatever the environment says.
       agent: false,
       ca: tls?.options.ca,
+      // The leader's certificate need not have the address at which its HTTP port listens.
+      checkServerIdentity: (name, certificate) =>
+        nameOf(certificate.subjectaltname) === `balsa:node:${leaderId}`
+          ? undefined
+          : checkServerIdentity(name, certificate),
     });
     this.#outgoing.on("error", (cause) =>
       this.#scope.end(new LogError("UNAVAILABLE", cause.message, { cause })),

@@ -15,6 +15,7 @@ import {
 } from "../../wire/ports/connections.ts";
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import { TlsServer } from "../../wire/tls/tls-server.ts";
+import { advertiseCertifiedAddress } from "./certified-address.ts";
 import { HttpRecords, type LogHandlers } from "./records.ts";
 import { logOfUrl } from "./url.ts";
 import { measureForMetrics } from "../group-lags.ts";
@@ -118,12 +119,16 @@ export async function startHttp(
     backlog: MAX_WAITING_CONNECTIONS,
   });
   log.context.http.address = port.address;
+  const stopAdvertising = tls && advertiseCertifiedAddress(log.context, port.address, tls);
   return {
     address: port.address,
     connections,
     calls: { refused },
     endRefused: () => records.endRefused(),
-    close: () => port.close(),
+    close() {
+      stopAdvertising?.();
+      return port.close();
+    },
   };
 }
 

@@ -7,11 +7,13 @@ import { afterCongestion } from "../../common/ports.ts";
 import { backgroundScheduler } from "../../common/system-ports.ts";
 import type { CallName, CallNetwork, Channel } from "../call-network.ts";
 import { callUnary, grpcChannel } from "./grpc-channel.ts";
-import { credentialsOf, onPing, proxyFor, sessionOf } from "./grpc-internals.ts";
+import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
 import type { Access } from "../tls/identity.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { MEMBERS_PING } from "./members-ping.ts";
 import { clientFollowingName } from "./name-resolver.ts";
+import { proxyOf } from "../proxy-choice.ts";
+import { openTunnel } from "./proxy-tunnel.ts";
 import { RenewingConnection } from "./stream-resets.ts";
 import type { Method } from "../method.ts";
 import { secure } from "../tls/tls-client.ts";
@@ -22,6 +24,7 @@ const OPTIONS: ClientOptions = {
   "grpc.max_send_message_length": MAX_MESSAGE_BYTES,
   // The library's own retries would send an append again without asking whether it was written.
   "grpc.enable_retries": 0,
+  "grpc.enable_http_proxy": 0,
   "grpc.service_config_disable_resolution": 1,
   "grpc.initial_reconnect_backoff_ms": 20,
   "grpc.max_reconnect_backoff_ms": 500,
@@ -111,7 +114,9 @@ export class NodeConnections implements CallNetwork {
     const expected = toNodes ? { address, node: undefined } : { address };
     const congestion = this.#congestion.get(address) ?? new Congestion();
     this.#congestion.set(address, congestion);
+    const proxy = toNodes ? undefined : proxyOf(address);
     const channel = credentialsOf(async (socket) => {
+      if (proxy !== undefined) await openTunnel(socket, proxy, address);
       // If the certificate files are just being replaced, the previous ones are used.
       await tls?.refresh().catch(() => undefined);
       // The keepalive calls this until it has the session, so the listener is added once.
@@ -125,26 +130,14 @@ export class NodeConnections implements CallNetwork {
       return tls === undefined ? socket : secure(socket, tls, expected);
     });
     const interceptors = token === undefined ? [counting] : [sendingToken(token), counting];
-    const client = clientFollowingName(address, channel, {
-      ...OPTIONS,
-      interceptors,
-      ...proxyOptions(address),
-    });
+    const client = clientFollowingName(
+      address,
+      channel,
+      { ...OPTIONS, interceptors },
+      proxy?.address,
+    );
     return client;
   }
-}
-
-/**
- * Disables the HTTP proxy for loopback addresses. Otherwise the proxy would connect to its own
- * machine, and the access token would travel to the proxy in plain text.
- */
-function proxyOptions(address: string): ClientOptions {
-  return { "grpc.enable_http_proxy": isLoopback(address) ? 0 : 1 };
-}
-
-/** Returns the address of the proxy through which calls reach `address`, if there is one. */
-export function proxyOf(address: string): string | undefined {
-  return proxyFor(address, proxyOptions(address));
 }
 
 function sendingToken(token: () => string): Interceptor {
@@ -176,9 +169,11 @@ export async function callNode<Request, Response>(
   const connections = access?.shared ?? new NodeConnections(access);
   const limit = new AbortController();
   const sinceCongested = () => connections.sinceCongested(address);
-  const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () =>
-    limit.abort(new LogError("TIMEOUT", `${address}: ${noAnswerWithin(timeoutMs)}`)),
-  );
+  const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () => {
+    const proxy = access?.toNodes ? undefined : proxyOf(address);
+    const way = proxy === undefined ? "" : ` through the proxy ${proxy.address}`;
+    limit.abort(new LogError("TIMEOUT", `${address}: ${noAnswerWithin(timeoutMs)}${way}`));
+  });
   try {
     const client = connections.get(address);
     const { clusterId, logId } = access ?? {};

@@ -16,14 +16,7 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import { Duplex, type Readable } from "node:stream";
-import {
-  type ChannelCredentials,
-  type ChannelOptions,
-  type Client,
-  credentials,
-  type Server,
-} from "@grpc/grpc-js";
-import { mapProxyName } from "@grpc/grpc-js/build/src/http_proxy.js";
+import { type ChannelCredentials, type Client, credentials, type Server } from "@grpc/grpc-js";
 import { assert } from "../../common/assert.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
 
@@ -238,17 +231,10 @@ export const STATUS_WORDING = {
   neverSent: /^(No connection established|Name resolution failed|Failed to connect)/,
   /** Captures the reason why the connection failed. */
   lastError: /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: /s,
+  /** Captures the note that the resolver gave with its addresses. */
+  resolutionNote: /\. Resolution note: (.+)$/,
   /** Matches the RESOURCE_EXHAUSTED status that means that one message is too large. */
   tooLarge: /larger than|size limit/i,
   /** Matches the PERMISSION_DENIED status of a stream that was reset with INADEQUATE_SECURITY. */
   rightEnded: /^Protocol not secure enough$/,
 } as const;
-
-/**
- * Returns the address of the proxy that the environment variables name for `address`, if any. It
- * uses an internal function, because grpc-js does not export its rules for these variables.
- */
-export function proxyFor(address: string, options: ChannelOptions): string | undefined {
-  const { target } = mapProxyName({ path: address }, options);
-  return target.path === address ? undefined : target.path;
-}

@@ -17,6 +17,8 @@ import { lookUp } from "../name-lookup.ts";
 const SCHEME = "balsa-dns";
 /** The channel option through which a resolver learns the state of its channel. */
 const STATE_OPTION = "balsa.channel_state";
+/** The channel option that names the proxy, for the messages of failed connections. */
+const PROXY_OPTION = "balsa.proxy";
 
 /** The time between two DNS lookups while a node is unreachable. The default of grpc-js is 30 s. */
 const LOOKUP_MS = 500;
@@ -28,15 +30,20 @@ const LOOKUP_MS = 500;
 const RECHECK_MS = 5000;
 const RECHECKS = 12;
 
-/** Returns a client that finds its node again when the node's name gets another IP address. */
+/**
+ * Returns a client that finds its node again when the node's name gets another IP address.
+ * @param proxy the address to connect to instead, where `credentials` must open a tunnel
+ */
 export function clientFollowingName(
   address: string,
   credentials: ChannelCredentials,
   options: ClientOptions,
+  proxy?: string,
 ): Client {
   experimental.registerResolver(SCHEME, NameResolver);
-  const client: Client = new Client(`${SCHEME}:${address}`, credentials, {
+  const client: Client = new Client(`${SCHEME}:${proxy ?? address}`, credentials, {
     ...options,
+    ...(proxy && { "grpc.default_authority": address, [PROXY_OPTION]: `the proxy ${proxy}` }),
     [STATE_OPTION]: () => client.getChannel().getConnectivityState(false),
   });
   return client;
@@ -56,12 +63,14 @@ class NameResolver implements experimental.Resolver {
     listener: experimental.ResolverListener,
     options: ChannelOptions,
   ) {
+    const proxy = options[PROXY_OPTION] as string | undefined;
     // Drop lookup results once the channel is closed. They would make it reconnect for ever.
-    const unlessClosed: experimental.ResolverListener = (...result) =>
-      this.#state() === connectivityState.SHUTDOWN || listener(...result);
+    const unlessClosed: experimental.ResolverListener = (found, attributes, config) =>
+      this.#state() === connectivityState.SHUTDOWN ||
+      listener(found, attributes, config, proxy ?? "");
     this.#dns =
       isIP(hostOf(target.path)) === 0
-        ? new SystemResolver(target.path, unlessClosed)
+        ? new SystemResolver(target.path, proxy ?? `target dns:${target.path}`, unlessClosed)
         : experimental.createResolver({ ...target, scheme: "dns" }, unlessClosed, options);
     this.#state = options[STATE_OPTION] as () => connectivityState;
   }
@@ -98,13 +107,16 @@ class NameResolver implements experimental.Resolver {
  */
 class SystemResolver implements experimental.Resolver {
   readonly #address: string;
+  /** What an error calls the address. */
+  readonly #label: string;
   readonly #listener: experimental.ResolverListener;
   /** Set during a lookup, and during the pause that follows it to limit the rate of lookups. */
   #busy: AbortController | undefined;
   #isWanted = false;
 
-  constructor(address: string, listener: experimental.ResolverListener) {
+  constructor(address: string, label: string, listener: experimental.ResolverListener) {
     this.#address = address;
+    this.#label = label;
     this.#listener = listener;
   }
 
@@ -125,7 +137,7 @@ class SystemResolver implements experimental.Resolver {
     if (signal.aborted) return;
     const port = portOf(this.#address);
     const value = found?.map(({ address: host }) => ({ addresses: [{ host, port }] }));
-    const details = `Name resolution failed for target dns:${this.#address}`;
+    const details = `Name resolution failed for ${this.#label}`;
     const error = { code: status.UNAVAILABLE, details, metadata: new Metadata() };
     this.#listener(value === undefined ? { ok: false, error } : { ok: true, value }, {}, null, "");
     await pause;

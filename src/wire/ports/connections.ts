@@ -20,7 +20,7 @@ interface ClosedConnections {
   full: number;
   /** The connection was closed to make room for a newer one. */
   replaced: number;
-  /** The connection was refused because too many TLS handshakes began at once. */
+  /** The connection was refused because it had no room to wait for its TLS handshake. */
   flood: number;
   /** The connection was closed because it made no call in time. */
   silent: number;
@@ -45,11 +45,16 @@ export interface Connection {
 
 /** The length of the period in which new TLS handshakes are counted against their limit. */
 const HANDSHAKES_MS = 100;
+/** Connections wait for their handshakes only if these can begin within about so many periods. */
+const WAITING_PERIODS = 20;
 
 /**
  * The connections of one port, within their limits. When the port is full, a new connection
  * replaces one that never made a call, or else one without an open call, the longest unused first.
  * If all are in use, the new one is refused. So silent connections cannot block a port.
+ *
+ * TLS handshakes begin at a limited rate. A connection beyond that rate waits if the port has free
+ * room. It never replaces another one, so a flood cannot push connections out faster than that rate.
  */
 export class Connections {
   readonly closed: ClosedConnections = {
@@ -69,6 +74,8 @@ export class Connections {
   readonly #silent = new Set<Connection>();
   /** The number of TLS handshakes that each address has begun in the current period. */
   readonly #handshakes = new Map<string, number>();
+  /** The connections that wait for their handshake, oldest first, each with its server. */
+  readonly #waiting = new Map<Connection, (connection: Connection) => void>();
   /** The limit for handshakes in one period. Undefined if the port has no TLS. */
   readonly #maxHandshakes: number | undefined;
   /** The connections that are not in use, the longest unused first. */
@@ -95,16 +102,23 @@ export class Connections {
     return this.#open.size;
   }
 
-  /** Accepts a new connection; returns undefined when it was refused. */
-  admit(socket: Socket): Connection | undefined {
+  get isSecured(): boolean {
+    return this.#maxHandshakes !== undefined;
+  }
+
+  /**
+   * Accepts a new connection, and gives it to `serve` when its turn has come. Returns undefined
+   * when it was refused.
+   */
+  admit(socket: Socket, serve: (connection: Connection) => void): Connection | undefined {
     socket.on("error", () => undefined);
     const { remoteAddress: address, remotePort } = socket;
     // A socket without an address has ended already.
-    const refusal = address === undefined ? undefined : this.#refusal(address);
-    if (address === undefined || refusal !== undefined) {
-      if (refusal !== undefined) this.closed[refusal]++;
-      socket.destroy();
-      return undefined;
+    if (address === undefined) return void socket.destroy();
+    const isDue = this.#admitHandshake(address);
+    if (!(isDue ? this.#makeRoom(address) : this.#mayWait(address))) {
+      this.closed[isDue ? "full" : "flood"]++;
+      return void socket.destroy();
     }
     const remote = `${address}:${remotePort}`;
     const cancelTimeout = this.#scheduler.after(this.#silentMs, () =>
@@ -123,6 +137,8 @@ export class Connections {
     this.#silent.add(connection);
     this.#perAddress.set(address, this.#countOf(address) + 1);
     socket.once("close", () => this.#remove(connection));
+    if (isDue) serve(connection);
+    else this.#waiting.set(connection, serve);
     return connection;
   }
 
@@ -164,10 +180,24 @@ export class Connections {
     }
   }
 
-  /** Makes room for a connection, or returns why it gets none. */
-  #refusal(address: string): "flood" | "full" | undefined {
-    if (!this.#admitHandshake(address)) return "flood";
-    return this.#makeRoom(address) ? undefined : "full";
+  /** Whether a connection may wait for its handshake. One address gets only half of the places. */
+  #mayWait(address: string): boolean {
+    const { connections, perAddress } = this.#limits;
+    const places = WAITING_PERIODS * (this.#maxHandshakes ?? 0);
+    if (this.#open.size >= connections || this.#countOf(address) >= perAddress) return false;
+    if (this.#waiting.size >= places) return false;
+    return (
+      [...this.#waiting.keys()].filter((other) => other.address === address).length < places / 2
+    );
+  }
+
+  #beginPeriod(): void {
+    this.#handshakes.clear();
+    for (const [connection, serve] of this.#waiting) {
+      if (!this.#admitHandshake(connection.address)) continue;
+      this.#waiting.delete(connection);
+      serve(connection);
+    }
   }
 
   /** Whether another TLS handshake may begin now. One address may use only half of the limit. */
@@ -178,7 +208,7 @@ export class Connections {
     const ofAddress = handshakes.get(address) ?? 0;
     const all = [...handshakes.values()].reduce((sum, count) => sum + count, 0);
     if (all >= most || ofAddress >= most / 2) return false;
-    if (all === 0) this.#scheduler.after(HANDSHAKES_MS, () => handshakes.clear());
+    if (all === 0) this.#scheduler.after(HANDSHAKES_MS, () => this.#beginPeriod());
     handshakes.set(address, ofAddress + 1);
     return true;
   }
@@ -210,6 +240,7 @@ export class Connections {
     if (!this.#open.delete(connection)) return;
     const { address } = connection;
     connection.cancelTimeout();
+    this.#waiting.delete(connection);
     this.#silent.delete(connection);
     this.#idle.delete(connection);
     const left = this.#countOf(address) - 1;

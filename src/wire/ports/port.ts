@@ -1,7 +1,7 @@
-import { lookup } from "node:dns/promises";
 import { type AddressInfo, createServer, isIP, type Server } from "node:net";
 import { FatalError } from "../../common/errors.ts";
 import { isError, messageOf } from "../../common/realms.ts";
+import { lookUp } from "../name-lookup.ts";
 import type { Connection, Connections } from "./connections.ts";
 
 /** Where a port listens. */
@@ -96,16 +96,16 @@ export class Port {
 }
 
 async function addressesOf(name: string): Promise<readonly string[]> {
-  const found = await lookup(name, { all: true });
+  const found = await lookUp(name, new AbortController().signal);
   return [...new Set(found.map(({ address }) => address))];
 }
 
 function listening(options: PortOptions, host: string, port: number): Promise<Server> {
   const { connections, serve, allowHalfOpen = false, backlog = MAX_BACKLOG } = options;
-  const server = createServer({ allowHalfOpen }, (socket) => {
-    const connection = connections.admit(socket);
-    if (connection !== undefined) serve(connection);
-  });
+  // A connection may have to wait for its handshake, and TLS must then find its bytes unread.
+  const server = createServer({ allowHalfOpen, pauseOnConnect: connections.isSecured }, (socket) =>
+    connections.admit(socket, serve),
+  );
   return new Promise((resolve, reject) => {
     server.once("error", reject).listen({ port, host, backlog }, () => {
       server.off("error", reject);

@@ -10,7 +10,7 @@ const options = { scheduler: systemScheduler };
 
 describe("A follower that passes a request on", () => {
   it("sends no token to another machine without TLS", () => {
-    const relay = () => new Relay("http://leader.invalid:7301/", { authorization: "t" }, options);
+    const relay = () => new Relay("http://leader.invalid:7301/", "n1", { authorization: "t" }, options);
     expect(relay).toThrow("a token reaches the leader at leader.invalid:7301 only over TLS");
   });
 
@@ -19,7 +19,7 @@ describe("A follower that passes a request on", () => {
     onTestFinished(() => void leader.close());
     await once(leader.listen(0, "127.0.0.1"), "listening");
     const url = `http://127.0.0.1:${(leader.address() as AddressInfo).port}/records`;
-    using relay = new Relay(url, { authorization: "t" }, options);
+    using relay = new Relay(url, "n1", { authorization: "t" }, options);
     await relay.connect();
     expect(await relay.send(Readable.from([]))).toMatchObject({ status: 503, retryAfter: "1" });
   });

@@ -7,6 +7,7 @@ import { deferred } from "../../../src/common/promises.ts";
 import { startService } from "../../../src/service/server.ts";
 import { callUnary } from "../../../src/wire/grpc/grpc-channel.ts";
 import { clientFollowingName } from "../../../src/wire/grpc/name-resolver.ts";
+import { lookUp } from "../../../src/wire/name-lookup.ts";
 import { logService } from "../../../src/wire/protos.ts";
 import { FakeNode } from "../../support/fake-node.ts";
 import { eventually, turns, until } from "../../support/until.ts";
@@ -55,6 +56,26 @@ describe("A closed client", () => {
     hanging.resolve([]);
     await turns(5);
     expect(lookup.mock.calls.length).toBeLessThan(clients.length);
+  });
+});
+
+describe("A name whose lookup hangs", () => {
+  it("does not hold up other names, however many callers ask for it", async () => {
+    const hanging = deferred<never[]>();
+    const found = [{ address: NEW_IP, family: 4 }];
+    vi.spyOn(dns, "lookup").mockImplementation(
+      async (host) => (host === "stopped.test" ? hanging.promise : found) as never,
+    );
+    onTestFinished(() => hanging.resolve([]));
+    const ask = (host: string) => lookUp(host, new AbortController().signal);
+    const first = new AbortController();
+    const given = lookUp("stopped.test", first.signal);
+    const others = Array.from({ length: 8 }, () => ask("stopped.test"));
+    expect(await ask("n1.test")).toEqual(found);
+    first.abort(new Error("given up"));
+    await expect(given).rejects.toThrow("given up");
+    hanging.resolve([]);
+    expect(await Promise.all(others)).toEqual(others.map(() => []));
   });
 });
 

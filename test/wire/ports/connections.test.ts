@@ -23,6 +23,8 @@ class FakeSocket extends EventEmitter {
   }
 }
 
+const ignore = () => undefined;
+
 /** A port for four connections, three of them from one address. */
 class TestPort {
   readonly time = new ManualScheduler();
@@ -31,7 +33,7 @@ class TestPort {
 
   connect(address = "10.0.0.1"): Connection | undefined {
     const socket = new FakeSocket(address, ++this.#lastPort);
-    return this.connections.admit(socket as unknown as Socket);
+    return this.connections.admit(socket as unknown as Socket, ignore);
   }
 
   /** The connection, where there must be one. */
@@ -101,28 +103,54 @@ describe("a full port", () => {
     const connections = new Connections({ connections: count, perAddress: count }, time);
     const claimed = Array.from({ length: count }, (_, port) => {
       const socket = new FakeSocket("10.0.0.9", port) as unknown as Socket;
-      const connection = connections.admit(socket) as Connection;
+      const connection = connections.admit(socket, ignore) as Connection;
       connections.keepForMember(connection.remote, "n2");
       return connection;
     });
-    expect(connections.admit(new FakeSocket("10.0.0.9", 99) as unknown as Socket)).toBeDefined();
+    expect(connections.admit(new FakeSocket("10.0.0.9", 99) as unknown as Socket, ignore)).toBeDefined();
     expect(claimed.map(isOpen)).toEqual([false, ...claimed.slice(1).map(() => true)]);
   });
 });
 
 describe("a port with TLS", () => {
-  it("limits the handshakes that begin at a time, and allows one address half of them", () => {
+  function securedPort(limits = { connections: 32, perAddress: 24 }) {
     const time = new ManualScheduler();
-    const connections = new Connections({ connections: 32, perAddress: 24 }, time, true);
+    const connections = new Connections(limits, time, true);
+    const served: Connection[] = [];
     let port = 0;
-    const connect = (address: string) =>
-      connections.admit(new FakeSocket(address, ++port) as unknown as Socket) !== undefined;
-    const admitted = (addresses: readonly string[]) => addresses.filter(connect).length;
-    expect(admitted(Array<string>(100).fill("10.0.0.1"))).toBe(4);
-    expect(admitted(Array.from({ length: 100 }, (_, host) => `10.0.1.${host}`))).toBe(4);
-    expect(connections.closed.flood).toBe(192);
+    const connect = (count: number, addressOf: (at: number) => string) =>
+      Array.from({ length: count }, (_, at) => new FakeSocket(addressOf(at), ++port)).flatMap(
+        (socket) => connections.admit(socket as unknown as Socket, (due) => served.push(due)) ?? [],
+      );
+    return { time, connections, served, connect };
+  }
+
+  it("limits the handshakes that begin at a time, and allows one address half of them", () => {
+    const { connections, served, connect } = securedPort();
+    connect(100, () => "10.0.0.1");
+    expect(served).toHaveLength(4);
+    connect(100, (host) => `10.0.1.${host}`);
+    expect(served).toHaveLength(8);
+    expect(connections.count).toBe(32);
+    expect(connections.closed).toMatchObject({ flood: 168, replaced: 0 });
+  });
+
+  it("lets the others wait in order, and skips one that has ended", () => {
+    const { time, served, connect } = securedPort();
+    const all = connect(13, () => "10.0.0.1");
+    all[5]?.socket.destroy();
     time.advance(100);
-    expect(connect("10.0.0.1")).toBe(true);
+    expect(served).toHaveLength(8);
+    time.advance(100);
+    expect(served).toEqual(all.toSpliced(5, 1));
+  });
+
+  it("serves another address at once, and lets only two seconds of handshakes wait", () => {
+    const { served, connect } = securedPort({ connections: 4096, perAddress: 3072 });
+    expect(connect(1000, () => "10.0.0.1")).toHaveLength(16 + 320);
+    const [other] = connect(1, () => "10.0.0.2");
+    expect(served.at(-1)).toBe(other);
+    expect(connect(1000, (host) => `10.0.1.${host % 250}`)).toHaveLength(15 + 320);
   });
 });
 

@@ -1,0 +1,76 @@
+import { promises as dns } from "node:dns";
+import { readFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { request } from "node:https";
+import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { portOf } from "../../../src/common/address.ts";
+import { startHttp } from "../../../src/service/http/server.ts";
+import type { Service } from "../../../src/service/server.ts";
+import { TlsCredentials } from "../../../src/wire/tls/tls.ts";
+import { TestAuthority } from "../../support/certificates.ts";
+import { startFakeCluster } from "../../support/fake-cluster.ts";
+
+afterEach(() => void vi.restoreAllMocks());
+
+/**
+ * Starts the leader n1 and the follower n2, whose HTTP ports listen on 127.0.0.1.
+ * @param hosts the hosts in the certificates
+ * @param nameLeadsTo the address of `localhost` when the HTTP ports open
+ */
+async function startPair(hosts: string[], nameLeadsTo = "127.0.0.1", leaderOwner = "n1") {
+  const leadTo = (address: string) =>
+    vi.spyOn(dns, "lookup").mockResolvedValue([{ address, family: 4 }] as never);
+  leadTo(nameLeadsTo);
+  using authority = await TestAuthority.create();
+  const ca = readFileSync(authority.ca);
+  const cluster = await startFakeCluster(2);
+  onTestFinished(async () => await cluster[Symbol.asyncDispose]());
+  cluster.node("n1").addresses.set("n1", `localhost:${portOf(cluster.addressOf("n1"))}`);
+  const open = async (at: number, owner: string) => {
+    const tls = await TlsCredentials.load(await authority.files(`balsa:node:${owner}`, { hosts }));
+    const http = await startHttp((cluster.services[at] as Service).log, "127.0.0.1:0", { tls });
+    onTestFinished(() => http.close());
+    return portOf(http.address);
+  };
+  const [leader, follower] = [await open(0, leaderOwner), await open(1, "n2")];
+  const post = (port: number, path = "/records") =>
+    new Promise<IncomingMessage>((resolve, reject) => {
+      const to = { host: "127.0.0.1", servername: "localhost", port, path, ca, agent: false };
+      request({ ...to, method: "POST" }, (answer) => resolve(answer.resume()))
+        .on("error", reject)
+        .end('{"a":1}\n');
+    });
+  return { leader, follower, post };
+}
+
+const AS_SHIPPER = "/records?format=objects";
+
+describe("An HTTPS port", () => {
+  it("answers 30 appends that connect at once", async () => {
+    const { leader, post } = await startPair(["localhost"]);
+    const answers = await Promise.all(Array.from({ length: 30 }, () => post(leader)));
+    expect(answers.map(({ statusCode }) => statusCode)).toEqual(answers.map(() => 200));
+  });
+});
+
+describe("A follower, if the leader's HTTPS port listens on one IP address,", () => {
+  it.each([
+    ["the name that the certificate has", ["localhost"], "127.0.0.1", "localhost"],
+    ["the address if the certificate has it", ["localhost", "127.0.0.1"], "127.0.0.1", "127.0.0.1"],
+    ["the address if the name leads elsewhere", ["localhost"], "127.0.0.9", "127.0.0.1"],
+  ])("redirects to %s", async (_, hosts, nameLeadsTo, host) => {
+    const { leader, follower, post } = await startPair(hosts, nameLeadsTo);
+    const { headers } = await post(follower);
+    expect(headers.location).toBe(`https://${host}:${leader}/records`);
+  });
+
+  it("passes a shipper's append on, although the certificate lacks that address", async () => {
+    const { follower, post } = await startPair(["localhost"], "127.0.0.9");
+    expect((await post(follower, AS_SHIPPER)).statusCode).toBe(200);
+  });
+
+  it("does not pass it on to the owner of another certificate", async () => {
+    const { follower, post } = await startPair(["localhost"], "127.0.0.9", "n3");
+    expect((await post(follower, AS_SHIPPER)).statusCode).toBe(503);
+  });
+});

@@ -33,7 +33,11 @@ describe("A node whose name means a loopback address", () => {
   async function warningsAt(host: string): Promise<string[]> {
     const warnings: string[] = [];
     const flags = { "listen-client": "127.0.0.1:0", "listen-http": `${host}:0` };
-    const config = await loadConfig({ ...flags, insecure: true, "data-dir": join(directory, host) });
+    const config = await loadConfig({
+      ...flags,
+      insecure: "true",
+      "data-dir": join(directory, host),
+    });
     const running = await runNode(config, {
       limits: portLimits(),
       logger: { ...quietLogger("n1"), warn: (line) => warnings.push(line) },

@@ -10,7 +10,8 @@ const options = { scheduler: systemScheduler };
 
 describe("A follower that passes a request on", () => {
   it("sends no token to another machine without TLS", () => {
-    const relay = () => new Relay("http://leader.invalid:7301/", "n1", { authorization: "t" }, options);
+    const relay = () =>
+      new Relay("http://leader.invalid:7301/", "n1", { authorization: "t" }, options);
     expect(relay).toThrow("a token reaches the leader at leader.invalid:7301 only over TLS");
   });
 

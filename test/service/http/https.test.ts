@@ -9,6 +9,8 @@ import type { Service } from "../../../src/service/server.ts";
 import { TlsCredentials } from "../../../src/wire/tls/tls.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { startFakeCluster } from "../../support/fake-cluster.ts";
+import { until } from "../../support/until.ts";
+import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -26,13 +28,18 @@ async function startPair(hosts: string[], nameLeadsTo = "127.0.0.1", leaderOwner
   const cluster = await startFakeCluster(2);
   onTestFinished(async () => await cluster[Symbol.asyncDispose]());
   cluster.node("n1").addresses.set("n1", `localhost:${portOf(cluster.addressOf("n1"))}`);
+  const scheduler = new ManualScheduler();
   const open = async (at: number, owner: string) => {
     const tls = await TlsCredentials.load(await authority.files(`balsa:node:${owner}`, { hosts }));
-    const http = await startHttp((cluster.services[at] as Service).log, "127.0.0.1:0", { tls });
+    const http = await startHttp((cluster.services[at] as Service).log, "127.0.0.1:0", {
+      tls,
+      scheduler,
+    });
     onTestFinished(() => http.close());
-    return portOf(http.address);
+    return http;
   };
-  const [leader, follower] = [await open(0, leaderOwner), await open(1, "n2")];
+  const [first, second] = [await open(0, leaderOwner), await open(1, "n2")];
+  const [leader, follower] = [portOf(first.address), portOf(second.address)];
   const post = (port: number, path = "/records") =>
     new Promise<IncomingMessage>((resolve, reject) => {
       const to = { host: "127.0.0.1", servername: "localhost", port, path, ca, agent: false };
@@ -40,15 +47,19 @@ async function startPair(hosts: string[], nameLeadsTo = "127.0.0.1", leaderOwner
         .on("error", reject)
         .end('{"a":1}\n');
     });
-  return { leader, follower, post };
+  return { leader, follower, post, scheduler, connections: first.connections };
 }
 
 const AS_SHIPPER = "/records?format=objects";
 
 describe("An HTTPS port", () => {
   it("answers 30 appends that connect at once", async () => {
-    const { leader, post } = await startPair(["localhost"]);
-    const answers = await Promise.all(Array.from({ length: 30 }, () => post(leader)));
+    const { leader, post, scheduler, connections } = await startPair(["localhost"]);
+    const admit = vi.spyOn(connections, "admit");
+    const posts = Array.from({ length: 30 }, () => post(leader));
+    // Time stands still until all have connected, however slow the machine is.
+    const arrived = until(() => admit.mock.calls.length === 30).then(() => scheduler.advance(100));
+    const [answers] = await Promise.all([Promise.all(posts), arrived]);
     expect(answers.map(({ statusCode }) => statusCode)).toEqual(answers.map(() => 200));
   });
 });

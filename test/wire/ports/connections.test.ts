@@ -107,7 +107,9 @@ describe("a full port", () => {
       connections.keepForMember(connection.remote, "n2");
       return connection;
     });
-    expect(connections.admit(new FakeSocket("10.0.0.9", 99) as unknown as Socket, ignore)).toBeDefined();
+    expect(
+      connections.admit(new FakeSocket("10.0.0.9", 99) as unknown as Socket, ignore),
+    ).toBeDefined();
     expect(claimed.map(isOpen)).toEqual([false, ...claimed.slice(1).map(() => true)]);
   });
 });

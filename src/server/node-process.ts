@@ -55,13 +55,12 @@ export async function runNode(
   { config: configured, notices, settings }: ResolvedConfig,
   { embedded, halt, limits: shares, logger }: ProcessOptions,
 ): Promise<RunningNode> {
-  for (const notice of notices) logger.warn(notice);
+  for (const notice of notices.concat(await loopbackWarnings(configured))) logger.warn(notice);
   if (embedded !== undefined) embedded.warn = (aboutState) => logger.warn(aboutState);
   const { listenClient } = configured;
   using held = portOf(listenClient) === 0 ? await holdFreePort(hostOf(listenClient)) : undefined;
   const config = held === undefined ? configured : withClientPort(configured, held.port);
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
-  for (const warning of await loopbackWarnings(config)) logger.warn(warning);
   const access = await NodeAccess.open(config, logger);
   const time = { clock: systemClock, scheduler: systemScheduler, random: systemRandom };
   const transport = new GrpcPeerTransport({

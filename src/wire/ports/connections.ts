@@ -54,7 +54,7 @@ const WAITING_PERIODS = 20;
  * If all are in use, the new one is refused. So silent connections cannot block a port.
  *
  * TLS handshakes begin at a limited rate. A connection beyond that rate waits if the port has free
- * room. It never replaces another one, so a flood cannot push connections out faster than that rate.
+ * room. It never replaces another one, so a flood cannot push others out faster than that rate.
  */
 export class Connections {
   readonly closed: ClosedConnections = {

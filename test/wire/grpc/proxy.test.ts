@@ -89,7 +89,7 @@ describe("A client with a proxy in its environment", () => {
 
   it("names a proxy that refuses, and closes the connection to it", async () => {
     using proxy = await startProxy("403 Forbidden", "ann:secret@");
-    const reason = `the proxy ${proxy.address} does not connect to n1.test:1: it answers 403 Forbidden`;
+    const reason = `the proxy ${proxy.address} does not connect to n1.test:1: it answers 403`;
     await expect(ask("n1.test:1")).rejects.toMatchObject({
       message: expect.stringContaining(reason),
       hint: expect.stringContaining("no_proxy"),

@@ -18,7 +18,7 @@ import { tailMessages } from "../tail.ts";
 /** The bytes of records that are converted to text in one step. */
 const PAGE_BYTES = 256 << 10;
 /** An answer is held back up to this size, so that its length can be stated. */
-const MAX_HELD_BYTES = 8 << 20;
+const MAX_HELD_BYTES = 32 << 20;
 
 /**
  * The options with which an HTTP request tails the log. Local consistency is enough, because the
@@ -159,6 +159,7 @@ class HttpRead {
    */
   async *#holdBack(pages: Pages, from: number): Pages {
     const [output, share] = [this.#output, this.#share];
+    const { readers } = this.#context;
     const held: Buffer[] = [];
     const release = async (length?: number): Promise<void> => {
       output.begin(from, length);
@@ -174,7 +175,7 @@ class HttpRead {
           const text = Buffer.from(output.textOf(records));
           held.push(text);
           share.queued(text.length);
-          if (share.unsentBytes > this.#context.readers.allowed(MAX_HELD_BYTES)) await release();
+          if (share.unsentBytes > MAX_HELD_BYTES || !readers.mayHoldBack) await release();
         }
     } catch (thrown) {
       // The client is to get the records before a corrupt one, in an answer that breaks off.

@@ -773,15 +773,19 @@ describe("records over HTTP", () => {
     }
   });
 
-  it("do not hold back a long answer to state its length", async () => {
+  it("state the length of an answer of 30 MB, but do not hold back a longer one", async () => {
     await using served = await serve();
     const [url] = served.urls;
     // Each of these bytes takes six in JSON.
-    await post(url, `${"\x01".repeat(100_000)}\n`.repeat(20));
+    const append = (count: number) => post(url, `${"\x01".repeat(100_000)}\n`.repeat(count));
+    await append(50);
+    const [head, body = ""] = (await raw(url, BARE_READ).toArray()).join("").split("\r\n\r\n");
+    expect(head).toContain(`content-length: ${body.length}\r\n`);
+    await append(10);
     const answer = (await raw(url, BARE_READ).toArray()).join("");
     expect(answer.slice(0, 500)).toContain("transfer-encoding: chunked\r\n");
     const offsets = [...answer.matchAll(/"offset":(\d+)/g)].map(([, offset]) => Number(offset));
-    expect(offsets).toEqual(Array.from({ length: 20 }, (_, at) => at));
+    expect(offsets).toEqual(Array.from({ length: 60 }, (_, at) => at));
     expect(answer.endsWith(LAST_CHUNK)).toBe(true);
   });
 

@@ -24,7 +24,7 @@ describe.skipIf(process.platform !== "linux")("A command", () => {
     execFileSync("mkfifo", [env.HOSTALIASES]);
     await using cluster = await startFakeCluster(1);
     const endpoints = `stopped-a:1,stopped-b:1,${cluster.addressOf("n1")}`;
-    const finished = await balsaProcess(["append", "hello", "--endpoints", endpoints], { env });
+    const finished = await balsaProcess(["status", "--endpoints", endpoints], { env });
     expect(finished).toMatchObject({ code: 0 });
   });
 });

@@ -29,8 +29,11 @@ export class LookupProcess implements NameService, Disposable {
   readonly #waiting = new Map<string, (answer?: Answer) => void>();
   #child: ChildProcess | undefined;
   #isGone = false;
+  #isClosed = false;
 
   async lookUp(host: string): Promise<LookupAddress[]> {
+    // A call that the command has left behind must not begin a lookup in this process.
+    if (this.#isClosed) throw new Error("the command has ended");
     const answer = this.#isGone || isThisMachine(host) ? undefined : await this.#ask(host);
     if (answer === undefined) return OWN_THREADS.lookUp(host);
     if (answer.found !== undefined) return answer.found;
@@ -40,7 +43,7 @@ export class LookupProcess implements NameService, Disposable {
   [Symbol.dispose](): void {
     for (const [host, settle] of this.#waiting) settle({ host, code: "ECANCELLED" });
     this.#child?.kill("SIGKILL");
-    this.#isGone = true;
+    this.#isClosed = true;
   }
 
   async #ask(host: string): Promise<Answer | undefined> {

@@ -12,11 +12,11 @@ const HEADING = ["# Balsa has written this file.", `/${FILE}`];
  */
 export async function hideFromGit(folder: string, patterns: readonly string[]): Promise<void> {
   const text = await textIn(folder);
-  const lines = text.split(/\r?\n/);
+  const lines = text?.split(/\r?\n/) ?? [];
   if (lines.includes("*") || lines.includes("/*")) return;
   const missing = patterns.map(lineOf).filter((line) => !lines.includes(line));
   if (missing.length === 0) return;
-  const before = text === "" ? HEADING : text.endsWith("\n") ? [] : [""];
+  const before = text === undefined ? HEADING : lines.at(-1) === "" ? [] : [""];
   const added = `${[...before, ...missing].join("\n")}\n`;
   // A full disk or a read-only file must not stop the real work.
   await appendFile(join(folder, FILE), added, { mode: 0o600 }).catch(() => {});
@@ -34,7 +34,7 @@ export function hideDataFromGit(dataDirectory: string): Promise<void> {
 export async function removeGitIgnore(folder: string, patterns: readonly string[]): Promise<void> {
   const text = await textIn(folder);
   const own = new Set([...HEADING, ...patterns.map(lineOf), ""]);
-  if (text.startsWith(HEADING.join("\n")) && text.split("\n").every((line) => own.has(line)))
+  if (text?.startsWith(HEADING.join("\n")) && text.split("\n").every((line) => own.has(line)))
     await rm(join(folder, FILE), { force: true });
 }
 
@@ -42,6 +42,6 @@ function lineOf(pattern: string): string {
   return `/${pattern}`;
 }
 
-function textIn(folder: string): Promise<string> {
-  return readFile(join(folder, FILE), "utf8").catch(() => "");
+function textIn(folder: string): Promise<string | undefined> {
+  return readFile(join(folder, FILE), "utf8").catch(() => undefined);
 }

@@ -288,9 +288,13 @@ async function inodeOf(directory: string): Promise<string> {
   return `${dev}:${ino}`;
 }
 
-/** Whether `LOCK` came with a copy of another directory, in which its owner may still run. */
-async function isCopied({ inode }: Holder, directory: string): Promise<boolean> {
-  return inode !== undefined && inode !== (await inodeOf(directory));
+/**
+ * Whether `LOCK` came with a copy of another directory, in which its owner may still run. Another
+ * device proves nothing: an overlay or a FUSE mount shows the same files, but not the live claim.
+ */
+async function isCopied({ inode = "" }: Holder, directory: string): Promise<boolean> {
+  const here = await inodeOf(directory);
+  return inode !== here && inode.split(":")[0] === here.split(":")[0];
 }
 
 /** Reads `LOCK`. Returns undefined if the file is missing or a crash left it half written. */

@@ -17,6 +17,7 @@ afterEach(() => rmSync(folder, { recursive: true }));
 describe("the .gitignore of a folder with Balsa's files", () => {
   it.each([
     ["/cities.csv", "/cities.csv\n/a\n"],
+    ["", "/a\n"],
     ["/a\r\n", "/a\r\n"],
     ["*\n!.gitignore\n", "*\n!.gitignore\n"],
   ])("keeps the user's text %j, and adds what it lacks once", async (before, after) => {

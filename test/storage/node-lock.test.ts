@@ -15,7 +15,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { lockDirectory } from "../../src/storage/node-lock.ts";
+import { hasCopiedLock, lockDirectory, runningHolderOf } from "../../src/storage/node-lock.ts";
 import { identify, type ProcessIdentity } from "../../src/storage/node-process-identity.ts";
 
 const NOBODY = 65534;
@@ -66,6 +66,19 @@ async function lineOf(pid = 0, other: Partial<ProcessIdentity> = {}): Promise<st
 const isLinux = process.platform === "linux";
 
 describe("the lock of a data directory", () => {
+  it.each([
+    ["the directory itself", 0n, 0n, false],
+    ["another directory of its file system", 0n, 1n, true],
+    ["another mount, such as an overlay", 1n, 0n, false],
+    ["another mount with inodes of its own", 1n, 1n, false],
+  ])("tells whether it is a copy, if its owner has locked %s", async (_, device, inode, isCopy) => {
+    const { dev, ino } = await stat(directory, { bigint: true });
+    const place = `${dev + device}:${ino + inode}`;
+    await writeFile(lockFile(), `${await lineOf(process.pid)} claimed ${place}\n`);
+    expect(await hasCopiedLock(directory)).toBe(isCopy);
+    expect(await runningHolderOf(directory)).toBe(isCopy ? undefined : process.pid);
+  });
+
   it("names the process that owns it", async () => {
     const lock = await lockDirectory(directory);
     const text = await readFile(lockFile(), "utf8");

@@ -3,7 +3,8 @@ import { promises as dns } from "node:dns";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, describe, expect, it, vi } from "vitest";
+import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { LookupProcess } from "../../src/cli/connection/lookup-process.ts";
 import { loadConfig } from "../../src/server/node-config.ts";
 import { runNode } from "../../src/server/node-process.ts";
 import { quietLogger } from "../../src/server/node-logger.ts";
@@ -26,6 +27,19 @@ describe.skipIf(process.platform !== "linux")("A command", () => {
     const endpoints = `stopped-a:1,stopped-b:1,${cluster.addressOf("n1")}`;
     const finished = await balsaProcess(["status", "--endpoints", endpoints], { env });
     expect(finished).toMatchObject({ code: 0 });
+  });
+
+  it("loads no certificates in order to look a name up", async () => {
+    // A process that reads this pipe never starts.
+    const bundle = join(directory, "authorities");
+    execFileSync("mkfifo", [bundle]);
+    vi.stubEnv("NODE_EXTRA_CA_CERTS", bundle);
+    const lookups = new LookupProcess();
+    onTestFinished(() => {
+      lookups[Symbol.dispose]();
+      vi.unstubAllEnvs();
+    });
+    expect(await lookups.lookUp("192.0.2.1")).toEqual([{ address: "192.0.2.1", family: 4 }]);
   });
 });
 

@@ -65,8 +65,14 @@ export class LookupProcess implements NameService, Disposable {
       this.#isGone = true;
       for (const settle of this.#waiting.values()) settle();
     };
-    // The user's options could start a debugger or load an agent in the child.
-    const env = { ...process.env, NODE_OPTIONS: "", UV_THREADPOOL_SIZE: `${2 * MAX_LOOKUPS}` };
+    const env = {
+      ...process.env,
+      // The user's options could start a debugger or load an agent in the child.
+      NODE_OPTIONS: "",
+      // Reading a company's bundle of certificates takes longer than the rest of the start.
+      NODE_EXTRA_CA_CERTS: "",
+      UV_THREADPOOL_SIZE: `${2 * MAX_LOOKUPS}`,
+    };
     const args = [`--dns-result-order=${getDefaultResultOrder()}`, "--eval", PROGRAM];
     return spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", "ignore", "ipc"] })
       .on("message", (answer: Answer) => this.#waiting.get(answer.host)?.(answer))

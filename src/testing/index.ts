@@ -17,6 +17,7 @@ export type { NodeAddresses, RealCluster, RealDiskFault } from "./real/cluster.t
 export type { RealFault } from "./real/random-faults.ts";
 export { type RealClusterOptions, startCluster } from "./real/start-cluster.ts";
 export type { TestLogOptions } from "./arguments.ts";
+export type { CaughtUpOptions } from "./caught-up.ts";
 export type { CrashCoverage } from "./simulated/explore-crashes.ts";
 export type { TestFault } from "./simulated/random-faults.ts";
 export type {

@@ -15,7 +15,7 @@ import {
   startCluster,
   TestCluster,
 } from "../../src/testing/index.ts";
-import { type Client, codecs } from "../../src/index.ts";
+import { type Client, codecs, connect } from "../../src/index.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 function listens(address: string): Promise<boolean> {
@@ -110,6 +110,8 @@ describe("a cluster of three real nodes", () => {
       (one) => one.until(true as never),
       (one) => one.leader("orders" as never),
       (one) => one.leader({ log: "nowhere" }),
+      (one) => one.caughtUp({ log: "nowhere" }),
+      (one) => one.caughtUp({ nod: "n1" } as never),
     ];
     for (const mistake of mistakes)
       expect(await errorOf(() => mistake(cluster))).toEqual(
@@ -144,7 +146,28 @@ describe("a cluster of three real nodes", () => {
     cluster.resume(paused);
     await cluster.kill(killed);
     expect(await leader()).not.toBe(killed);
+    await client.log("orders").producer().append({ value: "missed" });
+    await cluster.caughtUp();
     await cluster.restart(killed);
+    await cluster.caughtUp();
+    await using direct = await connect({
+      endpoints: [cluster.addresses(killed).grpc],
+      retry: false,
+    });
+    const local = { from: "start", to: "end", consistency: "local", codec: codecs.text } as const;
+    const values: unknown[] = [];
+    for await (const { value } of direct.log("orders").tail(local)) values.push(value);
+    expect(values).toEqual(["missed"]);
+  });
+
+  it("does not wait for a paused or an isolated node to catch up", async () => {
+    cluster.pause("n1");
+    await cluster.caughtUp();
+    await expect(cluster.caughtUp({ node: "n1" })).rejects.toThrow("n1 is paused");
+    cluster.resume("n1");
+    cluster.partition(["n1"]);
+    await cluster.caughtUp();
+    cluster.heal();
   });
 
   it("throttles a node through a pause, a restart and random faults, until told", async () => {
@@ -177,6 +200,7 @@ describe("a cluster of three real nodes", () => {
     await client.producer().append({ value: "y" });
     await eventually("n2 has halted", () => !cluster.isRunning("n2"));
     expect(cluster.output("n2")).toContain("EIO");
+    await expect(cluster.caughtUp()).rejects.toThrow("n2 cannot catch up, because it has halted");
     await cluster.restart("n2");
   });
 

@@ -34,6 +34,7 @@ import {
   type TestLogOptions,
   withLog,
 } from "../arguments.ts";
+import { type CaughtUpOptions, untilCaughtUp } from "../caught-up.ts";
 import type { Cluster } from "../cluster.ts";
 import type { TestRecorder } from "../recorder.ts";
 import {
@@ -198,6 +199,33 @@ export class RealCluster implements Cluster {
     rejectUnknownOptions("cluster.leader()", options, { log: true, timeoutMs: true });
     checkDuration("timeoutMs", timeoutMs);
     return this.#own.waitForLeader(log, timeoutMs);
+  }
+
+  async caughtUp(options?: CaughtUpOptions): Promise<void> {
+    this.#checkOpen();
+    const own = this.#own;
+    await untilCaughtUp(
+      {
+        nodes: this.nodes,
+        named: (node, log) => this.#node(node, { log }),
+        absence: (node) => {
+          const isUp = this.isRunning(node);
+          if (this.#held.has(node)) return isUp ? "paused" : "down";
+          return own.process(node).ownExit?.code === 0 ? "removed" : undefined;
+        },
+        isCut: (from, to) => this.#links.isCutByTest(from, to),
+        // The random faults restart a node that one of them has halted.
+        whyHalted: (node) => (this.#faults ? undefined : own.process(node).ownExit?.how),
+        ask: async (node, use, call) => {
+          const endpoints = [own.node(node).client];
+          await using client = await connect({ endpoints, tls: own.tls, retry: false }, call);
+          await use(client);
+        },
+        nowMs: () => performance.now(),
+        sleep: (ms) => this.sleep(ms),
+      },
+      options,
+    );
   }
 
   /** Waits in real time. */

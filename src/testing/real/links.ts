@@ -21,6 +21,10 @@ export class RealLinks {
     this.#proxies = proxies;
   }
 
+  isCutByTest(from: string, to: string): boolean {
+    return this.#faultOf("test", from, to).isCut;
+  }
+
   /** Ends the test's own faults. */
   heal(nodes: readonly string[]): void {
     for (const from of nodes)

@@ -44,6 +44,7 @@ import { External, isObject } from "./external.ts";
 import { faultKinds, injectInRounds, type TestFault } from "./random-faults.ts";
 import { TestNodes } from "./nodes.ts";
 import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./program.ts";
+import { type CaughtUpOptions, untilCaughtUp } from "../caught-up.ts";
 import type { Cluster } from "../cluster.ts";
 import type { TestRecorder } from "../recorder.ts";
 import { recorderOfSimulation } from "./run.ts";
@@ -325,6 +326,30 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
         throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
       }),
     );
+  }
+
+  /** With the option `stateMachine`, the call also waits until the machines have the records. */
+  caughtUp(options?: CaughtUpOptions): Promise<void> {
+    const nodes = this.#nodes;
+    const { links } = this.#simulation.network;
+    const waiting = untilCaughtUp(
+      {
+        nodes: this.nodes,
+        named: (node, log) => nodes.resolve(node, log).nodeId,
+        absence: (node) => nodes.absence(node),
+        isCut: (from, to) => links.between(from, to).isHeldCut === true,
+        whyHalted: (node) => nodes.host(node).halted?.message,
+        ask: async (node, use, call) => {
+          const host = nodes.host(node);
+          await this.#at(host, use);
+          if (this.#options.stateMachine !== undefined) await this.node(node).readable(call);
+        },
+        nowMs: () => this.nowMs,
+        sleep: (ms) => this.#own.sleep(ms),
+      },
+      options,
+    );
+    return this.#time.wait("cluster.caughtUp()", waiting);
   }
 
   /** Returns a running node with its state machine. */

@@ -95,6 +95,12 @@ export class TestNodes implements NamedNodes {
     return this.host(nodeNamed(this, node, log));
   }
 
+  absence(node: string): "down" | "paused" | "removed" | undefined {
+    const { halted, isHeld, process } = this.host(node);
+    if (isHeld === true) return process.alive ? "paused" : "down";
+    return halted?.kind === "removed" ? "removed" : undefined;
+  }
+
   /**
    * Keeps failpoints from firing on the entries that store snapshots of the user's state machine.
    * Such entries look like appends, but the test has not made them.

@@ -129,10 +129,7 @@ export class LiveCluster {
         this.#nodes.set(node.nodeId, watched);
         void watched.watch(signal);
       }
-      await new Promise<void>((resolve) => {
-        const cancel = systemScheduler.after(FIND_EVERY_MS, resolve);
-        signal.addEventListener("abort", () => resolve(cancel()), { once: true });
-      });
+      await sleep(systemScheduler, FIND_EVERY_MS, signal).catch(() => undefined);
     }
   }
 

@@ -15,15 +15,18 @@ import {
 import {
   type LogSummary,
   type NodeRecord,
+  PAGE_HEADERS,
   type Query,
   type SceneHead,
   type SceneRecord,
+  type SnapshotResult,
   type StructurePicture,
   type Subject,
   TABLES,
 } from "../common/scene/scene.ts";
 import { changedBy } from "../common/scene/scene-changes.ts";
-import { systemClock } from "../common/system-ports.ts";
+import type { Cancel } from "../common/ports.ts";
+import { backgroundScheduler, systemClock } from "../common/system-ports.ts";
 import { normalizeTarget } from "../wire/ports/http-target.ts";
 
 /** What the user wants to do to a node of the scene, or to the cluster. */
@@ -42,6 +45,8 @@ export interface ViewSource {
    * leaves.
    */
   scene(): Promise<Readable>;
+  /** Returns what a live scene has gained since the answer that had this cursor. */
+  sceneAfter?(cursor: string): Promise<ScenePart>;
   act?(action: Action): Promise<void>;
   inspect?(subject: Subject): Promise<readonly StructurePicture[]>;
   table?(query: Query): Promise<object>;
@@ -50,6 +55,7 @@ export interface ViewSource {
   /** What `balsa check` sees of running nodes. Calls at the same time must share their work. */
   overview?(): Promise<Overview>;
   readonly queues?: QueueSource;
+  readonly snapshots?: SnapshotSource;
   /** Returns the source for one of the logs. */
   ofLog?(name: string): Promise<ViewSource>;
   close?(): Promise<void>;
@@ -59,6 +65,19 @@ export interface ViewSource {
 export interface QueueSource {
   page(log: string, query: JobsQuery): Promise<QueuePage>;
   act(log: string, action: QueueAction): Promise<void>;
+}
+
+/** Lets the page take snapshots in a running cluster. */
+export interface SnapshotSource {
+  take(log: string): Promise<SnapshotResult>;
+  /** Provides a log in which a snapshot deletes segments, and returns its name. */
+  prepareDemoLog(): Promise<{ readonly log: string }>;
+}
+
+/** Some lines of a live scene. They begin with its head if they do not continue the last part. */
+export interface ScenePart {
+  readonly lines: string;
+  readonly cursor: string;
 }
 
 /** An error of the page's request, with its HTTP status. */
@@ -93,6 +112,8 @@ const POSTED: ReadonlySet<string> = new Set([
   "/table",
   "/queues",
   "/change-queue",
+  "/snapshot",
+  "/demo-log",
 ]);
 const READ: ReadonlySet<string> = new Set(["/logs", "/overview", "/scene"]);
 
@@ -230,16 +251,36 @@ export class ViewServer {
     if (isTicket) return this.#open(path.slice(6), response, isHeadOnly);
     if (!this.#isToken(headers.authorization))
       throw new RequestError(401, "the web UI's address has a token: open it as it was printed");
+    // A request may have waited in the browser, or while this process was stopped.
+    if (Number(headers[PAGE_HEADERS.deadline]) < systemClock.wallMs())
+      throw new RequestError(
+        408,
+        "the click reached the server too late, and did nothing: click again",
+      );
+    return this.#serveData(path, new URLSearchParams(search), request, response);
+  }
+
+  async #serveData(
+    path: string,
+    search: URLSearchParams,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     const { source: cluster } = this.#options;
     if (path === "/logs") return this.#work(response, async () => (await cluster.logs?.()) ?? []);
     if (path === "/overview") return sendOverview(cluster, response);
-    const log = new URLSearchParams(search).get("log") ?? DEFAULT_LOG_NAME;
+    const log = search.get("log") ?? DEFAULT_LOG_NAME;
     if (path === "/queues" || path === "/change-queue") {
       const body = await this.#bodyOf(request);
       return this.#work(response, () => askQueues(cluster, path, log, body));
     }
+    if (path === "/snapshot" || path === "/demo-log")
+      return this.#work(response, () => askSnapshots(cluster, path, log));
     const source = (await cluster.ofLog?.(log)) ?? cluster;
-    if (path === "/scene") return this.#sendScene(source, response, isHeadOnly);
+    const cursor = search.get("after");
+    if (path === "/scene" && cursor !== null && source.sceneAfter !== undefined)
+      return sendScenePart(await source.sceneAfter(cursor), response);
+    if (path === "/scene") return this.#sendScene(source, response, request.method === "HEAD");
     if (path === "/act") {
       if (source.act === undefined) throw new RequestError(403, "this web UI can only look");
       const action = actionIn(await this.#bodyOf(request));
@@ -258,7 +299,7 @@ export class ViewServer {
       const query = queryIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.table?.(query)) ?? {});
     }
-    throw new RequestError(404, `${method} ${path} is not served here`);
+    throw new RequestError(404, `${request.method} ${path} is not served here`);
   }
 
   #open(secret: string, response: ServerResponse, isHeadOnly: boolean): void {
@@ -354,6 +395,17 @@ function sendFile(
   response.end(isHeadOnly ? undefined : bytes);
 }
 
+function sendScenePart({ lines, cursor }: ScenePart, response: ServerResponse): void {
+  response.writeHead(200, {
+    "content-type": "application/x-ndjson; charset=utf-8",
+    "content-length": Buffer.byteLength(lines),
+    "cache-control": "no-store",
+    [PAGE_HEADERS.cursor]: cursor,
+    [PAGE_HEADERS.time]: systemClock.wallMs(),
+  });
+  response.end(lines);
+}
+
 /** Pages that wait for a slow round share it, so they do not count against `MAX_REQUESTS`. */
 async function sendOverview(source: ViewSource, response: ServerResponse): Promise<void> {
   if (source.overview === undefined) throw new RequestError(404, "a recording has no overview");
@@ -392,6 +444,11 @@ async function askQueues(
   if (path === "/queues") return queues.page(log, jobsQueryIn(body));
   await queues.act(log, queueActionIn(body));
   return {};
+}
+
+async function askSnapshots({ snapshots }: ViewSource, path: string, log: string): Promise<object> {
+  if (snapshots === undefined) throw new RequestError(404, "a recording cannot be changed");
+  return path === "/snapshot" ? snapshots.take(log) : snapshots.prepareDemoLog();
 }
 
 function jobsQueryIn(body: Readonly<Record<string, unknown>>): JobsQuery {
@@ -450,6 +507,8 @@ function subjectIn({ node, file, index }: Readonly<Record<string, unknown>>): Su
 const MAX_KEPT_BYTES = 4 << 20;
 /** What a page that reads too slowly may leave in memory before it is cut off. */
 const MAX_WAITING_BYTES = 2 * MAX_KEPT_BYTES;
+/** A page that has not asked for so long is closed. A hidden tab asks about once a second. */
+const POLLED_WITHIN_MS = 5000;
 
 /** Streams a live scene to any number of pages. Its source runs only while a page reads. */
 export class SceneStream {
@@ -458,6 +517,16 @@ export class SceneStream {
   readonly #readers = new Set<Readable>();
   #kept: string[] = [];
   #keptBytes = 0;
+  /** A cursor names its scene, because a log can be deleted and created again. */
+  readonly #id = randomBytes(6).toString("hex");
+  /** How many lines were ever kept, and how many of the first ones are no longer kept as they were. */
+  #added = 0;
+  #forgotten = 0;
+  /** The latest record of the kind `time`. */
+  #timeLine = "";
+  /** This is set while a page polls. */
+  #cancelPolling: Cancel | undefined;
+  #isRunning = false;
 
   constructor(head: SceneHead, source: { start(): void; stop(): void }) {
     this.#head = head;
@@ -469,7 +538,11 @@ export class SceneStream {
     for (const reader of this.#readers)
       if (reader.readableLength > MAX_WAITING_BYTES) reader.destroy();
       else reader.push(line);
-    if (record.kind === "time") return;
+    if (record.kind === "time") {
+      this.#timeLine = line;
+      return;
+    }
+    this.#added++;
     this.#kept.push(line);
     this.#keptBytes += line.length;
     if (this.#keptBytes > MAX_KEPT_BYTES) this.#forgetHalf();
@@ -481,22 +554,49 @@ export class SceneStream {
     reader.push([`${JSON.stringify(this.#head)}\n`, ...this.#kept].join(""));
     // The reader comes first, because the source may add records as it starts.
     this.#readers.add(reader);
-    if (this.#readers.size === 1) this.#source.start();
+    this.#runWhileRead();
     reader.on("close", () => {
       this.#readers.delete(reader);
-      if (this.#readers.size === 0) this.#source.stop();
+      this.#runWhileRead();
     });
     return reader;
   }
 
+  /** Returns the lines after a cursor, or all of them if the cursor is unknown or too old. */
+  after(cursor: string): ScenePart {
+    this.#cancelPolling?.();
+    this.#cancelPolling = backgroundScheduler.after(POLLED_WITHIN_MS, () => {
+      this.#cancelPolling = undefined;
+      this.#runWhileRead();
+    });
+    this.#runWhileRead();
+    const [id, count] = cursor.split(".");
+    const seen = Number(count);
+    const continues = id === this.#id && seen >= this.#forgotten && seen <= this.#added;
+    const lines = continues
+      ? this.#kept.slice(this.#kept.length - (this.#added - seen))
+      : [`${JSON.stringify(this.#head)}\n`, ...this.#kept];
+    return { lines: lines.join("") + this.#timeLine, cursor: `${this.#id}.${this.#added}` };
+  }
+
+  #runWhileRead(): void {
+    const isRead = this.#readers.size > 0 || this.#cancelPolling !== undefined;
+    if (isRead === this.#isRunning) return;
+    this.#isRunning = isRead;
+    if (isRead) this.#source.start();
+    else this.#source.stop();
+  }
+
   /** Ends the scene for all readers. */
   end(): void {
+    this.#cancelPolling?.();
     for (const reader of this.#readers) reader.push(null);
     this.#readers.clear();
   }
 
   #forgetHalf(): void {
     const half = this.#kept.length >> 1;
+    this.#forgotten = Math.max(this.#forgotten, this.#added - (this.#kept.length - half));
     const old = this.#kept.slice(0, half).map((line) => JSON.parse(line) as SceneRecord);
     const links = old.filter(({ kind }) => kind === "links").slice(-1);
     const lines = [...lastPictures(old), ...links].map((record) => `${JSON.stringify(record)}\n`);

@@ -53,6 +53,28 @@ class Page implements AsyncDisposable {
   }
 }
 
+/** Takes snapshots beside a user's log that has partitions and the name of the demo log. */
+async function takeSnapshots(page: Page, cluster: TemporaryCluster): Promise<void> {
+  const run = async (words: string) => (await cluster.balsa(words.split(" "))).stdout.toString();
+  const click = async (path: string) => (await page.post(path, {})).json();
+  await run("log create snapshot-demo --partitions 2");
+  await run("append --log snapshot-demo@1 mine");
+  const settings = await run("config get --log snapshot-demo");
+  expect(settings).toContain("cleanup.policy");
+  const empty = { text: expect.stringContaining("holds no record"), freesNothing: true };
+  expect(await click("snapshot?log=snapshot-demo")).toEqual(empty);
+  expect(await click("snapshot?log=snapshot-demo@1")).toEqual({
+    text: expect.stringMatching(/^log snapshot-demo@1: took a snapshot.*cleanup.policy=delete/s),
+    freesNothing: true,
+  });
+  const demo = { log: "snapshot-demo-2" };
+  expect(await Promise.all([click("demo-log"), click("demo-log")])).toEqual([demo, demo]);
+  expect(await click("demo-log")).toEqual(demo);
+  expect(await click("snapshot?log=snapshot-demo-2")).toMatchObject({ freesNothing: false });
+  expect(await click("snapshot?log=snapshot-demo")).toEqual(empty);
+  expect(await run("config get --log snapshot-demo")).toBe(settings);
+}
+
 describe("the page of a running cluster", () => {
   it("follows the nodes, acts on them, and explains the bytes of their files", async () => {
     await using cluster = await TemporaryCluster.create();
@@ -79,6 +101,7 @@ describe("the page of a running cluster", () => {
     await eventually("the killed node", () => page.now(leader)?.process === "down");
     await eventually("another leader", () => page.leader !== undefined && page.leader !== leader);
     expect(page.history.events.map(({ event }) => event)).toContain("world.kill");
+    await takeSnapshots(page, cluster);
     expect((await page.post("act", { verb: "start", node: leader })).status).toBe(200);
     await eventually("all nodes", () => page.now(leader)?.process === "up");
   });
@@ -94,6 +117,7 @@ describe("the page of a running cluster", () => {
     expect((await page.post("act", { verb: "append" })).status).toBe(200);
     await eventually("three appends", () => page.history.appends.length === 3);
     expect(page.history.appends[0]).toMatchObject({ outcome: "acknowledged" });
+    expect((await page.post("snapshot", {})).status).toBe(200);
   });
 
   it("is read-only for a cluster that is not local, and records what it sees", async () => {
@@ -106,6 +130,8 @@ describe("the page of a running cluster", () => {
     const leader = await eventually("a leader on the page", () => page.leader);
     const refused = await page.post("act", { verb: "kill", node: leader });
     expect(refused.status).toBe(403);
+    for (const path of ["snapshot", "demo-log"])
+      expect((await page.post(path, {})).status).toBe(403);
     expect(await (await page.post("queues", {})).json()).toEqual({ queues: [], mayChange: false });
     expect((await page.post("change-queue", { verb: "pause", queue: 1 })).status).toBe(403);
     // The first entry of a leader has no records, but it has bytes to show.

@@ -1,4 +1,5 @@
-import { afterEach, describe, expect, it } from "vitest";
+import { getEventListeners } from "node:events";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import type { ProcessState, SceneRecord } from "../../src/common/scene/scene.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { LiveCluster, type LiveNode } from "../../src/view/live-cluster.ts";
@@ -53,6 +54,23 @@ describe("the scene of running nodes", () => {
     opened.push(live);
     live.start();
     await until(() => history.at("n2", Number.POSITIVE_INFINITY)?.process === "up");
+  });
+
+  it("gathers no listeners while it is watched for minutes", async () => {
+    vi.useFakeTimers();
+    const listening = vi.spyOn(AbortSignal.prototype, "addEventListener");
+    try {
+      const find = vi.fn<() => Promise<readonly LiveNode[]>>(async () => []);
+      const live = new LiveCluster([], 0, () => undefined, find);
+      opened.push(live);
+      live.start();
+      await vi.advanceTimersByTimeAsync(120_000);
+      expect(find.mock.calls.length).toBeGreaterThan(20);
+      expect(getEventListeners(listening.mock.contexts[0] as AbortSignal, "abort")).toHaveLength(1);
+    } finally {
+      listening.mockRestore();
+      vi.useRealTimers();
+    }
   });
 
   it("reports when a node stops answering, and when it answers again", async () => {

@@ -11,6 +11,7 @@ import {
   valueWhenThere,
 } from "./support/chromium.ts";
 import { cutOffTexts, hiddenLabels, showNodes } from "./support/crowded-stage.ts";
+import { clickInTenTabs } from "./support/many-tabs.ts";
 import { manageQueue } from "./support/manage-queue.ts";
 import { clickAtRandom } from "./support/random-clicks.ts";
 import { readRecords } from "./support/read-records.ts";
@@ -333,6 +334,16 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.getByRole("status").getByText("there is no log orders").waitFor();
     await until(`viewer.history.at("n1", viewer.nowMs) === undefined`);
     await page.locator(".log-choice select").selectOption("default");
+    // The first snapshot may compact the log. The second has nothing to free.
+    const note = page.getByRole("region", { name: "Snapshot" });
+    for (const text of [/ freed /, /no record is new/]) {
+      await page.getByRole("button", { name: "Snapshot", exact: true }).click();
+      await note.getByText(text).waitFor();
+    }
+    await student.click("Create a demo log");
+    await note.getByText("The log snapshot-demo has").waitFor();
+    await page.getByRole("button", { name: "Snapshot", exact: true }).click();
+    await until(`viewer.history.at("n1", viewer.nowMs)?.firstIndex > 15`);
     // A long answer is shown whole.
     await student.click("Isolate: n1");
     await page.getByText(/needs balsa cluster up --proxies.*the data stays/).waitFor();
@@ -341,6 +352,10 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.click("Begin with lesson 1");
     await student.click("All controls");
     await page.getByRole("button", { name: "Isolate: n1" }).waitFor();
+  });
+
+  it("runs a click at once in each of ten tabs, beside requests that hang", async () => {
+    if (browser !== undefined) expect(await clickInTenTabs(browser)).toBe(10);
   });
 
   it("opens a replay at a moment, with its banner and the bytes of its entry", async () => {

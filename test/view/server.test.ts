@@ -1,6 +1,6 @@
 import { type IncomingMessage, request } from "node:http";
 import { Readable } from "node:stream";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import type { SceneRecord } from "../../src/common/scene/scene.ts";
 import {
   lastPictures,
@@ -187,6 +187,18 @@ describe("the server of the page", () => {
     expect((await post(server, "/act", '{"verb":"kill","node":"n1"}')).status).toBe(403);
   });
 
+  it("refuses a click after its deadline, and takes one before it", async () => {
+    const done: string[] = [];
+    const server = await serve({ ...ENDLESS, act: async ({ verb }) => void done.push(verb) });
+    const click = (verb: string, inMs: number) => {
+      const headers = { ...tokenOf(server), "balsa-deadline": String(Date.now() + inMs) };
+      return ask(server, "/act", { method: "POST", headers, body: JSON.stringify({ verb }) });
+    };
+    expect((await click("kill", -1)).status).toBe(408);
+    expect((await click("pause", 600_000)).status).toBe(200);
+    expect(done).toEqual(["pause"]);
+  });
+
   it("sends the scene to eight pages, and to another one when one of them is gone", async () => {
     const server = await serve();
     const headers = tokenOf(server);
@@ -251,6 +263,47 @@ describe("a running scene", () => {
     expect(JSON.parse(first)).toMatchObject({ node: "n1", change: { process: "up", reason } });
     expect(text).toContain('"term":1000');
     expect(text).toContain('"cut":["n1>n2"]');
+  });
+
+  it("gives a polling page each record once, or the whole scene again", () => {
+    const source = { start: () => undefined, stop: () => undefined };
+    const stream = new SceneStream(HEAD, source);
+    const linesOf = (...values: object[]) => values.map((v) => `${JSON.stringify(v)}\n`).join("");
+    stream.add(node(1, { term: 1 }));
+    const first = stream.after("");
+    expect(first.lines).toBe(linesOf(HEAD, node(1, { term: 1 })));
+    expect(stream.after(first.cursor).lines).toBe("");
+    const reason = "x".repeat(100_000);
+    let { cursor } = first;
+    for (let term = 2; term < 100; term++) {
+      stream.add(node(term, { term, reason }));
+      const part = stream.after(cursor);
+      expect(part.lines).toBe(linesOf(node(term, { term, reason })));
+      ({ cursor } = part);
+    }
+    expect(stream.after(first.cursor).lines.startsWith(linesOf(HEAD))).toBe(true);
+    const other = new SceneStream(HEAD, source);
+    other.add(node(1, { term: 1 }));
+    expect(other.after(first.cursor).lines).toBe(first.lines);
+    for (const each of [stream, other]) each.end();
+  });
+
+  it("runs its source until the pages have stopped polling", () => {
+    vi.useFakeTimers();
+    try {
+      const calls: string[] = [];
+      const source = { start: () => calls.push("start"), stop: () => calls.push("stop") };
+      const stream = new SceneStream(HEAD, source);
+      for (let second = 0; second < 20; second++) {
+        stream.after("");
+        vi.advanceTimersByTime(1000);
+      }
+      expect(calls).toEqual(["start"]);
+      vi.advanceTimersByTime(5000);
+      expect(calls).toEqual(["start", "stop"]);
+    } finally {
+      vi.useRealTimers();
+    }
   });
 
   it("cuts off a page that does not read", () => {

@@ -12,6 +12,7 @@ import { observe, type ClusterObservation, stoppingCorruptions } from "../health
 import { connectPage, LiveSource, type LocalProcesses } from "./live-page.ts";
 import { askLogsOnNodes } from "../connection/log-statuses.ts";
 import { LiveQueues } from "./live-queues.ts";
+import { LiveSnapshots } from "./live-snapshots.ts";
 import { OverviewRounds } from "./overview-rounds.ts";
 import { requestErrorOf } from "./request-error.ts";
 
@@ -23,6 +24,7 @@ const CHECK_TIMEOUT_MS = 3000;
 /** The running nodes as the source of a page that can show any of their logs. */
 export class LiveLogs implements ViewSource {
   readonly queues: LiveQueues;
+  readonly snapshots: LiveSnapshots;
   readonly #connection: ClusterConnection;
   readonly #findNodes: () => Promise<readonly LiveNode[]>;
   readonly #processes: LocalProcesses | undefined;
@@ -47,6 +49,7 @@ export class LiveLogs implements ViewSource {
     this.#default = new LiveSource(connection, findNodes, processes);
     const connect = async () => connectPage(connection, await findNodes(), processes);
     this.queues = new LiveQueues(connect, managesQueues);
+    this.snapshots = new LiveSnapshots(connect, processes !== undefined);
   }
 
   scene(): Promise<Readable> {
@@ -89,7 +92,9 @@ export class LiveLogs implements ViewSource {
 
   async ofLog(name: string): Promise<ViewSource> {
     if (name === DEFAULT_LOG_NAME) return this.#default;
-    const id = this.#ids.get(name) ?? (await this.#lookUp(name));
+    // While the nodes are down, they list no logs. The page must still show and start them.
+    const shown = [...this.#named].findLast(([, source]) => source.name === name)?.[0];
+    const id = this.#ids.get(name) ?? shown ?? (await this.#lookUp(name));
     const source =
       this.#named.get(id) ??
       new LiveSource(this.#connection, this.#findNodes, this.#processes, { id, name });

@@ -13,7 +13,13 @@ import type { Channel } from "../../wire/call-network.ts";
 import { askTable, changeSize, findRecord } from "../../wire/answers/scene-calls.ts";
 import type { LiveCluster, LiveNode } from "../../view/live-cluster.ts";
 
-import { type Action, RequestError, SceneStream, type ViewSource } from "../../view/server.ts";
+import {
+  type Action,
+  RequestError,
+  type ScenePart,
+  SceneStream,
+  type ViewSource,
+} from "../../view/server.ts";
 import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 const PAGE_FOLDER = packagePath("dist/page/");
@@ -86,10 +92,22 @@ export class LiveSource implements ViewSource {
     this.#processes = processes;
   }
 
+  get name(): string {
+    return this.#log?.name ?? DEFAULT_LOG_NAME;
+  }
+
   async scene(): Promise<Readable> {
+    return (await this.#stream()).read();
+  }
+
+  async sceneAfter(cursor: string): Promise<ScenePart> {
+    return (await this.#stream()).after(cursor);
+  }
+
+  async #stream(): Promise<SceneStream> {
     this.#opened ??= this.#open();
     try {
-      return (await this.#opened).stream.read();
+      return (await this.#opened).stream;
     } catch (thrown) {
       this.#opened = undefined;
       throw thrown;
@@ -215,7 +233,7 @@ export class LiveSource implements ViewSource {
 
   async #connect(nodes: readonly LiveNode[]): Promise<PageClient> {
     const client = await connectPage(this.#connection, nodes, this.#processes);
-    const log = client.log(exactName(this.#log?.name ?? DEFAULT_LOG_NAME), { id: this.#log?.id });
+    const log = client.log(exactName(this.name), { id: this.#log?.id });
     log.on("leader", ({ id }) => (this.#leader = id));
     // Each record gets its own entry, so that the user sees them arrive one by one.
     return { client, producer: log.producer({ batchRecords: 1 }) };

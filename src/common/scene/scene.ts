@@ -42,6 +42,23 @@ export interface SceneHead {
   readonly disk?: DiskRecording | undefined;
 }
 
+/** The headers by which the page and its server tell each other where and when they are. */
+export const PAGE_HEADERS = {
+  /** The value for `after` in the next request for a live scene. */
+  cursor: "balsa-cursor",
+  /** The time of an answer on the server's clock, in milliseconds since 1970. */
+  time: "balsa-time",
+  /** The server refuses a request that reaches it after this time on its clock. */
+  deadline: "balsa-deadline",
+} as const;
+
+/** What a click on Snapshot has done. */
+export interface SnapshotResult {
+  readonly text: string;
+  /** True if no segment was deleted, and none is about to be. */
+  readonly freesNothing: boolean;
+}
+
 /** One log of a running cluster. Each log has a scene of its own. */
 export interface LogSummary {
   readonly name: string;

@@ -15,6 +15,7 @@ import { Part, shortNames, withCode } from "./panel.tsx";
 import { termCssColour } from "./pen.ts";
 import { ProgramRows } from "./program-rows.tsx";
 import { TOOLS } from "./selection.ts";
+import { SnapshotButton, SnapshotMessage } from "./snapshot-button.tsx";
 import type { Stage } from "./stage.ts";
 import { windowText } from "./stream-drawing.ts";
 import { TOOL_VIEWS } from "./tools.tsx";
@@ -50,6 +51,7 @@ export function App({ viewer, state, stage }: AppProps) {
           {withCode(banner.text)}
         </p>
       )}
+      <SnapshotMessage viewer={viewer} />
       <WideView viewer={viewer} />
       <main hidden={wideViewOf(viewer) !== undefined}>
         <Part name="its buttons">
@@ -157,6 +159,7 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
   return (
     <nav id="tools" aria-label="Tools">
       {action("append", "Append", "Several appends at once (A)")}
+      <SnapshotButton viewer={viewer} />
       {action("add", "Add a node", "A new node gets the log, and then a vote")}
       {history.cutLinksAt(nowMs).size > 0 &&
         action("reconnect", "Reconnect all", "All links work again (M)")}

@@ -1,6 +1,12 @@
 import type { Overview } from "../../common/scene/overview.ts";
 import type { JobsQuery, QueueAction, QueuePage } from "../../common/scene/queue-page.ts";
-import type { LogSummary, SceneHead, SceneRecord } from "../../common/scene/scene.ts";
+import {
+  type LogSummary,
+  PAGE_HEADERS,
+  type SceneHead,
+  type SceneRecord,
+  type SnapshotResult,
+} from "../../common/scene/scene.ts";
 import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/sandbox/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messages.ts";
@@ -34,6 +40,8 @@ export interface Listener {
   opened(head: SceneHead): void;
   /** Called with one line for the user that says what failed and what to do. */
   failed(message: string): void;
+  /** Called when the failure with this message is over. */
+  recovered(message: string): void;
   /** Called when a replay has ended, with its first violation if it had one. */
   judged(violation: BrokenRule | undefined): void;
   /** Called when an action of the user has changed the scenario. */
@@ -144,21 +152,31 @@ export class SimulatedSource implements Source {
 /** How much of the history of running nodes the page keeps. */
 const KEPT_MS = 600_000;
 const LIST_LOGS_EVERY_MS = 2000;
+const POLL_EVERY_MS = 100;
+const RETRY_AFTER_MS = 1000;
+/** A click that has not reached the server within this time does nothing. */
+const CLICK_WITHIN_MS = 3000;
+const NO_ANSWER = "the program that serves the web UI does not answer, so clicks do nothing";
 
-/** A source for running nodes or a recording, which the page's server sends. */
+/**
+ * A source for running nodes or a recording, which the page's server sends. All tabs of a browser
+ * share six connections to that server. So a tab polls, and holds no connection for a stream.
+ */
 export class ServedSource implements Source {
   head: SceneHead = { balsaScene: 1, verbs: [], isLive: false, title: "" };
   logs: readonly LogSummary[] = [];
   readonly #history: SceneHistory;
   readonly #listener: Listener;
   /** The query string that names the log in a request. */
-  readonly #query: string;
-  readonly #headers: HeadersInit;
+  readonly #search: string;
+  readonly #headers: Readonly<Record<string, string>>;
   readonly #closing = new AbortController();
+  /** The server's clock minus this browser's, which may be on another machine. */
+  #clockOffsetMs = 0;
 
   constructor(token: string, shown: Shown, history: SceneHistory, listener: Listener) {
     const log = "log" in shown ? shown.log : undefined;
-    this.#query = log === undefined ? "" : `?${new URLSearchParams({ log }).toString()}`;
+    this.#search = new URLSearchParams(log === undefined ? {} : { log }).toString();
     this.#headers = { authorization: `Bearer ${token}` };
     this.#history = history;
     this.#listener = listener;
@@ -167,25 +185,31 @@ export class ServedSource implements Source {
   }
 
   act({ verb, node, value }: SandboxAction): void {
-    void this.#post("act", { verb, node, value }).catch((thrown: unknown) => this.#fail(thrown));
+    void this.#click("act", { verb, node, value }).catch((thrown: unknown) => this.#fail(thrown));
   }
 
-  async ask(request: Request): Promise<unknown> {
-    return (await this.#post("table" in request ? "table" : "inspect", request)).json();
+  ask(request: Request): Promise<unknown> {
+    return this.#query("table" in request ? "table" : "inspect", request);
   }
 
-  async overview(): Promise<Overview> {
-    const response = await fetch("overview", { headers: this.#headers });
-    if (!response.ok) throw new Error(await reasonOf(response));
-    return (await response.json()) as Overview;
+  overview(): Promise<Overview> {
+    return this.#query("overview");
   }
 
-  async queues(query: JobsQuery): Promise<QueuePage> {
-    return (await (await this.#post("queues", query)).json()) as QueuePage;
+  queues(query: JobsQuery): Promise<QueuePage> {
+    return this.#query("queues", query);
   }
 
   async changeQueue(action: QueueAction): Promise<void> {
-    await this.#post("change-queue", action);
+    await this.#click("change-queue", action);
+  }
+
+  takeSnapshot(): Promise<SnapshotResult> {
+    return this.#click("snapshot", {});
+  }
+
+  prepareDemoLog(): Promise<{ readonly log: string }> {
+    return this.#click("demo-log", {});
   }
 
   reach(): void {}
@@ -194,26 +218,30 @@ export class ServedSource implements Source {
     this.#closing.abort();
   }
 
-  /** Reads the stream of records, and requests it again if it ends too early. */
+  /** Requests the records of a recording once, and those of running nodes until the page leaves. */
   async #follow(): Promise<void> {
-    while (!this.#closing.signal.aborted) {
+    const { signal } = this.#closing;
+    let cursor: string | null = "";
+    while (!signal.aborted) {
+      let pauseMs = POLL_EVERY_MS;
       try {
-        await this.#read();
-        if (!this.head.isLive) return;
+        cursor = await this.#poll(cursor);
+        if (cursor === null) return;
       } catch (thrown) {
-        if (this.#closing.signal.aborted) return;
+        if (signal.aborted) return;
         this.#fail(thrown);
+        // A part of the answer may have been added, so the scene begins again.
+        cursor = "";
+        pauseMs = RETRY_AFTER_MS;
       }
-      await new Promise((resolve) => setTimeout(resolve, 1000));
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }
 
   async #followLogs(isLive: boolean): Promise<void> {
-    const { signal } = this.#closing;
-    while (!signal.aborted) {
+    while (!this.#closing.signal.aborted) {
       try {
-        const response = await fetch("logs", { headers: this.#headers, signal });
-        if (response.ok) this.logs = (await response.json()) as readonly LogSummary[];
+        this.logs = await this.#query("logs");
         this.#listener.changed();
       } catch {
         // The request for the scene reports the same failure.
@@ -223,22 +251,32 @@ export class ServedSource implements Source {
     }
   }
 
-  async #read(): Promise<void> {
-    const { signal } = this.#closing;
-    const response = await fetch(`scene${this.#query}`, { headers: this.#headers, signal });
+  /** Adds the records after `cursor`, and returns the next cursor. A recording has none. */
+  async #poll(cursor: string): Promise<string | null> {
+    const options = { headers: this.#headers, signal: this.#closing.signal };
+    const silence = setTimeout(() => this.#listener.failed(NO_ANSWER), CLICK_WITHIN_MS);
+    const response = await fetch(`scene?${this.#search}&after=${cursor}`, options).finally(() => {
+      clearTimeout(silence);
+      this.#listener.recovered(NO_ANSWER);
+    });
     // The last picture of a deleted log would show nodes that do not answer.
     if (response.status === 404) this.#history.clear();
     if (!response.ok || response.body === null) throw new Error(await reasonOf(response));
-    this.#history.clear();
+    const timeMs = response.headers.get(PAGE_HEADERS.time);
+    if (timeMs !== null) this.#clockOffsetMs = Number(timeMs) - Date.now();
+    await this.#read(response.body);
+    return response.headers.get(PAGE_HEADERS.cursor);
+  }
+
+  async #read(body: ReadableStream<Uint8Array>): Promise<void> {
     let rest = "";
-    let isFirst = true;
-    for await (const text of textsOf(response.body)) {
+    for await (const text of textsOf(body)) {
       const lines = `${rest}${text}`.split("\n");
       rest = lines.pop() ?? "";
       for (const line of lines) {
-        if (isFirst) this.#open(JSON.parse(line) as SceneHead);
-        else this.#history.add(JSON.parse(line) as SceneRecord);
-        isFirst = false;
+        const parsed = JSON.parse(line) as SceneHead | SceneRecord;
+        if ("balsaScene" in parsed) this.#open(parsed);
+        else this.#history.add(parsed);
       }
       if (this.#history.endMs - this.#history.startMs > 1.1 * KEPT_MS && this.head.isLive)
         this.#history.forgetBefore(this.#history.endMs - KEPT_MS);
@@ -247,19 +285,33 @@ export class ServedSource implements Source {
   }
 
   #open(head: SceneHead): void {
+    this.#history.clear();
     this.head = head;
     this.#listener.opened(head);
   }
 
-  async #post(path: string, body: object): Promise<Response> {
-    const headers = { ...this.#headers, "content-type": "application/json" };
-    const response = await fetch(`${path}${this.#query}`, {
-      method: "POST",
-      headers,
-      body: JSON.stringify(body),
+  /**
+   * Asks for data. A paused node makes such an answer slow. So the tabs take turns with each kind
+   * of request, and leave the other connections to the scene and to clicks.
+   */
+  async #query<T>(path: string, body?: object): Promise<T> {
+    const kind = body !== undefined && "node" in body ? `node ${String(body.node)}` : path;
+    return await navigator.locks.request(kind, () => this.#send<T>(path, body));
+  }
+
+  /** Asks for a change, which the server makes at once or never. */
+  #click<T>(path: string, body: object): Promise<T> {
+    const deadlineMs = Date.now() + this.#clockOffsetMs + CLICK_WITHIN_MS;
+    return this.#send(path, body, { [PAGE_HEADERS.deadline]: String(deadlineMs) });
+  }
+
+  async #send<T>(path: string, body?: object, headers: Record<string, string> = {}): Promise<T> {
+    const response = await fetch(`${path}?${this.#search}`, {
+      headers: { ...this.#headers, ...headers, "content-type": "application/json" },
+      ...(body !== undefined && { method: "POST", body: JSON.stringify(body) }),
     });
     if (!response.ok) throw new Error(await reasonOf(response));
-    return response;
+    return (await response.json()) as T;
   }
 
   #fail(thrown: unknown): void {

@@ -47,8 +47,8 @@ const SPEED_FACTORS: Readonly<Record<Exclude<Speed, "auto">, number>> = {
 
 /** A new sandbox begins here: shortly before the first election. */
 const SANDBOX_START_MS = 1650;
-/** Running nodes are shown with this delay, so that their reports of one moment appear together. */
-const LIVE_DELAY_MS = 120;
+/** Running nodes are shown with this delay, so that the page has polled all reports of a moment. */
+const LIVE_DELAY_MS = 220;
 /**
  * A frame counts for at most this long, so that a tab which was in the background does not jump.
  */
@@ -56,6 +56,12 @@ const LONGEST_FRAME_MS = 100;
 const SMALL_STEP_MS = 5;
 const UNDOING: readonly Control[] = ["start", "resume", "reconnect"];
 const TOKEN_KEY = "balsa-token";
+
+export interface SnapshotNote {
+  readonly text: string;
+  readonly isBusy?: boolean;
+  readonly offersDemoLog?: boolean;
+}
 
 /** The state of the page, and the user's operations on it. */
 export class Viewer {
@@ -74,6 +80,8 @@ export class Viewer {
   failure: string | undefined;
   /** The verdict on a replay: the rule that was broken, or that all rules were kept. */
   banner: { readonly text: string; readonly isBroken: boolean } | undefined;
+  /** What the last click on Snapshot is doing, or has done. */
+  snapshotNote: SnapshotNote | undefined;
   /** True if something has changed since the page was drawn. */
   isDirty = true;
   /** All lessons. They are loaded later, so that the page appears sooner. */
@@ -179,6 +187,7 @@ export class Viewer {
     this.head = undefined;
     this.failure = undefined;
     this.banner = undefined;
+    this.snapshotNote = undefined;
     this.lesson = undefined;
     this.#acted = undefined;
     this.#liveOffsetMs = undefined;
@@ -514,6 +523,9 @@ export class Viewer {
         this.isDirty = true;
       },
       failed: (message) => this.fail(message),
+      recovered: (message) => {
+        if (this.failure === message) this.failure = undefined;
+      },
       judged: (violation) => this.#judged(violation),
       forked: (scenario) => this.#forked(scenario),
     };

@@ -88,8 +88,8 @@ export const HANG_MS = 300_000;
 /**
  * Makes a request of the page from Node. Chromium fails its pending requests with
  * ERR_NETWORK_CHANGED whenever the machine gains or loses an address, which the tests in containers
- * cause. Only the event stream is left to the browser, because it never ends, and the page reopens
- * it after a failure.
+ * cause. Only the scene is left to the browser, because the page polls it often, and asks again
+ * after a failure.
  */
 async function fetchOutsideBrowser(route: Route): Promise<void> {
   try {

@@ -519,7 +519,7 @@ export class SceneStream {
   #keptBytes = 0;
   /** A cursor names its scene, because a log can be deleted and created again. */
   readonly #id = randomBytes(6).toString("hex");
-  /** How many lines were ever kept, and how many of the first ones are no longer kept as they were. */
+  /** How many lines were ever kept, and how many of them have since been merged or dropped. */
   #added = 0;
   #forgotten = 0;
   /** The latest record of the kind `time`. */

@@ -40,8 +40,8 @@ export interface Listener {
   opened(head: SceneHead): void;
   /** Called with one line for the user that says what failed and what to do. */
   failed(message: string): void;
-  /** Called when the failure with this message is over. */
-  recovered(message: string): void;
+  /** Called when the server has not answered for a while, and when it has answered. */
+  waiting(isWaiting: boolean): void;
   /** Called when a replay has ended, with its first violation if it had one. */
   judged(violation: BrokenRule | undefined): void;
   /** Called when an action of the user has changed the scenario. */
@@ -156,7 +156,6 @@ const POLL_EVERY_MS = 100;
 const RETRY_AFTER_MS = 1000;
 /** A click that has not reached the server within this time does nothing. */
 const CLICK_WITHIN_MS = 3000;
-const NO_ANSWER = "the program that serves the web UI does not answer, so clicks do nothing";
 
 /**
  * A source for running nodes or a recording, which the page's server sends. All tabs of a browser
@@ -254,10 +253,10 @@ export class ServedSource implements Source {
   /** Adds the records after `cursor`, and returns the next cursor. A recording has none. */
   async #poll(cursor: string): Promise<string | null> {
     const options = { headers: this.#headers, signal: this.#closing.signal };
-    const silence = setTimeout(() => this.#listener.failed(NO_ANSWER), CLICK_WITHIN_MS);
+    const silence = setTimeout(() => this.#listener.waiting(true), CLICK_WITHIN_MS);
     const response = await fetch(`scene?${this.#search}&after=${cursor}`, options).finally(() => {
       clearTimeout(silence);
-      this.#listener.recovered(NO_ANSWER);
+      this.#listener.waiting(false);
     });
     // The last picture of a deleted log would show nodes that do not answer.
     if (response.status === 404) this.#history.clear();

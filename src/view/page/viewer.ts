@@ -56,6 +56,7 @@ const LONGEST_FRAME_MS = 100;
 const SMALL_STEP_MS = 5;
 const UNDOING: readonly Control[] = ["start", "resume", "reconnect"];
 const TOKEN_KEY = "balsa-token";
+const NO_ANSWER = "the program that serves the web UI does not answer, so clicks do nothing";
 
 export interface SnapshotNote {
   readonly text: string;
@@ -523,8 +524,9 @@ export class Viewer {
         this.isDirty = true;
       },
       failed: (message) => this.fail(message),
-      recovered: (message) => {
-        if (this.failure === message) this.failure = undefined;
+      waiting: (isWaiting) => {
+        if (isWaiting) this.fail(this.failure ?? NO_ANSWER);
+        else if (this.failure === NO_ANSWER) this.failure = undefined;
       },
       judged: (violation) => this.#judged(violation),
       forked: (scenario) => this.#forked(scenario),

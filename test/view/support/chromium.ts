@@ -91,9 +91,13 @@ export const HANG_MS = 300_000;
  * cause. Only the scene is left to the browser, because the page polls it often, and asks again
  * after a failure.
  */
-async function fetchOutsideBrowser(route: Route): Promise<void> {
+export async function fetchOutsideBrowser(route: Route): Promise<void> {
+  // On a slow machine, a click could miss its deadline.
+  const { "balsa-deadline": _, ...headers } = route.request().headers();
   try {
-    await route.fulfill({ response: await route.fetch({ maxRedirects: 0, maxRetries: 2 }) });
+    await route.fulfill({
+      response: await route.fetch({ headers, maxRedirects: 0, maxRetries: 2 }),
+    });
   } catch {
     // The server has stopped, or the tab is closed.
     await route.abort().catch(() => undefined);

@@ -1,13 +1,15 @@
 import type { Browser } from "playwright-core";
+import { expect } from "vitest";
 import { readPageFiles } from "../../../src/cli/page/live-page.ts";
 import { SceneStream, ViewServer } from "../../../src/view/server.ts";
 import { until } from "../../support/until.ts";
-import { valueWhenThere } from "./chromium.ts";
+import { fetchOutsideBrowser, HANG_MS, valueWhenThere } from "./chromium.ts";
 
 /** Clicks once in each of ten tabs that share their connections, and counts what has run. */
 export async function clickInTenTabs(browser: Browser): Promise<number> {
   const head = { balsaScene: 1, verbs: ["append"], isLive: true, title: "" } as const;
   const stream = new SceneStream(head, { start: () => undefined, stop: () => undefined });
+  const startMs = Date.now();
   let clicks = 0;
   const source = {
     scene: async () => stream.read(),
@@ -18,14 +20,18 @@ export async function clickInTenTabs(browser: Browser): Promise<number> {
   const files = readPageFiles();
   const server = await ViewServer.start({ source, files, ports: [0], shown: "live" });
   const context = await browser.newContext();
+  context.setDefaultTimeout(HANG_MS);
   try {
     // The tabs draw nothing, which saves most of their CPU time.
     await context.addInitScript("globalThis.requestAnimationFrame = () => 0");
+    // The requests that a tab repeats use the browser's connections.
+    await context.route(({ pathname }) => !/^\/(scene|logs)$/.test(pathname), fetchOutsideBrowser);
     for (let tabs = 1; tabs <= 10; tabs++) {
       const page = await context.newPage();
       await page.goto(server.address);
       await valueWhenThere(page, "globalThis.viewer?.head");
-      await page.keyboard.press("a");
+      const [click] = await Promise.all([page.waitForRequest(/\/act\?/), page.keyboard.press("a")]);
+      expect(Number(click.headers()["balsa-deadline"])).toBeGreaterThan(startMs);
       await until(() => clicks === tabs);
     }
     return clicks;

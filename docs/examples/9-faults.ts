@@ -28,19 +28,16 @@ async function workFirst(client: Client, ship: Ship): Promise<void> {
 /** Runs the consumer under random faults, and returns the orders that it never shipped. */
 async function lostOrders(consumer: typeof workFirst, seed: number): Promise<string[]> {
   const cluster = await createTestCluster(3, { seed });
-  const shipped = new Set<string>(); // outside the program, as a database is: it survives crashes
-  const ship: Ship = async (order) => {
-    await cluster.sleep(100); // work takes simulated time
-    shipped.add(order);
-  };
+  const shipped = cluster.external("shipped", new Set<string>()); // a database survives crashes
+  const ship: Ship = async (order) => void shipped.add(order);
   cluster.start("shipping", (client) => consumer(client, ship));
 
   const client = await cluster.connect();
   const producer = client.producer();
   const orders = Array.from({ length: 50 }, (_, at) => `order ${at}`);
-  cluster.startFaults(); // nodes and programs crash and pause, links are cut
+  cluster.startFaults({ timing: "calls" }); // faults strike while the program works
   for (const value of orders) await producer.append({ value });
-  await cluster.sleep(5_000);
+  await cluster.sleep(1_000);
   await cluster.stopFaults();
 
   await producer.append({ value: "last" });

@@ -19,7 +19,7 @@ export { type RealClusterOptions, startCluster } from "./real/start-cluster.ts";
 export type { TestLogOptions } from "./arguments.ts";
 export type { CaughtUpOptions } from "./caught-up.ts";
 export type { CrashCoverage } from "./simulated/explore-crashes.ts";
-export type { TestFault } from "./simulated/random-faults.ts";
+export type { RandomFaultOptions, TestFault } from "./simulated/random-faults.ts";
 export type {
   DiskFaultKind,
   DiskFaultOptions,

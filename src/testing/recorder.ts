@@ -87,6 +87,11 @@ export class TestRecorder {
     this.#randomFaults.push(faults);
   }
 
+  /** The random faults that have begun so far. */
+  get randomFaults(): readonly Fault[] {
+    return this.#randomFaults.flat();
+  }
+
   /** Returns the recorder for one of the test's programs. */
   program(name: string): ProgramRecorder {
     return new ProgramRecorder(name, (event, facts) => {
@@ -159,7 +164,7 @@ export class TestRecorder {
 
   #events(): readonly RunEvent[] {
     const { nodes } = this.#cluster;
-    const faults = eventsOfFaults(this.#actions, this.#randomFaults.flat(), nodes);
+    const faults = eventsOfFaults(this.#actions, this.randomFaults, nodes);
     // The faults are listed last, so that they sort after other events of the same time. A fault at
     // the same time as an event is usually a reaction to that event.
     return [this.#cluster.events(), this.#moments, this.#failures, this.#ofPrograms, faults]

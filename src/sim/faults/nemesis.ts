@@ -64,6 +64,8 @@ interface NemesisOptions {
   readonly kinds: readonly FaultKind[];
   /** If set, no fault comes at random, but only through `injectRound`. */
   readonly pattern?: FaultPattern | undefined;
+  /** If true, no fault comes at random, but only through `injectNow`. */
+  readonly isManual?: boolean | undefined;
   /**
    * The numbers of the injections, counted from 1, that are left out to make a failing run smaller.
    */
@@ -143,7 +145,7 @@ export class Nemesis {
         this.endWithStart.delete(host);
       },
     });
-    if (options.pattern !== undefined) return;
+    if (options.pattern !== undefined || options.isManual === true) return;
     if (this.#kinds[0]?.lasting === true) this.#injectOnce();
     else this.#injectRepeatedly(options.kinds.find(({ first }) => first === true));
   }
@@ -164,6 +166,11 @@ export class Nemesis {
       this.restart(host);
     }
     this.#startMembers();
+  }
+
+  /** Injects a fault of one of these kinds. */
+  injectNow(kinds: readonly FaultKind[]): void {
+    this.#inject(++this.injections, kinds);
   }
 
   /**

@@ -24,17 +24,20 @@ export class ClientCalls implements CallWatcher {
   }
 
   wait<T>(what: string, call: Promise<T>, args?: readonly unknown[]): Promise<T> {
+    if (this.#time.isTestCalling) this.#time.atCall?.({ when: `during ${what}` });
     return this.#time.wait(what, call, args);
   }
 
   /** Keeps a call from being made if its program has crashed, or if the call must hang. */
   intercept({ args, method, object, what }: ClientCall): Promise<never> | undefined {
     const { program } = this.#time;
-    if (program?.program.run === undefined) return undefined;
-    if (!program.isAlive) {
+    if (program === undefined) return undefined;
+    const isExplored = program.program.run !== undefined;
+    if (isExplored ? !program.isAlive : program.hasCrashedAtCall) {
       ignoreRejectionsOfCrashed();
       return never();
     }
+    if (!isExplored) return undefined;
     if (program !== this.#owner && what.startsWith("client")) this.#warn(program, what);
     if (what.endsWith(".group()")) {
       const { autoCommit } = { ...(args[1] as GroupOptions | undefined) };
@@ -57,7 +60,7 @@ export class ClientCalls implements CallWatcher {
   }
 
   /**
-   * Wraps a job handler, so that `exploreCrashes` can crash the worker before and after each job.
+   * Wraps a job handler, so that the worker can be crashed before and after each job.
    * All jobs run within one call of the client, so the crashes around calls would miss them.
    */
   wrapHandler(what: string, handler: unknown): unknown {
@@ -68,9 +71,8 @@ export class ClientCalls implements CallWatcher {
       recorder.received(what, job);
       return handler(job);
     };
-    if (run === undefined) return handle;
     const site = program.site();
-    return async (job: unknown): Promise<unknown> => {
+    const handleOrCrash = async (job: unknown): Promise<unknown> => {
       if (!program.survives({ when: `before ${what}`, site })) return never();
       try {
         const result = await handle(job);
@@ -80,6 +82,8 @@ export class ClientCalls implements CallWatcher {
         return never();
       }
     };
+    return (job: unknown) =>
+      run === undefined && this.#time.atCall === undefined ? handle(job) : handleOrCrash(job);
   }
 
   #warn(caller: ProgramProcess, what: string): void {

@@ -38,10 +38,18 @@ import {
   withLog,
 } from "../arguments.ts";
 import { withTime } from "../observed-client.ts";
+import { injectAtCalls } from "./call-faults.ts";
 import { ClientCalls } from "./client-calls.ts";
 import type { ExploredRun } from "./explored-run.ts";
 import { External, isObject } from "./external.ts";
-import { faultKinds, injectInRounds, type TestFault } from "./random-faults.ts";
+import {
+  faultKinds,
+  faultOptionsOf,
+  faultText,
+  injectInRounds,
+  type RandomFaultOptions,
+  type TestFault,
+} from "./random-faults.ts";
 import { TestNodes } from "./nodes.ts";
 import { connectWhenUp, Program, type ProgramCode, type TestProgram } from "./program.ts";
 import { type CaughtUpOptions, untilCaughtUp } from "../caught-up.ts";
@@ -110,6 +118,13 @@ const MAX_SIMULATED_MS = 300_000;
 const ONE_ATTEMPT = { timeoutMs: 1500 };
 const PAUSE_MS = 20;
 
+const USE_CALLS =
+  "The first one may take seconds of simulated time. With " +
+  'cluster.startFaults({ timing: "calls" }), faults strike while your program works.';
+const MORE_CALLS =
+  "These faults strike at calls of clients and external objects, so do more work before " +
+  "cluster.stopFaults().";
+
 /** Segments are small, so that a test with a few hundred records fills several. */
 const SEGMENT_BYTES = 32_768;
 
@@ -136,6 +151,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   #client: Client | undefined;
   readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
+  /** Undefined unless the test has asked for random faults. */
+  #noFaultAdvice: string | undefined;
 
   constructor(nodes: number, options: TestClusterOptions<Machine>, run?: ExploredRun) {
     this.#run = run;
@@ -249,11 +266,24 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     return new External(name, this.#time, this.#run).wrap(fake);
   }
 
-  startFaults(faults?: readonly TestFault[]): void {
-    const kinds = faultKinds(faults, this.#programs);
+  /** The random faults that have begun so far, such as `kill n2 for 1.3 s`. */
+  get faults(): readonly string[] {
+    // A halt is the result of a fault that the test has chosen.
+    return this.#recorder.randomFaults.filter(({ kind }) => kind !== "halt").map(faultText);
+  }
+
+  /** Starts injecting random faults. The argument is an array of kinds, or options. */
+  startFaults(faults?: readonly TestFault[] | RandomFaultOptions): void {
+    const { kinds: names, timing } = faultOptionsOf(faults);
+    const kinds = faultKinds(names, this.#programs);
     checkFaultsStopped(this.#stopFaults !== undefined);
     this.#limitTime();
-    this.#stopFaults = injectInRounds(this.#simulation, kinds, this.#recorder);
+    this.#recorder.did({ verb: "startFaults" });
+    if (kinds.length > 0) this.#noFaultAdvice = timing === "calls" ? MORE_CALLS : USE_CALLS;
+    this.#stopFaults =
+      timing === "calls"
+        ? injectAtCalls(this.#simulation, kinds, this.#recorder, this.#time)
+        : injectInRounds(this.#simulation, kinds, this.#recorder);
   }
 
   /**
@@ -261,9 +291,13 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
    * fault has crashed. Resolves when the nodes have a leader.
    */
   async stopFaults(): Promise<void> {
-    if (this.#stopFaults !== undefined) this.#nodes.heal();
-    this.#stopFaults?.();
-    this.#stopFaults = undefined;
+    if (this.#stopFaults !== undefined) {
+      this.#nodes.heal();
+      this.#recorder.did({ verb: "stopFaults" });
+      this.#stopFaults();
+      this.#stopFaults = undefined;
+      this.#warnIfNoFault();
+    }
     const free = this.#simulation.hosts.filter(({ isHeld }) => isHeld !== true);
     await Promise.all(free.map((host) => this.#started(host)));
     await this.leader();
@@ -497,6 +531,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
    * would otherwise keep running.
    */
   async close(): Promise<void> {
+    this.#warnIfNoFault();
     this.#nodes.close();
     this.#recorder.close();
     this.#time.stop(new LogError("CLOSED", "the cluster is closed"));
@@ -542,6 +577,13 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       this.#producers.get(log) ?? (this.#client as Client).log(given).producer(options);
     this.#producers.set(log, producer);
     return producer;
+  }
+
+  #warnIfNoFault(): void {
+    const advice = this.#noFaultAdvice;
+    if (advice === undefined || this.faults.length > 0) return;
+    const text = () => `has injected no fault with the seed ${this.seed}. ${advice}`;
+    usageWarnings.report("cluster.startFaults()", "no fault", text);
   }
 
   #limitTime(): void {

@@ -13,6 +13,8 @@ interface Supervisor {
   readonly name: string;
   readonly recorder: ProgramRecorder;
   readonly run: ExploredRun | undefined;
+  /** Gives the random faults the chance to strike at this place. */
+  passed(place: ProgramPlace, process: ProgramProcess): void;
   /** Crashes the process at once or after `delayMs`, and then restarts the program. */
   crashAndRestart(place: ProgramPlace, delayMs?: number): void;
 }
@@ -37,6 +39,10 @@ export class ProgramProcess {
   hanging: { readonly writer: object | undefined } | undefined;
   /** The calls of the client and the cluster that have not returned. */
   readonly openCalls = new Set<{ readonly what: string }>();
+  /** False until the program's own code runs. */
+  hasBegun = false;
+  /** True after `crashAt`. The program's code may still be running then, up to its next `await`. */
+  hasCrashedAtCall = false;
   #hangMs = MIN_HANG_MS;
 
   constructor(program: Supervisor, client: ClientProcess) {
@@ -54,10 +60,19 @@ export class ProgramProcess {
     return run?.plan.crash === undefined || run.hasCrashed ? undefined : callSite();
   }
 
-  /** Gives `exploreCrashes` the chance to crash the process now. Returns whether it is alive. */
+  /**
+   * Gives `exploreCrashes` and the random faults the chance to crash the process now. Returns
+   * whether it is alive.
+   */
   survives(place: ProgramPlace): boolean {
-    if (this.#isChosen(place)) this.program.crashAndRestart(place);
+    if (this.#isChosen(place)) this.crashAt(place);
+    else if (this.isAlive && this.hasBegun) this.program.passed(place, this);
     return this.isAlive;
+  }
+
+  crashAt(place: ProgramPlace): void {
+    this.hasCrashedAtCall = true;
+    this.program.crashAndRestart(place);
   }
 
   /**

@@ -108,6 +108,10 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     this.current = this.#start();
   }
 
+  passed(place: ProgramPlace, process: ProgramProcess): void {
+    this.#time.atCall?.(place, process);
+  }
+
   /** Crashes the program after `delayMs`, and restarts it at once, as a supervisor would. */
   crashAndRestart(place: ProgramPlace, delayMs = 0): void {
     const crashed = this.current;
@@ -155,6 +159,7 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     const started = process.client;
     const connected = await connectWhenUp(started);
     if (!process.survives({ when: "after a node" })) return never();
+    process.hasBegun = true;
     const client = withTime(new ClientCalls(this.#time), "client", connected);
     this.run?.connectedPrograms.add(this.name);
     const isSkipped = this.run?.skipsProgram() === true;

@@ -1,3 +1,4 @@
+import { type Names, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { type Cancel, randomInteger } from "../../common/ports.ts";
 import {
   durationMs,
@@ -11,6 +12,7 @@ import { THROTTLE } from "../../sim/faults/overload-faults.ts";
 import { PROCESS_FAULTS } from "../../sim/faults/process-faults.ts";
 import { SimProcess } from "../../sim/cluster/host.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
+import type { Fault } from "../../sim/observations/history.ts";
 import { checkFaults } from "../arguments.ts";
 import type { Program } from "./program.ts";
 import type { TestRecorder } from "../recorder.ts";
@@ -32,6 +34,39 @@ const FAULT_NAMES = [...DEFAULT_FAULTS, "throttle"] as const;
 
 /** A kind of random fault. A cluster survives all of them, and a program must too. */
 export type TestFault = (typeof FAULT_NAMES)[number];
+
+export interface RandomFaultOptions {
+  /** The default is all kinds but `throttle`. */
+  readonly kinds?: readonly TestFault[] | undefined;
+  /**
+   * With `"clock"` (the default), faults come at random times, up to four seconds apart. With
+   * `"calls"`, they come at the calls of the test and its programs, however fast those follow each
+   * other.
+   */
+  readonly timing?: "clock" | "calls" | undefined;
+}
+
+const OPTIONS: Names<RandomFaultOptions> = {
+  kinds: true,
+  timing: { oneOf: { clock: true, calls: true } },
+};
+
+/** Checks the argument of `startFaults`, which may be only the kinds. */
+export function faultOptionsOf(
+  given: readonly TestFault[] | RandomFaultOptions | undefined,
+): RandomFaultOptions {
+  if (typeof given !== "object" || given === null || Symbol.iterator in given)
+    return { kinds: given };
+  rejectUnknownOptions("cluster.startFaults()", given, OPTIONS);
+  return given;
+}
+
+/** Describes a fault as the real cluster does, such as `kill n2 for 1.3 s`. */
+export function faultText({ atMs, cut = [], kind, stopped = [], target, untilMs }: Fault): string {
+  const links = cut.map(({ from, to }) => `${from}>${to}`);
+  const lasted = (untilMs ?? atMs) > atMs && `for ${(((untilMs ?? 0) - atMs) / 1000).toFixed(1)} s`;
+  return [kind, target ?? [...stopped, ...links].join(" "), lasted].filter(Boolean).join(" ");
+}
 
 /**
  * Returns the simulator's faults for these names, or the default ones if `names` is omitted.
@@ -87,10 +122,8 @@ export function injectInRounds(
       cancel = scheduler.after(CALM_MS, round);
     });
   };
-  recorder.did({ verb: "startFaults" });
   round();
   return () => {
-    recorder.did({ verb: "stopFaults" });
     cancel();
     nemesis.stop();
   };

@@ -3,7 +3,7 @@ import { promiseHooks } from "node:v8";
 import { messageOf } from "../../common/realms.ts";
 import type { ClientProcess } from "../../sim/calls/client-process.ts";
 import { yieldToEventLoop, stepByStep, type VirtualTime } from "../../sim/virtual-time.ts";
-import type { ProgramProcess } from "./program-process.ts";
+import type { ProgramPlace, ProgramProcess } from "./program-process.ts";
 import { RealIoDetector } from "./real-io.ts";
 import { WRITES } from "./writing-calls.ts";
 
@@ -70,6 +70,8 @@ interface TestTimeOptions {
  */
 export class TestTime {
   readonly realIo = new RealIoDetector();
+  /** Told of each place before and after a call, while random faults follow the calls. */
+  atCall: ((place: ProgramPlace, caller?: ProgramProcess) => void) | undefined;
   readonly #options: TestTimeOptions;
   readonly #waits = new Set<Wait>();
   #isRunning = false;

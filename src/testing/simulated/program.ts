@@ -121,7 +121,8 @@ export class Program<Result = unknown> implements TestProgram<Result> {
       this.#time.hold(delayMs + 1);
       return time.plan(delayMs, () => crashed.process.alive && this.crashAndRestart(place));
     }
-    if (this.run !== undefined) this.run.crashedMs = time.nowMs;
+    // A random fault must not take the place of the crash that `exploreCrashes` has planned.
+    if (this.run?.hasCrashed === true) this.run.crashedMs = time.nowMs;
     this.#crash(place);
     time.plan(0, () => {
       if (this.current === crashed) this.restart();

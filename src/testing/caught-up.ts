@@ -110,7 +110,7 @@ function reachable(cluster: CatchingUpCluster, wanted: readonly string[]): reado
     );
     const code = wanted.length === 1 ? "UNAVAILABLE" : "NO_QUORUM";
     throw new LogError(code, `there is no node that can catch up: ${states.join(", ")}`, {
-      hint: "first end the fault with cluster.restart(node), cluster.resume(node) or cluster.heal()",
+      hint: "end the fault with cluster.restart(node), cluster.resume(node) or cluster.heal()",
     });
   }
   for (const node of found) {

@@ -1,4 +1,6 @@
 import { describe, expect, it } from "vitest";
+import type { Client } from "../../src/index.ts";
+import { type CatchingUpCluster, untilCaughtUp } from "../../src/testing/caught-up.ts";
 import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 
 const LOGS = ["default", "orders@0", "orders@1"];
@@ -67,6 +69,25 @@ describe("cluster.caughtUp()", () => {
     await appendToAll(cluster);
     await cluster.until(() => !cluster.isRunning("n3"));
     await expect(cluster.caughtUp()).rejects.toThrow(/n3 cannot catch up.*halted.*EIO/);
+  });
+
+  it("fails at once if a node cannot repair a log, unless another log is named", async () => {
+    const logs = [{ name: "default" }, { name: "orders", corruption: "entry 5 is corrupt" }];
+    const client = { logs: { list: async () => logs } } as unknown as Client;
+    const cluster: CatchingUpCluster = {
+      nodes: ["n1"],
+      named: (node) => node,
+      absence: () => undefined,
+      isCut: () => false,
+      whyHalted: () => undefined,
+      ask: (_, use) => use(client),
+      nowMs: () => 0,
+      sleep: () => Promise.reject(new Error("the call waits")),
+    };
+    await expect(untilCaughtUp(cluster)).rejects.toThrow(
+      "n1 cannot catch up in the log orders: entry 5 is corrupt",
+    );
+    await untilCaughtUp(cluster, { log: "default" });
   });
 
   it("waits for the state machines", async () => {

@@ -63,6 +63,8 @@ export interface PeerRoute {
   targetOf(nodeId: NodeId, address: string): string;
   /** Reloads the list of proxies. It never rejects. */
   refresh(): Promise<void>;
+  /** The functions that are called after each reload. */
+  readonly watchers: Set<() => void>;
 }
 
 /**
@@ -84,7 +86,12 @@ export class PeerConnection {
   readonly #route: PeerRoute | undefined;
   readonly #sockets = new Set<Socket>();
   #client: Client;
+  /** The address to which `#client` connects. */
+  #dialed = "";
   #closed = false;
+  readonly #followRoute = (): void => {
+    if (this.#target() !== this.#dialed) this.reconnect();
+  };
 
   /** @param warn receives the reason when TLS fails */
   constructor(
@@ -101,6 +108,7 @@ export class PeerConnection {
     this.#tls = tls;
     this.#warn = warn;
     this.#route = route;
+    route?.watchers.add(this.#followRoute);
     this.#client = this.#connect();
   }
 
@@ -146,6 +154,7 @@ export class PeerConnection {
 
   close(): void {
     this.#closed = true;
+    this.#route?.watchers.delete(this.#followRoute);
     this.#disconnect();
   }
 
@@ -156,9 +165,10 @@ export class PeerConnection {
   }
 
   #connect(): Client {
-    const target = this.#target();
+    this.#dialed = this.#target();
     const credentials = credentialsOf(async (socket) => {
-      void this.#checkRoute(client, target);
+      // A supervisor of an earlier release does not announce its changes.
+      void this.#route?.refresh();
       if (this.#closed || this.#client !== client) socket.destroy();
       else this.#track(socket);
       const carrier = await this.#secure(socket);
@@ -168,18 +178,12 @@ export class PeerConnection {
       });
       return carrier;
     });
-    const client: Client = clientFollowingName(target, credentials, CLIENT_OPTIONS);
+    const client: Client = clientFollowingName(this.#dialed, credentials, CLIENT_OPTIONS);
     return client;
   }
 
   #target(): string {
     return this.#route?.targetOf(this.nodeId, this.address) ?? this.address;
-  }
-
-  /** Reloads the list of proxies, and reconnects if the route to this peer has changed. */
-  async #checkRoute(client: Client, target: string): Promise<void> {
-    await this.#route?.refresh();
-    if (this.#client === client && this.#target() !== target) this.reconnect();
   }
 
   async #secure(socket: Socket): Promise<Socket> {

@@ -30,7 +30,7 @@ describe("balsa cluster kill --at", () => {
     cluster.start("cluster", "up");
     await eventually("the supervisor runs", () => cluster.hasFile);
     const { stderr } = await cluster.balsa("cluster kill n1 --at vote.saved".split(" "));
-    expect(stderr).toContain("--at needs `balsa cluster up --failpoints`");
+    expect(stderr).toContain("--at needs `balsa cluster up --faults`");
     expect(cluster.file().nodes.map(({ state }) => state)).not.toContain("down");
   });
 });

@@ -28,7 +28,34 @@ async function sceneUntil(address: string, text: string): Promise<string> {
   return scene;
 }
 
+function proxiesOf(cluster: TemporaryCluster): readonly PeerProxy[] {
+  return JSON.parse(readFileSync(cluster.path("data/proxies.json"), "utf8"));
+}
+
 describe("balsa cluster isolate", () => {
+  it("moves only the cut links to proxies under --faults, and restarts no node", async () => {
+    await using cluster = await TemporaryCluster.create();
+    await run(cluster, "cluster up -d --faults");
+    await run(cluster, "append apple --timeout 4m");
+    expect(proxiesOf(cluster)).toEqual([]);
+    await run(cluster, "cluster isolate leader");
+    const old = cluster.file().nodes.find(({ isolated }) => isolated)?.name;
+    const links = proxiesOf(cluster).map(({ from, to }) => [from, to]);
+    expect(links).toEqual(Array(4).fill(expect.arrayContaining([old])));
+
+    // The others elect a leader only if the old one has given up its open connections.
+    await run(cluster, "cluster resume leader");
+    await run(cluster, "append banana --timeout 4m");
+    const tail = `tail -o start -e --from-node ${old}`;
+    expect(await run(cluster, tail)).not.toContain("banana");
+
+    await run(cluster, "cluster heal");
+    expect(proxiesOf(cluster)).toEqual([]);
+    await run(cluster, "wait --for caught-up --timeout 4m");
+    expect(await run(cluster, tail)).toBe("apple\nbanana\n");
+    expect(cluster.file().nodes.map(({ starts }) => starts)).toEqual([1, 1, 1]);
+  });
+
   it("cuts off a log's leader until healed, and the data starts without proxies", async () => {
     await using cluster = await TemporaryCluster.create();
     const { page } = JSON.parse(await run(cluster, "cluster up -d --proxies --json"));
@@ -53,9 +80,7 @@ describe("balsa cluster isolate", () => {
       expect(await answer.json()).toEqual({});
     }
     await run(cluster, "wait --for healthy");
-    const proxies: PeerProxy[] = JSON.parse(
-      readFileSync(cluster.path("data/proxies.json"), "utf8"),
-    );
+    const proxies = proxiesOf(cluster);
     const members = await run(cluster, "members list");
     expect(proxies).toHaveLength(6);
     for (const { peer } of proxies) expect(members).toContain(peer);
@@ -64,7 +89,7 @@ describe("balsa cluster isolate", () => {
     await cluster.up();
     expect(await run(cluster, "tail -o start -e --log orders")).toBe("apple\n");
     const { stderr } = await cluster.balsa(["cluster", "isolate", "leader"]);
-    expect(stderr).toMatch(/`balsa cluster up --proxies`.*`npm start -- --proxies`/s);
+    expect(stderr).toMatch(/`balsa cluster up --faults`.*`npm start`/s);
   });
 
   it("says that another tool runs the nodes, as the other commands do", async () => {

@@ -125,6 +125,12 @@ describe.runIf(process.platform === "linux")("The README runs in a real terminal
     const compacted = await second.run(commandsWith("snapshot trigger"));
     expect(compacted).toMatch(/^n\d freed .*: it (deleted|keeps) \d segments \(3\.5 MB\)/m);
 
+    // `npm start` needs no flags for these faults.
+    expect(await folder.run("balsa cluster isolate n3; balsa cluster heal")).toContain("no longer");
+    expect(await folder.run("balsa cluster kill any --at vote.saved --skip 99 --detach")).toContain(
+      "a failpoint waits",
+    );
+
     first.press(CTRL_C);
     const printed = await first.finished();
     for (const node of NODES) expect(printed).toContain(`${node} stopped gracefully`);

@@ -346,7 +346,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await until(`viewer.history.at("n1", viewer.nowMs)?.firstIndex > 15`);
     // A long answer is shown whole.
     await student.click("Isolate: n1");
-    await page.getByText(/needs balsa cluster up --proxies.*the data stays/).waitFor();
+    await page.getByText(/needs balsa cluster up --faults.*the data stays/).waitFor();
     expect(await cutOffTexts(page)).toEqual([]);
     // Lessons from the printed address have all their buttons.
     await student.click("Begin with lesson 1");

@@ -136,8 +136,8 @@ const momentFlags = {
 } as const;
 
 const MOMENT_DETAILS =
-  "--at needs `balsa cluster up --failpoints`. Name one node, or leader, or any for the first\n" +
-  "node that gets there. The moments are:\n" +
+  "--at needs `npm start` or `balsa cluster up --faults`. Name one node, or leader, or any for\n" +
+  "the first node that gets there. The moments are:\n" +
   MOMENT_NAMES.map((name, at) => (at % 4 === 3 ? `  ${name}\n` : `  ${name}`))
     .join("")
     .trimEnd();
@@ -242,7 +242,7 @@ export const resume = defineCommand({
 
 export const isolate = defineCommand({
   details:
-    "Needs a cluster that was started with `balsa cluster up --proxies`. Each named node is cut\n" +
+    "Needs a cluster of `npm start` or `balsa cluster up --faults`. Each named node is cut\n" +
     "off from all others until `balsa cluster heal`, even if it restarts. Clients still reach it.",
   positionals: nodePositional,
   flags: nodeFlags,

@@ -60,9 +60,13 @@ export const up = defineCommand({
       describe: "Return when there is a leader; `balsa cluster down` stops the cluster",
     },
     fresh: { type: "boolean", describe: "Delete the nodes' data directories first" },
+    faults: {
+      type: "boolean",
+      describe: "Allow `balsa cluster isolate` and `balsa cluster kill --at`, as `npm start` does",
+    },
     proxies: {
       type: "boolean",
-      describe: "Connect the nodes through proxies, which `balsa cluster isolate` can cut",
+      describe: "Allow `balsa cluster isolate`, with proxies also in the links that are not cut",
     },
     failpoints: {
       type: "boolean",
@@ -73,10 +77,9 @@ export const up = defineCommand({
     ["cluster up", "in the foreground"],
     ["cluster up --detach && balsa append hello", "in a script"],
     ["cluster up --fresh", "with an empty log"],
-    ["cluster up --proxies", "to partition it by hand"],
-    ["cluster up --failpoints", "to kill a node at the worst moment"],
+    ["cluster up --faults", "to partition it, or to kill a node at the worst moment"],
   ],
-  async run({ procfile, detach, fresh, proxies, failpoints, writeOut }) {
+  async run({ procfile, detach, fresh, faults, proxies, failpoints, writeOut }) {
     const cluster = await readLocalCluster(procfile);
     await requireNoOther(procfile);
     await requireFreePorts(cluster.processes);
@@ -99,14 +102,16 @@ export const up = defineCommand({
     const data = join(cluster.directory, "data");
     mkdirSync(data, { recursive: true });
     await hideFromGit(data, SUPERVISOR_FILES);
-    const flags = [...(proxies ? ["--proxies"] : []), ...(failpoints ? ["--failpoints"] : [])];
+    const flags = Object.entries({ faults, proxies, failpoints }).flatMap(([name, isOn]) =>
+      isOn ? `--${name}` : [],
+    );
     if (detach) return startDetached(cluster, procfile, flags, writeOut);
     const [first] = cluster.processes;
     const connection =
       first?.tls === undefined ? new ClusterConnection() : ClusterConnection.forCommand(first.tls);
     const supervisor = new Supervisor(cluster, connection, () => readLocalCluster(procfile), {
-      network: proxies ? new LocalNetwork(cluster.directory) : undefined,
-      failpoints: failpoints ? new LocalFailpoints(cluster.directory) : undefined,
+      network: faults || proxies ? new LocalNetwork(cluster.directory, proxies) : undefined,
+      failpoints: faults || failpoints ? new LocalFailpoints(cluster.directory) : undefined,
     });
     const stop = (exitCode: number): void => supervisor.stop(exitCode);
     onStopSignal(stop, stop);

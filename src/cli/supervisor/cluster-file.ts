@@ -34,10 +34,7 @@ export interface ClusterFile {
   readonly supervisor: ProcessIdentity;
   /** Loopback port and secret of the supervisor's control channel. */
   readonly control: { readonly port: number; readonly token: string };
-  /**
-   * Whether the nodes reach each other through proxies (`cluster up --proxies`), which can cut
-   * their links. Earlier releases omit this field.
-   */
+  /** Whether proxies can cut the links between the nodes. Earlier releases omit this field. */
   readonly proxies?: boolean;
   /** Whether the nodes have failpoints. Earlier releases omit this field. */
   readonly failpoints?: boolean;

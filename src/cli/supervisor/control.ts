@@ -248,8 +248,8 @@ export async function requireAnswer(
     throw new Failure(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
-      "--at needs `balsa cluster up --failpoints`",
-      "stop the cluster, and start it that way or with `npm start -- --failpoints`; the data stays",
+      "--at needs `balsa cluster up --faults`",
+      "stop the cluster, and start it that way or with `npm start`; the data stays",
     );
   // A supervisor (the process that runs the nodes) of an older release lacks `isolate` and `heal`.
   // It would also ignore `log`, and so act on the leader of the wrong log.
@@ -259,7 +259,7 @@ export async function requireAnswer(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
       "the supervisor runs an earlier release, which lacks --log, isolate and heal",
-      "run `balsa cluster down`, and then `balsa cluster up --proxies`",
+      "run `balsa cluster down`, and then `balsa cluster up --faults`",
     );
   const answer = file && (await askSupervisor(file, request, requester));
   if (answer !== undefined) return answer;

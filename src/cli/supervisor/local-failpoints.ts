@@ -28,7 +28,7 @@ export function armedText({ action, node = "a node", skip, ...place }: Failpoint
   return `a failpoint waits to ${action} ${node} at ${placeText(place)}${later}`;
 }
 
-/** The failpoints of `cluster up --failpoints`. */
+/** The failpoints of the local cluster. */
 export class LocalFailpoints {
   readonly #journal: FailpointJournal;
   readonly #stopped = new AbortController();

@@ -1,25 +1,37 @@
+import { rmSync } from "node:fs";
 import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import type { Writable } from "node:stream";
 import { PeerNetwork } from "../../chaos/peer-network.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { Sequencer } from "../../common/promises.ts";
-import { PROXIES_VARIABLE } from "../../server/peer-proxies.ts";
+import { type PeerProxy, PROXIES_VARIABLE } from "../../server/peer-proxies.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 
 /**
- * The proxies between the nodes of `cluster up --proxies`. A node substitutes a proxy's address
- * only at the moment it connects to a peer. Its configuration and its log keep the real addresses,
- * so the same data directories also work without proxies.
+ * The proxies between the nodes of the local cluster. A node substitutes a proxy's address only at
+ * the moment it connects to a peer. Its configuration and its log keep the real addresses, so the
+ * same data directories also work without proxies.
  */
 export class LocalNetwork {
   readonly #path: string;
+  readonly #isPermanent: boolean;
   readonly #links = new PeerNetwork();
+  readonly #peers = new Map<NodeId, string>();
   readonly #isolated = new Set<NodeId>();
-  /** Runs the calls of `add` one at a time, because they write the same file. */
-  readonly #additions = new Sequencer();
+  readonly #inputs = new Set<Writable>();
+  /** Runs the updates one at a time, because they write the same file. */
+  readonly #updates = new Sequencer();
 
-  constructor(directory: string) {
+  /**
+   * @param isPermanent whether all links go through proxies. Otherwise a link does so only while it
+   * is cut, so the proxies cost no time, and the nodes of the majority keep their connections.
+   */
+  constructor(directory: string, isPermanent: boolean) {
     this.#path = join(directory, "data", "proxies.json");
+    this.#isPermanent = isPermanent;
+    // A supervisor that was killed may have left a list with its cuts.
+    rmSync(this.#path, { force: true });
   }
 
   /** The environment variables that tell a node where the list of proxies is. */
@@ -27,37 +39,66 @@ export class LocalNetwork {
     return { [PROXIES_VARIABLE]: this.#path };
   }
 
-  /** Opens the proxies of a node before it starts, or points them at the node's new address. */
-  add(node: NodeProcess): Promise<void> {
-    return this.#additions.run(() => this.#add(node));
+  /** Adds a node before it starts, or notes its new address. */
+  add({ nodeId, listenPeer }: NodeProcess): Promise<void> {
+    this.#peers.set(nodeId, listenPeer);
+    return this.#update();
+  }
+
+  /** Announces each change of the list on the stdin of a node. */
+  announceTo(input: Writable): void {
+    this.#inputs.add(input);
+    input.once("close", () => this.#inputs.delete(input));
   }
 
   isIsolated(nodeId: NodeId): boolean {
     return this.#isolated.has(nodeId);
   }
 
-  setIsolated(nodeId: NodeId, isIsolated: boolean): void {
-    if (isIsolated) this.#isolated.add(nodeId);
-    else this.#isolated.delete(nodeId);
-    this.#applyCuts();
+  async isolate(nodeIds: readonly NodeId[]): Promise<void> {
+    for (const nodeId of nodeIds) this.#isolated.add(nodeId);
+    await this.#update().catch(async (thrown: unknown) => {
+      await this.heal(nodeIds);
+      throw thrown;
+    });
   }
 
-  async close(): Promise<void> {
-    this.#links.close();
-    // A failure to delete the list of proxies is ignored, because the next cluster overwrites it.
-    await rm(this.#path).catch(() => undefined);
+  async heal(nodeIds: readonly NodeId[]): Promise<void> {
+    for (const nodeId of nodeIds) this.#isolated.delete(nodeId);
+    // If the list cannot be written, the nodes reach each other through the proxies.
+    await this.#update().catch(() => undefined);
   }
 
-  async #add({ nodeId, listenPeer: peer }: NodeProcess): Promise<void> {
-    await this.#links.add({ nodeId, peer });
-    this.#applyCuts();
+  close(): Promise<void> {
+    return this.#updates.run(async () => {
+      this.#peers.clear();
+      this.#links.close();
+      // A failure to delete the list of proxies is ignored, because the next cluster overwrites it.
+      await rm(this.#path).catch(() => undefined);
+    });
+  }
+
+  #update(): Promise<void> {
+    return this.#updates.run(async () => {
+      const needsProxies = this.#isPermanent || this.#isolated.size > 0;
+      if (needsProxies)
+        for (const [nodeId, peer] of this.#peers) await this.#links.add({ nodeId, peer });
+      const { proxies } = this.#links;
+      const isCut = ({ from, to }: PeerProxy) => this.isIsolated(from) || this.isIsolated(to);
+      for (const proxy of proxies) this.#links.setCut(proxy.from, proxy.to, isCut(proxy));
+      await this.#write(this.#isPermanent ? proxies : proxies.filter(isCut)).catch(
+        (thrown: unknown) => {
+          // A full disk must not keep a cluster without proxies from starting.
+          if (needsProxies) throw thrown;
+        },
+      );
+    });
+  }
+
+  async #write(proxies: readonly PeerProxy[]): Promise<void> {
     await mkdir(dirname(this.#path), { recursive: true });
-    await writeFile(`${this.#path}.partial`, `${JSON.stringify(this.#links.proxies)}\n`);
+    await writeFile(`${this.#path}.partial`, `${JSON.stringify(proxies)}\n`);
     await rename(`${this.#path}.partial`, this.#path);
-  }
-
-  #applyCuts(): void {
-    for (const { from, to } of this.#links.proxies)
-      this.#links.setCut(from, to, this.isIsolated(from) || this.isIsolated(to));
+    for (const input of this.#inputs) input.write("\n");
   }
 }

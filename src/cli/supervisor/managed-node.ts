@@ -23,10 +23,7 @@ interface NodeObserver {
   ended(node: ManagedNode): void;
 }
 
-/**
- * The tools for injecting faults. `network` exists only with `cluster up --proxies`, and
- * `failpoints` only with `--failpoints`.
- */
+/** The tools for injecting faults. Each exists only if a flag of `cluster up` asks for it. */
 export interface FaultTools {
   readonly network?: LocalNetwork | undefined;
   readonly failpoints?: LocalFailpoints | undefined;
@@ -132,6 +129,7 @@ export class ManagedNode {
     this.#enter("running");
     this.#recordTransition();
     child.stdin?.on("error", () => {});
+    if (child.stdin) network?.announceTo(child.stdin);
     this.#read(child.stdout);
     this.#read(child.stderr, (line) => (this.#firstError ||= isNoticeOfNode(line) ? "" : line));
     this.#ended = this.#watch(child);

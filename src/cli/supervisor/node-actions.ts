@@ -192,9 +192,11 @@ export class NodeActions {
       );
     if (this.#nodes.length === 1) throw refusal("a single node has no links to cut");
     const chosen = await this.select(selectors);
-    return chosen.map(({ name, spec, isIsolated }) => {
-      if (isIsolated) return `${name} is isolated already`;
-      network.setIsolated(spec.nodeId, true);
+    const changed = chosen.filter(({ isIsolated }) => !isIsolated);
+    await network.isolate(changed.map(({ spec }) => spec.nodeId));
+    return chosen.map((node) => {
+      const { name } = node;
+      if (!changed.includes(node)) return `${name} is isolated already`;
       const done = "is isolated from the other nodes until `balsa cluster heal`";
       this.#narrator.sayOf(name, done);
       return `${name} ${done}; clients still reach it`;
@@ -206,9 +208,11 @@ export class NodeActions {
     const network = this.#network();
     const chosen = selectors.length === 0 ? this.#isolated() : await this.select(selectors);
     if (chosen.length === 0) return ["no node is isolated"];
-    return chosen.map(({ name, spec, isIsolated }) => {
-      if (!isIsolated) return `${name} is not isolated`;
-      network.setIsolated(spec.nodeId, false);
+    const changed = chosen.filter(({ isIsolated }) => isIsolated);
+    await network.heal(changed.map(({ spec }) => spec.nodeId));
+    return chosen.map((node) => {
+      const { name } = node;
+      if (!changed.includes(node)) return `${name} is not isolated`;
       this.#narrator.sayOf(name, "is no longer isolated");
       return `${name} is no longer isolated`;
     });
@@ -218,8 +222,8 @@ export class NodeActions {
     const { network } = this.#supervisor;
     if (network !== undefined) return network;
     throw refusal(
-      "a partition needs `balsa cluster up --proxies`",
-      "stop the cluster, and start it that way or with `npm start -- --proxies`; the data stays",
+      "a partition needs `balsa cluster up --faults`",
+      "stop the cluster, and start it that way or with `npm start`; the data stays",
     );
   }
 

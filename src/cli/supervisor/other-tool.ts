@@ -30,6 +30,6 @@ export async function requireNoOtherTool(
     exitCode,
     exitCode === EXIT.io ? "IO" : "UNAVAILABLE",
     `another tool, such as honcho, runs the nodes here: ${running.join(", ")}`,
-    "stop them there, and start them with `balsa cluster up`; add --proxies to isolate nodes",
+    "stop them there, and start them with `balsa cluster up`; add --faults to isolate nodes",
   );
 }

@@ -5,7 +5,9 @@ import type { Writable } from "node:stream";
 import { PeerNetwork } from "../../chaos/peer-network.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { Sequencer } from "../../common/promises.ts";
+import { messageOf } from "../../common/realms.ts";
 import { type PeerProxy, PROXIES_VARIABLE } from "../../server/peer-proxies.ts";
+import { EXIT, Failure } from "../failure.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 
 /**
@@ -89,7 +91,8 @@ export class LocalNetwork {
       await this.#write(this.#isPermanent ? proxies : proxies.filter(isCut)).catch(
         (thrown: unknown) => {
           // A full disk must not keep a cluster without proxies from starting.
-          if (needsProxies) throw thrown;
+          if (needsProxies)
+            throw new Failure(EXIT.io, "IO", `cannot write ${this.#path}: ${messageOf(thrown)}`);
         },
       );
     });

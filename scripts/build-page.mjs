@@ -1,8 +1,8 @@
 // Makes the files of the page: `npm run build` writes them to dist/page, from where `balsa view`
 // serves them; `npm run build:page -- FOLDER` writes them for any static web server.
 import { copyFile, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
-import { join, relative, resolve, sep } from "node:path";
-import { fileURLToPath } from "node:url";
+import { basename, dirname, join, relative, resolve, sep } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
 
 const root = resolve(import.meta.dirname, "..");
@@ -70,6 +70,26 @@ async function styles() {
   return (await Promise.all(texts)).join("\n");
 }
 
+/**
+ * Returns a page of the manual as HTML: its text as it is, with its drawings. Lessons link to such
+ * a copy, because the web UI also runs without the manual and without the internet.
+ * @param {string} path
+ */
+async function guidePage(path) {
+  const text = await readFile(path, "utf8");
+  let body = text
+    .replace(/[&<"]/g, (character) => `&#${character.charCodeAt(0)};`)
+    .replace(/^```.*\n/gm, "")
+    .replace(/^(#{1,3}) (.*)\n\n/gm, (_, { length }, title) => `<h${length}>${title}</h${length}>`);
+  for (const [image, description, file = ""] of body.matchAll(/!\[([^\]]*)\]\((.*?\.svg)\)/g)) {
+    const drawing = await readFile(join(dirname(path), file), "base64");
+    const element = `<img alt="${description}" src="data:image/svg+xml;base64,${drawing}">`;
+    body = body.replace(image, () => element);
+  }
+  const head = `<meta charset="utf-8"><title>${basename(path)}</title>`;
+  return `<!doctype html><html lang="en">${head}<pre>${body}</pre></html>`;
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const [folder = join(root, "dist/page")] = process.argv.slice(2);
   await mkdir(folder, { recursive: true });
@@ -77,4 +97,10 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   await buildForBrowser({ page: join(source, "page/main.tsx"), worker }, folder);
   await copyFile(join(source, "page/index.html"), join(folder, "index.html"));
   await writeFile(join(folder, "page.css"), await styles());
+  const { COURSE } = await import(pathToFileURL(join(root, "dist/view/lessons/course.js")).href);
+  for (const { guide } of COURSE) {
+    if (guide === undefined) continue;
+    const page = await guidePage(join(root, guide));
+    await writeFile(join(folder, `guide-${basename(guide, ".md")}.html`), page);
+  }
 }

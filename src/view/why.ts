@@ -1,7 +1,6 @@
 import { joinNames } from "../common/event-text.ts";
+import { Contacts } from "./contacts.ts";
 import type { NodeView, SceneHistory } from "./history.ts";
-import { Moment } from "./moment.ts";
-import { refusalText } from "./vote-refusals.ts";
 
 /** What people ask when something does not happen. */
 export type Question =
@@ -23,40 +22,8 @@ export interface Answer {
   readonly source: string;
 }
 
-/** A moment that also knows which nodes can reach each other. */
-class ClusterMoment extends Moment {
-  readonly #cut = this.history.cutLinksAt(this.timeMs);
-
-  runs(node: string): boolean {
-    return this.viewOf(node).process === "up";
-  }
-
-  /** Whether the messages of `sender` arrive at `node`. */
-  hears(node: string, sender: string): boolean {
-    return !this.#cut.has(`${sender}>${node}`);
-  }
-
-  /** Whether the two nodes can send to each other. */
-  reach(one: string, other: string): boolean {
-    const isCut = !this.hears(one, other) || !this.hears(other, one);
-    return one === other || (this.runs(one) && this.runs(other) && !isCut);
-  }
-
-  /** The nodes that a node can talk to, itself included. */
-  reached(node: string): readonly string[] {
-    return this.nodes.filter((other) => this.reach(node, other));
-  }
-
-  /** Says why `other` does not answer `node`. Returns undefined if it does answer. */
-  trouble(node: string, other: string): string | undefined {
-    const { process = "not known yet" } = this.viewOf(other);
-    if (process !== "up") return `${other} is ${process}.`;
-    return this.reach(node, other) ? undefined : `The link between ${node} and ${other} is cut.`;
-  }
-}
-
 export function why(history: SceneHistory, nowMs: number, question: Question): Answer {
-  const moment = new ClusterMoment(history, nowMs);
+  const moment = new Contacts(history, nowMs);
   switch (question.kind) {
     case "entry":
       return whyEntry(moment, question.node, question.index);
@@ -69,18 +36,27 @@ export function why(history: SceneHistory, nowMs: number, question: Question): A
   }
 }
 
+/** Says why a node has reported nothing of its log. */
+function unreported(moment: Contacts, node: string): string {
+  return moment.runs(node) ? `${node} has not reported its log yet.` : moment.absence(node);
+}
+
 function termAt({ terms = [] }: NodeView, index: number): number | undefined {
   return terms.findLast(([first]) => first <= index)?.[1];
 }
 
-function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
+function whyEntry(moment: Contacts, node: string, index: number): Answer {
   const source = "src/raft/commit.ts (Raft paper, sections 5.3 and 5.4.2)";
   const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
+  if (view.lastIndex === undefined) return answer(unreported(moment, node));
   if (index < (view.firstIndex ?? 1))
     return answer(`It was committed, and a snapshot has replaced it on ${node}.`);
-  if (index > (view.lastIndex ?? 0))
-    return answer(`${node} has no entry ${index}: its log ends with ${view.lastIndex ?? 0}.`);
+  if (index > view.lastIndex)
+    return answer(
+      `${node} has no entry ${index}: its log ends with ${view.lastIndex}.`,
+      index <= moment.commitIndex ? ["Another node has committed it."] : [],
+    );
   const term = termAt(view, index);
   const having = moment.nodes.filter((other) => {
     const { durableIndex = 0, firstIndex = 1, terms } = moment.viewOf(other);
@@ -90,7 +66,10 @@ function whyEntry(moment: ClusterMoment, node: string, index: number): Answer {
       durableIndex >= index && (terms === undefined || termAt(moment.viewOf(other), index) === term)
     );
   });
-  const synced = `${joinNames(having) || "No node"} synced it; ${moment.majorityText}.`;
+  const unknown = moment.unheard.filter((other) => !having.includes(other));
+  const synced =
+    `${joinNames(having) || "No node"} synced it; ${moment.majorityText}.` +
+    (unknown.length === 0 ? "" : ` Whether ${joinNames(unknown)} did is not known.`);
   const rival = moment.nodes.find((other) => {
     const { commitIndex = 0, firstIndex = 1 } = moment.viewOf(other);
     const otherTerm = termAt(moment.viewOf(other), index);
@@ -126,7 +105,7 @@ interface Pending {
   readonly rival: string | undefined;
 }
 
-function whyPending(moment: ClusterMoment, entry: Pending): Omit<Answer, "source"> {
+function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
   const { node, index, term, having, synced, rival } = entry;
   const answer = (reason: string, facts: readonly string[] = [synced]) => ({ reason, facts });
   const { leader } = moment;
@@ -148,7 +127,10 @@ function whyPending(moment: ClusterMoment, entry: Pending): Omit<Answer, "source
   if (rival !== undefined)
     return answer(`No: ${rival} has committed another entry ${index}. ${node} loses its own.`);
   if (leader === undefined)
-    return answer("No node leads, and only a leader commits.", [synced, ...withoutLeader(moment)]);
+    return answer(doubtOf(moment) ?? "No node leads, and only a leader commits.", [
+      synced,
+      ...withoutLeader(moment),
+    ]);
   const { firstIndex = 1, lastIndex = 0, term: led } = moment.viewOf(leader);
   if (index < firstIndex)
     return answer(
@@ -166,34 +148,46 @@ function whyPending(moment: ClusterMoment, entry: Pending): Omit<Answer, "source
       `A majority has it, but it is of term ${term}, and ${leader} leads term ${led}. A ` +
         "leader commits earlier terms only together with an entry of its own.",
     );
-  const troubles = moment.known.flatMap((other) => moment.trouble(leader, other) ?? []);
   const reason = moment.isMajority(having)
     ? `A majority has it on disk, but the leader ${leader} has not heard that yet.`
-    : "Not enough nodes have it on disk yet.";
-  return answer(reason, [synced, ...troubles]);
+    : `Not enough nodes ${moment.unheard.length > 0 ? "are known to " : ""}have it on disk yet.`;
+  return answer(reason, [synced, ...moment.troublesOf(leader)]);
 }
 
-function withoutLeader(moment: ClusterMoment): readonly string[] {
-  const { running, majorityText } = moment;
-  if (running.length === 0) return [`No node runs; ${majorityText}.`];
-  const run = `${joinNames(running)} ${running.length === 1 ? "runs" : "run"}`;
+/** If no node that answers leads, says why one that does not answer still might. */
+function doubtOf(moment: Contacts): string | undefined {
+  const { running, unheard } = moment;
+  const hidden = unheard.find((leader) => running.some((node) => moment.follows(node, leader)));
+  if (hidden !== undefined)
+    return `That is not known: ${hidden} is taken for the leader, but is unreachable from here.`;
+  if (!moment.isMajority(unheard)) return undefined;
+  return `No node that answers leads. Whether one of ${joinNames(unheard)} does is not known.`;
+}
+
+function withoutLeader(moment: Contacts): readonly string[] {
+  const { running, majorityText, unheard } = moment;
+  const [one, several] = unheard.length > 0 ? ["answers", "answer"] : ["runs", "run"];
+  if (running.length === 0) return [`No node ${one}; ${majorityText}.`];
+  const run = `${joinNames(running)} ${running.length === 1 ? one : several}`;
   if (!moment.isMajority(running)) return [`Only ${run}; ${majorityText}.`];
-  const canElect = running.some((node) => moment.isMajority(moment.reached(node)));
-  return [canElect ? `${run}, and can elect one.` : `${run}, but none reaches a majority.`];
+  if (!running.some((node) => moment.isMajority(moment.reachable(node))))
+    return [`${run}, but none reaches a majority.`];
+  return [`${run}. Only an election shows whether a majority of them reach each other.`];
 }
 
-function whyLeader(moment: ClusterMoment, node: string): Answer {
+function whyLeader(moment: Contacts, node: string): Answer {
   const source = "src/raft/election.ts (Raft paper, sections 5.2 and 5.4.1)";
   const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
-  const trouble = moment.runs(node) ? undefined : `${node} is ${view.process ?? "not known yet"}.`;
-  if (trouble !== undefined) return answer(trouble);
+  if (!moment.runs(node)) return answer(moment.absence(node));
+  if (view.role === "waiting")
+    return answer("It has not joined the cluster yet.", view.reason ? [view.reason] : []);
   const { leader } = moment;
   if (view.role === "leader") {
     const voters = votesFor(moment, node, view.term ?? 0);
     const votes =
       voters.length === 0 ? [] : [`${joinNames([node, ...voters].sort())} voted for it.`];
-    const isAlone = !moment.isMajority(moment.reached(node));
+    const isAlone = !moment.isMajority(moment.answering(node));
     const twin = moment.running.find(
       (other) =>
         other !== node &&
@@ -211,7 +205,7 @@ function whyLeader(moment: ClusterMoment, node: string): Answer {
     return answer(
       `A majority voted for it in term ${view.term}.` +
         (isAlone ? " It reaches no majority any more, and steps down soon." : ""),
-      votes,
+      [...votes, ...moment.troublesOf(node)],
     );
   }
   if (view.role === "learner") return answer("It is a learner: it gets the log, and has no vote.");
@@ -221,24 +215,47 @@ function whyLeader(moment: ClusterMoment, node: string): Answer {
     return answer("It is a learner: it gets the log, and does not vote.");
   if (moment.membershipOf(node) === undefined)
     return answer("It is not a member of the cluster any more, or not yet.");
-  if (leader !== undefined && moment.hears(node, leader))
+  return { ...whyNotElected(moment, node), source };
+}
+
+function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
+  const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts });
+  const { leader } = moment;
+  const { leaderId = "", electionDeadline, problems } = moment.viewOf(node);
+  if (leader !== undefined && moment.follows(node, leader)) {
+    const trouble = moment.trouble(leader, node);
+    // A follower keeps its leader for an election timeout, which may be long.
+    if (trouble !== undefined && !moment.isCut(leader, node))
+      return answer(`${node} still takes ${leader} for the leader.`, [trouble]);
     return answer(`${leader} leads, and ${node} hears from it. It campaigns only after a silence.`);
-  const refusals = refusalsOf(moment, node);
-  const reached = moment.reached(node);
-  if (!moment.isMajority(reached))
-    return answer(
-      `It reaches only ${joinNames(reached)}; ${moment.majorityText}.`,
-      moment.known.flatMap((other) => moment.trouble(node, other) ?? []),
-    );
-  if (refusals.length > 0) return answer("Others did not vote for it.", refusals);
-  const dueMs = view.electionDeadline?.[1] ?? 0;
+  }
+  if (moment.unheard.includes(leaderId))
+    return answer(`It takes ${leaderId} for the leader.`, [moment.absence(leaderId)]);
+  const led = leader === undefined ? [] : [`${leader} leads, but ${node} does not hear from it.`];
+  const obstacles = moment.known.flatMap((other) => moment.obstacle(node, other) ?? []);
+  const reached = moment.reachable(node);
+  if (!moment.isMajority([...reached, ...moment.unheard]))
+    return answer(`It reaches only ${joinNames(reached)}; ${moment.majorityText}.`, [
+      ...led,
+      ...obstacles,
+    ]);
+  const refusals = moment.refusalsOf(node);
+  if (refusals.length > 0)
+    return answer("Others did not vote for it.", [...refusals, ...obstacles]);
+  if (moment.campaigns(node))
+    return answer(`It asks for votes, and has too few; ${moment.majorityText}.`, [
+      ...led,
+      ...obstacles,
+    ]);
+  if (problems !== undefined) return answer("It hears from no leader.", [problems]);
+  const dueMs = electionDeadline?.[1] ?? 0;
   const waits = dueMs > moment.timeMs ? ` in ${Math.round(dueMs - moment.timeMs)} ms` : " soon";
-  return answer(`It hears from no leader, and campaigns${waits}.`);
+  return answer(`It hears from no leader, and campaigns${waits}.`, obstacles);
 }
 
 /** Returns the nodes that voted for `node` in `term`, as far as the events show. */
 function votesFor(
-  { history, timeMs: nowMs }: ClusterMoment,
+  { history, timeMs: nowMs }: Contacts,
   node: string,
   term: number,
 ): readonly string[] {
@@ -251,23 +268,6 @@ function votesFor(
       facts["preVote"] !== true,
   );
   return [...new Set(granted.flatMap(({ node: voter }) => voter ?? []))].sort();
-}
-
-/** Refused votes are mentioned for this long. */
-const RECENT_MS = 3000;
-
-function refusalsOf({ history, timeMs: nowMs }: ClusterMoment, node: string): readonly string[] {
-  const latest = new Map<string, string>();
-  for (const { event, facts, node: voter = "" } of history.eventsBetween(
-    nowMs - RECENT_MS,
-    nowMs,
-  )) {
-    if (facts["candidateId"] !== node) continue;
-    if (event === "vote.granted") latest.delete(voter);
-    if (event === "vote.refused")
-      latest.set(voter, `${voter} refused: ${refusalText(String(facts["reason"]), node)}.`);
-  }
-  return [...latest.values()];
 }
 
 /** The explanation of each reason that `segments info` gives. */
@@ -284,11 +284,17 @@ const SEGMENT_TEXTS: Readonly<Record<string, string>> = {
   "goes next": "Nothing keeps it: it is deleted next.",
 };
 
-function whySegment(moment: ClusterMoment, node: string, file: string): Answer {
+function whySegment(moment: Contacts, node: string, file: string): Answer {
   const source = "src/runtime/replica/maintenance/retention.ts";
-  const { segments = [], snapshotIndex = 0 } = moment.viewOf(node);
+  const { segments, snapshotIndex = 0 } = moment.viewOf(node);
+  if (segments === undefined) return { reason: unreported(moment, node), facts: [], source };
   const segment = segments.find((each) => each.file === file);
-  if (segment === undefined) return { reason: "It does not: it was deleted.", facts: [], source };
+  if (segment === undefined)
+    return {
+      reason: `${node} reports no segment ${file}. It was deleted, or never existed.`,
+      facts: segments.slice(0, 1).map((oldest) => `The oldest that it reports is ${oldest.file}.`),
+      source,
+    };
   const { firstIndex, lastIndex, reason = "" } = segment;
   const facts = [
     `It holds entries ${firstIndex} to ${lastIndex}.`,
@@ -299,24 +305,29 @@ function whySegment(moment: ClusterMoment, node: string, file: string): Answer {
   return { reason: SEGMENT_TEXTS[reason] ?? `${node} does not say why.`, facts, source };
 }
 
-function whyRead(moment: ClusterMoment, node: string): Answer {
+function whyRead(moment: Contacts, node: string): Answer {
   const source = "src/raft/reads.ts (Raft thesis, section 6.4)";
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
-  const { process, appliedIndex = 0 } = moment.viewOf(node);
-  if (process !== "up") return answer(`${node} is ${process ?? "not known yet"}.`);
+  if (!moment.runs(node)) return answer(moment.absence(node));
+  const { appliedIndex = 0 } = moment.viewOf(node);
   const { leader } = moment;
   if (leader === undefined)
     return answer(
-      "No node leads, and only a leader knows what is committed.",
+      doubtOf(moment) ?? "No node leads, and only a leader knows what is committed.",
       withoutLeader(moment),
     );
-  if (!moment.reach(node, leader))
-    return answer(`${node} asks the leader ${leader} what is committed, and does not reach it.`);
+  const trouble = moment.trouble(leader, node);
+  if (trouble !== undefined)
+    return answer(
+      `${node} must ask the leader ${leader} what is committed, and does not reach it.`,
+      [trouble],
+    );
   const { ready, commitIndex = 0, term } = moment.viewOf(leader);
-  if (!moment.isMajority(moment.reached(leader)))
+  if (!moment.isMajority(moment.answering(leader)))
     return answer(
       `${leader} must hear from a majority that it still leads, and reaches only ` +
-        `${joinNames(moment.reached(leader))}.`,
+        `${joinNames(moment.answering(leader))}.`,
+      moment.troublesOf(leader),
     );
   if (ready === false)
     return answer(`${leader} has not committed an entry of its term ${term} yet.`);
@@ -326,5 +337,6 @@ function whyRead(moment: ClusterMoment, node: string): Answer {
     ]);
   return answer(
     "It would not wait: one round of heartbeats confirms the leader, then it is served.",
+    ["The nodes would not know yet of a fault that has only just begun."],
   );
 }

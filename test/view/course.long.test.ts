@@ -70,7 +70,25 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     expect(errors.splice(0)).toEqual([]);
   });
 
-  it("sees messages in flight, a batch, a full window and a shared sync", async () => {
+  it("gets all appends from one Do it for me, and a link to the guide", async () => {
+    if (student === undefined) return;
+    const { page, lesson } = student;
+    await page.goto(`${url}#lesson=snapshot`);
+    await lesson.getByRole("radio").first().check();
+    await student.click("Begin");
+    await page.getByLabel("Speed").selectOption("4");
+    for (const step of [1, 2, 3]) {
+      await lesson.locator(`.steps li:nth-child(${step})`).getByText("Hint").click();
+      await student.click("Do it for me");
+      await lesson.locator(`.finished, .steps li:nth-child(${step}).done`).waitFor();
+    }
+    expect(page.url()).toMatch(/\.append,\d+\.start\.n\d&/);
+    const href = await lesson.getByRole("link", { name: "snapshots.md" }).getAttribute("href");
+    expect(await (await fetch(url + href)).text()).toContain("<h1>");
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  it("sees messages in flight, a shared message, a full window and a shared sync", async () => {
     if (student === undefined) return;
     const { page } = student;
     await page.goto(`${url}#seed=1&variant=stream&do=2900.slow-disk.n3,3000.append&at=3035`);

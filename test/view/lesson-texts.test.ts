@@ -24,6 +24,29 @@ describe("lessons", () => {
     );
   });
 
+  it("are labelled in the order in which a student takes them", () => {
+    const labels = COURSE.map(({ number, label = String(number) }) => label);
+    expect(labels).toEqual(labels.toSorted((a, b) => a.localeCompare(b, "en", { numeric: true })));
+  });
+
+  it("do not give away the right answer by its length", () => {
+    const longerChoices = COURSE.map(({ id, question: { choices, answer } }) => {
+      const lengths = choices.map(({ length }) => length);
+      expect(Math.max(...lengths) / Math.min(...lengths), id).toBeLessThan(1.7);
+      return lengths.filter((length) => length > (lengths[answer] ?? 0)).length;
+    });
+    // Always to pick the longest, the middle or the shortest choice is no better than to guess.
+    for (const rank of [0, 1, 2])
+      expect(longerChoices.filter((count) => count === rank).length).toBeLessThanOrEqual(
+        Math.ceil(COURSE.length / 3) + 1,
+      );
+  });
+
+  it("say batch only of the records of one entry", () => {
+    const withBatches = COURSE.filter((lesson) => /batch/i.test(JSON.stringify(lesson)));
+    expect(withBatches.map(({ id }) => id)).toEqual(["entry", "lookup", "recovery"]);
+  });
+
   it("reset each setting that their steps change, and never within a step", () => {
     const settingsIn = (text = "") => text.match(/[\w.]+(?==)/g) ?? [];
     for (const { id, steps, resetCommand } of COURSE) {
@@ -61,9 +84,11 @@ describe("the controls of a lesson", () => {
 describe("the teacher's page", () => {
   it("plans every lesson, under its number", () => {
     const text = readFileSync("docs/guide/teaching.md", "utf8");
-    const rows = [...text.matchAll(/^\| (\d+) \| `(\w+)` \| (\d+) \|/gm)];
+    const rows = [...text.matchAll(/^\| (\d+b?) \| `(\w+)` \| (\d+) \|/gm)];
     expect(rows.map((row) => row.slice(1).join(" ")).toSorted()).toEqual(
-      COURSE.map(({ number, id, minutes }) => `${number} ${id} ${minutes}`).toSorted(),
+      COURSE.map(
+        ({ number, label = number, id, minutes }) => `${label} ${id} ${minutes}`,
+      ).toSorted(),
     );
   });
 });

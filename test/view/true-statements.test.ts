@@ -124,13 +124,38 @@ describe("why n2 leads or does not", () => {
   const reason = (history: SceneHistory) => why(history, 0, { kind: "leader", node: "n2" }).reason;
 
   it("knows that it hears the leader if only its answers are lost", () => {
-    expect(reason(scene({ n1: LEADS, n2: {}, n3: {} }, "n2>n1"))).toContain("n2 hears from it");
+    expect(reason(scene({ n1: LEADS, n2: { leaderId: "n1" }, n3: {} }, "n2>n1"))).toContain(
+      "n2 hears from it",
+    );
   });
 
   it("does not call the same term a newer one", () => {
     expect(reason(scene({ n1: LEADS, n2: LEADS, n3: {} }))).toBe(
       "n1 leads term 1 too. That must never happen.",
     );
+  });
+});
+
+describe("why, in a scene that does not know its links", () => {
+  const GONE = { process: "unreachable", role: null, lastIndex: null, durableIndex: null } as const;
+  const FOLLOWS = { leaderId: "n1" } as const;
+  const peer = { state: "replicate", matchIndex: 5, nextIndex: 6, inflightMessages: 0 };
+  const heard = (lastContactMs: number) => ({
+    ...LEADS,
+    peers: ["n2", "n3"].map((node) => ({ ...peer, node, lastContactMs })),
+  });
+  const ASKS = { role: "preCandidate" } as const;
+  it.each<readonly [string, Change, Change, Change]>([
+    ["n2 does not hear from n1.", LEADS, ASKS, FOLLOWS],
+    ["n1 has not heard from n2 for 5 s.", heard(0), FOLLOWS, FOLLOWS],
+    ["It would not wait", heard(4000), { ...FOLLOWS, appliedIndex: 4 }, GONE],
+    ["n1, n2 and n3 run, but none reaches a majority.", ASKS, ASKS, ASKS],
+    ["Only an election shows", {}, {}, {}],
+    ["That is not known: n1 is taken for the leader", GONE, FOLLOWS, FOLLOWS],
+    ["Whether one of n1 and n3 does is not known.", GONE, ASKS, GONE],
+  ])("says of a read at n2: %s", (text, n1, n2, n3) => {
+    const { reason, facts } = why(scene({ n1, n2, n3 }), 5000, { kind: "read", node: "n2" });
+    expect([reason, ...facts].join(" ")).toContain(text);
   });
 });
 

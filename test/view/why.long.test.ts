@@ -119,6 +119,6 @@ describe("why a segment still exists", () => {
     expect(reason(history, 9000, question)).toMatch(
       /^(The settings|No snapshot) .* It holds entries 1 /,
     );
-    expect(reason(history, 9000, { ...question, file: "other.log" })).toMatch(/^It does not/);
+    expect(reason(history, 9000, { ...question, file: "other.log" })).toMatch(/or never existed/);
   });
 });

@@ -1,4 +1,6 @@
+import { basename } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Contacts, SILENT_MS } from "../../view/contacts.ts";
 import { LiveCluster } from "../../view/live-cluster.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { type Question, why as whyOf } from "../../view/why.ts";
@@ -26,7 +28,7 @@ const positionals = {
     complete: () => QUESTIONS,
     describe: "leader, entry, segment or read",
   },
-  what: { describe: "A node (n2), the index of an entry, or the name of a segment" },
+  what: { describe: "A node (n2), the index of an entry, or the file or base offset of a segment" },
 } as const;
 
 const flags = {
@@ -65,7 +67,7 @@ export const why = defineCommand({
 
 /** The history covers the last hour, because votes of that age may still explain the present. */
 const BEFORE_MS = 3_600_000;
-/** The command listens this long for status updates, which nodes send ten times a second. */
+/** The command listens at least this long. Nodes send their status ten times a second. */
 const LISTENS_MS = 300;
 const LOOK_EVERY_MS = 20;
 
@@ -90,9 +92,26 @@ async function historyOf(
   const endMs = performance.now() + timeoutMs;
   while (!nodes.every(({ nodeId }) => isKnown(nodeId)) && performance.now() < endMs)
     await sleep(LOOK_EVERY_MS);
+  const beginMs = history.endMs;
   await sleep(LISTENS_MS);
+  const limitMs = performance.now() + SILENT_MS;
+  while (!isSettled(new Contacts(history, history.endMs), beginMs) && performance.now() < limitMs)
+    await sleep(LOOK_EVERY_MS);
   cluster.close();
   return history;
+}
+
+/**
+ * Whether a fault from before `beginMs` would show by now. Nodes notice a cut link only by its
+ * silence, so the command listens until the leader has heard each follower again, or has lost it.
+ */
+function isSettled(now: Contacts, beginMs: number): boolean {
+  const { leader, timeMs } = now;
+  if (leader === undefined) return false;
+  return now.known.every((node) => {
+    const contactMs = now.contactMs(leader, node) ?? -Infinity;
+    return contactMs > beginMs || timeMs - contactMs >= SILENT_MS;
+  });
 }
 
 /** @throws Failure if the question is incomplete, or if no node matches it */
@@ -106,11 +125,26 @@ function questionOf(
   if (isAboutNode(kind)) return { kind, node: nodeNamed(what ?? node, history) };
   if (what === undefined)
     throw invalidValue("[what]", `"why ${kind}" needs this argument`, `balsa why ${kind} --help`);
-  if (kind === "segment") return { kind, node: nodeNamed(node, history), file: what };
-  const index = Number(what);
+  if (kind === "segment") {
+    const asked = nodeNamed(node, history);
+    return { kind, node: asked, file: segmentNamed(what, asked, history) };
+  }
+  // The web UI writes an index as #120.
+  const index = Number(what.replace(/^#/, ""));
   if (!Number.isSafeInteger(index) || index < 1)
     throw invalidValue("[what]", `"${what}" is not an entry index`, "indexes start at 1");
   return { kind, node: nodeNamed(node, history), index };
+}
+
+/** Returns the file of the segment that has this name, path or first offset. */
+function segmentNamed(name: string, node: string, history: SceneHistory): string {
+  const { segments = [] } = history.at(node, history.endMs) ?? {};
+  const file = basename(name);
+  const offset = Number(/^\d+(?=$|\.index$)/.exec(file)?.[0]);
+  const found =
+    segments.find((segment) => segment.file === file) ??
+    segments.findLast(({ baseOffset }) => baseOffset === offset);
+  return found?.file ?? file;
 }
 
 /**
@@ -119,12 +153,12 @@ function questionOf(
  */
 function nodeNamed(name: string | undefined, history: SceneHistory): string {
   const { nodes, endMs } = history;
+  const { leader, running } = new Contacts(history, endMs);
   if (name !== undefined) {
     if (nodes.includes(name)) return name;
     throw invalidValue("[what]", `there is no node "${name}"`, `nodes: ${nodes.join(", ")}`);
   }
-  const leader = nodes.find((node) => history.at(node, endMs)?.role === "leader");
-  const found = leader ?? nodes.find((node) => history.at(node, endMs)?.process === "up");
+  const found = leader ?? running[0];
   if (found !== undefined) return found;
   throw new Failure(EXIT.cannotConnect, "UNAVAILABLE", "no node answers");
 }

@@ -29,9 +29,9 @@ export const READER: Lesson = {
   question: {
     text: "n3 is cut off from the others. What does its local reader get?",
     choices: [
-      "An error, and no records at all",
-      "New records, a little later",
-      "Everything up to the last commit that n3 knows, then nothing more",
+      "An error, and no records until n3 is back",
+      "All new records too, but a little later",
+      "The records that n3 knows to be committed, no more",
     ],
     answer: 2,
     why:
@@ -104,8 +104,8 @@ export const EXACTLY_ONCE: Lesson = {
     text: "The client has no answer for record 41. What does Balsa's client do?",
     choices: [
       "It sends it again, under a new number",
-      "It forgets it",
-      "It finds out whether 41 is in the log",
+      "It gives it up, and goes on with record 42",
+      "It finds out if 41 is in the log",
     ],
     answer: 2,
     why:

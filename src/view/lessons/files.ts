@@ -44,8 +44,8 @@ export const LOOKUP: Lesson = {
     text: "The index has one entry for each batch, not for each record. Why is that enough?",
     choices: [
       "Readers may only ask for the first record of a batch",
-      "The node reads the whole batch anyway, and counts the records in it",
-      "A second index has the other records",
+      "The node reads the whole batch, and counts its records",
+      "A second index has the other records of each batch",
     ],
     answer: 1,
     why:
@@ -118,7 +118,7 @@ export const RECOVERY: Lesson = {
       "A file ends with a large batch that is incomplete, and has no index entry. What does the " +
       "node do?",
     choices: [
-      "It cuts it off: it has never told anybody that it has this entry",
+      "It cuts it off, because it never acknowledged it",
       "It stops, because a promised record may be lost",
       "It fills in the missing bytes with zeros",
     ],

@@ -38,8 +38,8 @@ export const WHO_LEADS: Lesson = {
   question: {
     text: "All three nodes start at the same moment. Which one will lead?",
     choices: [
-      "n1, because it is the first",
-      "A node that stops waiting early, and gets the votes of a majority",
+      "n1, because its name comes first in the list of the nodes",
+      "One that stops waiting early, and gets a majority",
       "The one that the configuration names",
     ],
     answer: 1,
@@ -95,7 +95,7 @@ export const KILL_THE_LEADER: Lesson = {
   question: {
     text: "You kill the leader. What happens to the records that were committed?",
     choices: [
-      "The last ones are lost",
+      "The last ones are lost, the others stay",
       "They wait on the dead node until it is back",
       "They all stay, and the new leader has them",
     ],
@@ -175,9 +175,9 @@ export const TWO_OF_THREE: Lesson = {
   question: {
     text: "Two of three nodes are dead. What does the last one do with new records?",
     choices: [
-      "It does not confirm them until another node is back",
+      "It confirms none until another node is back",
       "It confirms them alone, and tells the others later",
-      "It ends itself, since it can do nothing",
+      "It stores them as committed, and then ends itself",
     ],
     answer: 0,
     why:
@@ -254,9 +254,9 @@ export const UNHEARD_LEADER: Lesson = {
   question: {
     text: "Two nodes say that they lead. Can both commit records?",
     choices: [
-      "Yes, and later somebody must merge the two logs",
-      "No, only the one that reaches a majority",
-      "No, neither can until the network works again",
+      "Yes, and the logs are merged afterwards",
+      "No, only the one that reaches a majority can",
+      "No, neither can until the network heals",
     ],
     answer: 1,
     why:
@@ -328,7 +328,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
     choices: [
       "The others have removed it from the cluster",
       "Its term is old, so the others refuse its entries",
-      "The clocks of all nodes are equal",
+      "Its clock shows that its time as leader is over",
     ],
     answer: 1,
     why:
@@ -409,9 +409,9 @@ export const SPLIT_VOTE: Lesson = {
   question: {
     text: "Two candidates get two votes each, of five. Who leads?",
     choices: [
-      "The one that asked first",
-      "Both, one after the other",
-      "Nobody. The nodes vote again, in a new term",
+      "The one that asked first for the votes",
+      "Both, one after the other, in the same term",
+      "Nobody, until they vote in a new term",
     ],
     answer: 2,
     why:

@@ -17,6 +17,8 @@ export interface Lesson {
   readonly id: string;
   /** Teachers' plans refer to this number, so it stays when the lesson moves in the course. */
   readonly number: number;
+  /** What the menu shows in place of a number that would be out of order. */
+  readonly label?: string | undefined;
   readonly title: string;
   /** How long a beginner needs for the lesson. */
   readonly minutes: number;

@@ -27,9 +27,9 @@ export const WAY_OF_AN_ENTRY: Lesson = {
   question: {
     text: "When does the client hear that its record is safe?",
     choices: [
-      "When the leader has received it",
-      "When the leader that created the entry knows that two of three nodes have it on disk",
-      "When all three nodes have it on disk",
+      "When the leader has received it and written it to its own disk",
+      "When the leader that created it knows that two nodes have it on disk",
+      "When the leader that created it knows that all three nodes have it on disk",
     ],
     answer: 1,
     why:
@@ -86,9 +86,9 @@ export const POWER_CUT: Lesson = {
   question: {
     text: "All three nodes lose power at the same moment. Which records can be lost?",
     choices: [
-      "None",
-      "Only records whose client has not been told that they are safe",
-      "Any record of the last second, confirmed or not",
+      "None, not even those that are still on their way",
+      "Only those that were not confirmed to a client yet",
+      "Any of the last second, confirmed or not",
     ],
     answer: 1,
     why:
@@ -152,7 +152,7 @@ export const SEGMENTS: Lesson = {
     text: "Each node writes its own files. Are the sealed ones equal on all nodes?",
     choices: [
       "No, only the records in them are",
-      "Yes, byte for byte",
+      "Yes, they are equal byte for byte",
       "Only if the nodes have equal disks",
     ],
     answer: 1,
@@ -317,8 +317,8 @@ export const SNAPSHOT: Lesson = {
   question: {
     text: "A node needs entries that all others have deleted. What can it do?",
     choices: [
-      "Nothing: it must stay away",
-      "It takes over the state at a later point, and continues from there",
+      "Nothing: it must stay away until an operator replaces it",
+      "It takes over the state at a later point, and goes on",
       "It asks the clients to send their records again",
     ],
     answer: 1,
@@ -493,7 +493,7 @@ export const ONE_BIT: Lesson = {
     choices: [
       "Delete the entry and everything after it",
       "Ask another node for the entry",
-      "Compute a new checksum",
+      "Compute a new checksum for the entry",
     ],
     answer: 1,
     why:

@@ -32,7 +32,11 @@ export const LOG_MATCHING: Lesson = {
   ],
   question: {
     text: "Two logs have an entry with the same index and the same term. What else is equal?",
-    choices: ["Only that entry", "That entry and all before it", "That entry and all after it"],
+    choices: [
+      "That entry, and no other for sure",
+      "That entry and all before it",
+      "That entry and all that follow it",
+    ],
     answer: 1,
     why:
       "A term has one leader, which creates one entry for an index. And a follower accepts an " +
@@ -169,9 +173,9 @@ export const FIGURE_8: Lesson = {
   question: {
     text: "A leader has copied an entry of an earlier term to a majority. Is it committed?",
     choices: [
-      "Yes, a majority has it",
-      "No, and it never can be",
-      "Not until an entry of the leader's own term after it is on a majority",
+      "Yes, as soon as the leader knows of those copies",
+      "No, and it never can be, because its own term is over",
+      "Not until a majority has an entry of this term too",
     ],
     answer: 2,
     why:

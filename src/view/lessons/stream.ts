@@ -15,7 +15,7 @@ function slowFollowers(now: Moment): readonly string[] {
  * Whether a follower has synced several entries at once since `begin`, and all followers have
  * caught up.
  */
-function hasSyncedBatch(now: Moment, begin: Moment): boolean {
+function hasSharedSync(now: Moment, begin: Moment): boolean {
   return (
     now.isLevel &&
     now.followers.every((node) => now.windowOf(node)?.used === 0) &&
@@ -28,6 +28,7 @@ function hasSyncedBatch(now: Moment, begin: Moment): boolean {
 export const STREAM: Lesson = {
   id: "stream",
   number: 21,
+  label: "10b",
   title: "Entries on a stream",
   minutes: 5,
   text:
@@ -36,16 +37,16 @@ export const STREAM: Lesson = {
     "in flight until the follower answers that it has synced the entries. Here, four messages " +
     "may be in flight to each follower. That limit is the window.",
   watchFor: [
-    "Each moving box is one AppendEntries. A wide one is a batch of entries.",
+    "Each moving box is one AppendEntries. A wide one carries several entries.",
     "The four slots in a follower's row are the leader's window for it.",
     "Each bracket above a log is one sync, which made those entries safe on that disk.",
   ],
   question: {
     text: "One follower has a slow disk, and its window is full. What happens to new appends?",
     choices: [
-      "They wait until the slow follower answers",
-      "They are committed without it, and it gets them later in a batch",
-      "The leader refuses them",
+      "They wait until the slow follower has answered",
+      "They are committed, and it gets them later",
+      "The leader refuses them until a slot is free",
     ],
     answer: 1,
     why:
@@ -55,7 +56,7 @@ export const STREAM: Lesson = {
   },
   raft:
     "One AppendEntries may carry many entries, and a leader may send the next before the answer " +
-    "has come. These are batching and pipelining (thesis 10.2.2).",
+    "has come. The thesis describes both (10.2.2), and calls the second pipelining.",
   balsa:
     "The streams, which use gRPC, and the size of the window. On real nodes it is " +
     "raft.max.inflight.messages, 64 by default.",
@@ -71,10 +72,10 @@ export const STREAM: Lesson = {
       },
     },
     {
-      text: "Wait. An answer frees a slot. The other entries go as one batch, and need one sync.",
+      text: "Wait. An answer frees a slot. The other entries share one message, and need one sync.",
       hint: "Press Play if time stands still. The left arrow key goes back to see it again.",
       needsAllNodes: true,
-      watch: (begin) => (now) => hasSyncedBatch(now, begin),
+      watch: (begin) => (now) => hasSharedSync(now, begin),
     },
     {
       text: "Give one follower a slow disk.",
@@ -103,7 +104,7 @@ export const STREAM: Lesson = {
       text: "Wait until it has caught up. Of all nodes, it needs the fewest syncs.",
       hint: "Press Play if time stands still.",
       needsAllNodes: true,
-      watch: (begin) => (now) => hasSyncedBatch(now, begin),
+      watch: (begin) => (now) => hasSharedSync(now, begin),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "stream" },

@@ -25,9 +25,9 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
           <option value="">Choose a lesson</option>
           {viewer.chapters.map((chapter) => (
             <optgroup key={chapter.title} label={chapter.title}>
-              {chapter.lessons.map(({ id, number, title, minutes }) => (
+              {chapter.lessons.map(({ id, number, label = number, title, minutes }) => (
                 <option key={id} value={id}>
-                  {number}. {title} {id !== run?.lesson.id && `(${minutes} min)`}
+                  {label}. {title} {id !== run?.lesson.id && `(${minutes} min)`}
                 </option>
               ))}
             </optgroup>
@@ -254,7 +254,11 @@ function Result({ viewer, run }: Props) {
       </p>
       {guide !== undefined && (
         <p>
-          Read more in <code>{guide}</code>.
+          Read more in{" "}
+          <a href={guide.replace(/^.*\/(.*)\.md$/, "guide-$1.html")} target="_blank" rel="noopener">
+            {guide}
+          </a>
+          .
         </p>
       )}
       <p>

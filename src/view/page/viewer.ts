@@ -54,6 +54,8 @@ const LIVE_DELAY_MS = 220;
  */
 const LONGEST_FRAME_MS = 100;
 const SMALL_STEP_MS = 5;
+/** "Do it for me" appends at this interval of simulated time, until its step is done. */
+const APPEND_AGAIN_MS = 300;
 const UNDOING: readonly Control[] = ["start", "resume", "reconnect"];
 const TOKEN_KEY = "balsa-token";
 const NO_ANSWER = "the program that serves the web UI does not answer, so clicks do nothing";
@@ -95,6 +97,8 @@ export class Viewer {
   showsAllControls = false;
   /** The user's last action. */
   #acted: SandboxAction | undefined;
+  /** The step for which "Do it for me" goes on appending. Any other action ends that. */
+  #appendingStep: number | undefined;
   #LessonRun: typeof LessonRun | undefined;
   readonly #answers = new Answers(() => (this.isDirty = true));
   #story: readonly StoryItem[] = [];
@@ -191,6 +195,7 @@ export class Viewer {
     this.snapshotNote = undefined;
     this.lesson = undefined;
     this.#acted = undefined;
+    this.#appendingStep = undefined;
     this.#liveOffsetMs = undefined;
     this.select(undefined);
   }
@@ -287,7 +292,14 @@ export class Viewer {
       if (action.verb === "find") this.select({ kind: "find", node: action.node ?? "" });
       if (action.verb === "tear-write") this.select({ kind: "recovery", node: action.node ?? "" });
       this.act(action);
+      if (action.verb === "append") this.#appendingStep = this.lesson?.stepsDone;
     }
+  }
+
+  #appendAgain(): void {
+    if (this.#appendingStep === undefined || this.#appendingStep !== this.lesson?.stepsDone) return;
+    const isDue = this.nowMs >= Math.max(this.#seenMs, (this.#acted?.atMs ?? 0) + APPEND_AGAIN_MS);
+    if (this.isPlaying && isDue) this.solveStep();
   }
 
   /** Continues the run from the beginning of a step. The browser's Back button returns. */
@@ -347,6 +359,7 @@ export class Viewer {
   act(action: Omit<SandboxAction, "atMs">): void {
     if (!this.can(action.verb)) return;
     this.failure = undefined;
+    this.#appendingStep = undefined;
     this.#acted = { ...action, atMs: Math.floor(this.nowMs) + 1 };
     this.source?.act(this.#acted);
     this.play(true);
@@ -462,6 +475,7 @@ export class Viewer {
     }
     this.#seenMs = Math.max(this.#seenMs, this.nowMs);
     if (this.lesson?.judge(this.isSandbox ? this.#seenMs : this.nowMs) === true) this.#stepDone();
+    this.#appendAgain();
     this.source?.reach(this.nowMs);
   }
 

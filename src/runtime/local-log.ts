@@ -11,6 +11,7 @@ import type { NodeBudgets } from "./budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
+import type { MessageRecorder } from "./message-recorder.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
 import { addProblemGauge, type Problem } from "./problems.ts";
@@ -204,6 +205,10 @@ export class LocalLog implements LogApi {
 
   trace(afterSeq?: number): readonly TraceEvent[] {
     return this.context.tracer.recorded(afterSeq);
+  }
+
+  watchMessages(withHeartbeats: boolean): MessageRecorder {
+    return this.context.tracer.watchMessages(withHeartbeats, this.status().raft?.durableIndex ?? 0);
   }
 
   onChange(listener: () => void): () => void {

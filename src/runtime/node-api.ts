@@ -4,6 +4,7 @@ import type { NodeLimits } from "../common/node-limits.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
+import type { MessageRecorder } from "./message-recorder.ts";
 import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { ProcessorLoad } from "./event-loop-monitor.ts";
 import type { Problem } from "./problems.ts";
@@ -66,6 +67,8 @@ export interface LogApi extends LogRef {
   readonly unexpected: (thrown: unknown) => undefined;
   /** Returns the recent trace events of this process after `afterSeq`, oldest first. */
   trace(afterSeq?: number): readonly TraceEvent[];
+  /** Records the Raft messages that this log sends, until some seconds after the last call. */
+  watchMessages(withHeartbeats: boolean): MessageRecorder;
   /** True while this node can serve appends or knows the leader. */
   readonly healthy: boolean;
   /** The reason why this replica does not keep up with the others, if any. */

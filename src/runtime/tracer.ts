@@ -11,7 +11,10 @@ import type {
   TraceEventName,
   TraceFacts,
 } from "../common/trace.ts";
-import type { LogTerms } from "../raft/index.ts";
+import type { LogTerms, Message, RaftStatus } from "../raft/index.ts";
+import type { FrameRun } from "../storage/types.ts";
+import { EventRing } from "./event-ring.ts";
+import { MessageRecorder, WATCHED_FOR_MS } from "./message-recorder.ts";
 
 /** The number of events that are kept, which is enough for an election or two and their causes. */
 export const RECORDED_EVENTS = 4096;
@@ -24,10 +27,11 @@ export class Tracer {
   /** Whether events for every group of entries are traced, not only state changes. */
   readonly detailed: boolean;
   readonly #log: Pick<TraceEvent, "log" | "logId"> | undefined;
-  readonly #size: number;
-  /** A ring buffer in which event `seq` is stored at `seq % size`. */
-  readonly #recorder: TraceEvent[] = [];
-  #seq = 0;
+  readonly #events: EventRing<TraceEvent>;
+  /** The recordings of messages, with and without heartbeats. All watchers share these two. */
+  readonly #recorders = new Map<boolean, MessageRecorder>();
+  /** Whether somebody watches the Raft messages. */
+  isWatched = false;
   /** The current term, which is included in every event. */
   term = Term(0);
 
@@ -41,7 +45,7 @@ export class Tracer {
   ) {
     // The events of the default log do not name their log.
     this.#log = isDefaultLog(log) ? undefined : { log: log.name, logId: log.id };
-    this.#size = size;
+    this.#events = new EventRing(size);
     this.detailed = detailed;
     this.#node = node;
     this.#clock = clock;
@@ -75,7 +79,7 @@ export class Tracer {
   #record(event: TraceEventName, facts: TraceFacts, privateFacts?: TraceFacts): void {
     const time = this.#clock.nowMs();
     const traced = {
-      seq: ++this.#seq,
+      seq: this.#events.lastSeq + 1,
       node: this.#node,
       time,
       term: this.term,
@@ -83,18 +87,34 @@ export class Tracer {
       facts: this.#log === undefined ? facts : withLogOption(facts, this.#log.log),
       ...this.#log,
     };
-    this.#recorder[traced.seq % this.#size] = traced;
+    this.#events.add(traced);
+    if (this.isWatched)
+      for (const recorder of this.#recorders.values()) recorder.traced(event, this.term, facts);
     this.#sink(privateFacts ? { ...traced, facts: { ...traced.facts, ...privateFacts } } : traced);
   }
 
   /** Returns the recorded events after `afterSeq`, oldest first. */
   recorded(afterSeq = 0): readonly TraceEvent[] {
-    const events: TraceEvent[] = [];
-    for (let seq = Math.max(afterSeq, this.#seq - this.#size) + 1; seq <= this.#seq; seq++) {
-      const event = this.#recorder[seq % this.#size];
-      if (event !== undefined) events.push(event);
-    }
-    return events;
+    return this.#events.after(afterSeq);
+  }
+
+  /** Begins or prolongs a recording of the Raft messages. */
+  watchMessages(withHeartbeats: boolean, durableIndex: number): MessageRecorder {
+    const recorder =
+      this.#recorders.get(withHeartbeats) ??
+      new MessageRecorder(this.#node, this.#clock, withHeartbeats, durableIndex);
+    recorder.askedMs = this.#clock.nowMs();
+    this.#recorders.set(withHeartbeats, recorder);
+    this.isWatched = true;
+    return recorder;
+  }
+
+  /** Records a message that this node sends, and ends the recordings whose watchers have gone. */
+  sent(to: NodeId, message: Message, raft: RaftStatus, run?: FrameRun): void {
+    for (const [key, recorder] of this.#recorders)
+      if (this.#clock.nowMs() - recorder.askedMs > WATCHED_FOR_MS) this.#recorders.delete(key);
+      else recorder.sent(to, message, raft, run);
+    this.isWatched = this.#recorders.size > 0;
   }
 }
 

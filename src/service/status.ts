@@ -3,7 +3,8 @@ import { CLUSTER_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { membersOf as namesIn } from "../common/membership.ts";
 import type { Cancel } from "../common/ports.ts";
-import type { LogApi, NodeStatus } from "../runtime/node-api.ts";
+import type { RecordedMessage } from "../runtime/message-recorder.ts";
+import type { NodeStatus } from "../runtime/node-api.ts";
 import { NO_SNAPSHOTS } from "../runtime/replica/maintenance/maintenance-api.ts";
 import type { ServerStream } from "../wire/call-network.ts";
 import type {
@@ -184,7 +185,7 @@ function viewOf(
     terms: terms.slice(-MAX_TERM_RUNS),
     electionDueUs: microseconds(raft?.electionDeadlineMs),
     readers: calls.readers(),
-    events: eventsAfter(log, afterSeq),
+    events: wireEvents(log.trace(afterSeq)),
     members: membersOf(raft),
     batches: log.recoveredReplica?.newestBatches() ?? [],
   };
@@ -203,20 +204,24 @@ function microseconds(timeMs: number | undefined): number | undefined {
   return timeMs === undefined ? undefined : Math.max(0, Math.round(timeMs * 1000));
 }
 
-function eventsAfter(log: LogApi, seq: number): readonly WireTraceEvent[] {
-  return log.trace(seq).map(({ time, facts, ...event }) => ({
+function wireEvents(events: readonly RecordedMessage[]): readonly WireTraceEvent[] {
+  return events.map(({ time, facts, ...event }) => ({
     ...event,
     timeUs: microseconds(time),
     facts: JSON.stringify(facts),
   }));
 }
 
-/** Handles `Trace`: returns the newest trace events of this node. */
+/** Handles `Trace`: returns the newest trace events of this node, or its Raft messages. */
 export function trace(
   { log, clock }: ServiceContext,
-  request: TraceRequest,
+  { afterSeq, heartbeats = false, messages, recordingId }: TraceRequest,
 ): Promise<TraceResponse> {
-  const events = eventsAfter(log, request.afterSeq);
   const clockZeroUs = Math.round((clock.wallMs() - clock.nowMs()) * 1000);
-  return Promise.resolve({ nodeId: log.nodeId, events, clockZeroUs });
+  const node = { nodeId: log.nodeId, clockZeroUs };
+  if (messages !== true)
+    return Promise.resolve({ ...node, events: wireEvents(log.trace(afterSeq)) });
+  const { id, messages: recorded } = log.watchMessages(heartbeats);
+  const events = id === recordingId ? wireEvents(recorded.after(afterSeq)) : [];
+  return Promise.resolve({ ...node, events, recordingId: id, lastSeq: recorded.lastSeq });
 }

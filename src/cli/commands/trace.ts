@@ -25,6 +25,7 @@ import { BEFORE_MS, findNodes } from "../page/live-page.ts";
 import { printRows, write } from "../output/output.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
+import { clockText, factsText } from "../output/trace-text.ts";
 import { onCtrlC } from "../stop-signals.ts";
 
 const positionals = {
@@ -39,6 +40,8 @@ const flags = {
   to: { read: parseDurationMs, describe: "Of a file: only up to this time" },
   out: { read: parsePath, describe: "Write a recording for the web UI instead: `balsa view FILE`" },
   follow: { type: "boolean", describe: "With --out: record until Ctrl-C" },
+  messages: { type: "boolean", describe: "Print the Raft messages as they are sent, until Ctrl-C" },
+  heartbeats: { type: "boolean", describe: "With --messages: also heartbeats and their answers" },
   ...logFlags,
 } as const;
 
@@ -49,17 +52,22 @@ export const trace = defineCommand({
     "Every node keeps the latest 4096 events of the default log in memory, and 256 of each\n" +
     "named log. Without [source] the events of all nodes are merged by time; with the name of\n" +
     "a node, only those of that one. A file is one that `balsa sim run --trace` or\n" +
-    "`balsa trace -w ndjson` wrote; it has times of its own.",
+    "`balsa trace -w ndjson` wrote; it has times of its own.\n\n" +
+    "With --messages, a node as [source] or in --node chooses the messages from and to it.",
   positionals,
   flags,
   ignores: [
     ["follow", "without", "out"],
     ["event", "with", "out"],
     ["node", "with", "out"],
+    ["heartbeats", "without", "messages"],
+    ["event", "with", "messages"],
+    ["last", "with", "messages"],
   ],
   examples: [
     ["trace --last 10s", "the latest events of all nodes"],
     ["trace n2 --event election,leader", "one node's elections"],
+    ["trace --messages", "each AppendEntries, vote and snapshot, and its answer"],
     ["trace -w ndjson > t.ndjson", "keep it; `balsa trace t.ndjson` shows it again"],
     ["trace --out scene.ndjson --follow", "record what happens, to see it with `balsa view`"],
     ["trace t.ndjson --from 3s --to 4s", "a second of a file"],
@@ -67,6 +75,12 @@ export const trace = defineCommand({
   async run(args) {
     const { source, from, to } = args;
     const isOfFile = source !== undefined && isFile(source);
+    if (args.messages && (isOfFile || args.out !== undefined))
+      throw invalidValue(
+        "--messages",
+        "watches running nodes, and neither reads a trace file nor writes one",
+        "to keep the messages, redirect the output of `balsa trace --messages --json`",
+      );
     if (source !== undefined && args.out !== undefined)
       say(`warning: ${isOfFile ? "--out has no effect with a file" : "--out records all nodes"}`);
     if (isOfFile) return printFile(source, args);
@@ -77,7 +91,7 @@ export const trace = defineCommand({
         "of running nodes: --last 5s",
       );
     if (args.out !== undefined) return record(args.out, args);
-    await printLive(args);
+    await (args.messages ? printMessages(args) : printLive(args));
   },
 });
 
@@ -132,6 +146,25 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
       await Promise.race([recorder.written, sleep(LOOK_EVERY_MS)]);
   await recorder.end();
   say(`recorded; see it: balsa view ${shellWord(file)}`);
+}
+
+async function printMessages(args: Arguments): Promise<void> {
+  const { connection, heartbeats, node, source, timeout: timeoutMs, writeOut: format } = args;
+  const endpoints = await resolveEndpoints(args.endpoints);
+  await requireReachable(endpoints);
+  const access = await logAccess(args);
+  const nodes = await findNodes(connection, endpoints, timeoutMs);
+  const names = nodes.map(({ nodeId }) => nodeId);
+  const nameOfNode = (given: string): string => {
+    const found = nodes.find(({ nodeId, address }) => given === nodeId || given === address);
+    if (found !== undefined) return found.nodeId;
+    const place = given === source ? "[source]" : "--node";
+    throw invalidValue(place, `there is no node "${given}"`, `nodes: ${names.join(", ")}`);
+  };
+  const chosen = [source ?? [], node?.split(",") ?? []].flat().map(nameOfNode);
+  const involving = chosen.length === 0 ? undefined : chosen;
+  const { watchMessages } = await import("./trace-messages.ts");
+  await watchMessages({ nodes, involving, heartbeats, access, timeoutMs, format });
 }
 
 async function printLive(args: Arguments): Promise<void> {
@@ -194,13 +227,6 @@ function requireEvent(name: string): void {
   throw invalidValue("--event", `there is no event "${name}"`, hint);
 }
 
-/** Formats a local time such as `14:03:07.123`. */
-function clockText(timeMs: number): string {
-  const date = new Date(timeMs);
-  const ms = String(date.getMilliseconds()).padStart(3, "0");
-  return `${date.toTimeString().slice(0, 8)}.${ms}`;
-}
-
 export interface MergedTrace {
   /** The time zero of the events, in milliseconds since 1970. */
   readonly originMs: number;
@@ -252,12 +278,4 @@ function wantedBy({ node, event, to = Infinity }: Arguments, fromMs: number) {
 
 function nameOf(event: SimulationEvent): string {
   return "event" in event ? event.event : event.world;
-}
-
-/** Formats facts as in `index=3 from=n2`. */
-function factsText(facts: TraceFacts = {}): string {
-  return Object.entries(facts)
-    .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `${name}=${String(value)}`)
-    .join(" ");
 }

@@ -10,6 +10,7 @@ import { LOGS_DIRECTORY } from "../../storage/disk/layout.ts";
 import type { LogPeerHandler } from "../../transport/peer-transport.ts";
 import { type LocalLog, NOT_RECOVERED } from "../local-log.ts";
 import { type MetricFamily, NodeMetrics } from "../metrics/metrics.ts";
+import type { MessageRecorder } from "../message-recorder.ts";
 import type { LogApi, NodeStatus } from "../node-api.ts";
 import type { Problem } from "../problems.ts";
 import { addClosedGauge } from "../replica/gauges.ts";
@@ -127,6 +128,10 @@ export class ClosedLog implements LogApi {
 
   trace(afterSeq?: number): readonly TraceEvent[] {
     return this.tracer.recorded(afterSeq);
+  }
+
+  watchMessages(withHeartbeats: boolean): MessageRecorder {
+    return this.tracer.watchMessages(withHeartbeats, 0);
   }
 
   /** Never calls a listener, because a log that was closed as corrupt never becomes ready. */

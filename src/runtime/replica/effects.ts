@@ -131,9 +131,11 @@ export class Effects implements Sender {
     this.#sendMessage(to, { message, frames: [], prevChain: 0, clockMs });
   }
 
-  #sendMessage(to: NodeId, message: PeerMessage): void {
-    this.#context.metrics.peers.sent(to, message);
-    this.#context.transport.send(to, message);
+  #sendMessage(to: NodeId, message: PeerMessage, run?: FrameRun): void {
+    const { core, metrics, tracer, transport } = this.#context;
+    if (tracer.isWatched) tracer.sent(to, message.message, core.status(), run);
+    metrics.peers.sent(to, message);
+    transport.send(to, message);
   }
 
   #refuseMessage(
@@ -276,7 +278,7 @@ export class Effects implements Sender {
       readRound,
     };
     const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
-    this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced });
+    this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced }, run);
     const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
     core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
   }

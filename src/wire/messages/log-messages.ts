@@ -1160,6 +1160,17 @@ export interface WireSegment {
 export interface TraceRequest {
   /** The node sends only the events after this sequence number. */
   readonly afterSeq: number;
+  /**
+   * Asks for the Raft messages that the node has sent, instead of its events. The node records them
+   * from the first such request until five seconds after the last one, and keeps the newest 1024.
+   */
+  readonly messages?: boolean | undefined;
+  /** Includes heartbeats and their answers in the messages. */
+  readonly heartbeats?: boolean | undefined;
+  /**
+   * The recording to which `after_seq` refers. If the node has another one, it sends no messages.
+   */
+  readonly recordingId?: number | undefined;
 }
 
 export interface TraceResponse {
@@ -1170,6 +1181,10 @@ export interface TraceResponse {
    * events of several nodes to be sorted.
    */
   readonly clockZeroUs: number;
+  /** Identifies the recording of messages. It is missing if the node is too old to record them. */
+  readonly recordingId?: number | undefined;
+  /** The sequence number of the newest message in that recording. */
+  readonly lastSeq?: number | undefined;
 }
 
 export interface WireTraceEvent {

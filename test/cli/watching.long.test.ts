@@ -96,6 +96,10 @@ describe("trace of running nodes", () => {
     const times = await single.balsa(["trace", "--from", "3s"]);
     expect(times).toMatchObject({ code: 3 });
     expect(times.stderr).toContain("are times of a trace file");
+    const ofFile = await single.balsa(["trace", "t.ndjson", "--messages"]);
+    expect(ofFile.stderr).toContain("--messages: watches running nodes");
+    const unknown = await single.balsa(["trace", "--messages", "--node", "n9"]);
+    expect(unknown.stderr).toContain('--node: there is no node "n9"');
     expect(await single.balsa(["trace", "no-such.ndjson"])).toMatchObject({ code: 6 });
   });
 });

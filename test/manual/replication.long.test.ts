@@ -4,6 +4,10 @@ import { adapted, REPLICATION, shellBlocks } from "./pages.ts";
 
 /** On a busy machine, seconds say nothing. So the orders flow until the leader has been cut off. */
 const WITHOUT_TIMES = {
+  "balsa trace --messages":
+    "balsa trace --messages --timeout 4m > messages 2>&1 & watcher=$!\n" +
+    "until grep -q watching messages; do kill -0 $watcher; sleep 0.1; done",
+  "balsa cluster down": "kill $watcher; wait $watcher || cat messages; balsa cluster down",
   "seq -f 'order %g' 40": "until [ -e cut ]; do echo order; sleep 0.1; done | tee orders",
   "--rate 4 &\nsleep 3": "--print-acks > acks &\nuntil [ -s acks ]; do sleep 0.1; done",
   "wait $!": "sleep 1; touch cut; wait $!; echo sent $(wc -l < orders)",
@@ -28,6 +32,12 @@ it("The guide to replication shows batches, shared syncs and a conflicting end",
   expect(alone - before).toBeGreaterThan(caughtUp);
   expect(printed).toContain("n1 and n2 synced it");
 
+  expect(printed).toMatch(/n1 → n2 AppendEntries term=\d+ prevLogIndex=.* entries=1 bytes=93 /);
+  expect(printed).toContain("the messages that n3 sends are not shown");
+  expect(printed).toMatch(/watching n3 from now on[^]* n3 → n1 AppendEntriesResult/);
+  const [wentBackTo] = numbers(/ conflictIndex=(\d+) reason=term differs$/gm);
+  expect(printed).toMatch(/term differs[^]*→ n1 AppendEntries .* nextIndex=\d+ /);
+  expect(wentBackTo).toBeLessThanOrEqual(numbers(/truncated +from=(\d+)/g)[0]);
   expect(printed).toMatch(/ n\d +\d+ +log\.truncated +from=\d+/);
   expect(numbers(/^(\d+)$/gm)).toEqual([Number(/^sent (\d+)$/m.exec(printed)[1])]);
 });

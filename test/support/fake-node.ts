@@ -3,11 +3,12 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import { DEFAULT_LOG, type LogId } from "../../src/common/log-id.ts";
 import { NODE_LIMITS } from "../../src/common/node-limits.ts";
-import { systemScheduler } from "../../src/common/system-ports.ts";
+import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
 import { type MetricFamily, NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import type { LogApi, NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
+import { Tracer } from "../../src/runtime/tracer.ts";
 import { ProducerFences } from "../../src/runtime/replica/appends/producer-fences.ts";
 import type {
   AppendAck,
@@ -268,6 +269,13 @@ export class FakeNode implements NodeApi, LogApi {
   }
 
   readonly events: TraceEvent[] = [];
+  #tracer: Tracer | undefined;
+  readonly watchMessages = (withHeartbeats: boolean) =>
+    this.tracer.watchMessages(withHeartbeats, 0);
+
+  get tracer(): Tracer {
+    return (this.#tracer ??= new Tracer(this.nodeId, systemClock, () => {}, false));
+  }
 
   metrics(): readonly MetricFamily[] {
     return this.families;

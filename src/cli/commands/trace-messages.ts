@@ -75,7 +75,7 @@ class WatchedNode {
   #asking: Promise<void> | undefined;
   #recordingId: number | undefined;
   /** At first this is beyond all events, so that a node of an earlier release sends none. */
-  #afterSeq = Number.MAX_SAFE_INTEGER;
+  #afterSeq = 2 ** 40;
 
   constructor(node: MessageWatch["nodes"][number], watch: MessageWatch, printer: Printer) {
     this.name = node.nodeId;

@@ -54,7 +54,7 @@ export function clientRequests({ cursors, logs, queues }: Targets): Record<CallN
     Entry: [{ index: 3 }],
     Status: [{ cluster: true }],
     Watch: [{}],
-    Trace: [{}],
+    Trace: [{}, { messages: true }],
     ResolveLog: ofLogs,
     ListLogs: [{}],
     GetSettings: [{}],

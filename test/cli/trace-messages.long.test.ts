@@ -1,0 +1,26 @@
+import { expect, it, onTestFinished } from "vitest";
+import { Term } from "../../src/common/brand.ts";
+import type { RaftStatus } from "../../src/raft/index.ts";
+import { RECORDED_MESSAGES } from "../../src/runtime/message-recorder.ts";
+import { startFakeCluster } from "../support/fake-cluster.ts";
+import { RunningBalsa } from "./run-balsa.ts";
+
+it("trace --messages counts the lines that it drops, and goes on without a node", async () => {
+  await using cluster = await startFakeCluster(3);
+  const env = { BALSA_ENDPOINTS: cluster.addresses.join(",") };
+  const watching = new RunningBalsa(["trace", "--messages", "--json"], { env });
+  onTestFinished(() => void watching.child.kill("SIGKILL"));
+  await watching.says("watching the messages that n1, n2, n3 send");
+  await cluster.services[2]?.close();
+  await watching.says("the messages that n3 sends are not shown");
+  const message = { type: "TimeoutNow", term: Term(1) } as const;
+  for (let sent = 0; sent < RECORDED_MESSAGES + 7; sent++)
+    cluster.node("n1").tracer.sent("n2", message, {} as RaftStatus);
+  await watching.says("dropped 7 lines");
+  watching.child.kill("SIGINT");
+  const { code, stdout } = await watching.finished;
+  const lines = stdout.toString().trimEnd().split("\n");
+  expect(code).toBe(130);
+  expect(lines).toHaveLength(RECORDED_MESSAGES);
+  expect(JSON.parse(lines[0] ?? "")).toMatchObject({ from: "n1", to: "n2", ...message });
+});

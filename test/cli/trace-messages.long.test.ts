@@ -1,8 +1,9 @@
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { Term } from "../../src/common/brand.ts";
 import type { RaftStatus } from "../../src/raft/index.ts";
 import { RECORDED_MESSAGES } from "../../src/runtime/message-recorder.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
+import { eventually } from "../support/until.ts";
 import { RunningBalsa } from "./run-balsa.ts";
 
 it("trace --messages counts the lines that it drops, and goes on without a node", async () => {
@@ -23,4 +24,24 @@ it("trace --messages counts the lines that it drops, and goes on without a node"
   expect(code).toBe(130);
   expect(lines).toHaveLength(RECORDED_MESSAGES);
   expect(JSON.parse(lines[0] ?? "")).toMatchObject({ from: "n1", to: "n2", ...message });
+});
+
+it("trace --messages drops lines while its reader does not read, and says how many", async () => {
+  await using cluster = await startFakeCluster(1);
+  const { tracer } = cluster.node("n1");
+  const asked = vi.spyOn(tracer, "watchMessages");
+  const env = { BALSA_ENDPOINTS: cluster.addresses.join(",") };
+  const watching = new RunningBalsa(["trace", "--messages"], { env });
+  onTestFinished(() => void watching.child.kill("SIGKILL"));
+  await watching.says("watching");
+  watching.child.stdout?.pause();
+  // The long name makes the first 500 lines more than the watcher keeps for its reader.
+  for (const count of [500, 9]) {
+    for (let sent = 0; sent < count; sent++)
+      tracer.sent("n".repeat(4000), { type: "TimeoutNow", term: Term(1) }, {} as RaftStatus);
+    asked.mockClear();
+    await eventually("three more requests", () => asked.mock.calls.length >= 3);
+  }
+  watching.child.stdout?.resume();
+  await watching.says("dropped 9 lines");
 });

@@ -15,7 +15,7 @@ FROM ${NODE} AS dependencies
 WORKDIR /balsa
 COPY --from=build /balsa/package.json /balsa/dist/package-lock.json ./
 # The packages for S3 are optional peers. Without that mark, they stay when the tools go.
-RUN npm pkg delete devDependencies peerDependenciesMeta && \
+RUN npm pkg delete devDependencies peerDependenciesMeta peerDependencies.testcontainers && \
     npm install --ignore-scripts --no-audit --no-fund
 
 FROM ${NODE}

@@ -24,6 +24,11 @@ export function isLoopback(address: string): boolean {
   return isThisMachine(hostOf(address));
 }
 
+/** Whether `host` is a name below `localhost`, which RFC 6761 reserves for loopback. */
+export function isBelowLocalhost(host: string): boolean {
+  return host.endsWith(".localhost");
+}
+
 /**
  * Whether `host` is a loopback name or address. A socket may show an IPv4 address as an IPv6 one.
  */

@@ -1,13 +1,24 @@
+import { execFileSync } from "node:child_process";
+import { GenericContainer, Network, Wait } from "testcontainers";
 import { beforeAll, describe, expect, it } from "vitest";
-import { driverNowMs } from "../../src/chaos/cluster.ts";
+import { type ChaosCluster, driverNowMs } from "../../src/chaos/cluster.ts";
 import type { RunHistory } from "../../src/chaos/history.ts";
+import { NodeTrace } from "../../src/chaos/node-trace.ts";
 import { type ChaosResult, judgeUnderLoad } from "../../src/chaos/run.ts";
 import { connect, LogError } from "../../src/client/index.ts";
-import type { NodeId } from "../../src/common/brand.ts";
 import type { Fault } from "../../src/sim/observations/history.ts";
+import { BalsaContainer, type StartedBalsaContainer } from "../../src/testcontainers/index.ts";
+import { buildImage, engineAnswers, IMAGE } from "../support/container-engine.ts";
 import { eventually } from "../support/until.ts";
-import { ContainerCluster } from "./support/container-cluster.ts";
-import { buildImage, engineAnswers } from "./support/engine.ts";
+
+const PATIENTLY = { timeoutMs: 600_000 };
+
+function containers(nodes: number): BalsaContainer {
+  return new BalsaContainer(IMAGE)
+    .withNodes(nodes)
+    .withConfig({ "log.segment.bytes": "256KiB" })
+    .withStartupTimeout(PATIENTLY.timeoutMs);
+}
 
 /** The number of new acknowledgements after which the cluster counts as working. */
 const PROGRESS = 100;
@@ -20,55 +31,84 @@ async function progress(history: RunHistory): Promise<void> {
   );
 }
 
-async function leaderOf(cluster: ContainerCluster): Promise<NodeId> {
-  return eventually("a leader", () => cluster.leader());
-}
-
-async function anotherLeader(cluster: ContainerCluster, than: NodeId): Promise<NodeId> {
-  return eventually(`a leader other than ${than}`, async () => {
-    const leader = await cluster.leader();
-    return leader === than ? undefined : leader;
-  });
+async function followerOf(cluster: StartedBalsaContainer): Promise<string> {
+  return (await cluster.leader(PATIENTLY)) === "n1" ? "n2" : "n1";
 }
 
 interface Blow {
-  readonly begin: "disconnect" | "kill" | "pause";
-  readonly end: "reconnect" | "start" | "resume";
+  readonly kind: "isolate" | "kill" | "pause";
+  readonly begin: (node: string) => Promise<unknown>;
+  readonly end: (node: string) => Promise<unknown>;
 }
 
 /** Breaks one node and checks that the others continue, then repairs it and checks all nodes. */
 async function without(
-  role: "leader" | "follower",
-  cluster: ContainerCluster,
-  { begin, end }: Blow,
+  node: string,
+  cluster: StartedBalsaContainer,
+  { begin, end, kind }: Blow,
   history: RunHistory,
 ): Promise<Fault> {
-  const leader = await leaderOf(cluster);
-  const node = role === "leader" ? leader : await cluster.follower();
   const atMs = driverNowMs();
-  await cluster[begin](node);
-  if (role === "leader") await anotherLeader(cluster, node);
+  await begin(node);
+  expect(await cluster.leader(PATIENTLY)).not.toBe(node);
   await progress(history);
-  await cluster[end](node);
-  const kind = begin === "disconnect" ? "isolate" : begin;
+  await end(node);
   const fault: Fault = { kind, atMs, untilMs: driverNowMs(), stopped: [node] };
   await progress(history);
   return fault;
 }
 
+/** Lets the judge watch the containers. Only the test injects faults, and repairs them. */
+function watched(cluster: StartedBalsaContainer): ChaosCluster {
+  const refuse = () => Promise.reject(new Error("the judge injects no faults"));
+  return {
+    nodes: cluster.nodes.map((nodeId) => ({ nodeId, client: cluster.addresses(nodeId).grpc })),
+    links: undefined,
+    disks: undefined,
+    leader: () => cluster.leader(PATIENTLY),
+    start: (node) => expect(cluster.isRunning(node), cluster.output(node)).toBe(true),
+    kill: refuse,
+    restart: refuse,
+    pause: refuse,
+    resume: refuse,
+    async trace() {
+      const trace = new NodeTrace();
+      for (const node of cluster.nodes)
+        for (const line of cluster.output(node).split("\n")) trace.add(node, line);
+      return trace.events;
+    },
+    unexpectedExits: () =>
+      cluster.nodes
+        .filter((nodeId) => !cluster.isRunning(nodeId))
+        .map((nodeId) => ({ nodeId, atMs: driverNowMs(), how: cluster.output(nodeId) })),
+  };
+}
+
 async function judged(
-  cluster: ContainerCluster,
+  cluster: StartedBalsaContainer,
   breakIt: (history: RunHistory) => Promise<readonly Fault[]>,
 ): Promise<ChaosResult> {
   const { signal } = new AbortController();
-  const result = await judgeUnderLoad({ cluster, seed: 1, signal, log: () => {} }, breakIt);
+  const options = { cluster: watched(cluster), seed: 1, signal, log: () => {} };
+  const result = await judgeUnderLoad(options, breakIt);
   expect(result.verdict.violations).toEqual([]);
   return result;
 }
 
+async function execute(cluster: StartedBalsaContainer, node: string, script: string) {
+  const done = await cluster.getContainer(node).exec(["node", "--eval", script]);
+  expect(done.exitCode, done.output).toBe(0);
+}
+
+/** Lists the containers and networks whose names contain this text. */
+function leftOver(name: string): string {
+  const docker = (...words: readonly string[]) =>
+    execFileSync("docker", [...words, "--quiet", `--filter=name=${name}`], { encoding: "utf8" });
+  return docker("ps", "--all") + docker("network", "ls");
+}
+
 /** Returns the error that a client gets if it does not retry. */
-async function refusal(cluster: ContainerCluster): Promise<LogError | undefined> {
-  const endpoints = cluster.nodes.map(({ client }) => client);
+async function refusal({ endpoints }: StartedBalsaContainer): Promise<LogError | undefined> {
   try {
     await using client = await connect({ endpoints, retry: false });
     await client.producer().append({ value: Buffer.from("is there room?") });
@@ -97,36 +137,56 @@ describe("container tests", () => {
   });
 });
 
-describe.runIf(engine)("three containers on a network of their own", () => {
+describe.runIf(engine)("nodes in containers", () => {
   beforeAll(buildImage);
 
-  it("lose nothing when leaders and followers are disconnected, killed and frozen", async () => {
-    await using cluster = await ContainerCluster.start();
+  it("lose nothing when leaders and followers are isolated, killed and frozen", async () => {
+    await using network = await new Network().start();
+    await using cluster = await containers(3).withNetwork(network).start();
     const blows: readonly Blow[] = [
-      { begin: "disconnect", end: "reconnect" },
-      { begin: "kill", end: "start" },
-      { begin: "pause", end: "resume" },
+      { kind: "isolate", begin: (node) => cluster.partition([node]), end: () => cluster.heal() },
+      { kind: "kill", begin: (node) => cluster.kill(node), end: (node) => cluster.restart(node) },
+      { kind: "pause", begin: (node) => cluster.pause(node), end: (node) => cluster.resume(node) },
     ];
     await judged(cluster, async (history) => {
       await progress(history);
       const faults: Fault[] = [];
       for (const blow of blows) {
-        faults.push(await without("leader", cluster, blow, history));
-        faults.push(await without("follower", cluster, blow, history));
+        faults.push(await without(await cluster.leader(PATIENTLY), cluster, blow, history));
+        faults.push(await without(await followerOf(cluster), cluster, blow, history));
       }
       return faults;
     });
+    await cluster.caughtUp(PATIENTLY);
+
+    // Another container that knows only a follower must find its way to the leader.
+    const endpoint = cluster.networkAddresses(await followerOf(cluster)).grpc;
+    await using _program = await new GenericContainer(IMAGE)
+      .withNetwork(network)
+      .withCommand(["append", "hello", "--endpoints", endpoint, "--timeout", "5m"])
+      .withWaitStrategy(Wait.forOneShotStartup())
+      .withStartupTimeout(PATIENTLY.timeoutMs)
+      .start();
+  });
+
+  it("are removed when a start fails halfway, and the error has the node's words", async () => {
+    const name = `balsa-halfway-${process.pid}`;
+    const start = containers(1).withName(name).withConfig({ "log.segment.byte": "1MiB" }).start();
+    await expect(start).rejects.toThrow(/n1 did not start: [^]*log\.segment\.bytes/);
+    expect(leftOver(name)).toBe("");
   });
 
   it("refuse appends on a full disk, still elect, and resume when space is free", async () => {
-    await using cluster = await ContainerCluster.start({ tmpfs: "256m" });
+    // The image's user is `node`.
+    const tmpfs = { "/data": "rw,size=256m,uid=1000,gid=1000" };
+    await using cluster = await containers(3).withTmpFs(tmpfs).start();
     await judged(cluster, async (history) => {
       await progress(history);
-      const leader = await leaderOf(cluster);
-      const follower = await cluster.follower();
+      const leader = await cluster.leader(PATIENTLY);
+      const follower = await followerOf(cluster);
       const full = [leader, follower];
       const atMs = driverNowMs();
-      for (const node of full) await cluster.execute(node, FILL);
+      for (const node of full) await execute(cluster, node, FILL);
       const refused = await eventually("a refusal", async () => {
         const error = await refusal(cluster);
         return error?.code === "STORAGE_FULL" ? error : undefined;
@@ -134,12 +194,21 @@ describe.runIf(engine)("three containers on a network of their own", () => {
       expect(refused).toMatchObject({ retryable: true, outcome: "failed" });
 
       await cluster.pause(leader);
-      await anotherLeader(cluster, leader);
+      expect(await cluster.leader(PATIENTLY)).not.toBe(leader);
       await cluster.resume(leader);
 
-      for (const node of full) await cluster.execute(node, MAKE_ROOM);
+      for (const node of full) await execute(cluster, node, MAKE_ROOM);
       await progress(history);
       return [{ kind: "full-disk", atMs, untilMs: driverNowMs(), mayHalt: [], hinders: true }];
     });
+
+    // A test that fails may leave any fault behind.
+    const name = /balsa-\w+/.exec(cluster.getNetworkNames().join())![0];
+    await cluster.partition(["leader"]);
+    await cluster.pause("n1");
+    expect(leftOver(name)).not.toBe("");
+    await cluster.close();
+    expect(leftOver(name)).toBe("");
+    await expect(cluster.resume("n1")).rejects.toMatchObject({ code: "CLOSED" });
   });
 });

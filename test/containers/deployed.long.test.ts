@@ -10,7 +10,7 @@ import {
   kubernetesEnvironments,
 } from "../deploy/environments.ts";
 import { expired, TestAuthority } from "../support/certificates.ts";
-import { buildImage, engineAnswers, IMAGE } from "./support/engine.ts";
+import { buildImage, engineAnswers, IMAGE } from "../support/container-engine.ts";
 
 const authority = await TestAuthority.create();
 afterAll(() => authority[Symbol.dispose]());
@@ -75,7 +75,8 @@ describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () =
       const fs = await import("node:fs");
       const { S3Client } = await import("@aws-sdk/client-s3");
       const { Upload } = await import("@aws-sdk/lib-storage");
-      console.log(S3Client.name, Upload.name, fs.existsSync("node_modules/typescript"));`;
+      const isThere = (name) => fs.existsSync("node_modules/" + name);
+      console.log(S3Client.name, Upload.name, ["typescript", "testcontainers"].some(isThere));`;
     const run = ["run", "--rm", "--network=none", "--entrypoint=node", IMAGE];
     const words = [...run, "--input-type=module", "--eval", script];
     expect(execFileSync("docker", words, { encoding: "utf8" })).toBe("S3Client Upload false\n");

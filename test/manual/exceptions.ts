@@ -31,7 +31,7 @@ const ROOT = "It needs root and systemd, and changes the machine.";
 const LAB = "It uses a student's files in the checkout. test/labs tests the labs in other folders.";
 const NEWEST =
   "It installs whichever versions are newest. test/package/installing.long.test.ts runs the " +
-  "page's test and its `docker build` with the locked versions.";
+  "page's test with the locked versions.";
 
 /** No test runs these blocks as they are written. The note says why. */
 export const NOT_RUN: Exceptions = {

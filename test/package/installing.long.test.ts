@@ -2,6 +2,7 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -17,11 +18,12 @@ import { inspect, promisify, stripVTControlCharacters } from "node:util";
 import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { dockerBuild, engineAnswers } from "../containers/support/engine.ts";
 import { blocksOf } from "../manual/pages.ts";
 import { copyCheckout } from "../support/checkout.ts";
+import { dockerBuild, engineAnswers, localBaseImage } from "../support/container-engine.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
 import { readmeProgram } from "../support/readme-program.ts";
+import { byTier } from "../support/seed.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
@@ -161,6 +163,21 @@ describe("a project with the package of a checkout that was not built", () => {
     expect(timeline).toContain("/project/node_modules/balsa/bin/balsa view --open ");
   });
 
+  it("says what to install for balsa/testcontainers", async () => {
+    const words = ["--input-type=module", "--eval", 'import "balsa/testcontainers"'];
+    await expect(run(project, "node", ...words)).rejects.toThrow(
+      "npm install --save-dev testcontainers",
+    );
+  });
+
+  it.runIf(hasEngine)("has what deploy/Dockerfile needs", async () => {
+    const installed = join(project, "node_modules/balsa");
+    for (const path of ["deploy/Dockerfile", "dist/package-lock.json"])
+      expect(existsSync(join(installed, path)), path).toBe(true);
+    // In the first tier, test/containers builds it from a copy of the package's files.
+    if (byTier(false, true)) await dockerBuild(installed, ["--file", "deploy/Dockerfile", "."]);
+  });
+
   it.each([
     ["esm", "bundle.mjs"],
     ["cjs", "bundle.cjs"],
@@ -223,8 +240,17 @@ describe("a project with the package of a checkout that was not built", () => {
       ...blocksOf("docs/guide/testing-in-simulation.md"),
     ].map(({ text }) => text);
     const typed = ["orders.test.ts", "explained.ts", "shop.test.ts", "containers.test.ts"];
-    const vitest = (file: string) =>
-      run(project, "node", "node_modules/vitest/vitest.mjs", "run", "--no-color", file);
+    const vitest = (file: string, ...variables: readonly string[]) =>
+      run(
+        project,
+        "env",
+        ...variables,
+        "node",
+        "node_modules/vitest/vitest.mjs",
+        "run",
+        "--no-color",
+        file,
+      );
 
     beforeAll(async () => {
       for (const name of ["vitest", "testcontainers"])
@@ -261,9 +287,8 @@ describe("a project with the package of a checkout that was not built", () => {
     });
 
     it.runIf(hasEngine)("builds the image, and passes the test in containers", async () => {
-      const [, words = ""] = /^docker build (.*)$/m.exec(blocks.join("")) ?? [];
-      await dockerBuild(project, words.split(" "));
-      expect(await vitest("containers.test.ts")).toMatch(/Tests +1 passed/);
+      const printed = await vitest("containers.test.ts", await localBaseImage());
+      expect(printed).toMatch(/Tests +1 passed/);
     });
 
     it("passes the simulated test without a warning", async () => {

@@ -26,6 +26,11 @@ describe("The exceptions from a proxy", () => {
     expect(isDirect(host, { NO_PROXY: list })).toBe(direct);
   });
 
+  it("include the names below localhost", () => {
+    expect(isDirect("n1.localhost", {})).toBe(true);
+    expect(isDirect("localhost.test", {})).toBe(false);
+  });
+
   it("come from the first variable that is set", () => {
     expect(isDirect("n1", { no_proxy: "n2", NO_PROXY: "n1" })).toBe(false);
     expect(isDirect("n1", { no_grpc_proxy: "n1", no_proxy: "n2" })).toBe(true);

@@ -1,9 +1,8 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../chaos/process-cluster.ts";
-import { type ClientOptions, connect, IDENTITY } from "../../client/client.ts";
-import { type Client, CLIENT_SETTINGS } from "../../client/log-client.ts";
-import { refuseOtherLog } from "../../client/log-option.ts";
+import { type ClientOptions, connect } from "../../client/client.ts";
+import type { Client } from "../../client/log-client.ts";
 import { rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid, LogError } from "../../common/errors.ts";
 import type { MomentName } from "../../common/moments.ts";
@@ -15,14 +14,15 @@ import {
   type Failpoints,
   guardMissingAwait,
 } from "../failpoints.ts";
+import { TestClients } from "./clients.ts";
 import { failpointsOfProcesses, requireLog } from "./failpoints.ts";
 import { DEFAULT_FAULTS, REAL_FAULTS, type RealFault, RealFaults } from "./random-faults.ts";
 import { RealLinks } from "./links.ts";
 import { recorderOfProcesses, withFailuresNoted } from "./run.ts";
+import { until } from "./until.ts";
 import type { StateCallOptions } from "../../embedding/state-machine.ts";
 import {
   checkFaultsStopped,
-  checkCondition,
   checkDown,
   checkDuration,
   checkFaults,
@@ -60,11 +60,6 @@ export interface NodeAddresses {
 
 export type RealDiskFault = DiskFaultKind;
 
-const RETRY_MS = 100;
-const POLL_MS = 20;
-/** The clients get this long to finish their calls before the nodes are killed. */
-const CLOSE_CLIENTS_MS = 1000;
-
 /**
  * The methods and properties that only the simulated cluster has, each with advice on what to use
  * in a real cluster.
@@ -90,7 +85,7 @@ export class RealCluster implements Cluster {
   readonly #lock: DirectoryLock | undefined;
   readonly #links: RealLinks;
   readonly #failpoints: Failpoints;
-  readonly #clients: Client[] = [];
+  readonly #clients = new TestClients();
   /** The nodes that the test itself has killed or paused. */
   readonly #held = new Set<string>();
   readonly #throttled = new Set<string>();
@@ -174,24 +169,9 @@ export class RealCluster implements Cluster {
   }
 
   async connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<Client> {
-    refuseOtherLog(settings);
-    rejectUnknownOptions("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
-    const timeout = AbortSignal.timeout(DEFAULT_TIMEOUT_MS);
-    for (;;) {
-      this.#checkOpen();
-      try {
-        const client = await connect({
-          tls: this.#own.tls,
-          ...settings,
-          endpoints: this.endpoints,
-        });
-        this.#clients.push(client);
-        return withFailuresNoted(client, this.#recorder);
-      } catch (thrown) {
-        if (timeout.aborted || !LogError.from(thrown).retryable) throw thrown;
-        await sleep(RETRY_MS);
-      }
-    }
+    const target = { endpoints: this.endpoints, tls: this.#own.tls };
+    const client = await this.#clients.connect(target, settings, () => this.#checkOpen());
+    return withFailuresNoted(client, this.#recorder);
   }
 
   leader(options: TestLogOptions = {}): Promise<string> {
@@ -235,19 +215,8 @@ export class RealCluster implements Cluster {
     await sleep(ms);
   }
 
-  async until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
-    checkCondition(condition);
-    rejectUnknownOptions("cluster.until()", options, { timeoutMs: true });
-    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-    checkDuration("timeoutMs", timeoutMs);
-    const startMs = performance.now();
-    while (!(await condition())) {
-      if (performance.now() - startMs >= timeoutMs)
-        throw new LogError("TIMEOUT", `${String(condition)} is not true within ${timeoutMs} ms`, {
-          hint: "if it needs longer, give the option timeoutMs",
-        });
-      await this.sleep(POLL_MS);
-    }
+  until(condition: () => unknown, options: StateCallOptions = {}): Promise<void> {
+    return until(this, condition, options);
   }
 
   failAt<Name extends MomentName>(
@@ -424,8 +393,7 @@ export class RealCluster implements Cluster {
     try {
       this.#failpoints.close();
       await this.#faults?.stop();
-      const closed = Promise.allSettled(this.#clients.map((client) => client.close()));
-      await Promise.race([closed, sleep(CLOSE_CLIENTS_MS, undefined, { ref: false })]);
+      await this.#clients.close();
     } finally {
       await this.#saveAndEnd();
     }

@@ -55,7 +55,7 @@ export async function startCluster(
 ): Promise<RealCluster> {
   checkSize(nodes);
   checkOptions(options);
-  await checkTimers();
+  await checkTimers("startCluster()");
   const { certificates, config, directory, seed, settings } = options;
   // These imports are dynamic, so that tests of the simulated cluster do not load gRPC.
   const { ProcessCluster } = await import("../../chaos/process-cluster.ts");
@@ -103,7 +103,7 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
  * Throws if the test uses fake timers that do not advance. With such timers, the client's pause
  * before a retry would never end.
  */
-async function checkTimers(): Promise<void> {
+export async function checkTimers(caller: string): Promise<void> {
   // This check uses a socket's timeout as its time limit. A test runner cannot fake that timer, but
   // can fake all others, even `AbortSignal.timeout`. A socket's timeout does not keep the process
   // alive, so a message port is held open during the check.
@@ -118,7 +118,7 @@ async function checkTimers(): Promise<void> {
   port1.close();
   if (!doRun)
     throw invalid(
-      "startCluster() needs real timers, but the test has fake ones",
+      `${caller} needs real timers, but the test has fake ones`,
       "call useRealTimers() of vi or jest first; createTestCluster() has simulated time",
     );
 }
@@ -131,6 +131,11 @@ function checkOptions(options: RealClusterOptions): void {
   for (const [name, path] of Object.entries({ certificates, directory }))
     if (path !== undefined && (typeof path !== "string" || path === ""))
       throw invalid(`${name} is ${JSON.stringify(path)}`, "give the path of a directory");
+  checkConfig("startCluster()", config);
+}
+
+/** Checks the keys that a test gives to `caller` for the nodes' configuration files. */
+export function checkConfig(caller: string, config: RealClusterOptions["config"]): void {
   const isFlat =
     typeof config === "object" &&
     config !== null &&
@@ -143,7 +148,7 @@ function checkOptions(options: RealClusterOptions): void {
   const taken = Object.keys(config).find((key) => OWN_KEYS.test(key));
   if (taken !== undefined)
     throw invalid(
-      `startCluster() chooses ${taken} itself`,
+      `${caller} chooses ${taken} itself`,
       "leave it out; cluster.addresses(node) returns the addresses",
     );
 }

@@ -12,7 +12,8 @@ const BLOCKING = new RegExp(
  * Commands, simulations and tests may wait for a disk, because no heartbeats depend on them. Files
  * in `/proc` are not on a disk. `system-text-file.ts` defines `readTextFileSync` for commands.
  */
-const MAY_BLOCK = /^src\/(cli\/|labs\/|sim\/|chaos\/|testing\/recorder|common\/system-text-file)/;
+const MAY_BLOCK =
+  /^src\/((cli|labs|sim|chaos|testcontainers)\/|testing\/recorder|common\/system-text-file)/;
 
 /** These files read before the node starts, read `/proc`, or write to the standard output. */
 const NO_DATA_DISK = /^src\/server\/(node-config|package-files|process-metrics|line-output)\.ts/;

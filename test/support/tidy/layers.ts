@@ -49,6 +49,12 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   testing: {
     folders: [...BELOW_RUNTIME, "runtime", "server", "client", "sim", "chaos", "embedding"],
   },
+  // The package is optional, and only this entry loads it.
+  testcontainers: {
+    folders: ["common", "wire", "server", "client", "chaos", "testing"],
+    types: ["embedding"],
+    packages: ["testcontainers"],
+  },
   labs: {
     folders: [...BELOW_RUNTIME, "runtime", "server", "sim", "chaos", "view", "cli"],
     packages: ["esbuild", "@grpc/grpc-js", "@grpc/proto-loader"],

@@ -42,6 +42,18 @@ function connectByName(port: number) {
   return { whoAnswers, move: () => (address = NEW_IP) };
 }
 
+describe("A name below localhost", () => {
+  it("means what the system says, and otherwise loopback", async () => {
+    const { signal } = new AbortController();
+    const lookup = vi.spyOn(dns, "lookup").mockRejectedValue(new Error("ENOTFOUND"));
+    expect(await lookUp("n1.localhost", signal)).toEqual([{ address: "127.0.0.1", family: 4 }]);
+    await expect(lookUp("n1.notlocalhost", signal)).rejects.toThrow("ENOTFOUND");
+    const alias = [{ address: "172.18.0.2", family: 4 }];
+    lookup.mockResolvedValue(alias as never);
+    expect(await lookUp("n1.localhost", signal)).toEqual(alias);
+  });
+});
+
 describe("A closed client", () => {
   it("withdraws the lookups that wait behind hanging ones", async () => {
     const hanging = deferred<never[]>();

@@ -1,0 +1,84 @@
+import { isIP } from "node:net";
+import { isThisMachine } from "../common/address.ts";
+
+const PEER_PORT = 7201;
+
+/** A node's ports for clients. Each has the same number in the container and on the host. */
+export interface Ports {
+  readonly grpc: number;
+  readonly http: number;
+  readonly kafka: number;
+}
+
+/**
+ * The addresses of a cluster's nodes. A node advertises only one address to clients, which must
+ * lead to it from the host and from other containers. So it advertises a name below `localhost`. On
+ * the host that name means loopback, and in a network of containers it is an alias of the node.
+ */
+export class Addresses {
+  readonly nodes: readonly string[];
+  /** The host at which this process reaches the published ports. */
+  readonly host: string;
+  readonly #cluster: string;
+  readonly #ports: readonly number[];
+  readonly #isLocal: boolean;
+
+  /** `ports` has three ports for each node. */
+  constructor(cluster: string, engineHost: string, ports: readonly number[]) {
+    this.nodes = Array.from({ length: ports.length / 3 }, (_, at) => `n${at + 1}`);
+    this.#cluster = cluster;
+    this.#ports = ports;
+    this.#isLocal = isThisMachine(engineHost);
+    this.host = this.#isLocal ? "127.0.0.1" : engineHost;
+  }
+
+  ports(node: string): Ports {
+    const [grpc = 0, http = 0, kafka = 0] = this.#ports.slice(3 * this.nodes.indexOf(node));
+    return { grpc, http, kafka };
+  }
+
+  /** The interface on which the ports are published. The nodes have no TLS, so it is narrow. */
+  get publishedOn(): string {
+    return isIP(this.host) === 0 ? "" : this.host;
+  }
+
+  /** The node's name in the network of clients. */
+  alias(node: string): string {
+    return `${node}.${this.#cluster}.localhost`;
+  }
+
+  /** The node's name in the network of peers, which a partition makes it leave. */
+  peerAlias(node: string): string {
+    return `${node}.peers.${this.#cluster}`;
+  }
+
+  /**
+   * Returns the variables that give a node its place in the cluster.
+   * @param isShared whether the user's containers are in the network of clients
+   */
+  environment(node: string, isShared: boolean): Record<string, string> {
+    const { grpc, http, kafka } = this.ports(node);
+    const list = (address: (member: string) => string): string =>
+      this.nodes.map((member) => `${member}=${address(member)}`).join(",");
+    return {
+      BALSA_NODE_ID: node,
+      BALSA_DATA_DIR: "/data/log",
+      BALSA_VOTERS: list((member) => `${this.peerAlias(member)}:${PEER_PORT}`),
+      BALSA_CLIENTS: list((member) => `${this.#advertised(member)}:${this.ports(member).grpc}`),
+      BALSA_LISTEN_PEER: `0.0.0.0:${PEER_PORT}`,
+      BALSA_LISTEN_CLIENT: `0.0.0.0:${grpc}`,
+      BALSA_LISTEN_HTTP: `0.0.0.0:${http}`,
+      BALSA_LISTEN_KAFKA: `0.0.0.0:${kafka}`,
+      // Kafka clients leave names to the system, and not every system knows those below localhost.
+      BALSA_ADVERTISE_KAFKA: `${isShared ? this.#advertised(node) : this.host}:${kafka}`,
+      BALSA_INSECURE: "true",
+      // This is for the commands that a test runs in the container.
+      BALSA_ENDPOINTS: `127.0.0.1:${grpc}`,
+    };
+  }
+
+  /** Containers reach an engine on another host at the same address as this process does. */
+  #advertised(node: string): string {
+    return this.#isLocal ? this.alias(node) : this.host;
+  }
+}

@@ -1,0 +1,63 @@
+import { execFile } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { repositoryPath } from "../../scripts/support/repository-path.ts";
+import { USER_ENVIRONMENT } from "./environment.ts";
+import { byTier } from "./seed.ts";
+
+const run = promisify(execFile);
+
+export const IMAGE = "balsa:test";
+/** The parts of the package that deploy/Dockerfile reads. */
+const PACKAGE = ["package.json", "LICENSE", "bin", "cluster", "deploy", "dist", "proto"];
+
+// The library's cleanup container needs a registry, so each test removes what it started.
+process.env["TESTCONTAINERS_RYUK_DISABLED"] ??= "true";
+// Inside a container, the library would take the engine for that of another host.
+process.env["TESTCONTAINERS_HOST_OVERRIDE"] ??= "localhost";
+
+/** Tells whether a container engine answers. In CI a missing engine is a failure. */
+export async function engineAnswers(): Promise<boolean> {
+  try {
+    await run("docker", ["info"]);
+    return true;
+  } catch (cause) {
+    if (process.env["CI"] !== "true") return false;
+    throw new Error("no container engine answers, and CI must have one", { cause });
+  }
+}
+
+/**
+ * Builds the image of deploy/Dockerfile. The first tier gives it the built package. The second tier
+ * gives it the checkout, for which it installs the tools and compiles the source again.
+ */
+export async function buildImage(): Promise<void> {
+  const words = ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."];
+  if (byTier(false, true)) return dockerBuild(repositoryPath("."), words);
+  const copy = mkdtempSync(join(tmpdir(), "balsa-package-"));
+  const filter = (path: string): boolean => !/\.(map|ts|tsbuildinfo)$/.test(path);
+  try {
+    for (const part of PACKAGE)
+      cpSync(repositoryPath(part), join(copy, part), { recursive: true, filter });
+    await dockerBuild(copy, words);
+  } finally {
+    rmSync(copy, { recursive: true });
+  }
+}
+
+/** Runs `docker build` with these arguments, on a base image that needs no registry. */
+export async function dockerBuild(cwd: string, words: readonly string[]): Promise<void> {
+  await run(repositoryPath("test/containers/image/build.sh"), words, {
+    cwd,
+    env: USER_ENVIRONMENT,
+  });
+}
+
+/** Returns the variable with which Testcontainers takes that base image for `node:24-slim`. */
+export async function localBaseImage(): Promise<string> {
+  await dockerBuild(repositoryPath("."), []);
+  await run("docker", ["tag", "balsa-base:test", "localhost/balsa-test/node:24-slim"]);
+  return "TESTCONTAINERS_HUB_IMAGE_NAME_PREFIX=localhost/balsa-test";
+}

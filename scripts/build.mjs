@@ -11,6 +11,9 @@ const BUNDLERS = ["schemas", "program", "testing", "page"].map(
   (name) => `scripts/build-${name}.mjs`,
 );
 const SETTINGS = ["scripts/build.mjs", "tsconfig.json", "package.json", "package-lock.json"];
+const FOLDERS = ["src", "proto", "docs/images"];
+/** Lessons link to copies of these guides and their drawings. */
+const GUIDES = ["docs/guide/replication.md", "docs/guide/snapshots.md"];
 /** This matches what tsc makes of a module of src/. Other tools fill the folders that it names. */
 const COMPILED =
   /^dist\/(?!(?:bin|page|scripts|examples)\/|testing\/bundle\.)(.*)\.(?:js|js\.map|d\.ts)$/;
@@ -31,7 +34,7 @@ function node(...words) {
 }
 
 const hash = createHash("sha256");
-for (const path of [...filesIn("src"), ...filesIn("proto"), ...BUNDLERS, ...SETTINGS])
+for (const path of [...FOLDERS.flatMap(filesIn), ...GUIDES, ...BUNDLERS, ...SETTINGS])
   hash.update(`\0${path}\0`).update(fs.readFileSync(path));
 const digest = hash.digest("hex");
 if (fs.existsSync(STAMP) && fs.readFileSync(STAMP, "utf8") === digest) process.exit(0);

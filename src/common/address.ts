@@ -24,9 +24,14 @@ export function isLoopback(address: string): boolean {
   return isThisMachine(hostOf(address));
 }
 
-/** Whether `host` is a name below `localhost`, which RFC 6761 reserves for loopback. */
-export function isBelowLocalhost(host: string): boolean {
-  return host.endsWith(".localhost");
+/**
+ * The domain of the nodes of `balsa/testcontainers`. In a network of containers, such a name is an
+ * alias of its node. On the host it means loopback, as do all names below `localhost` (RFC 6761).
+ */
+export const TEST_CONTAINERS_DOMAIN = "testcontainers.localhost";
+
+export function isTestContainer(host: string): boolean {
+  return host.endsWith(`.${TEST_CONTAINERS_DOMAIN}`);
 }
 
 /**

@@ -1,5 +1,5 @@
 import { isIP } from "node:net";
-import { isThisMachine } from "../common/address.ts";
+import { isThisMachine, TEST_CONTAINERS_DOMAIN } from "../common/address.ts";
 
 const PEER_PORT = 7201;
 
@@ -44,7 +44,7 @@ export class Addresses {
 
   /** The node's name in the network of clients. */
   alias(node: string): string {
-    return `${node}.${this.#cluster}.localhost`;
+    return `${node}.${this.#cluster}.${TEST_CONTAINERS_DOMAIN}`;
   }
 
   /** The node's name in the network of peers, which a partition makes it leave. */

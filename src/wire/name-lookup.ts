@@ -1,5 +1,5 @@
 import { promises as dns, type LookupAddress } from "node:dns";
-import { isBelowLocalhost } from "../common/address.ts";
+import { isTestContainer } from "../common/address.ts";
 import { within } from "../common/scope.ts";
 import { Semaphore } from "../common/semaphore.ts";
 
@@ -40,9 +40,8 @@ export async function lookUp(host: string, signal: AbortSignal): Promise<LookupA
   }
   if (lookup === undefined) {
     lookup = used.lookUp(host);
-    // Not every system knows these names. It is still asked, because in a network of containers
-    // such a name can be an alias of another container.
-    if (isBelowLocalhost(host)) lookup = lookup.catch(() => [{ address: "127.0.0.1", family: 4 }]);
+    // Not every host knows the names below localhost.
+    if (isTestContainer(host)) lookup = lookup.catch(() => [{ address: "127.0.0.1", family: 4 }]);
     running.set(host, lookup);
     const end = (): void => {
       running.delete(host);

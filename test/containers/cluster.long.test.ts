@@ -159,6 +159,14 @@ describe.runIf(engine)("nodes in containers", () => {
     });
     await cluster.caughtUp(PATIENTLY);
 
+    // An HTTP client on the host must be able to follow a follower's redirect.
+    await eventually("an append by HTTP", async () => {
+      const url = `http://${cluster.addresses(await followerOf(cluster)).http}/records`;
+      const { ok, redirected, url: last } = await fetch(url, { method: "POST", body: "hello" });
+      expect(new URL(last).hostname).toBe("127.0.0.1");
+      return ok && redirected ? true : undefined;
+    });
+
     // Another container that knows only a follower must find its way to the leader.
     const endpoint = cluster.networkAddresses(await followerOf(cluster)).grpc;
     await using _program = await new GenericContainer(IMAGE)

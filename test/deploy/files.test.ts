@@ -7,6 +7,7 @@ import { describe, expect, it } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { EXIT } from "../../src/cli/failure.ts";
 import { type NodeConfig, resolveConfig } from "../../src/runtime/config/config.ts";
+import { COURSE } from "../../src/view/lessons/course.ts";
 import { composeEnvironments, type Environment, kubernetesEnvironments } from "./environments.ts";
 
 /** Returns the configuration that a node makes from its environment. @throws ConfigError */
@@ -64,6 +65,13 @@ describe("the ignore files", () => {
       expect(lines(".dockerignore")).toContain(forDocker);
     },
   );
+
+  it("give the build the guides to which lessons link, and a change of one repeats it", () => {
+    for (const path of ["docs/images", ...COURSE.flatMap(({ guide }) => guide ?? [])]) {
+      expect(lines(".dockerignore")).toContain(`!${path}`);
+      expect(readFileSync("scripts/build.mjs", "utf8")).toContain(`"${path}"`);
+    }
+  });
 });
 
 const KINDS = { PodDisruptionBudget, Service, StatefulSet };

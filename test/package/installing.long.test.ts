@@ -33,6 +33,16 @@ const QUICKLY = ["--prefer-offline", "--no-audit", "--no-fund"];
 const NPM = process.env["CI"] === "true" ? join(ROOT, ".ci/newest-npm") : "npm";
 const hasEngine = await engineAnswers();
 
+/** A user's implementation of `Cluster`, with only the members that the type had in 0.6.0. */
+const OWN_CLUSTER = `import type { Cluster, RealCluster, TestCluster } from "balsa/testing";
+type Released = "nodes" | "seed" | "explain" | "connect" | "leader" | "sleep" | "until" | "failAt"
+  | "kill" | "stop" | "restart" | "wipe" | "pause" | "resume" | "isRunning" | "throttle" | "cut"
+  | "partition" | "delay" | "heal" | "failDisk" | "healDisk" | "startFaults" | "stopFaults"
+  | "close";
+export const own = (members: Pick<Cluster, Released> & AsyncDisposable): Cluster => members;
+export const wait = (cluster: RealCluster | TestCluster) => cluster.caughtUp();
+`;
+
 /** The PATH of a user's terminal, without the compiler that `npm test` adds to it. */
 const PATH = process.env["PATH"]?.split(":").filter((entry) => !entry.endsWith("/.bin"));
 const env = { ...process.env, PATH: PATH?.join(":") };
@@ -263,7 +273,8 @@ describe("a project with the package of a checkout that was not built", () => {
 
     it("has the types that they need", async () => {
       const flags = "--noEmit --strict --skipLibCheck --target esnext --types node".split(" ");
-      flags.push("--allowImportingTsExtensions");
+      flags.push("--allowImportingTsExtensions", "own-cluster.ts");
+      await writeFile(join(project, "own-cluster.ts"), OWN_CLUSTER);
       expect(await run(project, join(ROOT, "node_modules/.bin/tsc"), ...flags, ...typed)).toBe("");
     });
 

@@ -16,7 +16,7 @@ cpSync("built", "dist", { recursive: true });
 /**
  * Copies the current files to `target`, with nothing installed and no `dist/`. In tier one, the
  * build of the copy does not compile, but delivers what the build of this checkout has made.
- * `.ci/first-minutes` and the image of the containers show that a clean clone compiles.
+ * `.ci/first-minutes` shows that a clean clone compiles.
  */
 export function copyCheckout(target: string): void {
   const list = ["ls-files", "--cached", "--others", "--exclude-standard"];

@@ -33,7 +33,7 @@ describe("BalsaContainer", () => {
   });
 
   it.each([
-    ["localhost", "127.0.0.1", "n1=n1.c.localhost:1"],
+    ["localhost", "127.0.0.1", "n1=n1.c.testcontainers.localhost:1"],
     ["172.17.0.1", "172.17.0.1", "n1=172.17.0.1:1"],
   ])("publishes the ports of an engine at %s only on %s", (engine, published, advertised) => {
     const addresses = new Addresses("c", engine, [1, 2, 3]);

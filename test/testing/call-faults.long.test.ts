@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { LogError } from "../../src/index.ts";
-import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
+import { createTestCluster, exploreCrashes, type TestCluster } from "../../src/testing/index.ts";
 import { byTier } from "../support/seed.ts";
 
 const ORDERS = Array.from({ length: 50 }, (_, at) => `order ${at}`);
@@ -27,6 +27,18 @@ async function runOutbox(seed: number, isCorrect: boolean) {
   await cluster.stopFaults();
   const sent = (await cluster.read()).map(({ value }) => value);
   return { sent, faults: cluster.faults, trace: cluster.trace };
+}
+
+function collectWarnings(): readonly string[] {
+  const warnings: string[] = [];
+  const note = ({ message }: Error): void => void warnings.push(message);
+  process.on("warning", note);
+  onTestFinished(() => void process.off("warning", note));
+  return warnings;
+}
+
+function nextTurn(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
 }
 
 async function appendOrders(cluster: TestCluster): Promise<void> {
@@ -83,6 +95,21 @@ describe("Random faults that follow the calls", () => {
     expect(cluster.faults.length).toBeGreaterThan(1);
   });
 
+  it("work under exploreCrashes, whose runs without the programs cause no warning", async () => {
+    const warnings = collectWarnings();
+    const { tried } = await exploreCrashes({ nodes: 1, maxCrashes: 3 }, async (cluster) => {
+      const db = cluster.external("db", new Set<number>());
+      cluster.startFaults({ timing: "calls", kinds: ["program-crash"] });
+      await cluster.start("import", () => seeds(9).forEach((row) => db.add(row))).done;
+      await cluster.stopFaults();
+      expect(db.size).toBe(9);
+      expect(cluster.faults).not.toEqual([]);
+    });
+    await nextTurn();
+    expect(tried).toHaveLength(3);
+    expect(warnings).toEqual([]);
+  });
+
   it("refuse a misspelt option", async () => {
     await using cluster = await createTestCluster(1, { seed: 1 });
     expect(() => cluster.startFaults({ timng: "calls" } as never)).toThrow('no option "timng"');
@@ -92,23 +119,23 @@ describe("Random faults that follow the calls", () => {
 });
 
 describe("Random faults that follow the clock", () => {
-  it("warn once if none came, but not if one came or none was wanted", async () => {
-    const warnings: string[] = [];
-    const note = ({ message }: Error): void => void warnings.push(message);
-    process.on("warning", note);
-    onTestFinished(() => void process.off("warning", note));
-    const run = async (seed: number, ms: number, kinds?: []): Promise<readonly string[]> => {
-      await using cluster = await createTestCluster(1, { seed });
-      cluster.startFaults(kinds ?? ["kill"]);
-      await cluster.sleep(ms);
-      await cluster.stopFaults();
-      await new Promise((resolve) => setImmediate(resolve));
+  it("warn once if none came, but not if one came in any period or none was wanted", async () => {
+    const warnings = collectWarnings();
+    // Like most tests, this one does not close its clusters.
+    const run = async (seed: number, periods: number[], kinds?: []): Promise<readonly string[]> => {
+      const cluster = await createTestCluster(1, { seed });
+      for (const ms of periods) {
+        cluster.startFaults(kinds ?? ["kill"]);
+        await cluster.sleep(ms);
+        await cluster.stopFaults();
+      }
+      await nextTurn();
       return cluster.faults;
     };
-    expect(await run(1, 5000)).not.toEqual([]);
-    await run(2, 1, []);
+    expect(await run(1, [1, 5000, 1])).not.toEqual([]);
+    await run(2, [1], []);
     expect(warnings).toEqual([]);
-    for (const seed of [3, 4]) expect(await run(seed, 1)).toEqual([]);
+    for (const seed of [3, 4]) expect(await run(seed, [1])).toEqual([]);
     expect(warnings).toEqual([expect.stringMatching(/no fault with the seed 3\..*"calls"/)]);
   });
 });

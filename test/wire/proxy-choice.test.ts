@@ -26,9 +26,9 @@ describe("The exceptions from a proxy", () => {
     expect(isDirect(host, { NO_PROXY: list })).toBe(direct);
   });
 
-  it("include the names below localhost", () => {
-    expect(isDirect("n1.localhost", {})).toBe(true);
-    expect(isDirect("localhost.test", {})).toBe(false);
+  it("include the names of test containers", () => {
+    expect(isDirect("n1.a.testcontainers.localhost", {})).toBe(true);
+    expect(isDirect("n1.localhost", {})).toBe(false);
   });
 
   it("come from the first variable that is set", () => {

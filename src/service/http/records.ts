@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
-import { crossSiteRefusal, hostOf } from "../../common/address.ts";
+import { crossSiteRefusal, hostOf, isLoopback, isTestContainer } from "../../common/address.ts";
 import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
@@ -368,8 +368,9 @@ export class HttpRecords {
     const redirects = (code === "NOT_LEADER" || isClosed) && exchange.isRelayable !== true;
     const leader = redirects ? await this.#leaderUrl(exchange) : undefined;
     if (leader !== undefined) {
-      response.setHeader("location", leader);
-      const follow = `send it to ${leader}; curl -L does so`;
+      const location = asSeenBy(request, leader);
+      response.setHeader("location", location);
+      const follow = `send it to ${location}; curl -L does so`;
       return this.#answer(request, response, 307, { ...answer, hint: follow });
     }
     const { status, headers } =
@@ -410,4 +411,10 @@ export class HttpRecords {
     const cancel = this.#options.scheduler.after(REFUSED_GRACE_MS, () => response.destroy());
     response.once("close", cancel);
   }
+}
+
+/** A caller on the host of test containers may be unable to resolve their names. */
+function asSeenBy({ headers: { host = "" } }: IncomingMessage, url: string): string {
+  const name = URL.canParse(url) ? new URL(url).hostname : "";
+  return isTestContainer(name) && isLoopback(host) ? url.replace(name, "127.0.0.1") : url;
 }

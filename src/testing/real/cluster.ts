@@ -181,6 +181,10 @@ export class RealCluster implements Cluster {
     return this.#own.waitForLeader(log, timeoutMs);
   }
 
+  /**
+   * Waits until the nodes have all records that were acknowledged before the call, in all logs. It
+   * leaves out the nodes that the test has killed, paused or cut off from the majority.
+   */
   async caughtUp(options?: CaughtUpOptions): Promise<void> {
     this.#checkOpen();
     const own = this.#own;

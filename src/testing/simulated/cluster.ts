@@ -296,7 +296,10 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       this.#recorder.did({ verb: "stopFaults" });
       this.#stopFaults();
       this.#stopFaults = undefined;
-      this.#warnIfNoFault();
+      // The test may go on to another period of faults, and may never close the cluster. An
+      // exploration does close it, and forbids its programs the real timer of this wait.
+      if (this.#run === undefined)
+        void this.#time.idle().then(() => this.#stopFaults ?? this.#warnIfNoFault());
     }
     const free = this.#simulation.hosts.filter(({ isHeld }) => isHeld !== true);
     await Promise.all(free.map((host) => this.#started(host)));
@@ -362,7 +365,11 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     );
   }
 
-  /** With the option `stateMachine`, the call also waits until the machines have the records. */
+  /**
+   * Waits until the nodes have all records that were acknowledged before the call, in all logs. It
+   * leaves out the nodes that the test has killed, paused or cut off from the majority.
+   * With the option `stateMachine`, it also waits until the machines have the records.
+   */
   caughtUp(options?: CaughtUpOptions): Promise<void> {
     const nodes = this.#nodes;
     const { links } = this.#simulation.network;
@@ -582,6 +589,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   #warnIfNoFault(): void {
     const advice = this.#noFaultAdvice;
     if (advice === undefined || this.faults.length > 0) return;
+    // Of an exploration, only the plain run shows what the test itself does.
+    if (this.#run?.hasSkipped === true || this.#run?.plan.crash !== undefined) return;
     const text = () => `has injected no fault with the seed ${this.seed}. ${advice}`;
     usageWarnings.report("cluster.startFaults()", "no fault", text);
   }

@@ -204,6 +204,12 @@ export class TestTime {
     });
   }
 
+  /** Resolves when the test has ended, or waits for something other than the cluster. */
+  async idle(): Promise<void> {
+    do await yieldToEventLoop();
+    while (this.#waits.size > 0);
+  }
+
   /** Fails the run after `ms` more milliseconds. Only the first limit takes effect. */
   limit(ms: number): void {
     if (this.#hasLimit) return;

@@ -42,15 +42,18 @@ function connectByName(port: number) {
   return { whoAnswers, move: () => (address = NEW_IP) };
 }
 
-describe("A name below localhost", () => {
+describe("The name of a test container", () => {
   it("means what the system says, and otherwise loopback", async () => {
     const { signal } = new AbortController();
     const lookup = vi.spyOn(dns, "lookup").mockRejectedValue(new Error("ENOTFOUND"));
-    expect(await lookUp("n1.localhost", signal)).toEqual([{ address: "127.0.0.1", family: 4 }]);
-    await expect(lookUp("n1.notlocalhost", signal)).rejects.toThrow("ENOTFOUND");
+    expect(await lookUp("n1.a.testcontainers.localhost", signal)).toEqual([
+      { address: "127.0.0.1", family: 4 },
+    ]);
+    // In Compose, this may name a peer that is down. Loopback would lead to the caller itself.
+    await expect(lookUp("n1.localhost", signal)).rejects.toThrow("ENOTFOUND");
     const alias = [{ address: "172.18.0.2", family: 4 }];
     lookup.mockResolvedValue(alias as never);
-    expect(await lookUp("n1.localhost", signal)).toEqual(alias);
+    expect(await lookUp("n1.a.testcontainers.localhost", signal)).toEqual(alias);
   });
 });
 

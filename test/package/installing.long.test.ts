@@ -184,7 +184,7 @@ describe("a project with the package of a checkout that was not built", () => {
     const installed = join(project, "node_modules/balsa");
     for (const path of ["deploy/Dockerfile", "dist/package-lock.json"])
       expect(existsSync(join(installed, path)), path).toBe(true);
-    // In the first tier, test/containers builds it from a copy of the package's files.
+    // test/containers builds it from the checkout, which runs the same steps and two more.
     if (byTier(false, true)) await dockerBuild(installed, ["--file", "deploy/Dockerfile", "."]);
   });
 

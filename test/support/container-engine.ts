@@ -1,17 +1,11 @@
 import { execFile } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryPath } from "../../scripts/support/repository-path.ts";
 import { USER_ENVIRONMENT } from "./environment.ts";
-import { byTier } from "./seed.ts";
 
 const run = promisify(execFile);
 
 export const IMAGE = "balsa:test";
-/** The parts of the package that deploy/Dockerfile reads. */
-const PACKAGE = ["package.json", "LICENSE", "bin", "cluster", "deploy", "dist", "proto"];
 
 // The library's cleanup container needs a registry, so each test removes what it started.
 process.env["TESTCONTAINERS_RYUK_DISABLED"] ??= "true";
@@ -29,22 +23,9 @@ export async function engineAnswers(): Promise<boolean> {
   }
 }
 
-/**
- * Builds the image of deploy/Dockerfile. The first tier gives it the built package. The second tier
- * gives it the checkout, for which it installs the tools and compiles the source again.
- */
-export async function buildImage(): Promise<void> {
-  const words = ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."];
-  if (byTier(false, true)) return dockerBuild(repositoryPath("."), words);
-  const copy = mkdtempSync(join(tmpdir(), "balsa-package-"));
-  const filter = (path: string): boolean => !/\.(map|ts|tsbuildinfo)$/.test(path);
-  try {
-    for (const part of PACKAGE)
-      cpSync(repositoryPath(part), join(copy, part), { recursive: true, filter });
-    await dockerBuild(copy, words);
-  } finally {
-    rmSync(copy, { recursive: true });
-  }
+/** Builds the image of deploy/Dockerfile from this checkout. */
+export function buildImage(): Promise<void> {
+  return dockerBuild(repositoryPath("."), ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."]);
 }
 
 /** Runs `docker build` with these arguments, on a base image that needs no registry. */

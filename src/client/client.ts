@@ -42,11 +42,17 @@ export function connect(
   return connectThrough((access) => new ClientConnections(access), options, call);
 }
 
+/** Does what {@link connect} does, but the client reads from no other member than its endpoints. */
+export function connectFixed(options: ClientOptions, call: CallOptions): Promise<Client> {
+  return connectThrough((access) => new ClientConnections(access), options, call, true);
+}
+
 /** Does what {@link connect} does, with the caller's own kind of connections. */
 export async function connectThrough(
   openNetwork: (access: Access) => ClientPorts["network"],
   options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
+  isFixed = false,
 ): Promise<Client> {
   const isAddresses = typeof options === "string" || Array.isArray(options);
   const given = (isAddresses ? { endpoints: options } : options) as ClientOptions;
@@ -79,7 +85,7 @@ export async function connectThrough(
     mistakes: usageWarnings,
     processName: `${hostname()}:${process.pid}`,
   };
-  return openClient(ports, endpoints, given, call ?? {});
+  return openClient(ports, endpoints, given, call ?? {}, isFixed);
 }
 
 /**

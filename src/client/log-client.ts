@@ -73,16 +73,20 @@ export interface Client extends Log, AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Implements `connect` on the given ports. Closing the client closes their network. */
+/**
+ * Implements `connect` on the given ports. Closing the client closes their network.
+ * @param isFixed whether reads go only to the given addresses, even if they fail there
+ */
 export async function openClient(
   { network, ...ports }: ClientPorts,
   given: readonly string[],
   { clusterId, retry }: ClientSettings,
   call: CallOptions = {},
+  isFixed = false,
 ): Promise<Client> {
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
-  const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1));
+  const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1), isFixed);
   const closing = new AbortController();
   // Every pending call adds a listener, so a large number of them is not a leak.
   allowManyListeners(closing.signal);

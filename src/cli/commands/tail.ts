@@ -109,14 +109,17 @@ export const tail = defineCommand({
           ? args.endpoints
           : await addressOfNode("--from-node", fromNode, args);
       if (count !== 0)
-        await withLog({ ...args, endpoints }, async (log) => {
-          if (args.group !== undefined)
-            return printAsMember(log, args.group, from, { output, print }, args);
-          for await (const batch of recordsFrom(log, from, until, args)) {
-            for (const record of batch) print(record);
-            await output.flush();
-          }
-        });
+        await withLog(
+          { ...args, endpoints, hasFixedEndpoints: fromNode !== undefined },
+          async (log) => {
+            if (args.group !== undefined)
+              return printAsMember(log, args.group, from, { output, print }, args);
+            for await (const batch of recordsFrom(log, from, until, args)) {
+              for (const record of batch) print(record);
+              await output.flush();
+            }
+          },
+        );
     } catch (thrown) {
       // Close the array, so that the output before the error is valid JSON.
       if (isArray && output.hasElements) output.endArray();

@@ -40,7 +40,10 @@ export const clusterFlags = {
 } as const satisfies Flags;
 
 /** The values of {@link clusterFlags}, with the timeout in milliseconds, and the connection. */
-export type ClusterArguments = ArgumentsOf<typeof clusterFlags>;
+export type ClusterArguments = ArgumentsOf<typeof clusterFlags> & {
+  /** If true, a client does not turn to other members when a read fails at the endpoints. */
+  readonly hasFixedEndpoints?: boolean;
+};
 
 /** The time that a failed command spends on finding the cause of its failure. */
 const DIAGNOSIS_TIMEOUT_MS = 2_000;
@@ -64,11 +67,11 @@ export async function withClient<T>(
   const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const { connection } = args;
-  const { connect } = await import("../../client/index.ts");
+  const { connect, connectFixed } = await import("../../client/client.ts");
   await clientWarnings();
   try {
     const retry = { maxElapsedMs: args.timeout };
-    await using client = await connect(
+    await using client = await (args.hasFixedEndpoints ? connectFixed : connect)(
       { endpoints, retry, clusterId: connection.clusterId, ...connection.identity() },
       { timeoutMs: args.timeout },
     );

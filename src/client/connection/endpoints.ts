@@ -17,6 +17,8 @@ interface Members {
   addresses: string[];
   /** The position in `addresses` of the member to read from. */
   next: number;
+  /** If true, no address is ever added. */
+  readonly isFixed: boolean;
 }
 
 /**
@@ -35,14 +37,14 @@ export class Endpoints {
   #leader: LeaderInfo | undefined;
 
   /** `first` selects the endpoint to use first, so that clients spread over the members. */
-  constructor(given: readonly string[], first: number, members?: Members) {
+  constructor(given: readonly string[], first: number, isFixed = false, members?: Members) {
     this.given = given;
-    this.#members = members ?? { addresses: [...given], next: first % given.length };
+    this.#members = members ?? { addresses: [...given], next: first % given.length, isFixed };
   }
 
   /** Returns endpoints for another log, with the same members but a leader of its own. */
   forLog(): Endpoints {
-    return new Endpoints(this.given, 0, this.#members);
+    return new Endpoints(this.given, 0, this.#members.isFixed, this.#members);
   }
 
   get addresses(): readonly string[] {
@@ -51,6 +53,7 @@ export class Endpoints {
 
   /** Replaces the addresses that were learned earlier. Addresses that remain keep their order. */
   learned(members: readonly string[]): void {
+    if (this.#members.isFixed) return;
     const present = this.anyMember();
     const known = new Set([...this.given, ...members]);
     this.#members.addresses = [
@@ -79,7 +82,8 @@ export class Endpoints {
 
   /** Adds a leader's address, which a node has reported, to the known members. */
   add(address: string): void {
-    if (!this.#members.addresses.includes(address)) this.#members.addresses.push(address);
+    const { addresses, isFixed } = this.#members;
+    if (!isFixed && !addresses.includes(address)) addresses.push(address);
   }
 
   /** Moves on to the next member after a failure at `address`. */

@@ -374,7 +374,7 @@ export class Retries {
     if (leader !== undefined) endpoints.add(leader);
     if (endpoints.addresses.every((one) => tried.has(one))) tried.clear();
     if (this.#target === "leader") return endpoints.leaderFailed(address, error);
-    this.#namedLeader = leader === undefined || tried.has(leader) ? undefined : leader;
+    this.#namedLeader = endpoints.addresses.find((one) => one === leader && !tried.has(one));
     endpoints.avoid(address);
     return false;
   }

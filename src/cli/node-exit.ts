@@ -47,7 +47,8 @@ export function stopRequests(): Promise<number> {
   onStopSignal(request);
   onHangup(() => requested.resolve(EXIT.terminated));
   if (process.env["BALSA_SUPERVISED"] !== undefined) {
-    // The supervisor holds the other end, so the end of stdin means that it is gone.
+    // The supervisor holds the other end and never writes, so the end of stdin means that it is
+    // gone.
     process.stdin.on("end", () => request(EXIT.terminated)).resume();
     process.stdin.on("error", () => request(EXIT.terminated));
   }

@@ -167,7 +167,7 @@ export class PeerConnection {
   #connect(): Client {
     this.#dialed = this.#target();
     const credentials = credentialsOf(async (socket) => {
-      // A supervisor of an earlier release does not announce its changes.
+      // If all links pass through proxies, nobody announces a change of their list.
       void this.#route?.refresh();
       if (this.#closed || this.#client !== client) socket.destroy();
       else this.#track(socket);

@@ -1,6 +1,7 @@
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import type { PeerProxy } from "../../src/server/peer-proxies.ts";
+import { CHANGES_VARIABLE, type PeerProxy } from "../../src/server/peer-proxies.ts";
+import { eventually } from "../support/until.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
 /** Runs a command that must succeed, and returns its output. */
@@ -54,6 +55,26 @@ describe("balsa cluster isolate", () => {
     await run(cluster, "wait --for caught-up --timeout 4m");
     expect(await run(cluster, tail)).toBe("apple\nbanana\n");
     expect(cluster.file().nodes.map(({ starts }) => starts)).toEqual([1, 1, 1]);
+
+    // The command waits for a slow node, because that node still uses its direct link.
+    const slow = Number(cluster.file().nodes[0]?.process?.pid);
+    process.kill(slow, "SIGSTOP");
+    const isolating = cluster.start("cluster", "isolate", "n2");
+    await eventually("the list has the cuts", () => proxiesOf(cluster).length > 0);
+    await run(cluster, "cluster status");
+    expect(cluster.file().nodes.some(({ isolated }) => isolated)).toBe(false);
+    process.kill(slow, "SIGCONT");
+    expect((await isolating.finished).code).toBe(0);
+
+    // This node is like one of 0.6.0, which keeps its connections.
+    await run(cluster, "cluster heal");
+    const lines = readFileSync(cluster.path("Procfile"), "utf8");
+    writeFileSync(cluster.path("Procfile"), lines.replace("n3:", `n3: ${CHANGES_VARIABLE}=`));
+    await run(cluster, "cluster restart n3");
+    await run(cluster, "wait --for caught-up --timeout 4m");
+    const { stderr } = await cluster.balsa(["cluster", "isolate", "n2"]);
+    expect(stderr).toContain("n3 cannot switch its links, so no node was isolated");
+    expect(proxiesOf(cluster)).toEqual([]);
   });
 
   it("cuts off a log's leader until healed, and the data starts without proxies", async () => {

@@ -1,13 +1,13 @@
 import { rmSync } from "node:fs";
 import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { Writable } from "node:stream";
 import { PeerNetwork } from "../../chaos/peer-network.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { messageOf } from "../../common/realms.ts";
 import { type PeerProxy, PROXIES_VARIABLE } from "../../server/peer-proxies.ts";
 import { EXIT, Failure } from "../failure.ts";
+import { LinkChanges } from "./link-changes.ts";
 import type { NodeProcess } from "./local-cluster.ts";
 
 /**
@@ -21,7 +21,7 @@ export class LocalNetwork {
   readonly #links = new PeerNetwork();
   readonly #peers = new Map<NodeId, string>();
   readonly #isolated = new Set<NodeId>();
-  readonly #inputs = new Set<Writable>();
+  readonly #changes = new LinkChanges();
   /** Runs the updates one at a time, because they write the same file. */
   readonly #updates = new Sequencer();
 
@@ -38,19 +38,19 @@ export class LocalNetwork {
 
   /** The environment variables that tell a node where the list of proxies is. */
   get environment(): NodeJS.ProcessEnv {
-    return { [PROXIES_VARIABLE]: this.#path };
+    return { [PROXIES_VARIABLE]: this.#path, ...(!this.#isPermanent && this.#changes.environment) };
   }
 
   /** Adds a node before it starts, or notes its new address. */
-  add({ nodeId, listenPeer }: NodeProcess): Promise<void> {
+  async add({ nodeId, listenPeer }: NodeProcess): Promise<void> {
+    if (!this.#isPermanent) await this.#changes.open();
     this.#peers.set(nodeId, listenPeer);
-    return this.#update();
+    await this.#update();
   }
 
-  /** Announces each change of the list on the stdin of a node. */
-  announceTo(input: Writable): void {
-    this.#inputs.add(input);
-    input.once("close", () => this.#inputs.delete(input));
+  /** Whether a node's links are as the list says. Undefined if it does not follow the list. */
+  hasSwitched(nodeId: NodeId): boolean | undefined {
+    return this.#isPermanent || this.#changes.hasSwitched(nodeId);
   }
 
   isIsolated(nodeId: NodeId): boolean {
@@ -59,10 +59,7 @@ export class LocalNetwork {
 
   async isolate(nodeIds: readonly NodeId[]): Promise<void> {
     for (const nodeId of nodeIds) this.#isolated.add(nodeId);
-    await this.#update().catch(async (thrown: unknown) => {
-      await this.heal(nodeIds);
-      throw thrown;
-    });
+    await this.#update();
   }
 
   async heal(nodeIds: readonly NodeId[]): Promise<void> {
@@ -75,6 +72,7 @@ export class LocalNetwork {
     return this.#updates.run(async () => {
       this.#peers.clear();
       this.#links.close();
+      this.#changes.close();
       // A failure to delete the list of proxies is ignored, because the next cluster overwrites it.
       await rm(this.#path).catch(() => undefined);
     });
@@ -102,6 +100,6 @@ export class LocalNetwork {
     await mkdir(dirname(this.#path), { recursive: true });
     await writeFile(`${this.#path}.partial`, `${JSON.stringify(proxies)}\n`);
     await rename(`${this.#path}.partial`, this.#path);
-    for (const input of this.#inputs) input.write("\n");
+    this.#changes.announce();
   }
 }

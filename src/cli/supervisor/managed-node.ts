@@ -129,7 +129,6 @@ export class ManagedNode {
     this.#enter("running");
     this.#recordTransition();
     child.stdin?.on("error", () => {});
-    if (child.stdin) network?.announceTo(child.stdin);
     this.#read(child.stdout);
     this.#read(child.stderr, (line) => (this.#firstError ||= isNoticeOfNode(line) ? "" : line));
     this.#ended = this.#watch(child);

@@ -22,7 +22,7 @@ import type { StatePrinter } from "./messages.ts";
 
 const LEADER_TIMEOUT_MS = 10_000;
 
-/** How long `restart` waits for a node to serve clients. */
+/** How long an action waits for a node to serve clients, or to switch its links. */
 const SERVING_TIMEOUT_MS = 30_000;
 const POLL_MS = 50;
 /**
@@ -181,9 +181,8 @@ export class NodeActions {
   /** Cuts each of the nodes off from all others. */
   async isolate(selectors: readonly string[]): Promise<readonly string[]> {
     const network = this.#network();
-    const elsewhere = (await this.#askStatus()).find(
-      ({ nodeId, role }) => role !== "down" && this.#supervisor.nodeOf(nodeId)?.isUp !== true,
-    );
+    const serving = (await this.#askStatus()).filter(({ role }) => role !== "down");
+    const elsewhere = serving.find(({ nodeId }) => this.#supervisor.nodeOf(nodeId)?.isUp !== true);
     if (elsewhere !== undefined)
       throw refusal(
         `${elsewhere.nodeId} was started elsewhere, so its links cannot be cut`,
@@ -192,8 +191,22 @@ export class NodeActions {
       );
     if (this.#nodes.length === 1) throw refusal("a single node has no links to cut");
     const chosen = await this.select(selectors);
+    const fixed = serving.find(({ nodeId }) => network.hasSwitched(nodeId) === undefined);
+    if (fixed !== undefined)
+      throw refusal(
+        `${fixed.nodeId} cannot switch its links, so no node was isolated`,
+        "its line in the Procfile must pass the environment on; if it starts release 0.6.0, run " +
+          "`balsa cluster down`, and then `balsa cluster up --proxies`",
+      );
     const changed = chosen.filter(({ isIsolated }) => !isIsolated);
-    await network.isolate(changed.map(({ spec }) => spec.nodeId));
+    const nodeIds = changed.map(({ spec }) => spec.nodeId);
+    try {
+      await network.isolate(nodeIds);
+      await this.#untilSwitched(network);
+    } catch (thrown) {
+      await network.heal(nodeIds);
+      throw thrown;
+    }
     return chosen.map((node) => {
       const { name } = node;
       if (!changed.includes(node)) return `${name} is isolated already`;
@@ -201,6 +214,21 @@ export class NodeActions {
       this.#narrator.sayOf(name, done);
       return `${name} ${done}; clients still reach it`;
     });
+  }
+
+  /** Waits until the running nodes have left the cut links, so that nothing gets through. */
+  async #untilSwitched(network: LocalNetwork): Promise<void> {
+    const deadline = Date.now() + SERVING_TIMEOUT_MS;
+    for (;;) {
+      const late = this.#nodes.find(
+        (node) => isRunning(node) && network.hasSwitched(node.spec.nodeId) === false,
+      );
+      if (late === undefined) return;
+      const message = `${late.name} has not switched its links, so no node was isolated`;
+      const hint = `if it hangs, run \`balsa cluster restart ${late.name}\``;
+      if (Date.now() > deadline) throw new Failure(EXIT.timeout, "TIMEOUT", message, hint);
+      await sleep(POLL_MS);
+    }
   }
 
   /** Ends the isolation of the selected nodes, or of all nodes if `selectors` is empty. */

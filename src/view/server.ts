@@ -13,9 +13,9 @@ import {
   type QueuePage,
 } from "../common/scene/queue-page.ts";
 import {
+  CURSOR_HEADER,
   type LogSummary,
   type NodeRecord,
-  PAGE_HEADERS,
   type Query,
   type SceneHead,
   type SceneRecord,
@@ -251,12 +251,6 @@ export class ViewServer {
     if (isTicket) return this.#open(path.slice(6), response, isHeadOnly);
     if (!this.#isToken(headers.authorization))
       throw new RequestError(401, "the web UI's address has a token: open it as it was printed");
-    // A request may have waited in the browser, or while this process was stopped.
-    if (Number(headers[PAGE_HEADERS.deadline]) < systemClock.wallMs())
-      throw new RequestError(
-        408,
-        "the click reached the server too late, and did nothing: click again",
-      );
     return this.#serveData(path, new URLSearchParams(search), request, response);
   }
 
@@ -400,8 +394,7 @@ function sendScenePart({ lines, cursor }: ScenePart, response: ServerResponse): 
     "content-type": "application/x-ndjson; charset=utf-8",
     "content-length": Buffer.byteLength(lines),
     "cache-control": "no-store",
-    [PAGE_HEADERS.cursor]: cursor,
-    [PAGE_HEADERS.time]: systemClock.wallMs(),
+    [CURSOR_HEADER]: cursor,
   });
   response.end(lines);
 }

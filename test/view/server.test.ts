@@ -187,18 +187,6 @@ describe("the server of the page", () => {
     expect((await post(server, "/act", '{"verb":"kill","node":"n1"}')).status).toBe(403);
   });
 
-  it("refuses a click after its deadline, and takes one before it", async () => {
-    const done: string[] = [];
-    const server = await serve({ ...ENDLESS, act: async ({ verb }) => void done.push(verb) });
-    const click = (verb: string, inMs: number) => {
-      const headers = { ...tokenOf(server), "balsa-deadline": String(Date.now() + inMs) };
-      return ask(server, "/act", { method: "POST", headers, body: JSON.stringify({ verb }) });
-    };
-    expect((await click("kill", -1)).status).toBe(408);
-    expect((await click("pause", 600_000)).status).toBe(200);
-    expect(done).toEqual(["pause"]);
-  });
-
   it("sends the scene to eight pages, and to another one when one of them is gone", async () => {
     const server = await serve();
     const headers = tokenOf(server);

@@ -42,15 +42,8 @@ export interface SceneHead {
   readonly disk?: DiskRecording | undefined;
 }
 
-/** The headers by which the page and its server tell each other where and when they are. */
-export const PAGE_HEADERS = {
-  /** The value for `after` in the next request for a live scene. */
-  cursor: "balsa-cursor",
-  /** The time of an answer on the server's clock, in milliseconds since 1970. */
-  time: "balsa-time",
-  /** The server refuses a request that reaches it after this time on its clock. */
-  deadline: "balsa-deadline",
-} as const;
+/** The header that has the value for `after` in the next request for a live scene. */
+export const CURSOR_HEADER = "balsa-cursor";
 
 /** What a click on Snapshot has done. */
 export interface SnapshotResult {

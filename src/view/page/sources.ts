@@ -1,8 +1,8 @@
 import type { Overview } from "../../common/scene/overview.ts";
 import type { JobsQuery, QueueAction, QueuePage } from "../../common/scene/queue-page.ts";
 import {
+  CURSOR_HEADER,
   type LogSummary,
-  PAGE_HEADERS,
   type SceneHead,
   type SceneRecord,
   type SnapshotResult,
@@ -154,8 +154,8 @@ const KEPT_MS = 600_000;
 const LIST_LOGS_EVERY_MS = 2000;
 const POLL_EVERY_MS = 100;
 const RETRY_AFTER_MS = 1000;
-/** A click that has not reached the server within this time does nothing. */
-const CLICK_WITHIN_MS = 3000;
+/** The page says that its server does not answer after this time. */
+const SILENT_MS = 3000;
 
 /**
  * A source for running nodes or a recording, which the page's server sends. All tabs of a browser
@@ -170,8 +170,6 @@ export class ServedSource implements Source {
   readonly #search: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #closing = new AbortController();
-  /** The server's clock minus this browser's, which may be on another machine. */
-  #clockOffsetMs = 0;
 
   constructor(token: string, shown: Shown, history: SceneHistory, listener: Listener) {
     const log = "log" in shown ? shown.log : undefined;
@@ -184,7 +182,7 @@ export class ServedSource implements Source {
   }
 
   act({ verb, node, value }: SandboxAction): void {
-    void this.#click("act", { verb, node, value }).catch((thrown: unknown) => this.#fail(thrown));
+    void this.#send("act", { verb, node, value }).catch((thrown: unknown) => this.#fail(thrown));
   }
 
   ask(request: Request): Promise<unknown> {
@@ -200,15 +198,15 @@ export class ServedSource implements Source {
   }
 
   async changeQueue(action: QueueAction): Promise<void> {
-    await this.#click("change-queue", action);
+    await this.#send("change-queue", action);
   }
 
   takeSnapshot(): Promise<SnapshotResult> {
-    return this.#click("snapshot", {});
+    return this.#send("snapshot", {});
   }
 
   prepareDemoLog(): Promise<{ readonly log: string }> {
-    return this.#click("demo-log", {});
+    return this.#send("demo-log", {});
   }
 
   reach(): void {}
@@ -253,7 +251,7 @@ export class ServedSource implements Source {
   /** Adds the records after `cursor`, and returns the next cursor. A recording has none. */
   async #poll(cursor: string): Promise<string | null> {
     const options = { headers: this.#headers, signal: this.#closing.signal };
-    const silence = setTimeout(() => this.#listener.waiting(true), CLICK_WITHIN_MS);
+    const silence = setTimeout(() => this.#listener.waiting(true), SILENT_MS);
     const response = await fetch(`scene?${this.#search}&after=${cursor}`, options).finally(() => {
       clearTimeout(silence);
       this.#listener.waiting(false);
@@ -261,10 +259,8 @@ export class ServedSource implements Source {
     // The last picture of a deleted log would show nodes that do not answer.
     if (response.status === 404) this.#history.clear();
     if (!response.ok || response.body === null) throw new Error(await reasonOf(response));
-    const timeMs = response.headers.get(PAGE_HEADERS.time);
-    if (timeMs !== null) this.#clockOffsetMs = Number(timeMs) - Date.now();
     await this.#read(response.body);
-    return response.headers.get(PAGE_HEADERS.cursor);
+    return response.headers.get(CURSOR_HEADER);
   }
 
   async #read(body: ReadableStream<Uint8Array>): Promise<void> {
@@ -294,19 +290,15 @@ export class ServedSource implements Source {
    * of request, and leave the other connections to the scene and to clicks.
    */
   async #query<T>(path: string, body?: object): Promise<T> {
+    // A page that a proxy serves over plain HTTP has no locks.
+    if (navigator.locks === undefined) return this.#send(path, body);
     const kind = body !== undefined && "node" in body ? `node ${String(body.node)}` : path;
     return await navigator.locks.request(kind, () => this.#send<T>(path, body));
   }
 
-  /** Asks for a change, which the server makes at once or never. */
-  #click<T>(path: string, body: object): Promise<T> {
-    const deadlineMs = Date.now() + this.#clockOffsetMs + CLICK_WITHIN_MS;
-    return this.#send(path, body, { [PAGE_HEADERS.deadline]: String(deadlineMs) });
-  }
-
-  async #send<T>(path: string, body?: object, headers: Record<string, string> = {}): Promise<T> {
+  async #send<T>(path: string, body?: object): Promise<T> {
     const response = await fetch(`${path}?${this.#search}`, {
-      headers: { ...this.#headers, ...headers, "content-type": "application/json" },
+      headers: { ...this.#headers, "content-type": "application/json" },
       ...(body !== undefined && { method: "POST", body: JSON.stringify(body) }),
     });
     if (!response.ok) throw new Error(await reasonOf(response));

@@ -58,7 +58,7 @@ const SMALL_STEP_MS = 5;
 const APPEND_AGAIN_MS = 300;
 const UNDOING: readonly Control[] = ["start", "resume", "reconnect"];
 const TOKEN_KEY = "balsa-token";
-const NO_ANSWER = "the program that serves the web UI does not answer, so clicks do nothing";
+const NO_ANSWER = "the program that serves the web UI does not answer, so clicks wait for it";
 
 export interface SnapshotNote {
   readonly text: string;

@@ -92,12 +92,8 @@ export const HANG_MS = 300_000;
  * after a failure.
  */
 export async function fetchOutsideBrowser(route: Route): Promise<void> {
-  // On a slow machine, a click could miss its deadline.
-  const { "balsa-deadline": _, ...headers } = route.request().headers();
   try {
-    await route.fulfill({
-      response: await route.fetch({ headers, maxRedirects: 0, maxRetries: 2 }),
-    });
+    await route.fulfill({ response: await route.fetch({ maxRedirects: 0, maxRetries: 2 }) });
   } catch {
     // The server has stopped, or the tab is closed.
     await route.abort().catch(() => undefined);

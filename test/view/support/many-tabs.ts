@@ -1,5 +1,4 @@
 import type { Browser } from "playwright-core";
-import { expect } from "vitest";
 import { readPageFiles } from "../../../src/cli/page/live-page.ts";
 import { SceneStream, ViewServer } from "../../../src/view/server.ts";
 import { until } from "../../support/until.ts";
@@ -9,7 +8,6 @@ import { fetchOutsideBrowser, HANG_MS, valueWhenThere } from "./chromium.ts";
 export async function clickInTenTabs(browser: Browser): Promise<number> {
   const head = { balsaScene: 1, verbs: ["append"], isLive: true, title: "" } as const;
   const stream = new SceneStream(head, { start: () => undefined, stop: () => undefined });
-  const startMs = Date.now();
   let clicks = 0;
   const source = {
     scene: async () => stream.read(),
@@ -30,10 +28,13 @@ export async function clickInTenTabs(browser: Browser): Promise<number> {
       const page = await context.newPage();
       await page.goto(server.address);
       await valueWhenThere(page, "globalThis.viewer?.head");
-      const [click] = await Promise.all([page.waitForRequest(/\/act\?/), page.keyboard.press("a")]);
-      expect(Number(click.headers()["balsa-deadline"])).toBeGreaterThan(startMs);
+      await page.keyboard.press("a");
       await until(() => clicks === tabs);
     }
+    // A browser offers no locks to a page that a proxy serves over plain HTTP.
+    const page = await context.newPage();
+    await page.addInitScript("delete Navigator.prototype.locks");
+    await Promise.all([page.waitForRequest(/\/logs\?/), page.goto(server.address)]);
     return clicks;
   } finally {
     await context.close();

@@ -258,10 +258,12 @@ export class Cleaner {
 
   #traceDeleted(gone: readonly SegmentStatus[], logStartOffset: Offset): void {
     const together = { segments: gone.length, totalBytes: bytesOf(gone) };
-    for (const [at, { file, lastIndex, nextOffset, bytes }] of gone.entries()) {
+    for (const [at, { file, lastIndex, baseOffset, nextOffset, bytes }] of gone.entries()) {
       const isRemote = lastIndex > this.#context.compacted.upTo.index;
       const kept = isRemote ? "local retention" : "compaction";
-      const why = nextOffset <= logStartOffset ? "retention" : kept;
+      // A segment without records may end at the log's start although nothing was trimmed.
+      const isTrimmed = nextOffset <= logStartOffset && (isRemote || baseOffset < logStartOffset);
+      const why = isTrimmed ? "retention" : kept;
       const facts = { file, lastIndex, bytes, why, ordinal: at + 1, ...together };
       this.#context.tracer.trace("segment.deleted", facts);
     }

@@ -40,7 +40,7 @@ export class MessageRecorder {
   readonly #clock: Clock;
   readonly #withHeartbeats: boolean;
   /** The last index that this node has acknowledged. An answer that repeats it says nothing new. */
-  #matchIndex: number;
+  #matchIndex: number | undefined;
   /** Why each candidate was last refused. The core traces that before it sends the answer. */
   readonly #refusals = new Map<NodeId, TraceFacts[string]>();
 
@@ -62,6 +62,8 @@ export class MessageRecorder {
   traced(event: TraceEventName, term: Term, facts: TraceFacts): void {
     const { candidateId, lastIndex, ofTerm, reason, to, totalBytes, unanswered } = facts;
     if (event === "vote.refused") this.#refusals.set(String(candidateId), reason);
+    // The same index will be another entry, so its acknowledgement is news again.
+    if (event === "log.truncated") this.#matchIndex = undefined;
     if (typeof to !== "string") return;
     if (event === "snapshot.sending") {
       const last = { lastIncludedIndex: lastIndex, lastIncludedTerm: ofTerm };

@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Term } from "../../src/common/brand.ts";
+import { LogError } from "../../src/common/errors.ts";
 import type { RaftStatus } from "../../src/raft/index.ts";
 import { RECORDED_MESSAGES } from "../../src/runtime/message-recorder.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
@@ -24,6 +25,26 @@ it("trace --messages counts the lines that it drops, and goes on without a node"
   expect(code).toBe(130);
   expect(lines).toHaveLength(RECORDED_MESSAGES);
   expect(JSON.parse(lines[0] ?? "")).toMatchObject({ from: "n1", to: "n2", ...message });
+});
+
+it("trace --messages watches a member that is added later, and ends with its log", async () => {
+  await using cluster = await startFakeCluster(2);
+  const { addresses, tracer } = cluster.node("n1");
+  addresses.delete("n2");
+  const env = { BALSA_ENDPOINTS: cluster.addressOf("n1") };
+  const watching = new RunningBalsa(["trace", "--messages"], { env });
+  onTestFinished(() => void watching.child.kill("SIGKILL"));
+  await watching.says("watching the messages that n1 send");
+  addresses.set("n2", cluster.addressOf("n2"));
+  const message = { type: "TimeoutNow", term: Term(1) } as const;
+  tracer.sent("n2", message, {} as RaftStatus);
+  await eventually("n2 records", () => cluster.node("n2").tracer.isWatched);
+  cluster.node("n2").tracer.sent("n1", message, {} as RaftStatus);
+  await watching.says("n2 → n1 TimeoutNow");
+  vi.spyOn(tracer, "watchMessages").mockImplementation(() => {
+    throw new LogError("LOG_NOT_FOUND", "the log was deleted");
+  });
+  expect((await watching.finished).stderr).toContain("the log was deleted");
 });
 
 it("trace --messages drops lines while its reader does not read, and says how many", async () => {

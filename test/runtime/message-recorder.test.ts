@@ -1,5 +1,8 @@
 import { expect, it } from "vitest";
-import { WATCHED_FOR_MS } from "../../src/runtime/message-recorder.ts";
+import { LogIndex, Term } from "../../src/common/brand.ts";
+import { systemClock } from "../../src/common/system-ports.ts";
+import type { RaftStatus } from "../../src/raft/index.ts";
+import { MessageRecorder, WATCHED_FOR_MS } from "../../src/runtime/message-recorder.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 
 /** Returns a function that prolongs the recordings, and returns all their messages. */
@@ -59,4 +62,22 @@ it("A refused vote has its reason, and a snapshot its result", async () => {
   expect(messages()).toContainEqual(
     expect.objectContaining({ event: "InstallSnapshot", to: away, lastIncludedIndex: index }),
   );
+});
+
+it("An answer is shown if it rejects an old leader, or confirms a replaced entry", () => {
+  const recorder = new MessageRecorder("n3", systemClock, false, 7);
+  const rest = { term: Term(2), conflict: undefined, readRound: 0, diskLow: false };
+  const answer = (to: string, index: number) => {
+    const result = { type: "AppendEntriesResult", matchIndex: LogIndex(index), ...rest } as const;
+    recorder.sent(to, result, { leaderId: "n2" } as RaftStatus);
+  };
+  answer("n1", 0);
+  answer("n2", 7);
+  recorder.traced("log.truncated", Term(2), { from: 7, lastIndex: 7 });
+  answer("n2", 7);
+  answer("n2", 7);
+  expect(recorder.messages.after(0).map(({ facts }) => facts)).toEqual([
+    { from: "n3", to: "n1", success: false, reason: "term is older" },
+    { from: "n3", to: "n2", success: true, matchIndex: 7 },
+  ]);
 });

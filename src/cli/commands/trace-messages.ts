@@ -15,11 +15,14 @@ const ASK_EVERY_MS = 100;
 /** The lines of the other nodes wait this long for a slow node, so that they stay in order. */
 const WAIT_FOR_NODE_MS = 500;
 const REPORT_DROPS_EVERY_MS = 1000;
+const FIND_EVERY_MS = 1000;
 /** Lines are dropped while this much output waits for its reader. */
 const MAX_UNREAD_BYTES = 1 << 20;
 
 export interface MessageWatch {
   readonly nodes: readonly { readonly nodeId: string; readonly address: string }[];
+  /** Asks for the members again. */
+  readonly findNodes: () => Promise<MessageWatch["nodes"]>;
   /** If given, only the messages from or to these nodes are printed. */
   readonly involving: readonly string[] | undefined;
   readonly heartbeats: boolean;
@@ -50,6 +53,7 @@ export async function watchMessages(watch: MessageWatch): Promise<never> {
   if (watched.length === 0) throw LogError.from(nodes[0]?.failure);
   onStopSignal((code) => (exitCode = code));
   say(`watching the messages that ${watched.join(", ")} send; Ctrl-C ends it`);
+  void addNewMembers(nodes, watch, printer);
   for (;;) {
     await sleep(ASK_EVERY_MS);
     const stopWith = exitCode;
@@ -60,6 +64,26 @@ export async function watchMessages(watch: MessageWatch): Promise<never> {
     if (stopWith === undefined) continue;
     await printer.finish();
     process.exit(stopWith);
+  }
+}
+
+/** Looks for a new member whenever a message has gone to a node that is not watched. */
+async function addNewMembers(
+  nodes: WatchedNode[],
+  watch: MessageWatch,
+  printer: Printer,
+): Promise<never> {
+  const isNew = (nodeId: string) => nodes.every(({ name }) => name !== nodeId);
+  for (;;) {
+    // This loop must not keep the process alive after the command has failed.
+    await sleep(FIND_EVERY_MS, undefined, { ref: false });
+    const hasNew = [...printer.receivers].some(isNew);
+    printer.receivers.clear();
+    for (const node of hasNew ? await watch.findNodes().catch(() => []) : []) {
+      if (!isNew(node.nodeId) || node.address === "") continue;
+      nodes.push(new WatchedNode(node, watch, printer));
+      say(`watching the new member ${node.nodeId} too; what it has sent so far is missing`);
+    }
   }
 }
 
@@ -144,6 +168,8 @@ class WatchedNode {
 class Printer {
   /** The number of lines that were dropped and have not been reported yet. */
   dropped = 0;
+  /** The nodes to which messages have lately gone. */
+  readonly receivers = new Set<string>();
   readonly #watch: MessageWatch;
   #lines: Line[] = [];
   #reportedMs = -Infinity;
@@ -153,6 +179,7 @@ class Printer {
   }
 
   add(line: Line): void {
+    this.receivers.add(line.to);
     const isWanted = this.#watch.involving?.some((node) => node === line.from || node === line.to);
     if (isWanted ?? true) this.#lines.push(line);
   }

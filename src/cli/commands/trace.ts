@@ -153,7 +153,8 @@ async function printMessages(args: Arguments): Promise<void> {
   const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const access = await logAccess(args);
-  const nodes = await findNodes(connection, endpoints, timeoutMs);
+  const find = () => findNodes(connection, endpoints, timeoutMs);
+  const nodes = await find();
   const names = nodes.map(({ nodeId }) => nodeId);
   const nameOfNode = (given: string): string => {
     const found = nodes.find(({ nodeId, address }) => given === nodeId || given === address);
@@ -164,7 +165,7 @@ async function printMessages(args: Arguments): Promise<void> {
   const chosen = [source ?? [], node?.split(",") ?? []].flat().map(nameOfNode);
   const involving = chosen.length === 0 ? undefined : chosen;
   const { watchMessages } = await import("./trace-messages.ts");
-  await watchMessages({ nodes, involving, heartbeats, access, timeoutMs, format });
+  await watchMessages({ nodes, findNodes: find, involving, heartbeats, access, timeoutMs, format });
 }
 
 async function printLive(args: Arguments): Promise<void> {

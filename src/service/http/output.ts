@@ -160,7 +160,10 @@ export function needsLength(request: IncomingMessage): boolean {
  * Aborts a response so that the reader sees an error. It sends an invalid chunk, because Node's
  * `fetch` would take a closed connection for the normal end of the response.
  */
-export function abortResponse({ chunkedEncoding, req, socket }: ServerResponse): void {
+export function abortResponse(response: ServerResponse): void {
+  const { chunkedEncoding, req, socket } = response;
+  // Newer versions of Node keep the chunks of this tick in the response, not in the socket.
+  if (response.writableCorked > 0) response.uncork();
   // A proxy would drop the records that arrive together with the invalid chunk.
   if (chunkedEncoding && !isFromOldProxy(req)) socket?.write("!CORRUPT\r\n");
   socket?.destroySoon();

@@ -62,7 +62,7 @@ export class MessageRecorder {
   traced(event: TraceEventName, term: Term, facts: TraceFacts): void {
     const { candidateId, lastIndex, ofTerm, reason, to, totalBytes, unanswered } = facts;
     if (event === "vote.refused") this.#refusals.set(String(candidateId), reason);
-    // The same index will be another entry, so its acknowledgement is news again.
+    // Another entry will take the same index, so its acknowledgement must be shown again.
     if (event === "log.truncated") this.#matchIndex = undefined;
     if (typeof to !== "string") return;
     if (event === "snapshot.sending") {

@@ -589,7 +589,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   #warnIfNoFault(): void {
     const advice = this.#noFaultAdvice;
     if (advice === undefined || this.faults.length > 0) return;
-    // Of an exploration, only the plain run shows what the test itself does.
+    // `exploreCrashes` shortens its other runs, so only the unchanged run may warn.
     if (this.#run?.hasSkipped === true || this.#run?.plan.crash !== undefined) return;
     const text = () => `has injected no fault with the seed ${this.seed}. ${advice}`;
     usageWarnings.report("cluster.startFaults()", "no fault", text);

@@ -23,7 +23,7 @@ import { copyCheckout } from "../support/checkout.ts";
 import { dockerBuild, engineAnswers, localBaseImage } from "../support/container-engine.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
 import { readmeProgram } from "../support/readme-program.ts";
-import { byTier } from "../support/seed.ts";
+import { IS_SECOND_TIER } from "../support/seed.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
@@ -185,7 +185,7 @@ describe("a project with the package of a checkout that was not built", () => {
     for (const path of ["deploy/Dockerfile", "dist/package-lock.json"])
       expect(existsSync(join(installed, path)), path).toBe(true);
     // test/containers builds it from the checkout, which runs the same steps and two more.
-    if (byTier(false, true)) await dockerBuild(installed, ["--file", "deploy/Dockerfile", "."]);
+    if (IS_SECOND_TIER) await dockerBuild(installed, ["--file", "deploy/Dockerfile", "."]);
   });
 
   it.each([

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryPath } from "../../scripts/support/repository-path.ts";
-import { byTier } from "./seed.ts";
+import { IS_SECOND_TIER } from "./seed.ts";
 
 /** This stands in for the build. Like the build, it fails if its tools are not installed. */
 const COPYING_BUILD = `import { cpSync } from "node:fs";
@@ -23,7 +23,7 @@ export function copyCheckout(target: string): void {
   const files = execFileSync("git", list, { cwd: repositoryPath("."), encoding: "utf8" });
   for (const file of files.trimEnd().split("\n"))
     if (existsSync(repositoryPath(file))) cpSync(repositoryPath(file), join(target, file));
-  if (byTier(false, true)) return;
+  if (IS_SECOND_TIER) return;
   // Tests may be writing to these folders meanwhile.
   const others = ["dist/examples", "dist/scripts"].map((path) => repositoryPath(path));
   const filter = (path: string) => !others.includes(path) && !path.endsWith(".map");

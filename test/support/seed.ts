@@ -5,6 +5,9 @@ export const SEED = positive("FUZZ_SEED");
 
 const FACTOR = positive("FUZZ_FACTOR");
 
+/** A test that only repeats others exists if this is true. A comment there names those others. */
+export const IS_SECOND_TIER = FACTOR > 1;
+
 /** Returns the number of rounds of a costly random test: `few`, or a multiple in `npm run fuzz`. */
 export function rounds(few: number): number {
   return few * FACTOR;
@@ -12,7 +15,7 @@ export function rounds(few: number): number {
 
 /** Returns `few` in every run, and `all` in `npm run fuzz`, which `.ci/release` calls. */
 export function byTier<Few, All>(few: Few, all: All): Few | All {
-  return FACTOR === 1 ? few : all;
+  return IS_SECOND_TIER ? all : few;
 }
 
 function positive(variable: string): number {

@@ -36,7 +36,10 @@ export interface CatchingUpCluster {
 
 const OPTIONS: Names<CaughtUpOptions> = { log: true, node: true, timeoutMs: true };
 const RETRY_MS = 50;
-/** A call ends after this time, so that a node that has halted meanwhile is noticed. */
+/**
+ * A call ends after this time, so that a node that has halted meanwhile is noticed. Later calls get
+ * as long as the wait has lasted, so that a slow node can answer too.
+ */
 const CALL_MS = 5000;
 /** Even the last attempt gets this long, so that the error can say where a node is. */
 const MIN_CALL_MS = 1000;
@@ -65,11 +68,13 @@ export async function untilCaughtUp(
   rejectUnknownOptions("cluster.caughtUp()", options, OPTIONS);
   checkDuration("timeoutMs", timeoutMs);
   const wanted = node === undefined ? cluster.nodes : [cluster.named(node, log)];
-  const endMs = cluster.nowMs() + Number(timeoutMs);
+  const startMs = cluster.nowMs();
+  const endMs = startMs + Number(timeoutMs);
   const done = new Set<string>();
   const lags = new Map<string, string>();
   const attempt = async (name: string): Promise<void> => {
-    const call = { timeoutMs: Math.min(CALL_MS, Math.max(MIN_CALL_MS, endMs - cluster.nowMs())) };
+    const leftMs = Math.max(MIN_CALL_MS, endMs - cluster.nowMs());
+    const call = { timeoutMs: Math.min(Math.max(CALL_MS, cluster.nowMs() - startMs), leftMs) };
     try {
       await cluster.ask(name, (client) => confirmLogs(client, name, log, call), call);
       done.add(name);

@@ -166,17 +166,17 @@ export class PeerConnection {
 
   #connect(): Client {
     this.#dialed = this.#target();
-    const credentials = credentialsOf(async (socket) => {
+    const credentials = credentialsOf((socket) => {
       // If all links pass through proxies, nobody announces a change of their list.
       void this.#route?.refresh();
       if (this.#closed || this.#client !== client) socket.destroy();
       else this.#track(socket);
-      const carrier = await this.#secure(socket);
+      // This comes first, so that it also ends a handshake that stalls.
       keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, {
         congestion: this.congestion,
         onData: () => this.onData?.(),
       });
-      return carrier;
+      return this.#secure(socket);
     });
     const client: Client = clientFollowingName(this.#dialed, credentials, CLIENT_OPTIONS);
     return client;

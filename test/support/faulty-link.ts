@@ -217,6 +217,10 @@ export class FaultyLink implements AsyncDisposable {
     const far = connect({ host, port, allowHalfOpen: true });
     const ends = [near, far];
     const callerEnd = `${near.remotePort}-${near.localPort}`;
+    const serverEnd = () => `${port}-${far.localPort}`;
+    // After a reset, the system may give the same ports to a healthy connection.
+    this.broken.delete(callerEnd);
+    far.once("connect", () => this.broken.delete(serverEnd()));
     let isBroken = false;
     const closeBoth = () => {
       if (!isBroken) for (const end of ends) end.destroy();
@@ -236,7 +240,7 @@ export class FaultyLink implements AsyncDisposable {
         if (fault === undefined || passing === undefined) return void to.write(piece);
         isBroken = true;
         this.broken.add(callerEnd);
-        const noteServerEnd = () => this.broken.add(`${port}-${far.localPort}`);
+        const noteServerEnd = () => this.broken.add(serverEnd());
         if (far.connecting) far.once("connect", noteServerEnd);
         else noteServerEnd();
         void this.#break(ends, fault, to, piece.subarray(0, Math.max(0, passing - before)));

@@ -13,9 +13,10 @@ import { FatalError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
 import { OPEN_TIMEOUT_MS } from "../../src/transport/grpc-peer-stream.ts";
-import { MAX_BACKOFF_MS } from "../../src/transport/grpc-connection.ts";
+import { MAX_BACKOFF_MS, PeerConnection } from "../../src/transport/grpc-connection.ts";
 import { GrpcPeerTransport } from "../../src/transport/grpc-peer-transport.ts";
 import { raftService } from "../../src/wire/protos.ts";
+import { TestAuthority } from "../support/certificates.ts";
 import { ManualScheduler } from "./manual-scheduler.ts";
 import { alone, appendEntries, appendResult, identityOf, requestVote, TestPeers } from "./peers.ts";
 import { RecordingHandler } from "./recording-handler.ts";
@@ -124,6 +125,20 @@ describe("a member that accepts connections and is silent", () => {
     }
     expect(n1.handler.streams).toEqual([]);
     await Promise.all([n1.transport.close(), n2.transport.close()]);
+    silent.stop();
+  });
+
+  it("loses its connection during the TLS handshake, although no call waits for it", async () => {
+    const silent = await startSilentSocket();
+    using authority = await TestAuthority.create();
+    const tls = await authority.load("balsa:node:n1");
+    const handler = new RecordingHandler(identityOf("n1"), new Map());
+    const connection = new PeerConnection("n2", silent.address, handler, tls);
+    const connected = silent.connected();
+    connection.client.getChannel().getConnectivityState(true);
+    const [socket] = (await connected) as [net.Socket];
+    await once(socket.resume(), "close");
+    connection.close();
     silent.stop();
   });
 });

@@ -8,6 +8,7 @@ import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import { codecs, connect } from "../../src/index.ts";
 import { type Library, PreviousRelease, RELEASES } from "../support/previous-release.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** The cluster version of the first release in which all logs share one journal. */
@@ -133,8 +134,15 @@ function filesIn(directory: string): Record<string, string> {
   return Object.fromEntries(files.map((path) => [path, hashOf(path)]));
 }
 
-describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVersion }) => {
-  it("opens with its journals, serves its client, and goes back without a loss", async () => {
+/** Tier one goes back to the releases on both sides of the shared journal, and to the last one. */
+const firstShared = RELEASES.findIndex((one) => one.clusterVersion >= SHARED_JOURNAL_VERSION);
+const WAYS_BACK = byTier([firstShared - 1, firstShared, RELEASES.length - 1], [...RELEASES.keys()]);
+const CASES = RELEASES.map((release, at) => ({ ...release, goesBack: WAYS_BACK.includes(at) }));
+
+describe.each(CASES)("a directory of release $commit", ({ commit, clusterVersion, goesBack }) => {
+  const andBack = goesBack ? ", and goes back without a loss" : "";
+
+  it(`opens with its journals and serves its client${andBack}`, async () => {
     const release = new PreviousRelease(commit);
     const { program } = release;
     const directory = mkdtempSync(join(tmpdir(), "balsa-journals-"));
@@ -147,6 +155,7 @@ describe.each(RELEASES)("a directory of release $commit", ({ commit, clusterVers
     await (clusterVersion === 1 ? node.appendAndKill() : node.killWithJournals(program));
     await node.opensWhole();
     await node.serves(await release.library());
+    if (!goesBack) return;
 
     if (clusterVersion >= SHARED_JOURNAL_VERSION) await node.erasesRecords();
     await node.killWithJournals();

@@ -12,6 +12,7 @@ import * as present from "../../src/index.ts";
 import type { Client, Log } from "../../src/index.ts";
 import { versionsOf } from "../support/cluster-versions.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const COMMIT = "daa994e0";
@@ -31,7 +32,10 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-describe.each(["compressed", "encrypted"])(`named logs of release ${COMMIT}, %s`, (stored) => {
+/** `queues-data.long.test.ts` has encrypted named logs, and `data.long.test.ts` remote ones. */
+const STORED = byTier(["compressed"], ["compressed", "encrypted"]);
+
+describe.each(STORED)(`named logs of release ${COMMIT}, %s`, (stored) => {
   it("open completely after a kill and from a backup, and their group continues", async () => {
     const release = new PreviousRelease(COMMIT);
     const old = await release.library();

@@ -12,13 +12,16 @@ import * as present from "../../src/index.ts";
 import { BilledOrders } from "../support/billed-orders.ts";
 import { OpenJobs } from "../support/open-jobs.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 const COMMIT = "727ea1a4";
 const RELEASED_VERSION = 8;
+/** `partitions-data.long.test.ts` has plain queues, key indexes and Kafka groups. */
+const STORED = byTier(["encrypted"], ["plain", "encrypted"]);
 
 describe(`a queue, a key index and a Kafka group of release ${COMMIT}`, () => {
-  it.each(["plain", "encrypted"])("continue after kills and from a backup, %s", async (stored) => {
+  it.each(STORED)("continue after kills and from a backup, %s", async (stored) => {
     const folder = mkdtempSync(join(tmpdir(), "balsa-released-queues-"));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const keys = join(folder, "keys");

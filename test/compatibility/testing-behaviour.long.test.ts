@@ -8,6 +8,7 @@ import { describe, expect, it } from "vitest";
 import type { Client } from "../../src/client/log-client.ts";
 import type { TestCluster } from "../../src/testing/index.ts";
 import { buildUnderTest } from "../support/previous-release.ts";
+import { byTier } from "../support/seed.ts";
 
 const { createTestCluster, exploreCrashes } = await buildUnderTest().testing();
 
@@ -54,8 +55,17 @@ async function holdSeat(cluster: TestCluster, seat: { isHeld: boolean }): Promis
   assert.ok(seat.isHeld);
 }
 
+type Habit = [title: string, work: (client: Client) => unknown];
+
+/** Tier one explores a single program that has all these habits, and tier two one for each. */
+function programsWith(habits: readonly Habit[]): readonly Habit[] {
+  const titles = habits.map(([title]) => title).join("; ");
+  const doAll = (client: Client) => Promise.all(habits.map(([, work]) => work(client)));
+  return byTier<Habit[], readonly Habit[]>([[titles, doAll]], habits);
+}
+
 describe("An explored program", () => {
-  it.each<[string, (client: Client) => unknown]>([
+  const harmlessTimers = programsWith([
     [
       "a watchdog that it clears",
       (client) => {
@@ -66,18 +76,22 @@ describe("An explored program", () => {
     ["an unref'ed interval", () => setInterval(ignore, 1000).unref()],
     ["AbortSignal.timeout", (client) => client.offsets({ signal: AbortSignal.timeout(600_000) })],
     ["an unref'ed timer that fires, as in lru-cache", () => setTimeout(ignore, 1).unref()],
-  ])("passes without a warning if it has %s", async (_, work) => {
+  ]);
+
+  it.each(harmlessTimers)("passes without a warning if it has %s", async (_, work) => {
     const summary = await summaryOf((cluster) => handleOrder(cluster, work));
     expect(summary).toMatch(/^survived all/);
     expect(summary).not.toContain("real timer");
   });
 
-  it.each<[string, () => unknown]>([
+  const backgroundWork = programsWith([
     ["has a heartbeat", () => setInterval(ignore, 1000)],
     ["updates metrics in setImmediate", () => setImmediate(ignore)],
     ["writes a log file", () => void appendFile(devNull, "done\n")],
     ["compresses in the background", () => gzip("done", ignore)],
-  ])("passes if it %s", async (_, work) => {
+  ]);
+
+  it.each(backgroundWork)("passes if it %s", async (_, work) => {
     expect(await summaryOf((cluster) => handleOrder(cluster, work))).toMatch(/^survived all/);
   });
 });

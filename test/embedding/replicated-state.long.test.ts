@@ -34,7 +34,7 @@ const journals = (seed: number, snapshotEveryBytes = 1500) =>
 type Journals = Awaited<ReturnType<typeof journals>>;
 
 /** `SEEDS=1000 npx vitest run test/embedding/replicated-state.long.test.ts` tries more seeds. */
-const SEEDS = Number(process.env["SEEDS"] ?? byTier(3, 8));
+const SEEDS = Number(process.env["SEEDS"] ?? byTier(1, 8));
 const VALUE = "x".repeat(60);
 
 /** Appends at random nodes, and notes what `apply` has returned for which value. */
@@ -100,9 +100,12 @@ describe("A replicated state machine", () => {
     const lost = cluster.nodes.find((node) => node !== leader) as string;
     cluster.kill(lost);
     cluster.wipe(lost);
-    const count = 600;
-    for (let i = 0; i < count; i++) await cluster.node(leader).append({ value: `${i} ${VALUE}` });
-    await expect(cluster.read({ from: 0 })).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });
+    const count = 40;
+    for (let i = 0; i < count; i++)
+      await cluster.node(leader).append({ value: String(i).padEnd(1000) });
+    // A read repeats its attempts until its timeout.
+    const trimmed = cluster.read({ from: 0, timeoutMs: 200 });
+    await expect(trimmed).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });
     await cluster.restart(lost);
     const node = cluster.node(lost);
     await node.readable();

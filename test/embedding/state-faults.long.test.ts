@@ -10,10 +10,11 @@ import {
   type TestCluster,
   type TestNode,
 } from "../../src/testing/index.ts";
+import { byTier } from "../support/seed.ts";
 
 /** `FIRST_SEED=100 SEEDS=300 npx vitest run test/embedding/state-faults` tries other seeds. */
 const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 5);
-const SEEDS = Number(process.env["SEEDS"] ?? 4);
+const SEEDS = Number(process.env["SEEDS"] ?? byTier(2, 4));
 const PADDING = "x".repeat(200);
 
 interface Stored {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { exploreCrashes } from "../../src/testing/index.ts";
-import { isSampled } from "../support/sample.ts";
+import { byTier } from "../support/seed.ts";
 
 /** For each program: the crash that reveals its bug, and the assertion that then fails. */
 const FINDINGS = [
@@ -29,16 +29,22 @@ const tests = (await import(path)) as Record<Name, Test>;
 const explore = (name: Name, isCorrected: boolean) =>
   exploreCrashes({ nodes: 1, recoveryMs: 4000 }, (cluster) => tests[name](cluster, isCorrected));
 
+/** These have each kind of crash: at the start of a call, during it and after it. */
+const VARIED: readonly Name[] = ["inbox", "saga", "parallelCommit", "bulkInsert", "pipeline"];
+const TRIED = FINDINGS.filter(([name]) => byTier(VARIED.includes(name), true));
+const CORRECTED = byTier<Name[], Name[]>(
+  ["inbox"],
+  FINDINGS.map(([name]) => name),
+);
+
 describe("The program", () => {
-  it.each(FINDINGS)("%s fails with a crash %s, because %s", async (name, crash, symptom) => {
+  it.each(TRIED)("%s fails with a crash %s, because %s", async (name, crash, symptom) => {
     const explored = explore(name, false);
     await expect(explored).rejects.toThrow(`fails with a crash of app ${crash}`);
     await expect(explored).rejects.toThrow(symptom);
   });
 
-  const sample = FINDINGS.map(([name]) => name).filter(isSampled);
-
-  it.each(sample)("%s survives every crash once it is corrected", async (name) => {
+  it.each(CORRECTED)("%s survives every crash once it is corrected", async (name) => {
     const { found, tried } = await explore(name, true);
     expect(tried).toHaveLength(found);
   });

@@ -58,7 +58,7 @@ describe("Random faults that follow the calls", () => {
     throw new Error("no seed has found the bug");
   });
 
-  it.each(seeds(byTier(2, 30)))("let a correct outbox pass with the seed %i", async (seed) => {
+  it.each(seeds(byTier(1, 30)))("let a correct outbox pass with the seed %i", async (seed) => {
     const { faults, sent } = await runOutbox(seed, true);
     expect(faults).not.toEqual([]);
     expect(sent).toEqual(ORDERS);

@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { exploreCrashes, type TestCluster } from "../../src/testing/index.ts";
 import { codecs } from "../../src/index.ts";
+import { ENGINE_FLAGS } from "../../src/labs/engine-flags.ts";
 import { blocksOf } from "../manual/pages.ts";
 import { byTier } from "../support/seed.ts";
 
@@ -98,12 +99,13 @@ describe("The guide to failpoints", () => {
     "docs/guide/failpoints.md",
   ).map(({ text }) => text);
   const outputOf = (code: string): string => {
-    const args = ["--test-reporter=spec", "--input-type=module", "-e", code];
+    const args = [...ENGINE_FLAGS, "--test-reporter=spec", "--input-type=module", "-e", code];
     return spawnSync(process.execPath, args, { encoding: "utf8" }).stdout;
   };
 
   it("has a program whose bug is found, with the output that it shows", () => {
-    const output = outputOf(explore);
+    // Tier one tries the same crashes, but ends each run as soon as the work is done.
+    const output = outputOf(byTier(explore.replace("seed: 1", "seed: 1, recoveryMs: 0"), explore));
     for (const line of failure.split("\n")) if (line !== "…") expect(output).toContain(line);
   });
 
@@ -119,12 +121,13 @@ describe("The guide to failpoints", () => {
     expect(outputOf(hasty)).toContain("a crash of shipping during parcels.add() #1");
   });
 
-  it("has tests that pass", () => {
-    const corrected = explore.replace(/(.*done\.add.*\n)(.*\n)/, "$2$1");
-    // Tier one tries the same crashes, but ends each run as soon as the work is done.
-    const brief = corrected.replace("seed: 1", "seed: 1, recoveryMs: 0");
-    const [crashes = ""] = summary.split("; watched");
-    expect(outputOf(byTier(brief, corrected))).toContain(byTier(crashes, summary));
+  it("has a test with a failpoint that passes", () => {
     expect(outputOf(once)).toContain("pass 1");
+  });
+
+  // `buggy-programs.long.test.ts` makes the same correction in its program `inbox`.
+  it.each(byTier([], [summary]))("has a correction that survives every crash", (shown) => {
+    const corrected = explore.replace(/(.*done\.add.*\n)(.*\n)/, "$2$1");
+    expect(outputOf(corrected)).toContain(shown);
   });
 });

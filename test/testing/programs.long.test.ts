@@ -5,6 +5,7 @@ import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createTestCluster, type TestFault } from "../../src/testing/index.ts";
 import { type Client, codecs, LogError } from "../../src/index.ts";
+import { byTier } from "../support/seed.ts";
 
 const text = { codec: codecs.text };
 
@@ -234,7 +235,7 @@ async function bill(client: Client): Promise<void> {
   }
 }
 
-const ORDERS = Array.from({ length: 30 }, (_, at) => String(at));
+const ORDERS = Array.from({ length: byTier(12, 30) }, (_, at) => String(at));
 
 async function billUnderFaults(seed: number, faults?: readonly TestFault[]) {
   const cluster = await createTestCluster(3, { seed });
@@ -247,13 +248,14 @@ async function billUnderFaults(seed: number, faults?: readonly TestFault[]) {
   await cluster.stopFaults();
   const bills = async () =>
     (await cluster.read()).flatMap(({ key, value }) => (key === "bill" ? [value] : []));
-  await cluster.until(async () => (await bills()).includes("29"));
+  await cluster.until(async () => (await bills()).includes(String(ORDERS.length - 1)));
   return { cluster, bills: await bills() };
 }
 
 describe("Random faults of a test cluster", () => {
   it("give the same run for the same seed, in which each order has one bill", async () => {
-    const [first, again, other] = await Promise.all([1, 1, 2].map((seed) => billUnderFaults(seed)));
+    const [first, again, other] = await Promise.all([3, 3, 2].map((seed) => billUnderFaults(seed)));
+    expect(first?.cluster.faults).not.toEqual([]);
     expect(again?.cluster.trace).toEqual(first?.cluster.trace);
     expect(other?.cluster.trace).not.toEqual(first?.cluster.trace);
     expect([first?.bills, other?.bills]).toEqual([ORDERS, ORDERS]);
@@ -275,7 +277,8 @@ describe("Random faults of a test cluster", () => {
     expect(bills).toEqual(ORDERS);
     await cluster.sleep(5000);
     expect(faults()).toEqual(before);
-    for (const node of cluster.nodes) expect(await cluster.read({ node })).toHaveLength(60);
+    for (const node of cluster.nodes)
+      expect(await cluster.read({ node })).toHaveLength(2 * ORDERS.length);
   });
 
   it("give each node that they restart a new state machine", async () => {

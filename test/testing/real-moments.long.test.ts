@@ -5,16 +5,10 @@ import { byTier } from "../support/seed.ts";
 import { LONG_RETRY } from "../support/until.ts";
 import { MOMENT_PROOFS } from "./support/moments.ts";
 
-/** The first tier proves these only in the simulator, and a neighbour of each on real nodes. */
-const SIMILAR = [
-  "append.stamped",
-  "append.leaderSynced",
-  "election.won",
-  "snapshot.saved",
-  "job.finished",
-];
+/** `failpoints.long.test.ts` proves every moment in the simulator, which runs the same code. */
+const FIRST_TIER = ["append.followerSynced", "truncation.halfway"];
 const PROOFS = Object.entries(MOMENT_PROOFS).filter(([moment]) =>
-  byTier(!SIMILAR.includes(moment), true),
+  byTier(FIRST_TIER.includes(moment), true),
 );
 
 describe("the moments of real nodes", () => {

@@ -55,9 +55,6 @@ const FIELD_BYTES = 4;
 
 type Case = [title: string, program: Program, count: number, bytes: number, refusal?: string];
 
-/** The first cases are about the sizes of records and batches. */
-const SIZE_CASES = 6;
-
 const CASES: readonly Case[] = [
   ["a record of 200 kB", atOnce(), 1, 200_000],
   ["2000 small records at once", atOnce(), 2000, 100],
@@ -71,6 +68,9 @@ const CASES: readonly Case[] = [
   ["more calls than a connection carries", withManyCalls, 1, 1],
   ["a bulk import beside a log in use", besideOtherLog, 2000, 10_000],
 ];
+
+/** Tier one runs all cases on a simulated named log, and only these on the other logs. */
+const AT_THE_LIMITS = CASES.filter(([title]) => /large(r|st) |more calls/.test(title));
 
 describe.each<[string, () => Promise<Cluster>]>([
   ["simulated", () => createTestCluster(3, { seed: 1 })],
@@ -88,9 +88,10 @@ describe.each<[string, () => Promise<Cluster>]>([
   });
   afterAll(() => cluster.close());
 
-  describe.each(["default", "named"] as const)("on the %s log", (name) => {
-    // Tier one runs the cases with many records or calls only on the named log.
-    const cases = name === "named" ? CASES : byTier(CASES.slice(0, SIZE_CASES), CASES);
+  const both = ["default", "named"] as const;
+
+  describe.each(kind === "real" ? byTier(both.slice(1), both) : both)("on the %s log", (name) => {
+    const cases = kind === "simulated" && name === "named" ? CASES : byTier(AT_THE_LIMITS, CASES);
 
     it.for(cases)("gets %s", async ([, program, count, bytes, refusal]) => {
       const [log, input] = [logs[name], values(count, bytes)];

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
+import { byTier } from "../support/seed.ts";
 
 async function valuesOf(cluster: TestCluster, node?: string): Promise<(string | null)[]> {
   const records = await cluster.read({ node });
@@ -25,7 +26,7 @@ async function lifeOf(seed: number) {
 
 describe("A test cluster", () => {
   it("has each record once and in order, whichever leaders are killed", async () => {
-    for (let seed = 1; seed <= 10; seed++) {
+    for (const seed of byTier([1, 4, 10], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10])) {
       const { offsets, values } = await lifeOf(seed);
       expect(offsets, `seed ${seed}`).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
       expect(values, `seed ${seed}`).toEqual("a0 b0 c0 a1 b1 c1 a2 b2 c2".split(" "));

@@ -194,7 +194,8 @@ const REQUESTS_PARTITIONS = ["GET /metrics", "GET /logs/clicks@1/records?from=0&
 export async function addAnswers(surface: Surface, root: string): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-surface-"));
   // An election would add series and keys that the next run does not have.
-  const settings = { "raft.election-timeout": "3s-6s" };
+  // Rare heartbeats save the CPU time of nodes that mostly wait.
+  const settings = { "raft.election-timeout": "3500ms-7s", "raft.heartbeat-interval": "500ms" };
   const hasQueues = existsSync(join(root, "src/cli/commands/queue.ts"));
   await using cluster = await ProcessCluster.create({
     directory,

@@ -3,18 +3,17 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { loadSync } from "@grpc/proto-loader";
 import type { ConfigKey } from "../../../src/runtime/config/keys.ts";
-import { runLines } from "./command-lines.ts";
+import { runInReusedProcess } from "../../cli/reused-process.ts";
+import { BALSA, balsaProcess } from "../../cli/run-balsa.ts";
 import type { Surface } from "./surface.ts";
 
 /** Adds the commands, their aliases, flags and the choices of flags, as `--help` shows them. */
 export async function addCommands(surface: Surface, root: string): Promise<void> {
   for (let paths = [""]; paths.length > 0; ) {
-    const pages = await runLines(
-      root,
-      paths.map((path) => `${path}--help`),
-    );
+    const pages: string[] = [];
+    for (const path of paths) pages.push(await helpOf(root, path));
     paths = paths.flatMap((path, at) => {
-      const page = pages[at]?.stdout ?? "";
+      const page = pages[at] ?? "";
       const owner = `command balsa ${path}`.trimEnd();
       const byTask = /^The first five minutes:\n(.*?)\n\nOutput:/ms.exec(page);
       const list = (byTask ?? /^Commands:\n(.*?)\n\n/ms.exec(page))?.[1];
@@ -28,6 +27,15 @@ export async function addCommands(surface: Surface, root: string): Promise<void>
       return names.map(([, name]) => `${path}${name} `);
     });
   }
+}
+
+/** The bundled program lays out a page many times faster than the compiler's output does. */
+async function helpOf(root: string, path: string): Promise<string> {
+  const program = join(root, "dist/bin/balsa.js");
+  const words = `${path}--help`.split(" ");
+  const running =
+    program === BALSA ? runInReusedProcess(program, words, {}) : balsaProcess(words, { program });
+  return (await running).stdout.toString();
 }
 
 function flagsOf(page: string): string[] {

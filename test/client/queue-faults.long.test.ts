@@ -259,7 +259,8 @@ describe("A queue with order by key", () => {
 
   it.each(SEEDS)("keeps the order and writes results once under faults (%i)", async (seed) => {
     const { cluster, order, start, written } = await startRig({ seed });
-    await order(keyed(400, 12));
+    const jobs = byTier(150, 400);
+    await order(keyed(jobs, 12));
     const handler = async (job: Job<string>) => {
       await cluster.sleep(cluster.random() * 300);
       if (cluster.random() < 0.1) throw new Error("bad luck");
@@ -268,14 +269,14 @@ describe("A queue with order by key", () => {
     const options = { concurrency: 3, maxAttempts: 100, retryDelayMs: 20, leaseMs: 2000 };
     for (const _ of numbered(4)) start(handler, options, { order: "key", window: 50 });
     cluster.startFaults();
-    await cluster.sleep(30_000);
+    await cluster.sleep(byTier(12_000, 30_000));
     await cluster.stopFaults();
-    await written(400);
+    await written(jobs);
     const bills = await cluster.read({ log: "bills" });
     const byKey = <T extends { readonly key: unknown }>(records: readonly T[]) =>
       records.toSorted((a, b) => String(a.key).localeCompare(String(b.key)));
     expect(byKey(bills).map(({ value }) => value)).toEqual(
-      byKey(keyed(400, 12)).map(({ value }) => `bill ${value}`),
+      byKey(keyed(jobs, 12)).map(({ value }) => `bill ${value}`),
     );
   });
 

@@ -8,8 +8,8 @@ import { transformSync } from "esbuild";
 import { afterAll, describe, expect, it } from "vitest";
 import { SMALL_LABS } from "../../src/labs/small-labs.ts";
 import { bundle } from "../../src/labs/bundle.ts";
-import { check as checkCopy } from "../../src/labs/check.ts";
 import type { Damage } from "../../src/labs/cluster-run.ts";
+import { compileCopy } from "../../src/labs/compile.ts";
 import { judgeExamples } from "../../src/labs/examples.ts";
 import type { Lab } from "../../src/labs/lab.ts";
 import type { Verdict } from "../../src/labs/mutant-search.ts";
@@ -135,19 +135,14 @@ describe.each(SMALL_LABS)("lab $name", (definition) => {
     expect(verdicts.filter(({ example, run }) => run !== undefined && !example)).toEqual([]);
   });
 
-  // The remaining tests run the same code for all labs. Tier one has them for one lab, and gives
-  // the others a seed for each kind of cluster.
-  const hasAllTests = byTier(name === "vote", true);
-  const seeds = hasAllTests ? [] : definition.clusters.map((_, at) => at + 1);
-
-  it.each(seeds)("passes seed %i with a solution that is written differently", async (run) => {
-    const copy = new WorkingCopy(definition, solvedBut(name, {}));
-    const { report } = await checkCopy(copy, { run });
-    expect(statusesOf(report)).toEqual(["passed", "passed", "passed"]);
-    expect(report).toMatchObject({ passed: true, notes: [] });
+  it("compiles a solution that is written differently", async () => {
+    const { stage } = await compileCopy(new WorkingCopy(definition, solvedBut(name, {})));
+    expect(stage).toMatchObject({ status: "passed", failures: [] });
   });
 
-  if (!hasAllTests) return;
+  // The remaining tests run the same code for all labs, so tier one has them for one lab.
+  // `played` has run each lab's solution in its examples and scenarios.
+  if (byTier(name !== "vote", false)) return;
 
   it("passes all scenarios and seeds with a solution that is written differently", async () => {
     const report = await check(name, solvedBut(name, {}));

@@ -26,6 +26,7 @@ const harmless: Mutant = {
   title: "a comment",
   source: "none",
   breaks: "Nothing.",
+  simulation: { faultsMs: 2000 },
   edits: [
     {
       file: "common/membership.ts",
@@ -88,36 +89,22 @@ describe("a search for a planted bug", () => {
   const huntFor = (mutant: Mutant, budgetSeconds: number, firstSeed = 1) =>
     hunt(mutant, { builder, control, firstSeed, budgetSeconds });
 
-  /** Returns what a search finds, without running its seed again on the unchanged source. */
-  async function findingsWithoutControl(mutant: Mutant, firstSeed: number) {
-    const built = await builder.build(mutant);
-    if (built.kind === "stale") throw new Error(built.reasons.join("\n"));
-    const range = { firstSeed, budgetSeconds: BUDGET_SECONDS, simulation: mutant.simulation };
-    const run = await runSeeds(built.seedRun, range);
-    return run.guilty?.found;
-  }
-
-  async function findingsWithControl(mutant: Mutant, firstSeed: number) {
-    const outcome = await huntFor(mutant, BUDGET_SECONDS, firstSeed);
-    return outcome.kind === "found" ? outcome.report.found : undefined;
-  }
-
   // Each search begins at a seed that has found its bug before, and continues if that seed fails
-  // to.
+  // to. In the first tier, `test/sim/checkers` shows with planted violations that each check fails.
   it.each([
-    ["import-hole", /imports|aborted/, 20],
-    ["wrong-cluster", /right-cluster|lost/, 3],
-    ["starved-heartbeat", /finished-work/, 4],
-    ["kafka-false-duplicate", /lost|divergence/, 1],
-    ["kafka-false-out-of-range", /delivery/, 1],
     ["unfit-leader-stays", /progress/, 1],
-    ["stream-stays-paused", /progress/, 1],
-  ])("finds %s by the right check", async (name, check, seed) => {
-    // A control is one more seed of the unchanged source, so tier one runs it for one bug only.
-    const hasControl = byTier(name === "unfit-leader-stays", true);
-    const search = hasControl ? findingsWithControl : findingsWithoutControl;
-    const found = await search(named(name), seed);
-    expect(found?.map((finding) => finding.name).join()).toMatch(check);
+    ...byTier([], [
+      ["import-hole", /imports|aborted/, 20],
+      ["wrong-cluster", /right-cluster|lost/, 3],
+      ["starved-heartbeat", /finished-work/, 4],
+      ["kafka-false-duplicate", /lost|divergence/, 1],
+      ["kafka-false-out-of-range", /delivery/, 1],
+      ["stream-stays-paused", /progress/, 1],
+    ] as const),
+  ] as const)("finds %s by the right check", async (name, check, seed) => {
+    const outcome = await huntFor(named(name), BUDGET_SECONDS, seed);
+    const found = outcome.kind === "found" ? outcome.report.found : [];
+    expect(found.map((finding) => finding.name).join()).toMatch(check);
   });
 
   it("finds nothing where there is no bug", async () => {

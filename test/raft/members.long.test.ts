@@ -5,7 +5,7 @@ import { seededRandom } from "../../src/common/ports.ts";
 import { type Effect, type Membership, Raft } from "../../src/raft/index.ts";
 import { isMembership } from "../../src/common/membership.ts";
 import { changeTo, endOfChange, follows } from "../../src/raft/membership.ts";
-import { rounds } from "../support/seed.ts";
+import { byTier, rounds } from "../support/seed.ts";
 import {
   anyScheduleWithChanges,
   anyScheduleWithLosses,
@@ -115,9 +115,9 @@ describe("a node with a corrupt entry that may name other members", () => {
 
 describe("any schedule in which the members change", () => {
   it.each([
-    ["one founder", ["n1"], 40],
-    ["three founders", ["n1", "n2", "n3"], 40],
-    ["five founders", IDS, 40],
+    ["one founder", ["n1"], byTier(20, 40)],
+    ["three founders", ["n1", "n2", "n3"], byTier(10, 40)],
+    ["five founders", IDS, byTier(20, 40)],
   ])(
     "keeps the properties of Figure 3, and then recovers, with %s",
     (_count, founders, numRuns) => {

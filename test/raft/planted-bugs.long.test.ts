@@ -23,10 +23,8 @@ import {
 } from "./support/planted-bugs.ts";
 import { plantedCore, playScenario } from "./support/planted-core.ts";
 
-/** Most bugs show within this many schedules. */
-const EARLY_SCHEDULES = 140;
-/** These schedules have shown the other bugs. They come next, which saves hundreds of runs. */
-const GOOD_SCHEDULES = [702, 839, 842];
+/** These schedules have shown the bugs before. They come first, which saves hundreds of runs. */
+const GOOD_SCHEDULES = [0, 1, 2, 3, 8, 11, 28, 63, 74, 79, 112, 136, 702, 839, 842];
 
 describe("random schedules", () => {
   it.each(MEMBER_BUGS)("find, while the members change, $title", async ({ edits, finding }) => {
@@ -149,7 +147,7 @@ async function findingOf(
   });
   const errorIn = (first: number, numRuns: number) =>
     fc.check(property, { seed: 7, path: String(first), numRuns, endOnFailure: true }).errorInstance;
-  let error = errorIn(0, EARLY_SCHEDULES);
+  let error: unknown;
   for (const good of GOOD_SCHEDULES) error ??= errorIn(good, 1);
-  return String(error ?? errorIn(EARLY_SCHEDULES, 10_000 - EARLY_SCHEDULES));
+  return String(error ?? errorIn(0, 10_000));
 }

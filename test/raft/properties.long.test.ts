@@ -38,8 +38,8 @@ function threeNodes(numRuns: number): [string, string[], number][] {
 describe("any schedule of messages, syncs, crashes, cut links, corruption and full disks", () => {
   it.each([
     ...threeNodes(250),
-    ["five", ["n1", "n2", "n3", "n4", "n5"], 150],
-    ["two", ["n1", "n2"], 200],
+    ["five", ["n1", "n2", "n3", "n4", "n5"], byTier(50, 150)],
+    ["two", ["n1", "n2"], byTier(80, 200)],
     ["one", ["n1"], 100],
   ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
     const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
@@ -80,8 +80,8 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
 describe("any schedule in which logs are truncated as well", () => {
   it.each([
     ...threeNodes(100),
-    ["five", ["n1", "n2", "n3", "n4", "n5"], 100],
-    ["two", ["n1", "n2"], 200],
+    ["five", ["n1", "n2", "n3", "n4", "n5"], byTier(40, 100)],
+    ["two", ["n1", "n2"], byTier(80, 200)],
     ["one", ["n1"], 100],
   ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
     const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {

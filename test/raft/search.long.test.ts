@@ -9,6 +9,7 @@ import { loadSearch } from "./search/load.ts";
 import { CORE_BUGS, mutant, newDiskDenies } from "./support/planted-bugs.ts";
 import { plantedCore } from "./support/planted-core.ts";
 import { Scenario } from "./support/scenario.ts";
+import { byTier } from "../support/seed.ts";
 
 function play(text: string, RaftClass: typeof Raft): void {
   const { interpret } = new Scenario({ RaftClass, checked: false });
@@ -42,13 +43,12 @@ describe("the exhaustive search", () => {
     expect(listed.sort()).toEqual(CORE_BUGS.map(keyOf).sort());
   });
 
+  // In the first tier, one bug shows that a bound can fail.
   it.each(
     SMALL_BOUNDS.flatMap((bound) =>
-      CORE_BUGS.filter((bug) => boundFor(bug) === bound).map(({ edits, title }) => ({
-        bound,
-        edits,
-        title,
-      })),
+      CORE_BUGS.filter((bug) => boundFor(bug) === bound)
+        .slice(0, byTier(1, Infinity))
+        .map(({ edits, title }) => ({ bound, edits, title })),
     ),
   )("finds $title within the bound $bound.name", async ({ bound, edits }) => {
     const Planted = await loadSearch(edits);

@@ -37,7 +37,7 @@ describe("a simulation", () => {
     const options = { ...DEFAULT_RUN, seed, faults, past, faultsMs: byTier(2000, 6000) };
     const first = await runSimulation(options);
     const second = await runSimulation(options);
-    expect(holesIn(first.events)).toEqual([]);
+    expect([...first.violations, ...holesIn(first.events)]).toEqual([]);
     expect(second.events).toEqual(first.events);
     expect(second.record.appends).toEqual(first.record.appends);
     expect(second.record.reads).toEqual(first.record.reads);

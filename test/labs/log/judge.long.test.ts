@@ -30,10 +30,19 @@ const FUNCTIONS: Readonly<Record<Part, readonly string[]>> = {
 
 const DESIGNS = ["footer", "manifest"];
 
-/** Tier one gives each part the plain solution and one of the other designs, in turn. */
+/** Tier one gives each part the plain solution, and the first parts one of the other designs. */
 function designsOf(part: Part): readonly string[] {
-  return byTier([DESIGNS[PARTS.indexOf(part) % DESIGNS.length]!], DESIGNS);
+  return byTier(
+    DESIGNS.filter((_, at) => PARTS[at] === part),
+    DESIGNS,
+  );
 }
+
+/** The last parts cost the most. In tier one, these scenarios stand for all of their runs. */
+const SOME_SCENARIOS: Partial<Record<Part, readonly string[]>> = {
+  truncation: ["cut-segments", "snapshots", "odd-states", "many-snapshots"],
+  compaction: ["deletion-behind-a-snapshot", "three-compactions", "deleted-keys"],
+};
 
 const MISREADS = /^openLog\(\) +<-- mishandles the incomplete write to "0.log"/;
 const KEEPS_TAIL = /^openLog\(\) +<-- leaves the bytes .* in "0.log"/;
@@ -67,7 +76,8 @@ describe.each(PARTS)("the part %s", (part) => {
     const text = solution("plain", {
       "return new PlainLog(start);": `const log = new PlainLog(start); return { ${functions} };`,
     });
-    expect(await failureOf(text, part)).toBeUndefined();
+    for (const scenario of byTier(SOME_SCENARIOS[part], undefined) ?? [undefined])
+      expect(await failureOf(text, part, scenario)).toBeUndefined();
   });
 
   it.each(designsOf(part))("accepts the solution %s", async (name) => {

@@ -8,6 +8,7 @@ import { play } from "../../../src/labs/raft/play.ts";
 import { Program } from "../../../src/labs/raft/program.ts";
 import { randomScript } from "../../../src/labs/raft/random-script.ts";
 import { shrink } from "../../../src/labs/raft/shrink.ts";
+import { together } from "../../../src/labs/time-limits.ts";
 import { byTier } from "../../support/seed.ts";
 import { ENDLESS, judged } from "../judged.ts";
 import { GUILTY } from "./guilty.ts";
@@ -32,6 +33,9 @@ function designsOf(part: Part): readonly string[] {
   return part === PARTS.at(-1) ? DESIGNS : byTier(inTurn, DESIGNS);
 }
 
+/** Shrinking this failure takes many seconds, so tier one only finds it. */
+const SLOW_TO_SHRINK = "does not save a received snapshot";
+
 describe.each(PARTS)("the part %s", (part) => {
   it.each(designsOf(part))("accepts the solution %s", async (name) => {
     expect(await failureOf(solution(name), part, byTier(8, 100))).toBeUndefined();
@@ -43,18 +47,36 @@ describe.each(PARTS)("the part %s", (part) => {
     expect(await failureOf(text, part, byTier(5, 50))).toBeUndefined();
   });
 
-  it.each(Object.entries(MISTAKES[part]))(
-    "is the first to reject a node that %s",
-    async (title, edits) => {
-      const failure = await failureOf(plain(edits), part, 3000);
-      expect(failure?.broken).toBeDefined();
-      expect(["No Exception", "Interface"]).not.toContain(failure?.broken?.rule);
-      expect(failure?.story?.join("\n")).toMatch(GUILTY[title]!);
-      const earlier = PARTS[PARTS.indexOf(part) - 1];
-      for (let seed = 1; earlier !== undefined && seed <= byTier(2, 5); seed++)
-        expect(await failureOf(plain(edits), earlier, 0, { seed })).toBeUndefined();
-    },
-  );
+  const mistakes = Object.entries(MISTAKES[part]);
+  it.each(
+    byTier(
+      mistakes.filter(([title]) => title !== SLOW_TO_SHRINK),
+      mistakes,
+    ),
+  )("is the first to reject a node that %s", async (title, edits) => {
+    const failure = await failureOf(plain(edits), part, 3000);
+    expect(failure?.broken).toBeDefined();
+    expect(["No Exception", "Interface"]).not.toContain(failure?.broken?.rule);
+    expect(failure?.story?.join("\n")).toMatch(GUILTY[title]!);
+    const earlier = PARTS[PARTS.indexOf(part) - 1];
+    for (let seed = 1; earlier !== undefined && seed <= byTier(2, 5); seed++)
+      expect(await failureOf(plain(edits), earlier, 0, { seed })).toBeUndefined();
+  });
+});
+
+it(`finds a node that ${SLOW_TO_SHRINK}`, async () => {
+  const part: Part = "snapshots";
+  const program = await programOf(plain(MISTAKES.snapshots[SLOW_TO_SHRINK]!));
+  const violationIn = (seed: number) =>
+    play(program, { ...randomScript(part, seed), part, seed }).violation;
+  const property = together(() => {
+    for (let seed = 1; seed <= 3000; seed++) {
+      const violation = violationIn(seed);
+      if (violation !== undefined) return violation.property;
+    }
+    return undefined;
+  }, 300_000);
+  expect(property).toBe("Message Limit");
 });
 
 it("needs no code of a later part", async () => {

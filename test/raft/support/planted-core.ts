@@ -2,16 +2,13 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build } from "esbuild";
+import { build, type Plugin } from "esbuild";
 import { repositoryPath } from "../../../scripts/support/repository-path.ts";
 import type { Edit } from "../../../scripts/mutants/mutant.ts";
 import { plant } from "../../../scripts/mutants/plant.ts";
 import type { Raft } from "../../../src/raft/index.ts";
 import { runScenario } from "../../support/datadriven.ts";
 import { Scenario } from "./scenario.ts";
-
-/** The core, what it imports, the code that drives it, and the compiler's options. */
-const NEEDED = ["src/raft", "src/common", "test/raft/search", "test/raft/support", "tsconfig.json"];
 
 /** The core, compiled from a copy of its source in which `edits` were made. */
 export async function plantedCore(edits: readonly Edit[]): Promise<typeof Raft> {
@@ -26,17 +23,33 @@ export async function plantedModule<Module>(
 ): Promise<Module> {
   const copy = mkdtempSync(join(tmpdir(), "balsa-core-"));
   try {
-    for (const path of NEEDED) cpSync(repositoryPath(path), join(copy, path), { recursive: true });
-    plant(join(copy, "src"), edits);
+    const files = edits.map(({ file }) => file);
+    for (const file of files) cpSync(repositoryPath(`src/${file}`), join(copy, file));
+    plant(copy, edits);
     // One file loads and runs faster than many.
     const outfile = join(copy, "raft.mjs");
-    const entryPoints = [join(copy, entry)];
-    await build({ entryPoints, outfile, bundle: true, platform: "node", format: "esm" });
+    const entryPoints = [repositoryPath(entry)];
+    const plugins = [loadingFrom(copy, files)];
+    await build({ entryPoints, outfile, plugins, bundle: true, platform: "node", format: "esm" });
     writeFileSync(outfile, rewrite(readFileSync(outfile, "utf8")));
     return (await import(outfile)) as Module;
   } finally {
     rmSync(copy, { recursive: true });
   }
+}
+
+/** Loads these files of `src/` from `folder`. Copying all files would cost more than the build. */
+function loadingFrom(folder: string, files: readonly string[]): Plugin {
+  return {
+    name: "planted",
+    setup(builder) {
+      for (const file of files)
+        builder.onLoad({ filter: new RegExp(`/src/${file}$`) }, () => ({
+          contents: readFileSync(join(folder, file)),
+          loader: "ts",
+        }));
+    },
+  };
 }
 
 /** Plays one of `scenarios/`, whatever its output. @throws where a property is broken. */

@@ -11,7 +11,7 @@ import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
 import { logOn, LogsCluster, withMutedLogs, withOldPeers } from "./logs-cluster.ts";
 
 const OLD_VERSION = 7;
-const SEEDS = byTier([1, 5], [1, 2, 3, 4, 5]);
+const SEEDS = byTier([1], [1, 2, 3, 4, 5]);
 
 /** Founds a cluster with three named logs at the old version, and restarts it with the new one. */
 async function oldCluster(seed: number) {

@@ -63,6 +63,16 @@ const SETTINGS: Partial<Record<FaultName, Setting>> = {
   "old-denial": { nodes: 5 },
 };
 
+/** These kinds have missed in their earlier runs, which the first tier therefore leaves out. */
+const FIRST_RUNS: Partial<Record<FaultName, number>> = {
+  restart: 3,
+  "replace-in-place": 3,
+  "end-in-transfer": 2,
+  "incoming-rot": 2,
+  "snapshot-again": 2,
+  "power-loss-after-installation": 2,
+};
+
 const MAX_RUNS = 60;
 /** A cell that should be empty gets this many runs. */
 const BLIND_RUNS = byTier(1, 2);
@@ -146,7 +156,8 @@ async function fill(kind: FaultKind, pasts: readonly PastColumn[], runs: number)
   // Other tests judge the faults that come last, and runs with a past.
   const isJudged = pasts.includes("none") && !comesLast(kind);
   const firstSeed = goodSeeds.get(kind.name) ?? 1;
-  for (let run = 1; run <= runs && emptyCells(kind, pasts).length > 0; run++) {
+  const firstRun = byTier(FIRST_RUNS[kind.name] ?? 1, 1);
+  for (let run = firstRun; run <= runs && emptyCells(kind, pasts).length > 0; run++) {
     const names = alike.slice(0, run === 1 ? KINDS_PER_RUN : 1).map(({ name }) => name);
     const options = {
       ...DEFAULT_RUN,

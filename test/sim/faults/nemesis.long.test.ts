@@ -2,7 +2,6 @@ import { describe, expect, it } from "vitest";
 import { FAULT_MIXES } from "../../../src/sim/faults/mixes.ts";
 import { DEFAULT_RUN, type OptionOverrides } from "../../../src/sim/options.ts";
 import { runSimulation } from "../../../src/sim/run.ts";
-import { isSampled } from "../../support/sample.ts";
 import { byTier } from "../../support/seed.ts";
 
 /** Segments are deleted early, so that a node that was away needs a snapshot. */
@@ -12,8 +11,11 @@ const TRIMMED: OptionOverrides = {
   settings: { cleanupPolicy: "delete", retentionBytes: 1024 },
 };
 
-/** `fault-counts.long.test.ts` judges a run with each kind, so a sample is enough here. */
-const DEFAULT_KINDS = FAULT_MIXES.default.kinds.map(({ name }) => name).filter(isSampled);
+/** In the first tier, `fault-counts.long.test.ts` judges a run with each kind. */
+const DEFAULT_KINDS = byTier(
+  [],
+  FAULT_MIXES.default.kinds.map(({ name }) => name),
+);
 
 describe("the nemesis", () => {
   it.each(DEFAULT_KINDS)("injects %s alone, and the cluster survives it", async (kind) => {
@@ -24,7 +26,6 @@ describe("the nemesis", () => {
       const { faults, violations } = await runSimulation(options);
       expect(violations).toEqual([]);
       injected += faults[kind] ?? 0;
-      if (byTier(injected > 0, false)) break;
     }
     // `restart` needs another fault that stops a node first.
     if (kind !== "restart") expect(injected).toBeGreaterThan(0);

@@ -15,6 +15,7 @@ import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { delegating } from "../../support/delegating-transport.ts";
 import { thinned } from "./sample.ts";
+import { byTier } from "../../support/seed.ts";
 
 /**
  * The tests sample one in this many positions of a log file, and fewer in the identity, hard state
@@ -89,10 +90,10 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     expect({ failure, outcome }).toEqual({ failure: undefined, outcome: "repaired" });
   });
 
-  // A planted fault: no node answers.
+  // A planted fault: no node answers. A node reports a compacted file as it reports a manifest.
   it.each([
     ["trimmed", /0{18}13\.checkpoint$/],
-    ["compacted", /\.compacted$/],
+    ...byTier([], [["compacted", /\.compacted$/]] as const),
     ["compacted", /\.manifest$/],
   ] as const)("is noticed when it is not repaired: %s %s", async (kind, file) => {
     const image = await prepareImage(kind);

@@ -11,7 +11,7 @@ import {
 } from "../../../src/sim/matrix/entry-cell.ts";
 import { whyNotWhole } from "../../../src/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
-import { isSampled } from "../../support/sample.ts";
+import { isOneIn } from "../../support/sample.ts";
 import { SEED } from "../../support/seed.ts";
 
 const CORNERS = [0, 0b111, 0b111_000_000_000, 0b011_011_011_011, 0b001_010_100_001, PATTERNS - 1];
@@ -28,7 +28,7 @@ function sample(every: number): readonly number[] {
     { length: PATTERNS / every },
     (_, i) => i * every + ((i + SEED) % every),
   );
-  return [...new Set([...regular.filter(isSampled), ...CORNERS, ...WITH_A_STORY])];
+  return [...new Set([...regular.filter((one) => isOneIn(16, one)), ...CORNERS, ...WITH_A_STORY])];
 }
 
 describe("the matrix of four entries on three nodes", () => {

@@ -5,7 +5,7 @@ import { RARE_STATE_NAMES } from "../../../src/sim/rare-states/list.ts";
 import { byTier } from "../../support/seed.ts";
 import { eachOf, sweep } from "./sweep.ts";
 
-const SEEDS = byTier(4, 80);
+const SEEDS = byTier(2, 80);
 
 /** The most frequent of these states occurs in about one of a hundred simulations. */
 const TOO_RARE = ["unprovable", "fenced", "deposedLeader"].map((name) => `client.producer.${name}`);

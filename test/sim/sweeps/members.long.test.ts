@@ -3,7 +3,7 @@ import { RARE_STATE_NAMES } from "../../../src/sim/rare-states/list.ts";
 import { byTier } from "../../support/seed.ts";
 import { eachOf, sweep } from "./sweep.ts";
 
-const SEEDS = byTier(2, 27);
+const SEEDS = byTier(1, 27);
 
 const STATES = byTier(
   ["members.joint", "members.removed"],

@@ -4,7 +4,7 @@ import { eachOf, sweep } from "./sweep.ts";
 
 describe("a simulation with every fault violates no check", () => {
   it("with compressed files", async () => {
-    const seeds = byTier(2, 7);
+    const seeds = byTier(1, 7);
     await sweep({
       faults: "compressed",
       seeds,
@@ -15,7 +15,7 @@ describe("a simulation with every fault violates no check", () => {
   });
 
   it("with old segments in a remote store that fails", async () => {
-    const seeds = byTier(2, 7);
+    const seeds = byTier(1, 7);
     await sweep({
       faults: "remote",
       seeds,
@@ -30,7 +30,7 @@ describe("a simulation with every fault violates no check", () => {
   it("with encrypted records, and a second key", async () => {
     await sweep({
       faults: "encrypted",
-      seeds: byTier(2, 10),
+      seeds: byTier(1, 10),
       inspect: ({ past, record }, tally) => {
         const changed = record.trace.filter(({ event }) => event === "key.changed");
         const keys = new Set(changed.map(({ facts }) => facts["keyId"]));
@@ -55,7 +55,7 @@ describe("a simulated log", () => {
   });
 
   it("has correct timestamps after clocks were wrong by days and years", async () => {
-    const seeds = byTier(2, 4);
+    const seeds = byTier(1, 4);
     await sweep({
       faults: "clock-years-ahead,all-clocks-wrong,kill",
       past: "none",

@@ -12,8 +12,9 @@ import {
   SNAPSHOTS,
 } from "../compaction/support/compacted-log-bench.ts";
 import { SourceLog, type SourceRecord } from "../compaction/support/source-log.ts";
-import { isSampled, sampledOutcomes } from "../../support/sample.ts";
+import { isOneIn, sampledOutcomes } from "../../support/sample.ts";
 import { byTier } from "../../support/seed.ts";
+import { digestOf } from "../log/support/disk-digest.ts";
 import { compress } from "./support/compress.ts";
 
 const LIMITS = { grainBytes: 512, maxTears: 3, maxSubsetOf: 3 };
@@ -100,7 +101,7 @@ describe("a compressed compacted file", () => {
     const [path] = made.disk.files().filter((name) => name.endsWith(".compacted"));
     const { length } = made.disk.readFile(path as string);
     for (let byte = 0; byte < length; byte++) {
-      if (!isSampled(byte)) continue;
+      if (!isOneIn(16, byte)) continue;
       const disk = made.disk.fork();
       disk.flip(path as string, byte, 1 << (byte % 8));
       const compacted = await opened(inflatingFileSystem(disk.mount()), made).catch(String);
@@ -126,6 +127,7 @@ describe("compressing the files of a compacted log", () => {
   it("leaves the same records after a crash at any boundary", async () => {
     const made = await compactedDisk();
     let cells = 0;
+    const seen = new Set<string>();
     const run = async (beneath: FileSystem): Promise<void> => {
       const mount = inflatingFileSystem(beneath);
       await compressAll(mount, await opened(mount, made));
@@ -133,6 +135,10 @@ describe("compressing the files of a compacted log", () => {
     for await (const { label, disk } of everyBoundary(() => undefined, run, made.disk))
       for (const outcome of sampledOutcomes(disk, LIMITS)) {
         cells++;
+        // Different crashes often leave the same bytes.
+        const digest = digestOf(outcome.disk);
+        if (seen.has(digest)) continue;
+        seen.add(digest);
         const compacted = await opened(inflatingFileSystem(outcome.disk.mount()), made);
         expect(await readAll(compacted), `stopped ${label}; ${outcome.label}`).toEqual(
           made.records,

@@ -19,6 +19,7 @@ import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-ben
 import { isSampled } from "../../support/sample.ts";
 import { fewOutcomes } from "../support/few-outcomes.ts";
 import { judged } from "./support/tracked-prefix.ts";
+import { byTier } from "../../support/seed.ts";
 
 interface CopyStart {
   readonly disk: SimDisk;
@@ -139,33 +140,6 @@ describe.each([
     expect(cells).toBeGreaterThan(50);
   });
 
-  it("loses nothing when a group of many sectors is appended", async () => {
-    const beginning = await after((tracked) => tracked.append(1, [other("noop")], LARGE_SEGMENTS));
-    await survivesEveryCrash(
-      beginning,
-      (tracked) => {
-        tracked.append(1, [data(1, 1, 700)], LARGE_SEGMENTS);
-        tracked.append(1, [data(2, 1, 1500), data(3, 1, 20)], LARGE_SEGMENTS);
-        tracked.append(1, [data(4, 9, 900)], LARGE_SEGMENTS);
-        return tracked.settle();
-      },
-      { maxTears: 20 },
-    );
-  });
-
-  it("loses nothing when many index entries share one sync", async () => {
-    const beginning = await after((tracked) => tracked.append(1, [other("noop")], LARGE_SEGMENTS));
-    await survivesEveryCrash(
-      beginning,
-      (tracked) => {
-        tracked.append(1, entries(30), LARGE_SEGMENTS);
-        tracked.append(1, entries(40), LARGE_SEGMENTS);
-        return tracked.settle();
-      },
-      { maxTears: 20 },
-    );
-  });
-
   it("loses nothing when segments roll by size and by request", async () => {
     const beginning = await after((tracked) => tracked.append(1, [other("noop"), ...entries(3)]));
     await survivesEveryCrash(
@@ -191,37 +165,6 @@ describe.each([
       },
       { maxTears: 10, grainBytes: 64 },
     );
-  });
-
-  it("loses nothing when two segments are sealed", async () => {
-    await survivesEveryCrash(
-      await after(threeSegments),
-      async (tracked) => {
-        tracked.log.committed(9 as LogIndex);
-        await tracked.until(() => tracked.sealed.length === 2);
-        tracked.append(1, entries(2));
-        await tracked.settle();
-      },
-      { maxTears: 10, grainBytes: 64 },
-    );
-  });
-
-  it("loses nothing when encrypted entries are cut, and others take their offsets", async () => {
-    const cipher = aesCipher([testKey(1)]);
-    const encrypted =
-      (act: Act): Act =>
-      (tracked) => {
-        tracked.sealer = cipher.sealer(cipher.keyIds[0] ?? "", seededRandom(1));
-        return act(tracked);
-      };
-    const act = encrypted(async (tracked) => {
-      tracked.truncate(3);
-      tracked.append(2, entries(2));
-      await tracked.settle();
-    });
-    const beginning = await after(encrypted((tracked) => tracked.append(1, entries(3))));
-    const cells = await survivesEveryCrash(beginning, act, { maxTears: 2, grainBytes: 128 });
-    expect(cells).toBeGreaterThan(10);
   });
 
   it("loses nothing when a suffix is cut within a segment", async () => {
@@ -277,6 +220,67 @@ describe.each([
       },
       { maxTears: 6, grainBytes: 64 },
     );
+  });
+
+  // The other cases concern the files of segments, so tier one has them only without a journal.
+  if (byTier(chosen !== undefined, false)) return;
+
+  it("loses nothing when a group of many sectors is appended", async () => {
+    const beginning = await after((tracked) => tracked.append(1, [other("noop")], LARGE_SEGMENTS));
+    await survivesEveryCrash(
+      beginning,
+      (tracked) => {
+        tracked.append(1, [data(1, 1, 700)], LARGE_SEGMENTS);
+        tracked.append(1, [data(2, 1, 1500), data(3, 1, 20)], LARGE_SEGMENTS);
+        tracked.append(1, [data(4, 9, 900)], LARGE_SEGMENTS);
+        return tracked.settle();
+      },
+      { maxTears: 20 },
+    );
+  });
+
+  it("loses nothing when many index entries share one sync", async () => {
+    const beginning = await after((tracked) => tracked.append(1, [other("noop")], LARGE_SEGMENTS));
+    await survivesEveryCrash(
+      beginning,
+      (tracked) => {
+        tracked.append(1, entries(30), LARGE_SEGMENTS);
+        tracked.append(1, entries(40), LARGE_SEGMENTS);
+        return tracked.settle();
+      },
+      { maxTears: 20 },
+    );
+  });
+
+  it("loses nothing when two segments are sealed", async () => {
+    await survivesEveryCrash(
+      await after(threeSegments),
+      async (tracked) => {
+        tracked.log.committed(9 as LogIndex);
+        await tracked.until(() => tracked.sealed.length === 2);
+        tracked.append(1, entries(2));
+        await tracked.settle();
+      },
+      { maxTears: 10, grainBytes: 64 },
+    );
+  });
+
+  it("loses nothing when encrypted entries are cut, and others take their offsets", async () => {
+    const cipher = aesCipher([testKey(1)]);
+    const encrypted =
+      (act: Act): Act =>
+      (tracked) => {
+        tracked.sealer = cipher.sealer(cipher.keyIds[0] ?? "", seededRandom(1));
+        return act(tracked);
+      };
+    const act = encrypted(async (tracked) => {
+      tracked.truncate(3);
+      tracked.append(2, entries(2));
+      await tracked.settle();
+    });
+    const beginning = await after(encrypted((tracked) => tracked.append(1, entries(3))));
+    const cells = await survivesEveryCrash(beginning, act, { maxTears: 2, grainBytes: 128 });
+    expect(cells).toBeGreaterThan(10);
   });
 });
 

@@ -12,6 +12,7 @@ import {
 import { SealedSegment } from "../../../src/storage/log/sealed-segment.ts";
 import { SegmentFiles } from "../../../src/storage/log/segment-files.ts";
 import { IndexEntryTable } from "../../../src/storage/log/segment.ts";
+import { byTier } from "../../support/seed.ts";
 
 const START: SegmentStart = {
   baseOffset: Offset(5_000),
@@ -142,7 +143,7 @@ function targetsOf(
   const page = INDEX_ENTRIES_A_PAGE * randomInteger(random, 1, 40);
   const edges = [at(page - 1), at(page) - 1, at(page), at(page + 1)];
   const found = [first, last, ...edges];
-  for (let i = 0; i < 12; i++) {
+  for (let i = 0; i < byTier(3, 12); i++) {
     found.push(randomInteger(random, first, last));
     found.push(at(randomInteger(random, 0, lastIndex - firstIndex)));
   }

@@ -18,9 +18,9 @@ import {
   Timers,
 } from "./support/log-bench.ts";
 import { expectRecovery, TrackedLog } from "./support/tracked-log.ts";
-import { rounds, SEED } from "../../support/seed.ts";
+import { byTier, rounds, SEED } from "../../support/seed.ts";
 
-const SEEDS = rounds(10);
+const SEEDS = byTier(4, rounds(10));
 const LIVES = 3;
 const SOME_SEGMENTS = { segmentBytes: 3000, segmentMs: undefined };
 const HUGE_SEGMENTS = { segmentBytes: 64 << 20, segmentMs: undefined };

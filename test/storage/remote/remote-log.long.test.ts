@@ -27,6 +27,7 @@ import { encodeCheckpoint } from "../../../src/storage/snapshots/checkpoint-file
 import type { SegmentStatus } from "../../../src/storage/types.ts";
 import { recordsOf } from "../../../src/sim/observations/read-log.ts";
 import { LOG, SourceLog } from "../compaction/support/source-log.ts";
+import { byTier } from "../../support/seed.ts";
 
 const CHECKPOINT = encodeCheckpoint({
   start: {
@@ -270,7 +271,7 @@ describe("a scan of the remote storage", () => {
     expect(await scan(store, found)).toEqual([]);
     const path = `share/${second.object}`;
     const size = disk.readFile(path).length;
-    for (let at = 0; at < size; at += Math.floor(size / 40)) {
+    for (let at = 0; at < size; at += Math.floor(size / byTier(10, 40))) {
       disk.flip(path, at);
       const findings = await scan(store, found);
       expect(findings, `byte ${at}`).toMatchObject([{ kind: "damaged", file: path }]);

@@ -6,6 +6,7 @@ import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { randomOutcomes } from "../../../../src/sim/disk/write-outcome.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { IndexedCluster, outcomeOf, put } from "./indexed-cluster.ts";
+import { byTier } from "../../../support/seed.ts";
 
 const KEY_FILES = /\/keys\//;
 
@@ -43,35 +44,40 @@ describe("the key index on a faulty disk", () => {
     }
   });
 
-  it.each([1, 2, 3])("is right after random changes and faults (seed %i)", async (seed) => {
-    const settings = seed % 2 === 0 ? { remoteStorageEnable: true, localRetentionBytes: 4096 } : {};
-    const cluster = await IndexedCluster.with(seed, settings, seed % 3 === 0 ? [testKey(1)] : []);
-    const { simulation } = cluster;
-    const random = simulation.fork();
-    const below = (limit: number) => randomInteger(random, 0, limit - 1);
-    for (let round = 0; round < 24; round++) {
-      await cluster.fill(below(20), 1 + below(9));
-      const host = simulation.hosts[below(3)] as SimHost;
-      const log = await cluster.leadingLog();
-      const action = below(5);
-      if (action === 0) await cluster.change({ keyIndex: below(3) > 0 });
-      else if (action === 1) {
-        const offset = Offset(below(log.status().highWatermark + 1));
-        await cluster.result(log.replica().maintenance.trim(offset));
-      } else if (action > 2) {
-        simulation.crash(host, randomOutcomes(random));
-        const path = cluster.keyFiles(host).find(() => below(3) === 0);
-        const bytes = path === undefined ? 0 : host.disk.readFile(path).length;
-        if (path !== undefined && bytes > 0) host.disk.flip(path, below(bytes));
-        await cluster.fill(below(30));
-        await cluster.restarted(host);
+  // Even seeds have remote storage, and every third seed has encryption.
+  it.each(byTier([2, 3], [1, 2, 3]))(
+    "is right after random changes and faults (seed %i)",
+    async (seed) => {
+      const settings =
+        seed % 2 === 0 ? { remoteStorageEnable: true, localRetentionBytes: 4096 } : {};
+      const cluster = await IndexedCluster.with(seed, settings, seed % 3 === 0 ? [testKey(1)] : []);
+      const { simulation } = cluster;
+      const random = simulation.fork();
+      const below = (limit: number) => randomInteger(random, 0, limit - 1);
+      for (let round = 0; round < byTier(12, 24); round++) {
+        await cluster.fill(below(20), 1 + below(9));
+        const host = simulation.hosts[below(3)] as SimHost;
+        const log = await cluster.leadingLog();
+        const action = below(5);
+        if (action === 0) await cluster.change({ keyIndex: below(3) > 0 });
+        else if (action === 1) {
+          const offset = Offset(below(log.status().highWatermark + 1));
+          await cluster.result(log.replica().maintenance.trim(offset));
+        } else if (action > 2) {
+          simulation.crash(host, randomOutcomes(random));
+          const path = cluster.keyFiles(host).find(() => below(3) === 0);
+          const bytes = path === undefined ? 0 : host.disk.readFile(path).length;
+          if (path !== undefined && bytes > 0) host.disk.flip(path, below(bytes));
+          await cluster.fill(below(30));
+          await cluster.restarted(host);
+        }
       }
-    }
-    await cluster.change({ keyIndex: true });
-    await cluster.expectRight();
-    await simulation.runFor(15_000);
-    expect(cluster.openLogs.flatMap((log) => log.problems())).toEqual([]);
-  });
+      await cluster.change({ keyIndex: true });
+      await cluster.expectRight();
+      await simulation.runFor(15_000);
+      expect(cluster.openLogs.flatMap((log) => log.problems())).toEqual([]);
+    },
+  );
 
   it("answers from memory while it cannot write, and reports that as a problem", async () => {
     const cluster = await IndexedCluster.with(2);

@@ -5,7 +5,7 @@ import type { Member } from "../../../../src/raft/types.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
-import { rounds, SEED } from "../../../support/seed.ts";
+import { byTier, rounds, SEED } from "../../../support/seed.ts";
 
 const ALL = ["n1", "n2", "n3", "n4"];
 
@@ -124,7 +124,7 @@ async function turbulence(seed: number): Promise<void> {
 
 describe("a cluster whose members change", () => {
   it("keeps what it acknowledged while nodes fail, for many random changes", async () => {
-    for (let seed = SEED; seed < SEED + rounds(6); seed++) await turbulence(seed);
+    for (let seed = SEED; seed < SEED + byTier(2, rounds(6)); seed++) await turbulence(seed);
   });
 
   it("continues after it removed its leader, which ends and can be added again", async () => {

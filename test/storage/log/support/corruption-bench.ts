@@ -17,7 +17,7 @@ import {
   other,
   readAll,
 } from "./log-bench.ts";
-import { isSampled } from "../../../support/sample.ts";
+import { isOneIn } from "../../../support/sample.ts";
 
 export const FIRST = `${LOG}/00000000000000000000`;
 export const FRAME_BYTES = 148;
@@ -165,7 +165,7 @@ export async function eachByte(
 ): Promise<void> {
   const { length } = made.disk.readFile(path);
   for (let byte = 0; byte < length; byte++) {
-    if (!isSampled(`${path} ${byte}`)) continue;
+    if (!isOneIn(8, `${path} ${byte}`)) continue;
     const harmed = made.disk.fork();
     harmed.flip(path, byte, 1 << (byte % 8));
     judge(await look(harmed, made), byte, harmed);
@@ -179,7 +179,7 @@ export async function eachLength(
   judge: (verdict: Verdict, length: number, harmed: SimDisk) => void,
 ): Promise<void> {
   for (let length = made.disk.readFile(path).length - 1; length >= 0; length--) {
-    if (!isSampled(`${path} ${length}`)) continue;
+    if (!isOneIn(8, `${path} ${length}`)) continue;
     const harmed = made.disk.fork();
     harmed.cut(path, length);
     judge(await look(harmed, made), length, harmed);

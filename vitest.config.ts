@@ -12,8 +12,10 @@ const SIMULATED = [
   "test/client/{election-at-every-step,lasting-faults,group-races,group-source}.long.test.ts",
   "test/client/{busy-group,group-batches,key-history,new-leader,read-ranges,topics}.long.test.ts",
   "test/client/{pipelined-conditions,queue,queue-*,quiet-*,retry-budget}.long.test.ts",
+  "test/embedding/{replicated-state,state-faults}.long.test.ts",
   "test/kafka/!(port).long.test.ts",
   "test/service/{key-tail,sleeping-tails,unconfirmed}.long.test.ts",
+  "test/testing/{buggy-programs,caught-up,failpoints,writing-calls}.long.test.ts",
   "test/view/{drawings,lessons,why,wrong-turns}.long.test.ts",
 ];
 /** These compute too, but they take a program that is silent for long to be hung. */

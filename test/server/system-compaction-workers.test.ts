@@ -87,7 +87,8 @@ describe("compaction on worker threads", () => {
   it("starts its threads in a program that was given as text", () => {
     const program = `import { SystemCompactionWorkers } from "${BUILT.href}";
       const workers = new SystemCompactionWorkers(1);
-      await workers.compress({ path: "${data}/missing" }).catch(({ message }) => console.log(message));`;
+      const task = { path: "${data}/missing" };
+      await workers.compress(task).catch(({ message }) => console.log(message));`;
     const printed = execFileSync(process.execPath, ["--input-type=module", "--eval", program]);
     // Only a thread that has started can find that the file is missing.
     expect(String(printed)).toContain(`cannot open ${data}/missing`);

@@ -27,7 +27,12 @@ else if (isBrief)
   setFlagsFromString("--invocation-count-for-maglev=5000 --invocation-count-for-turbofan=40000");
 if (isBrief) setFlagsFromString("--no-incremental-marking --semi-space-growth-factor=16");
 
-// Node 20 has no such cache, and Balsa's command turns on its own. A script outside the checkout is
-// temporary, and would only fill it.
+// Node applies source maps only to what it has loaded itself.
+const loadsBundles = isBalsa || script?.endsWith("command-server.mjs");
+const hasSourceMaps = [...process.execArgv, process.env.NODE_OPTIONS].join().includes("source-maps");
+if (isNode20 && loadsBundles && !hasSourceMaps) require("./bundle-cache.cjs");
+
+// Later versions have a cache, which Balsa's command turns on itself. A script outside the checkout
+// is temporary, and would only fill it.
 if (!isBalsa && (script === undefined || script.startsWith(ROOT + path.sep)))
   enableCompileCache?.(path.join(ROOT, "node_modules/.cache/balsa-code"));

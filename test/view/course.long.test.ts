@@ -10,14 +10,14 @@ import {
 } from "./support/chromium.ts";
 import { SOLUTIONS } from "./support/solutions.ts";
 import { Student } from "./support/student.ts";
-import { isSampled } from "../support/sample.ts";
+import { IS_SECOND_TIER } from "../support/seed.ts";
 
 const browser = await findChromium();
 /** If this names a folder, a screenshot of each finished lesson is saved there. */
 const SCREENSHOTS = process.env["SCREENSHOTS"];
 
-/** Only some lessons are clicked. `lessons.test.ts` finishes all of them without a browser. */
-const CLICKED = COURSE.filter(({ id }, at) => at < 3 || isSampled(id) || SCREENSHOTS !== undefined);
+/** Only some lessons are clicked. `lessons.long.test.ts` finishes all without a browser. */
+const CLICKED = IS_SECOND_TIER || SCREENSHOTS !== undefined ? COURSE : COURSE.slice(0, 3);
 
 describe.skipIf(browser === undefined)("a student in Chromium", async () => {
   const { url, server } = await serveFolder(PAGE_FOLDER);

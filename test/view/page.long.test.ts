@@ -3,6 +3,7 @@ import type { Page } from "playwright-core";
 import { afterAll, beforeEach, describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { TemporaryCluster } from "../cli/temporary-cluster.ts";
+import { byTier } from "../support/seed.ts";
 import {
   findChromium,
   openPage,
@@ -259,7 +260,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await until(`Number(document.querySelector("output").textContent) > 4.05`);
   });
 
-  it.each(["compact", "compressed", "remote", "encrypted"])(
+  it.each(byTier(["compact"], ["compact", "compressed", "remote", "encrypted"]))(
     "survives random clicks on a log of the variant %s",
     async (variant) => {
       const appends = [2600, 2900, 3200, 3500].map((atMs) => `${atMs}.append`).join();
@@ -301,7 +302,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     await readRecords(page, run);
-    await clickAtRandom(page, seededRandom(1), 30);
+    await clickAtRandom(page, seededRandom(1), byTier(8, 30));
     // The student chooses another log by its name and its leader.
     await run("log create orders");
     await run("append --log orders first second");

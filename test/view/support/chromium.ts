@@ -4,6 +4,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { extname, join, resolve } from "node:path";
 import { type Browser, chromium, type Page, type Route } from "playwright-core";
+import { IS_SECOND_TIER } from "../../support/seed.ts";
 
 /** The paths of Debian's two packages. The headless shell needs less CPU time. */
 const [SHELL, BROWSER] = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"];
@@ -80,6 +81,16 @@ const FEW_FRAMES = `{
 }`;
 
 /**
+ * This script makes the page transparent. The browser still lays it out, runs its drawing code and
+ * delivers clicks, but computes no pixels, which only a screenshot needs.
+ */
+const NO_PIXELS = `{
+  const sheet = new CSSStyleSheet();
+  sheet.replaceSync("html { opacity: 0 }");
+  document.adoptedStyleSheets = [sheet];
+}`;
+
+/**
  * The time limit of one step in the browser. Unlike the limit of the test, it shows which step
  * hangs.
  */
@@ -105,6 +116,8 @@ export async function openPage(browser: Browser, errors: string[]): Promise<Page
   const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
   page.setDefaultTimeout(HANG_MS);
   await page.addInitScript(FEW_FRAMES);
+  if (!IS_SECOND_TIER && process.env["SCREENSHOTS"] === undefined)
+    await page.addInitScript(NO_PIXELS);
   const isShortRequest = (url: URL) => url.protocol === "http:" && url.pathname !== "/scene";
   await page.route(isShortRequest, fetchOutsideBrowser);
   page.on("pageerror", (error) => errors.push(error.stack ?? error.message));

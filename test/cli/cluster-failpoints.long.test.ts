@@ -26,7 +26,7 @@ describe("balsa cluster kill --at", () => {
   });
 
   it("names the flag that the cluster lacks, and kills nothing", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     cluster.start("cluster", "up");
     await eventually("the supervisor runs", () => cluster.hasFile);
     const { stderr } = await cluster.balsa("cluster kill n1 --at vote.saved".split(" "));

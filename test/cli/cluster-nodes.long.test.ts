@@ -1,9 +1,23 @@
 import { execFileSync } from "node:child_process";
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { eventually, withinSomeLimit } from "../support/until.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
+
+async function appends(cluster: TemporaryCluster, value: string): Promise<void> {
+  const { code, stderr } = await cluster.balsa(["append", value]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+}
 
 /** Starts a node that joins; returns its peer address. */
 async function addNode(
@@ -28,10 +42,10 @@ async function promote(cluster: TemporaryCluster, nodeId: string, peer: string):
   });
 }
 
-// The tests that depend on the operating system are in cluster.test.ts.
+// The tests that depend on the operating system are in cluster.long.test.ts.
 describe("a local cluster with nodes that are secured, new or down", () => {
   it("prints the options that commands need if the nodes use TLS", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await cluster.secure();
     const { output } = await cluster.up();
     const variables = /export (BALSA_TLS_CA=.*)/.exec(output)?.[1]?.split(" ") ?? [];
@@ -65,17 +79,17 @@ describe("a local cluster with nodes that are secured, new or down", () => {
   });
 
   it("logs to a new file when the data directory was deleted meanwhile", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await cluster.up();
-    await cluster.balsa(["cluster", "kill", "n3"]);
-    rmSync(cluster.path("data", "n3"), { recursive: true });
+    await cluster.balsa(["cluster", "kill", "n1"]);
+    rmSync(cluster.path("data", "n1"), { recursive: true });
     await cluster.balsa(["cluster", "restart"]);
-    const { stdout } = await cluster.balsa(["cluster", "logs", "n3"]);
-    expect(stdout.toString()).toContain("n3 started, incarnation 1");
+    const { stdout } = await cluster.balsa(["cluster", "logs", "n1"]);
+    expect(stdout.toString()).toContain("n1 started, incarnation 1");
   });
 
   it("finds the leader although the Procfile sends the output of the nodes to files", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     const procfile = readFileSync(cluster.path("Procfile"), "utf8");
     writeFileSync(cluster.path("Procfile"), procfile.replaceAll(/^(n\d).*/gm, "$& > $1.log 2>&1"));
     expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });
@@ -84,7 +98,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
   });
 
   it("starts a node that is new in the Procfile, and manages it like the others", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await cluster.up();
     const unknown = await cluster.balsa(["cluster", "restart", "n4"]);
     expect(unknown).toMatchObject({ code: 3, stdout: Buffer.alloc(0) });
@@ -111,7 +125,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
 
   // Otherwise `cluster up --detach` would find no leader, and fail.
   it("recognizes a leader that was started elsewhere", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await cluster.up();
     const peer = await addNode(cluster, "n4", (command) => void cluster.start(...command));
     await promote(cluster, "n4", peer);
@@ -163,6 +177,31 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     }
   });
 
+  it("elects a new leader; a killed node stays down until restart", async () => {
+    await using cluster = await TemporaryCluster.create();
+    const supervisor = await cluster.up();
+    await appends(cluster, "before");
+    const killed = await cluster.balsa(["cluster", "kill", "leader"]);
+    const [, name = ""] = /^(n\d) got SIGKILL and stays down/.exec(killed.stdout.toString()) ?? [];
+    expect(name).not.toBe("");
+    await supervisor.says(`cluster restart ${name}`);
+    await appends(cluster, "between");
+    expect(cluster.file().nodes.find((node) => node.name === name)).toMatchObject({
+      state: "down",
+      reason: "killed by SIGKILL",
+    });
+    const restarted = await cluster.balsa(["cluster", "restart"]);
+    expect(restarted.stdout.toString()).toBe(`${name} is started again\n`);
+    const endpoints = cluster.file().nodes.find((node) => node.name === name)?.client ?? "";
+    expect(await cluster.balsa(["status", "--endpoints", endpoints])).toMatchObject({ stderr: "" });
+    expect((await cluster.balsa(["wait", "--for", "healthy"])).code).toBe(0);
+    const copy = ["tail", "-o", "start", "-e", "--from-node", name];
+    await eventually("the restarted node has both records", async () => {
+      const { stdout } = await cluster.balsa(copy);
+      return stdout.toString() === "before\nbetween\n";
+    });
+  });
+
   it("ends commands with exit code 7 while there is no majority", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
@@ -184,5 +223,59 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     });
     const wait = await cluster.balsa(["wait", "--timeout", "500ms"]);
     expect(wait.code).toBe(124);
+  });
+});
+
+describe("a local cluster whose nodes do not start", () => {
+  it("fails with the reason of a node that it needs, and ignores the files of git", async () => {
+    await using cluster = await TemporaryCluster.create();
+    const photo = cluster.path("data", "n1", "holiday.jpg");
+    mkdirSync(cluster.path("data", "n1"), { recursive: true });
+    writeFileSync(photo, "");
+    const failed = await cluster.balsa(["cluster", "up", "--detach"]);
+    expect(failed.code).toBe(3);
+    expect(failed.stderr).toMatch(/n1 is down.*holiday.jpg is not Balsa's/);
+    renameSync(photo, cluster.path("data", "n1", ".gitkeep"));
+    expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });
+    // A supervisor without a terminal survives this signal, as it must under `nohup`.
+    process.kill(cluster.file().supervisor.pid, "SIGHUP");
+    await appends(cluster, "a");
+    expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
+    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
+    writeFileSync(cluster.path("Procfile"), procfile.replace(/^n[23]:/gm, "$& NODE_OPTIONS=--no"));
+    const alone = await cluster.balsa(["cluster", "up", "--detach"]);
+    expect(alone.stderr).toMatch(/n2 is down.*n3 is down/s);
+    expect(cluster.hasFile).toBe(false);
+    expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
+    expect(readdirSync(cluster.path("data", "n1"))).toEqual([".gitkeep"]);
+  });
+
+  it("gives a node's own reason for its end, and not what a debugger has printed", async () => {
+    await using cluster = await TemporaryCluster.withOneNode();
+    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
+    const debugged = "$& NODE_OPTIONS=--inspect=127.0.0.1:0 FORCE_COLOR=1";
+    writeFileSync(cluster.path("Procfile"), procfile.replace(/^n\d:/gm, debugged));
+    mkdirSync(cluster.path("data", "n1"), { recursive: true });
+    writeFileSync(cluster.path("data", "n1", "holiday.jpg"), "");
+    const { stdout, stderr } = await cluster.balsa(["cluster", "up"]);
+    expect(stdout.toString() + stderr).toMatch(/exit code 3: \S*holiday\.jpg is not Balsa's/);
+  });
+
+  it("reports why it did not start, with the exit code of the node", async () => {
+    await using cluster = await TemporaryCluster.withOneNode();
+    mkdirSync(cluster.path("data", "n1"), { recursive: true });
+    writeFileSync(cluster.path("data", "n1", "holiday.jpg"), "");
+    for (const words of [
+      ["cluster", "up", "--detach"],
+      ["cluster", "up"],
+    ]) {
+      const { code, stdout, stderr } = await cluster.balsa(words);
+      expect(code).toBe(3);
+      expect(stdout.toString() + stderr).toContain("holiday.jpg is not Balsa's");
+    }
+    expect(cluster.hasFile).toBe(false);
+    const wipe = await cluster.balsa(["cluster", "wipe", "--yes"]);
+    expect(wipe).toMatchObject({ code: 6 });
+    expect(existsSync(cluster.path("data", "n1", "holiday.jpg"))).toBe(true);
   });
 });

@@ -1,15 +1,5 @@
 import { createServer } from "node:net";
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, existsSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { packagePath } from "../../src/server/package-files.ts";
@@ -46,31 +36,6 @@ describe("a local cluster in the foreground", () => {
       "n3",
     ]);
     expect(existsSync(cluster.path("data", "n1", "node.ndjson"))).toBe(true);
-  });
-
-  it("elects a new leader; a killed node stays down until restart", async () => {
-    await using cluster = await TemporaryCluster.create();
-    const supervisor = await cluster.up();
-    await appends(cluster, "before");
-    const killed = await cluster.balsa(["cluster", "kill", "leader"]);
-    const [, name = ""] = /^(n\d) got SIGKILL and stays down/.exec(killed.stdout.toString()) ?? [];
-    expect(name).not.toBe("");
-    await supervisor.says(`cluster restart ${name}`);
-    await appends(cluster, "between");
-    expect(cluster.file().nodes.find((node) => node.name === name)).toMatchObject({
-      state: "down",
-      reason: "killed by SIGKILL",
-    });
-    const restarted = await cluster.balsa(["cluster", "restart"]);
-    expect(restarted.stdout.toString()).toBe(`${name} is started again\n`);
-    const endpoints = cluster.file().nodes.find((node) => node.name === name)?.client ?? "";
-    expect(await cluster.balsa(["status", "--endpoints", endpoints])).toMatchObject({ stderr: "" });
-    expect((await cluster.balsa(["wait", "--for", "healthy"])).code).toBe(0);
-    const copy = ["tail", "-o", "start", "-e", "--from-node", name];
-    await eventually("the restarted node has both records", async () => {
-      const { stdout } = await cluster.balsa(copy);
-      return stdout.toString() === "before\nbetween\n";
-    });
   });
 
   it("reports a port that is in use before it starts any node", async () => {
@@ -204,62 +169,6 @@ describe("a detached local cluster", () => {
     expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
     expect(readdirSync(cluster.path("data"))).toEqual([]);
   });
-
-  it("fails with the reason of a node that it needs, and ignores the files of git", async () => {
-    await using cluster = await TemporaryCluster.create();
-    const photo = cluster.path("data", "n1", "holiday.jpg");
-    mkdirSync(cluster.path("data", "n1"), { recursive: true });
-    writeFileSync(photo, "");
-    const failed = await cluster.balsa(["cluster", "up", "--detach"]);
-    expect(failed.code).toBe(3);
-    expect(failed.stderr).toMatch(/n1 is down.*holiday.jpg is not Balsa's/);
-    renameSync(photo, cluster.path("data", "n1", ".gitkeep"));
-    expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });
-    // A supervisor without a terminal survives this signal, as it must under `nohup`.
-    process.kill(cluster.file().supervisor.pid, "SIGHUP");
-    await appends(cluster, "a");
-    expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
-    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
-    writeFileSync(cluster.path("Procfile"), procfile.replace(/^n[23]:/gm, "$& NODE_OPTIONS=--no"));
-    const alone = await cluster.balsa(["cluster", "up", "--detach"]);
-    expect(alone.stderr).toMatch(/n2 is down.*n3 is down/s);
-    expect(cluster.hasFile).toBe(false);
-    expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
-    expect(readdirSync(cluster.path("data", "n1"))).toEqual([".gitkeep"]);
-  });
-
-  it("gives a node's own reason for its end, and not what a debugger has printed", async () => {
-    await using cluster = await TemporaryCluster.create();
-    const procfile = readFileSync(cluster.path("Procfile"), "utf8");
-    const debugged = "$& NODE_OPTIONS=--inspect=127.0.0.1:0 FORCE_COLOR=1";
-    writeFileSync(cluster.path("Procfile"), procfile.replace(/^n\d:/gm, debugged));
-    for (const id of ["n1", "n2", "n3"]) {
-      mkdirSync(cluster.path("data", id), { recursive: true });
-      writeFileSync(cluster.path("data", id, "holiday.jpg"), "");
-    }
-    const { stdout, stderr } = await cluster.balsa(["cluster", "up"]);
-    expect(stdout.toString() + stderr).toMatch(/exit code 3: \S*holiday\.jpg is not Balsa's/);
-  });
-
-  it("reports why it did not start, with the exit code of the node", async () => {
-    await using cluster = await TemporaryCluster.create();
-    for (const id of ["n1", "n2", "n3"]) {
-      mkdirSync(cluster.path("data", id), { recursive: true });
-      writeFileSync(cluster.path("data", id, "holiday.jpg"), "");
-    }
-    for (const words of [
-      ["cluster", "up", "--detach"],
-      ["cluster", "up"],
-    ]) {
-      const { code, stdout, stderr } = await cluster.balsa(words);
-      expect(code).toBe(3);
-      expect(stdout.toString() + stderr).toContain("holiday.jpg is not Balsa's");
-    }
-    expect(cluster.hasFile).toBe(false);
-    const wipe = await cluster.balsa(["cluster", "wipe", "--yes"]);
-    expect(wipe).toMatchObject({ code: 6 });
-    expect(existsSync(cluster.path("data", "n1", "holiday.jpg"))).toBe(true);
-  });
 });
 
 describe("after the supervisor was killed", () => {
@@ -282,7 +191,7 @@ describe("after the supervisor was killed", () => {
   });
 
   it("`down` stops the remaining nodes", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     const supervisor = await cluster.up();
     await cluster.balsa(["cluster", "pause", "n1"]);
     cluster.file();

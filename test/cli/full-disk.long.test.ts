@@ -22,7 +22,7 @@ const FULL = "/dev/full";
 
 describe.runIf(process.platform === "linux")("on a full disk", () => {
   it("the supervisor reports once that it cannot write its file", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     const supervisor = await cluster.up();
     const partial = cluster.path("data", "cluster.json.partial");
     await eventually("no write of it is under way", () => {
@@ -39,7 +39,7 @@ describe.runIf(process.platform === "linux")("on a full disk", () => {
   });
 
   it("the supervisor runs without its own log", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     mkdirSync(cluster.path("data"));
     symlinkSync(FULL, cluster.path("data", "supervisor.log"));
     expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });

@@ -37,7 +37,7 @@ describe("a follower whose leader's address leads to another cluster", () => {
 
 describe("programs that outlive a restore", () => {
   it("exit with one error, and leave no gap in the new cluster", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     const first = await cluster.up();
     const words = ["append", "--producer", "imp", "--sequence", "0", "--print-acks"];
     const importing = cluster.start(...words);
@@ -55,7 +55,8 @@ describe("programs that outlive a restore", () => {
     first.child.kill("SIGINT");
     await first.finished;
     rmSync(cluster.path("data"), { recursive: true });
-    expect((await cluster.balsa(["restore", "store", "--data-dir", "data"])).code).toBe(0);
+    const restore = ["restore", "store", "--data-dir", "data", "--nodes", "n1"];
+    expect((await cluster.balsa(restore)).code).toBe(0);
     await cluster.up();
 
     const gone = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("is gone") };

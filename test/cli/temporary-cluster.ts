@@ -15,28 +15,43 @@ import { type ClusterFile, readClusterFile } from "../../src/cli/supervisor/clus
 import { signalGroup, liveProcesses } from "../../src/cli/supervisor/processes.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
-/** A directory with a Procfile and three config files on free ports, and its processes. */
+/** A directory with a Procfile and config files on free ports, and its processes. */
 export class TemporaryCluster implements AsyncDisposable {
   readonly directory: string;
   readonly ports: readonly number[];
   readonly #program: string;
+  readonly #nodes: readonly string[];
   readonly #running: RunningBalsa[] = [];
   /** Every cluster file that `up` has written. The processes in them must be gone at the end. */
   readonly #seen: ClusterFile[] = [];
 
-  private constructor(directory: string, ports: readonly number[], program: string) {
+  private constructor(
+    directory: string,
+    ports: readonly number[],
+    program: string,
+    nodes: readonly string[],
+  ) {
     this.directory = directory;
     this.ports = ports;
     this.#program = program;
+    this.#nodes = nodes;
   }
 
-  static async create(program = BALSA): Promise<TemporaryCluster> {
+  /** Use this where more nodes would show nothing more, because each costs CPU time. */
+  static withOneNode(): Promise<TemporaryCluster> {
+    return TemporaryCluster.create(BALSA, ["n1"]);
+  }
+
+  static async create(
+    program = BALSA,
+    nodes: readonly string[] = ["n1", "n2", "n3"],
+  ): Promise<TemporaryCluster> {
     const directory = mkdtempSync(join(tmpdir(), "balsa-cli-"));
     const ports = await freePorts(6);
     const list = (from: number) =>
-      `{ ${[0, 1, 2].map((at) => `n${at + 1}: 127.0.0.1:${ports[from + at]}`).join(", ")} }`;
+      `{ ${nodes.map((id, at) => `${id}: 127.0.0.1:${ports[from + at]}`).join(", ")} }`;
     mkdirSync(join(directory, "cluster"));
-    const procfile = ["n1", "n2", "n3"].map((id) => {
+    const procfile = nodes.map((id) => {
       const path = `cluster/${id}.yaml`;
       writeFileSync(
         join(directory, path),
@@ -46,12 +61,12 @@ export class TemporaryCluster implements AsyncDisposable {
       return `${id}: exec node ${program} start --config ${path}\n`;
     });
     writeFileSync(join(directory, "Procfile"), procfile.join(""));
-    return new TemporaryCluster(directory, ports, program);
+    return new TemporaryCluster(directory, ports, program, nodes);
   }
 
   /** Makes certificates for the nodes, which then use TLS, and for the client alice. */
   async secure(): Promise<void> {
-    const nodes = ["n1", "n2", "n3"];
+    const nodes = this.#nodes;
     const { code, stderr } = await this.balsa(["certs", "create", ...nodes, "--client", "alice"]);
     if (code !== 0) throw new Error(stderr);
     for (const id of nodes) {
@@ -62,7 +77,7 @@ export class TemporaryCluster implements AsyncDisposable {
 
   /** Returns a project with other ports, and with a copy of this one's `data`. */
   async copy(): Promise<TemporaryCluster> {
-    const copy = await TemporaryCluster.create(this.#program);
+    const copy = await TemporaryCluster.create(this.#program, this.#nodes);
     // Sockets cannot be copied, unfinished files vanish, and the reserve is large.
     const filter = (path: string) => !/\/LOCK\.|\.partial$|\/RESERVE$/.test(path);
     cpSync(this.path("data"), copy.path("data"), { recursive: true, filter });

@@ -108,7 +108,7 @@ describe("the page of a running cluster", () => {
 
   // The page must not append with a node's certificate, because no node accepts that.
   it("appends as a client where the nodes use TLS", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await cluster.secure();
     await cluster.up();
     const { stdout } = await cluster.balsa(["view"]);
@@ -121,7 +121,7 @@ describe("the page of a running cluster", () => {
   });
 
   it("is read-only for a cluster that is not local, and records what it sees", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await cluster.up();
     const endpoints = cluster.file().endpoints.join();
     const viewer = cluster.start("view", "--endpoints", endpoints);

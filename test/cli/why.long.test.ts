@@ -1,9 +1,10 @@
 import { expect, it } from "vitest";
 import { startCluster } from "../../src/testing/index.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
 
-const LOGS = ["default", "orders"];
+const LOGS = byTier(["orders"], ["default", "orders"]);
 
 it("balsa why says what then happens on real nodes", async () => {
   await using cluster = await startCluster(3);

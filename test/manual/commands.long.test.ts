@@ -39,8 +39,8 @@ const ALONE = {
 const NEED_TLS = PLAIN.flatMap((page) => markedBlocks(page, "with-tls"));
 
 /** Runs the blocks in one shell, which ends at the first failure. */
-async function follow(blocks: readonly string[]): Promise<string> {
-  const folder = await GuideFolder.create();
+async function follow(blocks: readonly string[], { oneNode = false } = {}): Promise<string> {
+  const folder = await GuideFolder.create({ oneNode });
   // `balsa check` exits with 5 if the disk of this machine is nearly full.
   const script = blocks.join("").replace(/^balsa check\b/gm, "balsa check || [ $? = 5 ]");
   return folder.run(script, { traced: true });
@@ -79,7 +79,9 @@ describe("the commands of the manual", () => {
   });
 
   it.each(Object.entries(ALONE))("do the task of %s in an empty folder", async (page, result) => {
-    expect(await follow(runnableBlocks(page))).toMatch(result);
+    // A search in the folders of all three nodes must not fail only because two are missing.
+    const blocks = ["mkdir -p data/n2 data/n3\n", ...runnableBlocks(page)];
+    expect(await follow(blocks, { oneNode: true })).toMatch(result);
   });
 
   it("are all run, unless they are templates or named exceptions", () => {

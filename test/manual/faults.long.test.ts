@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { byTier } from "../support/seed.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, waitForOutput } from "./guide-folder.ts";
 import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
@@ -11,6 +11,7 @@ const REPAIRED = /n3 entry \d+ is repaired, from n[12]$/m;
 const REPEATED = /^balsa chaos run (leader-kills|everything) .*--own.*\n/m;
 const forTier = (script: string): string => byTier(script.replace(REPEATED, ""), script);
 const CHAOS_RUNS = byTier(1, 2);
+const BRIEFLY = byTier("--duration 2s --past none", "--duration 2s");
 
 /** Runs one line of the guide to faults as the guide says, and returns what it has printed. */
 async function type(folder: GuideFolder, line: string): Promise<string> {
@@ -59,9 +60,9 @@ describe("the guide to faults", () => {
     const shortened = adapted(script.slice(automatic), {
       "run partitions": "run partitions --seed 1 --duration 3s",
       "run leader-kills": "run leader-kills --seed 1",
-      "--seeds 100": "--seeds 1 --duration 2s",
-      "--faults all": "--faults all --duration 2s",
-      "--view": "--view --duration 2s",
+      "--seeds 100": `--seeds 1 ${BRIEFLY}`,
+      "--faults all": `--faults all ${BRIEFLY}`,
+      "--view": `--view ${BRIEFLY}`,
     });
     const printed = await typeAll(await GuideFolder.create(), forTier(shortened));
     expect(printed.match(KEPT)).toHaveLength(CHAOS_RUNS);
@@ -72,14 +73,16 @@ describe("the guide to faults", () => {
 describe("the page on testing", () => {
   const page = "docs/internals/testing.md";
 
-  it("writes and reads the trace of a simulation", async () => {
-    const script = adapted(blockWith(page, "balsa sim search"), {
-      "--seeds 2000": "--seeds 1 --duration 2s",
-      "--seed 42": "--seed 42 --duration 5s",
+  // test/cli/sim.long.test.ts has a search, a run and the filters of its trace.
+  if (IS_SECOND_TIER)
+    it("writes and reads the trace of a simulation", async () => {
+      const script = adapted(blockWith(page, "balsa sim search"), {
+        "--seeds 2000": "--seeds 1 --duration 2s",
+        "--seed 42": "--seed 42 --duration 5s",
+      });
+      const folder = await GuideFolder.create();
+      expect(await folder.run(script)).toContain("every checked promise was kept");
     });
-    const folder = await GuideFolder.create();
-    expect(await folder.run(script)).toContain("every checked promise was kept");
-  });
 
   it("has chaos runs on the local cluster and on their own nodes", async () => {
     const script = adapted(blockWith(page, "balsa chaos run"), {

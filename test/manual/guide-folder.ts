@@ -15,6 +15,7 @@ import { delimiter, join, resolve } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { BALSA } from "../cli/run-balsa.ts";
+import { IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 /** The ports of n1 to n4 for clients, peers, HTTP and Kafka, and the port of the bank. */
@@ -65,13 +66,16 @@ export class GuideFolder {
     this.#ports = ports;
   }
 
-  static async create(): Promise<GuideFolder> {
+  /** With `oneNode`, the cluster of the first tier is only n1, which costs less CPU time. */
+  static async create({ oneNode = false } = {}): Promise<GuideFolder> {
     const folder = new GuideFolder(await freePorts(DEFAULT_PORTS.length));
     onTestFinished(() => folder.#remove());
     // These are the nodes that come with Balsa, on other ports, because the default ones may be in
     // use.
-    const lines = ["n1", "n2", "n3"].map((node) => {
-      folder.save(`${node}.yaml`, readFileSync(`cluster/${node}.yaml`, "utf8"));
+    const isAlone = oneNode && !IS_SECOND_TIER;
+    const lines = (isAlone ? ["n1"] : ["n1", "n2", "n3"]).map((node) => {
+      const config = readFileSync(`cluster/${node}.yaml`, "utf8");
+      folder.save(`${node}.yaml`, isAlone ? config.replaceAll(/, n[23]: [\d.:]+/g, "") : config);
       return `${node}: balsa start --config ${node}.yaml\n`;
     });
     folder.save("Procfile", lines.join(""));

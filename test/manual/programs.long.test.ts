@@ -38,7 +38,7 @@ async function follow(folder: GuideFolder, page: string): Promise<void> {
 
 describe("the programs of the guide", () => {
   it("print what their pages say, and end at Ctrl-C", async () => {
-    const folder = await GuideFolder.create();
+    const folder = await GuideFolder.create({ oneNode: true });
     for (const page of WITH_OUTPUT) {
       const shown = blocksOf(page).filter(({ language, output }) => language === "sh" && output);
       expect(shown, `${page} shows no output`).not.toEqual([]);

@@ -5,7 +5,7 @@ import { blockWith } from "./pages.ts";
 
 it("The manual's commands for a second terminal pass on what is added in the first", async () => {
   const [http, shipping] = ["docs/guide/http.md", "docs/guide/shipping-logs.md"];
-  const folder = await GuideFolder.create();
+  const folder = await GuideFolder.create({ oneNode: true });
   await folder.run("balsa cluster up --detach; balsa log create notes");
   await folder.run(blockWith(shipping, "balsa log create app"));
   await folder.run("balsa wait --for healthy --timeout 4m");

@@ -96,7 +96,7 @@ describe.runIf(process.platform === "linux")("on a stopped terminal (Ctrl-S)", (
   });
 
   it("the supervisor serves the commands of other terminals, and ends", async () => {
-    await using cluster = await TemporaryCluster.create();
+    await using cluster = await TemporaryCluster.withOneNode();
     await using terminal = new OnTerminal(cluster.directory, ["cluster", "up"]);
     await terminal.shows("Ctrl-C stops everything");
     terminal.press(CTRL_S);

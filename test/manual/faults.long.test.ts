@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, waitForOutput } from "./guide-folder.ts";
 import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
@@ -74,15 +74,17 @@ describe("the page on testing", () => {
   const page = "docs/internals/testing.md";
 
   // test/cli/sim.long.test.ts has a search, a run and the filters of its trace.
-  if (IS_SECOND_TIER)
-    it("writes and reads the trace of a simulation", async () => {
-      const script = adapted(blockWith(page, "balsa sim search"), {
+  it.each(byTier([], ["balsa sim search"]))(
+    "writes and reads a trace after `%s`",
+    async (words) => {
+      const script = adapted(blockWith(page, words), {
         "--seeds 2000": "--seeds 1 --duration 2s",
         "--seed 42": "--seed 42 --duration 5s",
       });
       const folder = await GuideFolder.create();
       expect(await folder.run(script)).toContain("every checked promise was kept");
-    });
+    },
+  );
 
   it("has chaos runs on the local cluster and on their own nodes", async () => {
     const script = adapted(blockWith(page, "balsa chaos run"), {

@@ -9,6 +9,7 @@ import { connect, LogError } from "../../src/client/index.ts";
 import type { Fault } from "../../src/sim/observations/history.ts";
 import { BalsaContainer, type StartedBalsaContainer } from "../../src/testcontainers/index.ts";
 import { buildImage, engineAnswers, IMAGE } from "../support/container-engine.ts";
+import { IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 const PATIENTLY = { timeoutMs: 600_000 };
@@ -140,7 +141,7 @@ describe("container tests", () => {
 describe.runIf(engine)("nodes in containers", () => {
   beforeAll(buildImage);
 
-  it("lose nothing when leaders and followers are isolated, killed and frozen", async () => {
+  it("lose nothing when nodes are isolated, killed and frozen", async () => {
     await using network = await new Network().start();
     await using cluster = await containers(3).withNetwork(network).start();
     const blows: readonly Blow[] = [
@@ -153,7 +154,9 @@ describe.runIf(engine)("nodes in containers", () => {
       const faults: Fault[] = [];
       for (const blow of blows) {
         faults.push(await without(await cluster.leader(PATIENTLY), cluster, blow, history));
-        faults.push(await without(await followerOf(cluster), cluster, blow, history));
+        // The verbs do the same to a follower as to the leader.
+        if (IS_SECOND_TIER || blow.kind === "isolate")
+          faults.push(await without(await followerOf(cluster), cluster, blow, history));
       }
       return faults;
     });

@@ -5,6 +5,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect } from "../../src/index.ts";
 import { Dialogue } from "../support/dialogue.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 const run = promisify(execFile);
@@ -21,16 +22,18 @@ describe("The examples of nodes inside a program", () => {
   });
 
   it("test orders on a simulated cluster", async () => {
-    const args = ["--test-reporter=tap", `${PROGRAMS}/7-test-cluster.js`];
+    const seeds = byTier(["--test-name-pattern=seed 1"], []);
+    const args = ["--test-reporter=tap", ...seeds, `${PROGRAMS}/7-test-cluster.js`];
     const { stdout } = await run(process.execPath, args, { cwd });
-    expect(stdout).toContain("# pass 3");
+    expect(stdout).toContain(`# pass ${byTier(1, 3)}`);
   });
 
   it("find the consumer that commits too early, and no fault in the right one", async () => {
     const args = ["--test-reporter=tap", `${PROGRAMS}/9-faults.js`];
-    const { stdout } = await run(process.execPath, args, { cwd });
+    const env = { ...process.env, SEED: byTier("1", undefined) };
+    const { stdout } = await run(process.execPath, args, { cwd, env });
     expect(stdout).toMatch(/# seed \d+ loses order \d+/);
-    expect(stdout).toContain("# pass 5");
+    expect(stdout).toContain(`# pass ${byTier(2, 5)}`);
   });
 
   it("keep balances on three nodes, also when the leader is killed", async () => {

@@ -13,7 +13,9 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const FOLDER = "docs/examples/4-go";
 /** Without optimization and debug data, Go compiles gRPC and its own library in half the time. */
 const QUICKLY = "'-gcflags=all=-N -l -dwarf=false' -ldflags=-w";
-const GOFLAGS = `${USER_ENVIRONMENT["GOFLAGS"] ?? ""} ${QUICKLY}`;
+/** These tags leave out gRPC's pages for debugging, and an HTTP/2 that gRPC does not use. */
+const TAGS = "-tags=grpcnotrace,nethttpomithttp2";
+const GOFLAGS = `${USER_ENVIRONMENT["GOFLAGS"] ?? ""} ${QUICKLY} ${TAGS}`;
 const env = { ...USER_ENVIRONMENT, GOFLAGS, CGO_ENABLED: "0" };
 
 /** The test starts where a reader does: nothing in the example's folder is generated yet. */

@@ -26,10 +26,11 @@ describe("A Python example", () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-python-"));
     try {
       const pages = ["grpc", "kafka", "shipping-logs"].map((name) => `docs/guide/${name}.md`);
-      const blocks = new Set(pages.map((page) => blockWith(page, "pip install")));
+      // The pages begin with the same line, which makes the environment.
+      const lines = new Set(pages.flatMap((page) => blockWith(page, "pip install").split("\n")));
       const env = { ...USER_ENVIRONMENT, PIP_COMPILE: "false" };
       // Without an active environment, pip must not install into the user's own Python.
-      const script = ["export PIP_REQUIRE_VIRTUALENV=true\n", ...blocks].join("");
+      const script = ["export PIP_REQUIRE_VIRTUALENV=true", ...lines].join("\n");
       await run("bash", ["--norc", "-ec", script], { cwd: directory, env });
     } catch (cause) {
       const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";

@@ -10,6 +10,7 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, membersOf } from "../support/cluster-state.ts";
 import { writeNumberedLines } from "../support/real-input.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
 
@@ -84,7 +85,7 @@ describe("A cluster with an S3 bucket", () => {
       },
     });
     const input = join(directory, "input");
-    const lines = writeNumberedLines(input, 4 << 20);
+    const lines = writeNumberedLines(input, byTier(2, 4) << 20);
     await appendFileTo(cluster, input);
     await eventually("each node keeps a small part", async () => {
       const members = await membersOf(cluster);

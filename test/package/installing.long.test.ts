@@ -1,4 +1,4 @@
-import { execFile, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   cpSync,
@@ -6,6 +6,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -19,11 +20,11 @@ import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { blocksOf } from "../manual/pages.ts";
-import { copyCheckout } from "../support/checkout.ts";
+import { addAddresses, copyCheckout } from "../support/checkout.ts";
 import { dockerBuild, engineAnswers, localBaseImage } from "../support/container-engine.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
 import { readmeProgram } from "../support/readme-program.ts";
-import { IS_SECOND_TIER } from "../support/seed.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
@@ -100,7 +101,9 @@ beforeAll(async () => {
   copyCheckout(clone);
   await run(clone, "git", "init", "--quiet");
   await run(clone, "git", "config", "core.compression", "0");
-  await run(clone, "git", "add", ".");
+  // npm packs this commit twice. In tier one it has only the program, which needs no other module.
+  await run(clone, "git", "add", ".", ...byTier([":!built", ":!docs", ":!src", ":!test"], []));
+  if (!IS_SECOND_TIER) await run(clone, "git", "add", "built/bin", "built/.npmignore");
   const author = ["-c", "user.name=Test", "-c", "user.email=test@example.org"];
   await run(clone, "git", ...author, "commit", "--no-gpg-sign", "--no-verify", "-qm", "Balsa");
 });
@@ -110,6 +113,7 @@ let runnersInstalled: Promise<unknown>;
 /** This install mostly waits for downloads, so it runs during the first tests. */
 beforeAll(() => {
   cpSync(join(ROOT, "test/package/user-suite"), join(folder, "shop"), { recursive: true });
+  addAddresses(join(folder, "shop"));
   runnersInstalled = run(join(folder, "shop"), "npm", "ci", "--ignore-scripts", ...QUICKLY);
   runnersInstalled.catch(() => undefined);
 });
@@ -141,7 +145,7 @@ describe("a global install from a git URL", () => {
 
 describe("a project with the package of a checkout that was not built", () => {
   let project: string;
-  let node: Node;
+  let installed: string;
 
   beforeAll(async () => {
     lendDependencies();
@@ -151,18 +155,88 @@ describe("a project with the package of a checkout that was not built", () => {
     // Together, these two do the work of one install, and show that its lock file is usable.
     await run(project, NPM, "install", ...QUICKLY, "--package-lock-only", `./${tarball}`);
     await run(project, NPM, "ci", ...QUICKLY);
-    node = await startNode(join(project, "node_modules/.bin/balsa"));
+    installed = join(project, "node_modules/balsa");
   });
 
-  afterAll(() => node?.[Symbol.asyncDispose]());
+  describe("and one node", () => {
+    let node: Node;
 
-  it("runs a node, appends and tails", async () => {
-    expect(await appendAndTail(node)).toBe("hello\n");
+    beforeAll(async () => {
+      node = await startNode(join(project, "node_modules/.bin/balsa"));
+    });
+
+    afterAll(() => node?.[Symbol.asyncDispose]());
+
+    it("runs a node, appends and tails", async () => {
+      expect(await appendAndTail(node)).toBe("hello\n");
+    });
+
+    it("runs the README's program", async () => {
+      await writeFile(join(project, "hello.mjs"), readmeProgram(node.endpoint));
+      expect(await run(project, "node", "hello.mjs")).toMatch(/^\d greeting hello, raft\n$/);
+    });
+
+    it.each([
+      ["esm", "bundle.mjs"],
+      ["cjs", "bundle.cjs"],
+    ] as const)(
+      "runs it as a bundle of format %s, away from node_modules",
+      async (format, name) => {
+        const program = readmeProgram(node.endpoint);
+        // CommonJS has `await` only in a function.
+        const inFunction = program.replace(/\n([^]*)/, "\n(async () => {$1})();");
+        const away = newFolder(format);
+        const { warnings } = await build({
+          stdin: { contents: format === "esm" ? program : inFunction, resolveDir: project },
+          bundle: true,
+          platform: "node",
+          format,
+          outfile: join(away, name),
+        });
+        expect(warnings).toEqual([]);
+        expect(await run(away, "node", name)).toMatch(/^\d greeting hello, raft\n$/);
+      },
+    );
   });
 
-  it("runs the README's program", async () => {
-    await writeFile(join(project, "hello.mjs"), readmeProgram(node.endpoint));
-    expect(await run(project, "node", "hello.mjs")).toMatch(/^\d greeting hello, raft\n$/);
+  it("runs a cluster without a Procfile, with its data there, and takes pino's lines", async () => {
+    const ports = await freePorts(12);
+    const known = [1, 2, 3, 5].flatMap((group) => [1, 2, 3].map((node) => `:7${group}0${node}`));
+    const withFreePorts = (text: string) =>
+      text.replaceAll(/:7[1235]0[123]/g, (port) => `:${ports[known.indexOf(port)]}`);
+    for (const name of ["n1", "n2", "n3"]) {
+      const path = join(installed, "cluster", `${name}.yaml`);
+      await writeFile(path, withFreePorts(readFileSync(path, "utf8")));
+    }
+    const blocks = blocksOf("docs/guide/shipping-logs.md");
+    const program = blocks.find(({ text }) => text.includes("balsa/pino"))?.text ?? "";
+    await writeFile(join(project, "app.mjs"), withFreePorts(program));
+    const here = newFolder("some where");
+    const balsa = (...words: readonly string[]) =>
+      execFileSync(join(installed, "bin", "balsa"), words, { cwd: here, encoding: "utf8" });
+    const started = balsa("cluster", "up", "--detach");
+    try {
+      expect(started).toContain(`export PATH=${join(installed, "bin")}:$PATH`);
+      expect(started).toMatch(/^kafka +(127\.0\.0\.1:\d+,?){3}$/m);
+      balsa("append", "hello");
+      expect(balsa("tail", "-o", "start", "-e")).toBe("hello\n");
+      balsa("log", "create", "app");
+      await run(project, "node", "app.mjs");
+      expect(balsa("tail", "--log", "app", "-e", "-o", "start")).toContain('"msg":"order placed"');
+    } finally {
+      balsa("cluster", "down");
+    }
+    expect(readdirSync(join(here, "data")).toSorted()).toEqual([
+      ...[".gitignore", "last-run.json", "n1", "n2", "n3", "supervisor.log"],
+    ]);
+    expect(existsSync(join(installed, "data"))).toBe(false);
+  });
+
+  it("has the manual, and no source maps", () => {
+    const files = readdirSync(installed, { recursive: true, encoding: "utf8" });
+    expect(existsSync(join(clone, "dist/index.js.map"))).toBe(true);
+    expect(files.filter((name) => name.endsWith(".map"))).toEqual([]);
+    expect(files).toContain(join("docs", "guide", "start.md"));
   });
 
   it("runs the README's program that kills a leader", async () => {
@@ -181,30 +255,10 @@ describe("a project with the package of a checkout that was not built", () => {
   });
 
   it.runIf(hasEngine)("has what deploy/Dockerfile needs", async () => {
-    const installed = join(project, "node_modules/balsa");
     for (const path of ["deploy/Dockerfile", "dist/package-lock.json"])
       expect(existsSync(join(installed, path)), path).toBe(true);
     // test/containers builds it from the checkout, which runs the same steps and two more.
     if (IS_SECOND_TIER) await dockerBuild(installed, ["--file", "deploy/Dockerfile", "."]);
-  });
-
-  it.each([
-    ["esm", "bundle.mjs"],
-    ["cjs", "bundle.cjs"],
-  ] as const)("runs it as a bundle of format %s, away from node_modules", async (format, name) => {
-    const program = readmeProgram(node.endpoint);
-    // CommonJS has `await` only in a function.
-    const inFunction = program.replace(/\n([^]*)/, "\n(async () => {$1})();");
-    const away = newFolder(format);
-    const { warnings } = await build({
-      stdin: { contents: format === "esm" ? program : inFunction, resolveDir: project },
-      bundle: true,
-      platform: "node",
-      format,
-      outfile: join(away, name),
-    });
-    expect(warnings).toEqual([]);
-    expect(await run(away, "node", name)).toMatch(/^\d greeting hello, raft\n$/);
   });
 
   describe("and the ordinary suite of a user", () => {
@@ -220,9 +274,14 @@ describe("a project with the package of a checkout that was not built", () => {
       renameSync(join(folder, "shop"), suite);
     });
 
-    it.each([
+    // The tests of the guide below use node:test. Jest with jsdom has a realm of its own, too.
+    const PLAIN = [
       ["node:test", "--test shop.test.mjs"],
       ["Jest", `${JEST} ${PATIENTLY}`],
+    ];
+
+    it.each([
+      ...byTier([], PLAIN),
       ["Jest with jsdom", `${JEST} ${PATIENTLY} --env=jsdom`],
       ["Vitest's threads with jsdom", `${VITEST} ${PATIENTLY} --pool=threads --environment=jsdom`],
       [

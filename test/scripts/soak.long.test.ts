@@ -1,12 +1,20 @@
 import { describe, expect, it } from "vitest";
 import { LOOPS } from "../../scripts/soak/loops.ts";
 import { type Loop, soak } from "../../scripts/soak/measure.ts";
+import { Rig } from "../../scripts/soak/rig.ts";
+import { IS_SECOND_TIER } from "../support/seed.ts";
 
 const named = (name: string) => LOOPS.find((loop) => loop.name === name) as Loop;
 
 describe("The soak", () => {
   it.each(LOOPS)("runs the loop $name", async (loop) => {
-    expect((await soak(loop, 8)).heapBytes).toHaveLength(4);
+    await using rig = new Rig();
+    const run = await loop.start(rig);
+    // Measuring the heap costs more than these rounds. The tests below measure it.
+    const rounds = async () => {
+      for (let round = 0; round < 8; round++) await run(round);
+    };
+    await expect(rounds()).resolves.toBeUndefined();
   });
 
   it("finds a callback that each round leaves on a promise that never settles", async () => {
@@ -23,7 +31,8 @@ describe("The soak", () => {
       },
     };
     expect((await soak(leaking, 100)).isFlat).toBe(false);
-    expect((await soak(named("get"), 100)).isFlat).toBe(true);
+    // The next tests also show that a loop without a leak counts as flat.
+    if (IS_SECOND_TIER) expect((await soak(named("get"), 100)).isFlat).toBe(true);
   });
 
   it.each([

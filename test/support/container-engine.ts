@@ -1,6 +1,10 @@
 import { execFile } from "node:child_process";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryPath } from "../../scripts/support/repository-path.ts";
+import { copyImageContext } from "./checkout.ts";
 import { USER_ENVIRONMENT } from "./environment.ts";
 
 const run = promisify(execFile);
@@ -24,8 +28,14 @@ export async function engineAnswers(): Promise<boolean> {
 }
 
 /** Builds the image of deploy/Dockerfile from this checkout. */
-export function buildImage(): Promise<void> {
-  return dockerBuild(repositoryPath("."), ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."]);
+export async function buildImage(): Promise<void> {
+  const context = await mkdtemp(join(tmpdir(), "balsa-context-"));
+  try {
+    copyImageContext(context);
+    await dockerBuild(context, ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."]);
+  } finally {
+    await rm(context, { recursive: true, force: true });
+  }
 }
 
 /** Runs `docker build` with these arguments, on a base image that needs no registry. */

@@ -9,6 +9,7 @@ import type { ChaosReport } from "../../src/chaos/report.ts";
 import { judgeUnderLoad } from "../../src/chaos/run.ts";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";
 import { balsa, RunningBalsa } from "../cli/run-balsa.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { TemporaryCluster } from "../cli/temporary-cluster.ts";
 
@@ -157,9 +158,13 @@ describe("the verdict", () => {
     await eventually(`${more} more acknowledgements`, () => history.acknowledged >= before + more);
   }
 
-  /** The planted fault resets all three disks to an older state, which no crash can do. */
+  /** The planted fault resets all disks to an older state, which no crash can do. */
   it("reports lost records when every disk is replaced by an older copy", async () => {
-    const cluster = await ProcessCluster.start({ segmentBytes: "64KiB", faults: true });
+    const cluster = await ProcessCluster.start({
+      segmentBytes: "64KiB",
+      faults: true,
+      size: byTier(1, 3),
+    });
     try {
       const { signal } = new AbortController();
       const options = { cluster, seed: 1, signal, log: () => {} };

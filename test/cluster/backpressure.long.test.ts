@@ -6,10 +6,11 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { connect } from "../../src/index.ts";
 import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** `IDLE_CLIENTS=10000 npx vitest run test/cluster/backpressure.long.test.ts` opens more. */
-const IDLE_CLIENTS = Number(process.env["IDLE_CLIENTS"] ?? 500);
+const IDLE_CLIENTS = Number(process.env["IDLE_CLIENTS"] ?? byTier(100, 500));
 /** This is several times more than a node may keep in memory for all its clients. */
 const WRITTEN_BYTES = 256 << 20;
 const BATCH = encodeRecordBatch(

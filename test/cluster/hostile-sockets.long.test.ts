@@ -8,9 +8,9 @@ import { iterateFrames } from "../../src/wire/records/frame-records.ts";
 import { eventually } from "../support/until.ts";
 import { HostileClient } from "../support/hostile-client.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
-import { rounds, SEED } from "../support/seed.ts";
+import { byTier, rounds, SEED } from "../support/seed.ts";
 
-const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? rounds(4000));
+const MESSAGES = Number(process.env["FUZZ_SOCKET_MESSAGES"] ?? byTier(1500, rounds(4000)));
 /** The memory that a node may need, doubled to allow for garbage that is not yet collected. */
 const MAX_MEMORY_KB = 400 << 10;
 

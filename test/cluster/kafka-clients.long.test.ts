@@ -9,6 +9,7 @@ import { Trial } from "../../scripts/kafka-clients/trial.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** `npm run tool -- kafka-clients` runs more clients, and more probes. */
@@ -140,7 +141,8 @@ describe("Stock Kafka clients on three real nodes", () => {
     expect((await readWithBalsa("default")).map(({ value }) => value)).toEqual(leaders);
   });
 
-  it.each(["kcat", "kafkajs"] as const)(
+  // The test above has kafkajs with a new leader.
+  it.each<"kcat" | "kafkajs">(byTier(["kcat"], ["kcat", "kafkajs"]))(
     "write once and read without a jump with %s, while leaders and the coordinator are killed",
     async (name) => {
       const trial = new Trial(brokers, CLIENTS[name](), name);

@@ -14,7 +14,11 @@ import { batchOf, fetchFrom, produce } from "../kafka/kafka-cluster.ts";
 import { KafkaCaller } from "../support/kafka-caller.ts";
 import { COMPRESSORS, javaSnappy } from "../support/kafka-codecs.ts";
 import { batchAround, bodyOf, bodyWithHeaders } from "../support/kafka-messages.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
+
+/** The number of connections for each kind of flood. */
+const FLOODS = byTier(1, 3);
 
 const times = <T>(length: number, make: (at: number) => T): T[] =>
   Array.from({ length }, (_, at) => make(at));
@@ -89,8 +93,8 @@ describe("a leader whose Kafka port gets bad requests", () => {
       asksClusterOperations: false,
       asksTopicOperations: false,
     };
-    const described = times(3, () => open().call(METADATA, asked));
-    await Promise.all(times(3, () => flood(open())));
+    const described = times(FLOODS, () => open().call(METADATA, asked));
+    await Promise.all(times(FLOODS, () => flood(open())));
     for (const answer of await Promise.all(described))
       expect(answer.topics).toHaveLength(MAX_REQUEST_ELEMENTS);
   });

@@ -3,12 +3,15 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import type { MomentName } from "../../src/common/moments.ts";
 import { failpointsOfProcesses } from "../../src/testing/real/failpoints.ts";
 import { copyOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts";
 
 const CLIENTS = 4;
+/** With a pause, appends share batches and leave CPU time for a node that starts. */
+const LOAD = { named: true, inFlight: 16, pauseMs: byTier(100, 0) };
 /** The leader is killed once at each of these moments. */
 const MOMENTS = [
   "append.stamped",
@@ -17,7 +20,7 @@ const MOMENTS = [
   "segment.rolled",
 ] as const;
 /** The number of new acknowledgements to wait for before the next kill. */
-const PROGRESS = 300;
+const PROGRESS = byTier(150, 300);
 
 async function progress(clients: AppendingClients): Promise<void> {
   const before = clients.acknowledged;
@@ -57,7 +60,7 @@ async function copiesOf(cluster: ProcessCluster): Promise<readonly Copy[]> {
 describe("three processes whose leader is killed again and again", () => {
   it("keep every acknowledged record, once, at its offset, on all three", async () => {
     await using cluster = await ProcessCluster.start({ segmentBytes: "64KiB", failpoints: true });
-    const clients = await AppendingClients.start(CLIENTS, cluster.endpoints, { named: true });
+    const clients = await AppendingClients.start(CLIENTS, cluster.endpoints, LOAD);
     await progress(clients);
     for (const moment of MOMENTS) await killTheLeader(cluster, clients, moment);
     await cutThePower(cluster, clients);

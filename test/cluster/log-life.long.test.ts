@@ -1,7 +1,6 @@
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { connect, LogError } from "../../src/index.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
@@ -13,7 +12,7 @@ import {
   untilSettled,
   verifyData,
 } from "../support/cluster-state.ts";
-import { byTier } from "../support/seed.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 import { sealedHashes, segmentDifferences } from "../support/cluster-segments.ts";
 import { DiskSampler } from "../support/disk-sampler.ts";
@@ -28,7 +27,7 @@ const FILE_MIB = 10;
 const FEEDS = Number(process.env["FEED_MIB"] ?? 60) / FILE_MIB;
 /** The bound of the disk needs many bytes, but the CPU time grows with the number of records. */
 const JOINED_LINES = byTier(20, 1);
-const KILLS = byTier(2, 5);
+const KILLS = byTier(1, 5);
 const LAST_KEY = "the end";
 const VERBOSE = process.env["FEED_VERBOSE"] !== undefined;
 
@@ -161,10 +160,8 @@ async function compactAll(cluster: ProcessCluster): Promise<void> {
   await compactedTo(cluster, index, cluster.nodeIds);
 }
 
-const ROUNDS = byTier(10, 25);
-const WIPED_AFTER = byTier(5, 12);
-/** The pause between the rounds during the kills, which leaves CPU time for a node that starts. */
-const ROUND_PAUSE_MS = byTier(1000, 0);
+const ROUNDS = 25;
+const WIPED_AFTER = 12;
 
 /** Restarts the node with an empty disk, once the others lack the first entry of the log. */
 async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> {
@@ -178,52 +175,52 @@ async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> 
   cluster.start(nodeId);
 }
 
-describe("three processes that compact a package database", () => {
-  const start = () =>
-    ProcessCluster.start({
-      segmentBytes: byTier("128KiB", "1MiB"),
-      settings: {
-        "log.cleanup.policy": "compact",
-        "log.min.cleanable.dirty.ratio": "0.1",
-        "snapshot.max.record.bytes.between": byTier("256KiB", "2MiB"),
-      },
-    });
+// test/runtime/replica/maintenance/compacting.long.test.ts has the wiped node and the crashes, and
+// shop.long.test.ts compacts on real nodes.
+if (IS_SECOND_TIER)
+  describe("three processes that compact a package database", () => {
+    const start = () =>
+      ProcessCluster.start({
+        segmentBytes: "1MiB",
+        settings: {
+          "log.cleanup.policy": "compact",
+          "log.min.cleanable.dirty.ratio": "0.1",
+          "snapshot.max.record.bytes.between": "2MiB",
+        },
+      });
 
-  /** Checks that the records of every node result in the map that the writer has. */
-  async function expectMap(cluster: ProcessCluster, writer: KeyedWriter): Promise<void> {
-    for (const id of cluster.nodeIds) {
-      const { state, records, faults } = await mapOf(cluster, id);
-      tell({ id, records, keys: state.size, written: writer.written });
-      expect([id, faults, mapDifferences(state, writer.state)]).toEqual([id, [], []]);
-      expect(records).toBeLessThan(writer.written / 4);
-    }
-  }
-
-  it("keep the newest record of every key through kills, for readers too", async () => {
-    await using cluster = await start();
-    const writer = await KeyedWriter.connect(cluster.endpoints);
-    const following = followMap(cluster.endpoints, LAST_KEY);
-    let round = 0;
-    while (round < WIPED_AFTER) await writer.round(round++);
-    await loseDisk(cluster, "n3");
-    let storming = true;
-    const write = async () => {
-      while (storming || round < ROUNDS) {
-        await writer.round(round++);
-        if (storming) await sleep(ROUND_PAUSE_MS);
+    /** Checks that the records of every node result in the map that the writer has. */
+    async function expectMap(cluster: ProcessCluster, writer: KeyedWriter): Promise<void> {
+      for (const id of cluster.nodeIds) {
+        const { state, records, faults } = await mapOf(cluster, id);
+        tell({ id, records, keys: state.size, written: writer.written });
+        expect([id, faults, mapDifferences(state, writer.state)]).toEqual([id, [], []]);
+        expect(records).toBeLessThan(writer.written / 4);
       }
-    };
-    const storm = killStorm(cluster, { seed: 2, kills: KILLS }).finally(() => (storming = false));
-    const [fell] = await Promise.all([storm, write()]);
-    await writer.end(LAST_KEY);
-    tell({ fell, written: writer.written });
-    expect(writer.failures).toEqual([]);
-    const followed = await following;
-    await compactAll(cluster);
-    await expectMap(cluster, writer);
-    expect(followed.faults).toEqual([]);
-    expect(mapDifferences(followed.state, writer.state)).toEqual([]);
-    await quiet(cluster);
-    await expectEqualLogs(cluster, 0);
+    }
+
+    it("keep the newest record of every key through kills, for readers too", async () => {
+      await using cluster = await start();
+      const writer = await KeyedWriter.connect(cluster.endpoints);
+      const following = followMap(cluster.endpoints, LAST_KEY);
+      let round = 0;
+      while (round < WIPED_AFTER) await writer.round(round++);
+      await loseDisk(cluster, "n3");
+      let storming = true;
+      const write = async () => {
+        while (storming || round < ROUNDS) await writer.round(round++);
+      };
+      const storm = killStorm(cluster, { seed: 2, kills: KILLS }).finally(() => (storming = false));
+      const [fell] = await Promise.all([storm, write()]);
+      await writer.end(LAST_KEY);
+      tell({ fell, written: writer.written });
+      expect(writer.failures).toEqual([]);
+      const followed = await following;
+      await compactAll(cluster);
+      await expectMap(cluster, writer);
+      expect(followed.faults).toEqual([]);
+      expect(mapDifferences(followed.state, writer.state)).toEqual([]);
+      await quiet(cluster);
+      await expectEqualLogs(cluster, 0);
+    });
   });
-});

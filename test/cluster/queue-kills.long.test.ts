@@ -6,9 +6,9 @@ import { CrashingProgram } from "../support/crashing-program.ts";
 import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
-const JOBS = byTier(14_000, 35_000);
+const JOBS = byTier(4000, 35_000);
 const BATCH = 1000;
-const ROUNDS = byTier(3, 6);
+const ROUNDS = byTier(2, 6);
 /** The 600 keys come in bursts of three, so that many jobs wait for an earlier one. */
 const ORDERS = Array.from({ length: JOBS }, (_, at) => ({
   key: `customer ${Math.floor(at / 3) % 600}`,
@@ -58,7 +58,7 @@ describe("A queue whose nodes and workers are killed", () => {
     const step = Math.floor(JOBS / (2 * ROUNDS + 2));
     for (let round = 0; round < ROUNDS; round++) {
       await billed((2 * round + 1) * step);
-      const victim = await nodeThatIs(round % 3 === 2 ? "follower" : "leader");
+      const victim = await nodeThatIs(round % 3 === 1 ? "follower" : "leader");
       // In every other round a worker dies with the node, so a new leader waits for it in vain.
       const worker = workers[round % workers.length];
       await Promise.all([cluster.kill(victim), round % 2 === 0 && worker?.crash()]);

@@ -69,7 +69,7 @@ function filesWith(text: string, directories: readonly string[]): readonly strin
 describe("a cluster with remote storage and encrypted records", () => {
   it("serves its whole log from every node, through kills and a store that goes away", async () => {
     const input = join(folder, "input");
-    const lines = writeNumberedLines(input, FEED_BYTES);
+    const lines = writeNumberedLines(input, FEED_BYTES, byTier(5, 1));
     const fed = appendFileTo(cluster, input);
     await eventually("a segment is in the store", () => {
       const [id] = readdirSync(join(folder, "store"));

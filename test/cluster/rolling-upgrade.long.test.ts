@@ -1,13 +1,15 @@
+import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
+import { BALSA, ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { copyOf, untilSettled } from "../support/cluster-state.ts";
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
+import { SNAPSHOT_DIRECTORY } from "../../src/storage/disk/layout.ts";
 import { BilledOrders } from "../support/billed-orders.ts";
-import { byTier } from "../support/seed.ts";
-import { eventually } from "../support/until.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
+import { eventually, LONG_RETRY } from "../support/until.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { contradictions, type Copy } from "../support/cluster-history.ts";
 import { versionsOf } from "../support/cluster-versions.ts";
@@ -103,11 +105,63 @@ async function needsUpgrade(call: Promise<unknown>): Promise<void> {
   await expect(call).rejects.toMatchObject({ code: "INVALID_ARGUMENT", hint });
 }
 
-/** The first release with named logs raises the version of each log. The last has all features. */
-const TYPICAL = [2, RELEASES.length - 1];
-const UPGRADED = RELEASES.filter((_, at) => byTier(TYPICAL.includes(at), true));
+/** An older program ends when it meets such a checkpoint. */
+async function hasNewCheckpoint(cluster: ProcessCluster, nodeId: string): Promise<boolean> {
+  const folder = join(cluster.node(nodeId).dataDirectory, SNAPSHOT_DIRECTORY);
+  // The folder may not exist yet, and the node deletes older checkpoints.
+  const names = await readdir(folder).catch((): string[] => []);
+  const newest = names.toSorted().findLast((name) => name.endsWith(".checkpoint"));
+  const text = newest && (await readFile(join(folder, newest), "latin1").catch(() => ""));
+  return text?.includes(`"clusterVersion":${CLUSTER_VERSION}`) ?? false;
+}
 
-describe.each(UPGRADED)("a cluster of release $commit", ({ commit, clusterVersion }) => {
+async function olderProgramEnds(cluster: ProcessCluster, program: string): Promise<void> {
+  cluster.start("n3", program);
+  await eventually("the older program has ended", () =>
+    cluster.casualties().some((told) => /n3 .*a newer version wrote it/s.test(told)),
+  );
+}
+
+describe("a cluster of the first release with named logs", () => {
+  it("refuses newer features until it is upgraded, and then the older program", async () => {
+    const { commit, clusterVersion } = RELEASES[2];
+    const { program } = new PreviousRelease(commit);
+    await using cluster = await ProcessCluster.create({ segmentBytes: SEGMENT_BYTES });
+    await cluster.startAll(program);
+    await using client = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
+    const logs = ["default", "bills", "unused"];
+    for (const name of logs.slice(1)) await client.logs.create(name);
+    const queueLogs = [client, client.log("bills")];
+    for (const log of queueLogs) await log.producer().append({ value: "first" });
+    await expectNoQueues(cluster, true);
+
+    for (const nodeId of cluster.nodeIds) {
+      await cluster.kill(nodeId, "SIGTERM");
+      cluster.start(nodeId);
+      await balsaAt(cluster, "wait", "--for", "caught-up");
+    }
+    const versions = () => versionsOf(cluster, logs);
+    expect(await versions()).toEqual(logs.flatMap(() => cluster.nodeIds.map(() => clusterVersion)));
+    await needsUpgrade(client.admin.changeSettings(INDEXED));
+    await needsUpgrade(client.logs.create("keyed", INDEXED));
+    for (const log of queueLogs) await needsUpgrade(firstJobIn(log));
+
+    expect(await client.admin.upgrade()).toEqual({ clusterVersion: CLUSTER_VERSION });
+    for (const log of queueLogs) expect(await firstJobIn(log)).toBe(0);
+    await eventually("every log on every node has reached the newest version", async () =>
+      (await versions()).every((version) => version === CLUSTER_VERSION),
+    );
+    for (let at = 0; at < 4; at++) await client.producer().append({ value: "x".repeat(8000) });
+    await eventually("a checkpoint of the new version", () => hasNewCheckpoint(cluster, "n3"));
+    await cluster.kill("n3", "SIGTERM");
+    await olderProgramEnds(cluster, program);
+  });
+});
+
+/** The last release has all features. The test above has what needs an older cluster version. */
+const UPGRADED = byTier(RELEASES.slice(-1), RELEASES);
+
+describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterVersion }) => {
   it("is upgraded node by node under load, can go back, and reaches the next version", async () => {
     const previous = new PreviousRelease(commit);
     const library = await previous.library();
@@ -134,15 +188,17 @@ describe.each(UPGRADED)("a cluster of release $commit", ({ commit, clusterVersio
     await using client = await present.connect({ endpoints: cluster.endpoints });
     if (!hasQueues) await expectNoQueues(cluster, hasNamedLogs);
 
-    const restart = async (nodeId: string, program?: string): Promise<void> => {
+    const restart = async (nodeId: string, { program = BALSA, hasRound = false } = {}) => {
       await underLoad(clients, () => cluster.kill(nodeId, "SIGTERM"));
       cluster.start(nodeId, program);
       await balsaAt(cluster, "wait", "--for", "caught-up");
-      await Promise.all([progress(...clients), round(nodeId === "n2" ? library : present)]);
+      const by = nodeId === "n2" ? library : present;
+      await Promise.all([progress(...clients), (hasRound || IS_SECOND_TIER) && round(by)]);
     };
-    for (const nodeId of cluster.nodeIds) await restart(nodeId);
+    // The first tier has a round with one new node, with three, and after the way back.
+    for (const nodeId of cluster.nodeIds) await restart(nodeId, { hasRound: nodeId !== "n2" });
     // The old release can still read everything, so one node is downgraded and upgraded again.
-    await restart("n2", previous.program);
+    await restart("n2", { program: previous.program, hasRound: true });
     if (hasNamedLogs) {
       // Nodes of both releases take part in a deletion and a creation.
       await client.logs.delete("unused");
@@ -172,10 +228,7 @@ describe.each(UPGRADED)("a cluster of release $commit", ({ commit, clusterVersio
     if (clusterVersion < CLUSTER_VERSION) {
       // Now the older program must not take part: it would not understand the log.
       await underLoad(clients, () => cluster.kill("n3", "SIGTERM"));
-      cluster.start("n3", previous.program);
-      await eventually("the older program has ended", () =>
-        cluster.casualties().some((told) => /n3 .*a newer version wrote it/s.test(told)),
-      );
+      await olderProgramEnds(cluster, previous.program);
       await restart("n3");
     }
 

@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
+import { BALSA, ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect, type Log } from "../../src/index.ts";
 import { CrashingProgram } from "../support/crashing-program.ts";
-import { byTier } from "../support/seed.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -137,7 +137,7 @@ describe("The shop", () => {
     const address = await cluster.startNew("n4");
     await Promise.all([balsaAt(cluster, "members", "replace", "n3", "n4", address), workGoesOn()]);
     expect(await cluster.removed("n3")).toBe(0);
-    await killLeaderOf("default");
+    await (IS_SECOND_TIER ? killLeaderOf("default") : workGoesOn());
     await Promise.all([
       balsaAt(cluster, "backup", "create", join(folder, "backups")),
       workGoesOn(),
@@ -179,3 +179,58 @@ describe("The shop", () => {
     expect(await firstOffset()).toBe(1000);
   });
 });
+
+const BILLING = "dist/examples/4-group.js";
+const LINES = Array.from({ length: 400 }, (_, at) => `order ${at}`);
+
+// The shop has the same faults, and test/cli/import.long.test.ts continues an import.
+if (IS_SECOND_TIER)
+  describe("Programs that are killed and started again, while leaders are killed", () => {
+    it("write every order once, and one bill for each", async () => {
+      await using cluster = await ProcessCluster.start({ segmentBytes: "64KiB" });
+      await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
+      const start = (...words: readonly string[]) => new CrashingProgram(words, cluster.endpoints);
+      const numbered = ["--producer", "shop", "--sequence", "0"];
+      const patient = ["--timeout", "20m", "--rate", "100", "-k", "order"];
+      await using shop = start(BALSA, "append", ...numbered, ...patient, ...LINES);
+      await using first = start(BILLING);
+      await using second = start(BILLING);
+      await using third = start(BILLING);
+      const billing = [first, second, third];
+
+      const orders: (string | null)[] = [];
+      const bills: (string | null)[] = [];
+      const reading = (async () => {
+        for await (const { key, value } of client.tail({ codec: codecs.text })) {
+          if (key === "order") orders.push(value);
+          if (key === "bill") bills.push(value);
+          if (key === "stop") break;
+        }
+      })();
+      const progress = async () => {
+        const before = bills.length;
+        await eventually("more bills", () => bills.length >= Math.min(before + 25, LINES.length));
+      };
+
+      for (const program of billing) {
+        await progress();
+        await program.crash();
+        await shop.crash();
+        const leader = await cluster.waitForLeader();
+        await cluster.kill(leader);
+        await progress();
+        cluster.start(leader);
+      }
+      // A paused member keeps its connection. Another one takes over, and fences it.
+      for (const program of billing) {
+        program.pause();
+        await progress();
+        program.resume();
+      }
+      await eventually("all orders are billed", () => bills.length >= LINES.length);
+      await client.producer().append({ key: "stop", value: "" });
+      await reading;
+      expect(orders).toEqual(LINES);
+      expect(bills).toEqual(LINES.map((order) => `bill of ${order}`));
+    });
+  });

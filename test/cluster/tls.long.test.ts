@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { text as textOf } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { filesOf } from "../../src/chaos/process-config.ts";
 import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
@@ -31,9 +31,9 @@ clients:
   reader: [read]
 `;
 /** The number of appends that shows that all nodes still take part. */
-const PROGRESS = 300;
-const LOAD = { inFlight: 16, pauseMs: 40 };
-const HOSTILE_MESSAGES = byTier(600, 3000);
+const PROGRESS = byTier(100, 300);
+const LOAD = { inFlight: 16, pauseMs: byTier(200, 40) };
+const HOSTILE_MESSAGES = byTier(300, 3000);
 /** A sixth of the strangers is still more than a peer port has room for. */
 const STRANGERS = byTier(600, 1000);
 const FLOOD_CONNECTIONS = 3 * STRANGERS;
@@ -44,7 +44,7 @@ let cluster: ProcessCluster;
 let certificates: string;
 let accessFile: string;
 
-async function startCluster(): Promise<void> {
+async function startCluster(size: number): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-tls-"));
   certificates = join(directory, "certs");
   accessFile = join(directory, "access.yaml");
@@ -52,7 +52,7 @@ async function startCluster(): Promise<void> {
   const clients = ["--client", "admin", "--client", "reader"];
   await runBalsa("certs", "create", "n1", "n2", "n3", ...clients, "--dir", certificates);
   const settings = { "access.file": accessFile };
-  cluster = await ProcessCluster.start({ directory, certificates, settings, http: true });
+  cluster = await ProcessCluster.start({ directory, certificates, settings, size, http: true });
 }
 
 /** Counts how often `text` occurs in the output of all nodes. */
@@ -101,10 +101,10 @@ function connectAs(tls: TlsFiles) {
 }
 
 describe("a cluster with TLS whose files change", () => {
-  beforeEach(startCluster);
   afterEach(async () => cluster.remove());
 
   it("loses no append while its certificates and its authority are replaced", async () => {
+    await startCluster(3);
     const admin = filesOf(certificates, "admin");
     const before = filesOf(join(certificates, ".."), "before");
     for (const name of ["cert", "key"] as const) copyFileSync(admin[name], before[name]);
@@ -141,6 +141,7 @@ describe("a cluster with TLS whose files change", () => {
   });
 
   it("gives each client its rights, and revokes them or its certificate mid-read", async () => {
+    await startCluster(byTier(1, 3));
     await using admin = await connectAs(filesOf(certificates, "admin"));
     await using reader = await connectAs(filesOf(certificates, "reader"));
     await admin.producer().append({ value: "one" });
@@ -175,7 +176,7 @@ describe("a cluster with TLS whose files change", () => {
 });
 
 describe("a cluster with TLS", () => {
-  beforeAll(startCluster);
+  beforeAll(() => startCluster(3));
   afterAll(async () => cluster.remove());
 
   it("keeps working while strangers send all kinds of messages", async () => {

@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
 import { balsa } from "../cli/run-balsa.ts";
+import { byTier } from "../support/seed.ts";
 import { complaints } from "./complaints.ts";
 import { KafkaLoad } from "./kafka-load.ts";
 import { LinKvLoad } from "./lin-kv-load.ts";
@@ -47,23 +48,26 @@ const SIZES = [
   { nodes: 3, delayMsMax: 8, clients: 8, answers: 10 },
 ] as const;
 
-describe.each(SIZES)("$nodes nodes", ({ nodes, delayMsMax, clients, answers }) => {
-  const nodeIds = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
+describe.each(SIZES.slice(byTier(1, 0)))(
+  "$nodes nodes",
+  ({ nodes, delayMsMax, clients, answers }) => {
+    const nodeIds = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
 
-  it("keep lin-kv linearizable and kafka's logs complete under faults", async () => {
-    const bench = (workbench = await Workbench.start(nodeIds, { seed: nodes, delayMsMax }));
-    const registers = new LinKvLoad(bench, nodes, "c1");
-    const logs = new KafkaLoad(bench, nodes + 1, "c2");
-    const loads = [registers, logs];
-    for (const load of loads) load.start(clients);
-    await trouble(bench, loads, answers);
-    await Promise.all(loads.map((load) => load.stop()));
-    expect(await complaints(registers, logs)).toEqual([]);
-    expect([...registers.histories.values()].flat().length).toBeGreaterThan(answers * nodes);
-    for (const { appends, reads } of Object.values(logs.histories)) {
-      expect(appends.filter(({ outcome }) => outcome === "acknowledged")).not.toEqual([]);
-      expect(reads).not.toEqual([]);
-    }
-    await expectCleanEnd(bench);
-  });
-});
+    it("keep lin-kv linearizable and kafka's logs complete under faults", async () => {
+      const bench = (workbench = await Workbench.start(nodeIds, { seed: nodes, delayMsMax }));
+      const registers = new LinKvLoad(bench, nodes, "c1");
+      const logs = new KafkaLoad(bench, nodes + 1, "c2");
+      const loads = [registers, logs];
+      for (const load of loads) load.start(clients);
+      await trouble(bench, loads, answers);
+      await Promise.all(loads.map((load) => load.stop()));
+      expect(await complaints(registers, logs)).toEqual([]);
+      expect([...registers.histories.values()].flat().length).toBeGreaterThan(answers * nodes);
+      for (const { appends, reads } of Object.values(logs.histories)) {
+        expect(appends.filter(({ outcome }) => outcome === "acknowledged")).not.toEqual([]);
+        expect(reads).not.toEqual([]);
+      }
+      await expectCleanEnd(bench);
+    });
+  },
+);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { answersTo, INIT, request, speak } from "./speak.ts";
 import { type Body, Workbench } from "./workbench.ts";
@@ -54,31 +55,34 @@ describe("the segment exercise", () => {
     });
   });
 
-  it.each([256, 1024, 4096])("fills and seals segments of %i bytes", async (bytes) => {
-    const values = Array.from({ length: 60 }, (_, at) => `value ${at}`);
-    const script = [INIT, config(bytes), ...values.map(append), info, read(0, 1000), read(58, 1)];
-    const answers = answersTo(await speak(script), "c1");
-    const appended = answers.slice(1, 1 + values.length);
-    expect(appended).toEqual(values.map((_, offset) => ({ type: "log_append_ok", offset })));
-    const [shown, all, one] = answers.slice(1 + values.length);
-    const segments = segmentsIn(shown);
-    const active = segments.at(-1);
-    expect(segments.length).toBeGreaterThan(60 / (bytes / 100) / 2);
-    expect(shown?.["active_segment"]).toBe(active?.file);
-    let next = 0;
-    for (const segment of segments) {
-      expect(segment.start_offset).toBe(next);
-      expect(segment.file.slice(0, 20)).toBe(String(next).padStart(20, "0"));
-      expect(segment.size_bytes).toBeGreaterThan(0);
-      expect(segment.size_bytes).toBeLessThanOrEqual(bytes);
-      expect(segment.sealed).toBe(segment !== active);
-      next = segment.end_offset;
-    }
-    expect(next).toBe(60);
-    const records = values.map((value, offset) => ({ offset, value }));
-    expect(all).toEqual({ type: "log_read_ok", records });
-    expect(one).toEqual({ type: "log_read_ok", records: [records[58]] });
-  });
+  it.each(byTier([256], [256, 1024, 4096]))(
+    "fills and seals segments of %i bytes",
+    async (bytes) => {
+      const values = Array.from({ length: 60 }, (_, at) => `value ${at}`);
+      const script = [INIT, config(bytes), ...values.map(append), info, read(0, 1000), read(58, 1)];
+      const answers = answersTo(await speak(script), "c1");
+      const appended = answers.slice(1, 1 + values.length);
+      expect(appended).toEqual(values.map((_, offset) => ({ type: "log_append_ok", offset })));
+      const [shown, all, one] = answers.slice(1 + values.length);
+      const segments = segmentsIn(shown);
+      const active = segments.at(-1);
+      expect(segments.length).toBeGreaterThan(60 / (bytes / 100) / 2);
+      expect(shown?.["active_segment"]).toBe(active?.file);
+      let next = 0;
+      for (const segment of segments) {
+        expect(segment.start_offset).toBe(next);
+        expect(segment.file.slice(0, 20)).toBe(String(next).padStart(20, "0"));
+        expect(segment.size_bytes).toBeGreaterThan(0);
+        expect(segment.size_bytes).toBeLessThanOrEqual(bytes);
+        expect(segment.sealed).toBe(segment !== active);
+        next = segment.end_offset;
+      }
+      expect(next).toBe(60);
+      const records = values.map((value, offset) => ({ offset, value }));
+      expect(all).toEqual({ type: "log_read_ok", records });
+      expect(one).toEqual({ type: "log_read_ok", records: [records[58]] });
+    },
+  );
 
   it("accepts a new size when there are records already", async () => {
     const small = Array.from({ length: 20 }, (_, at) => append(at, at));

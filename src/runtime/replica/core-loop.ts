@@ -68,6 +68,11 @@ export class CoreLoop implements Core {
     this.#run = run;
   }
 
+  /**
+   * Processes `event` before it returns, with three exceptions. The event waits if an effect posts
+   * it, directly or through other parts, and while the core is held. It is dropped once the core
+   * has stopped. So only the callbacks in `payload` are sure to see its result.
+   */
   post(event: RaftEvent, payload: EventPayload = NO_PAYLOAD): void {
     if (this.#stopped) return;
     this.#queue.push({ event, payload });
@@ -100,6 +105,7 @@ export class CoreLoop implements Core {
       this.#context.budgets.syncs.synced(this.#raft.lastWriteMs);
     this.#observer?.(event, effects, this.#raft.status());
     for (const effect of effects) this.#run(effect, payload);
+    payload.processed?.();
   }
 
   /**

@@ -56,6 +56,8 @@ export class PeerMessages {
   /**
    * Handles a message from a peer, or from someone who uses the peer's name.
    * @returns the reason if the message cannot be true. The caller must then close the connection.
+   * A message that has to wait, for a disk mark or for the core, may still be refused later. That
+   * is only traced, and the connection stays open.
    */
   received(from: NodeId, message: PeerMessage): string | undefined {
     const { time, validation, leader, rest } = this.#context;
@@ -110,6 +112,7 @@ export class PeerMessages {
     let refusal: string | undefined;
     const refused = (reason: string): void => {
       refusal = reason;
+      this.#traceRefused(from, message.message.type, reason);
     };
     try {
       const { message: known, frames } = isOutdated(message, leader.term)
@@ -121,11 +124,10 @@ export class PeerMessages {
         fail(thrown);
         return undefined;
       }
-      refusal = thrown.message;
       if (thrown instanceof DivergenceError)
         this.confirmations.confirmDivergence(from, thrown.entry);
+      refused(thrown.message);
     }
-    if (refusal !== undefined) this.#traceRefused(from, message.message.type, refusal);
     return refusal;
   }
 

@@ -54,8 +54,8 @@ export interface Replay {
 /** The consensus core, as the other parts of its replica use it. */
 export interface Core {
   /**
-   * Queues `event` for the core. After the earlier events, the core processes it and its effects
-   * are carried out.
+   * Gives `event` to the core, which may process it only after this call has returned. A caller
+   * that needs the result passes a callback in `payload`.
    */
   post(event: RaftEvent, payload?: EventPayload): void;
   status(): RaftStatus;
@@ -71,6 +71,8 @@ export interface EventPayload {
   readonly group?: readonly ProposedEntry[];
   /** Called with the reason when the core refuses the message. */
   readonly refused?: (reason: string) => void;
+  /** Called when the core has processed the event, and its effects have been carried out. */
+  readonly processed?: () => void;
 }
 
 /** An entry that is being proposed. The Raft core reads only the fields of `Proposal`. */

@@ -56,13 +56,14 @@ export class LeadershipTransfer {
     const running = { done, cancelTimer, term: leader.term };
     this.#running = running;
     this.#proposals.pause();
-    core.post({ type: "transferRequested", to });
-    const { transferAllowanceMs = 0 } = core.status();
-    if (transferAllowanceMs > 0) {
+    const extendTimer = (): void => {
+      const { transferAllowanceMs = 0 } = core.status();
+      if (transferAllowanceMs === 0 || this.#running !== running) return;
       cancelTimer();
       const timeoutMs = options.electionTimeoutMsMax + transferAllowanceMs;
       running.cancelTimer = this.#expireAfter(2 * timeoutMs);
-    }
+    };
+    core.post({ type: "transferRequested", to }, { processed: extendTimer });
     return done.promise;
   }
 

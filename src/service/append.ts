@@ -51,9 +51,9 @@ export async function append(
  * record. Followers answer too.
  */
 export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
-  const { proposals } = log.replica();
-  const keptMs = await proposals.delayLimitMs();
-  return { keptMs, nowMs: proposals.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
+  const { queues } = log.replica();
+  const keptMs = await queues.delayLimitMs();
+  return { keptMs, nowMs: queues.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
 }
 
 /** Appends a client's batch. `settle` receives every error, also if the replica is not ready. */
@@ -66,7 +66,7 @@ export function appendOrRefuse(
   let replica: ReplicaApi;
   try {
     replica = log.replica();
-    replica.proposals.checkHeaders(batch.payload, caller.rights);
+    replica.checkHeaders?.(batch.payload, caller.rights);
   } catch (thrown) {
     return settle(LogError.from(thrown));
   }
@@ -264,13 +264,13 @@ class AppendStream {
       return;
     }
     const { continueSpan, log } = this.#context;
-    const { proposals } = log.replica();
+    const { checkHeaders, proposals } = log.replica();
     let recordCount: number;
     let expect: Expectation | undefined;
     try {
       expect = expectationOf(append);
       recordCount = checkBatch(batch, claimed, sequence);
-      proposals.checkHeaders(batch, this.#call.rights);
+      checkHeaders?.(batch, this.#call.rights);
     } catch (thrown) {
       if (!isOwnError(thrown)) throw thrown;
       // An invalid batch will never be written, so the stream can continue with later appends.

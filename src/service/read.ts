@@ -115,11 +115,11 @@ export async function offsets(
 ): Promise<OffsetsResponse> {
   const consistency = readConsistency(request.consistency);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
-  const { proposals, reader } = context.log.replica();
+  const { queues, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
   let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
-  if (request.withTime === true) answer = { ...answer, nowMs: proposals.logTimeMs() };
+  if (request.withTime === true) answer = { ...answer, nowMs: queues.logTimeMs() };
   if (request.lastOfKey) {
     const { key, count, beforeOffset = highWatermark } = request.lastOfKey;
     const before = Math.min(beforeOffset, highWatermark);

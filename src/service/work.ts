@@ -167,10 +167,7 @@ class WorkStream implements WorkerStream {
       });
     const { name } = this.#context.log;
     if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
-    this.#context.log.recoveredReplica?.proposals.checkHeaders(
-      outcome.results.payload,
-      this.#call.rights,
-    );
+    this.#context.log.recoveredReplica?.checkHeaders?.(outcome.results.payload, this.#call.rights);
     return outcome;
   }
 

@@ -3,7 +3,7 @@ import { runAtIn } from "../../src/client/producer/delays.ts";
 import { UsageWarnings } from "../../src/client/usage-warnings.ts";
 import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
 import type { DelayOptions, LogError } from "../../src/index.ts";
-import { ProposalQueue } from "../../src/runtime/replica/appends/proposals.ts";
+import { Queues } from "../../src/runtime/replica/queues/queues.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 import { numbered, startRig } from "./queue-rig.ts";
@@ -75,7 +75,7 @@ describe("A delayed append", () => {
       numbered(20).map((value, at) => [value, timeOf(at)?.toString()]),
     );
 
-    const asked = vi.spyOn(ProposalQueue.prototype, "delayLimitMs");
+    const asked = vi.spyOn(Queues.prototype, "delayLimitMs");
     onTestFinished(() => asked.mockRestore());
     await cluster.sleep(11_000);
     await Promise.all(numbered(20).map(append));

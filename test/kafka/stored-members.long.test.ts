@@ -162,8 +162,8 @@ describe("the members of a Kafka group", () => {
     await run(one.join());
     for (const host of simulation.hosts)
       leaveFree(host, Math.floor(free * lowBytes(simulation.options)));
-    const { proposals, state } = await replica();
-    await cluster.until("the disks are low", () => proposals.lackOfSpace("ordinary") !== undefined);
+    const { core, state } = await replica();
+    await cluster.until("the disks are low", () => core.lacksSpaceFor({ bytes: 0 }));
     expect(await run(member().join())).toBe("NONE");
     expect(state.cursors.generations.size).toBe(stored);
   });

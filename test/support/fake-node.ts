@@ -53,7 +53,6 @@ export class FakeNode implements NodeApi, LogApi {
   limits = NODE_LIMITS;
   processor = { delayMs: 0, isShort: false, after: systemScheduler.after.bind(systemScheduler) };
   problemsOfPeer = () => [];
-  checkHeaders = () => undefined;
   readonly nodeId: NodeId;
   readonly id = DEFAULT_LOG.id;
   readonly name = DEFAULT_LOG.name;
@@ -157,7 +156,12 @@ export class FakeNode implements NodeApi, LogApi {
     return {
       proposals: this,
       cursors: this.cursors,
-      queues: { surveySources: async () => {} } as unknown as ReplicaApi["queues"],
+      queues: {
+        surveySources: async () => {},
+        logTimeMs: () => undefined,
+        // A fake node keeps jobs for a day.
+        delayLimitMs: async () => 86_400_000,
+      } as unknown as ReplicaApi["queues"],
       reader: this,
       compactedKeys: this.compactedKeys,
       keyIndex: { isOn: false } as KeyIndexApi,
@@ -251,15 +255,6 @@ export class FakeNode implements NodeApi, LogApi {
       this.#commitScheduled = false;
       if (this.autoCommit) this.commitAll();
     });
-  }
-
-  logTimeMs(): undefined {
-    return undefined;
-  }
-
-  /** A fake node keeps jobs for a day. */
-  delayLimitMs(): Promise<number | undefined> {
-    return Promise.resolve(86_400_000);
   }
 
   openProducer(id: number, epoch: number): ProducerOpened {

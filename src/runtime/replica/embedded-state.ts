@@ -108,8 +108,22 @@ export function settingsRefusal(changes: Partial<LogSettings>): LogError | undef
   );
 }
 
+/**
+ * Checks a well-formed batch of a client before it is appended.
+ * @throws LogError if it has a header that is reserved in this log
+ */
+export type HeaderCheck = (batch: Uint8Array, rights: readonly string[] | undefined) => void;
+
+export function headerCheckOf(state: EmbeddedState | undefined): HeaderCheck | undefined {
+  if (state === undefined) return undefined;
+  return (batch, rights) => {
+    const refusal = batchRefusal(state, batch, rights);
+    if (refusal !== undefined) throw refusal;
+  };
+}
+
 /** Returns an error if a client's batch could pass for a state snapshot, or pause the state. */
-export function batchRefusal(
+function batchRefusal(
   state: EmbeddedState,
   batch: Uint8Array,
   rights: readonly string[] = ALL_RIGHTS,

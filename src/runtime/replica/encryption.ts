@@ -10,7 +10,7 @@ import {
 import { isDefaultLog } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
-import { decodeControl } from "../../statemachine/control.ts";
+import { type Control, decodeControl } from "../../statemachine/control.ts";
 import type { KeyInForce } from "../../statemachine/log-state.ts";
 import type { PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
 import type { FrameRun, SegmentStatus, StampInput } from "../../storage/types.ts";
@@ -48,6 +48,34 @@ export function nextKey({
   if (state.encryptionKeys.some((known) => known.keyId === keyId)) return undefined;
   const lackedBy = defaultLog === undefined ? lackingMembers(keyId) : ["the default log"];
   return { keyId, lackedBy: own.length === 0 ? [nodeId, ...lackedBy] : lackedBy };
+}
+
+/** The entry that names the next key, or "awaited" while a member lacks that key. */
+type NextKey = Extract<Control, { control: "key" }> | "awaited";
+
+/** Makes the entries that name a log's keys. */
+export class KeyChooser {
+  readonly #context: ReplicaContext;
+  /** The members that lacked the next key at the last check. Only changes are traced. */
+  #keyLackedBy = "";
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+  }
+
+  /** Returns undefined while the current key stays. Traces the members that lack the next key. */
+  next(): NextKey | undefined {
+    const { state, tracer } = this.#context;
+    const { keyId, lackedBy } = nextKey(this.#context) ?? {};
+    const lacking = lackedBy?.join(", ") ?? "";
+    const isNews = lacking !== this.#keyLackedBy;
+    this.#keyLackedBy = lacking;
+    if (keyId === undefined) return undefined;
+    if (lacking === "") return { control: "key", keyId };
+    const isNewLog = state.settings === undefined;
+    if (isNews) tracer.trace("key.awaited", { keyId, lacking, isNewLog });
+    return "awaited";
+  }
 }
 
 /** Returns a message that names the members that lack the next key, if there are any. */

@@ -97,3 +97,11 @@ export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> 
 export function requireFeaturesOf(context: FeatureContext, settings: Partial<LogSettings>): void {
   for (const [feature] of featuresOf(settings)) requireFeature(context, feature);
 }
+
+/** Returns the applied settings, or those that this node proposes while the log has none. */
+export function settingsInForce({
+  options,
+  state,
+}: Pick<ReplicaContext, "options" | "state">): LogSettings {
+  return state.settings ?? options.settings;
+}

@@ -2,6 +2,7 @@ import { CLUSTER_VERSION, SINCE_VERSION } from "../../common/cluster-version.ts"
 import { exceptLogErrors, LogError } from "../../common/errors.ts";
 import { upgradeProblem } from "../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "./appends/proposals.ts";
+import { KeyChooser } from "./encryption.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /**
@@ -11,12 +12,14 @@ import type { ReplicaContext } from "./replica-context.ts";
 export class LeaderDuties {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
+  readonly #keys: KeyChooser;
   readonly #timeJumped: () => void;
 
   /** @param timeJumped is called when a new time period has been applied */
   constructor(context: ReplicaContext, proposals: ProposalQueue, timeJumped: () => void) {
     this.#context = context;
     this.#proposals = proposals;
+    this.#keys = new KeyChooser(context);
     this.#timeJumped = timeJumped;
   }
 
@@ -72,7 +75,7 @@ export class LeaderDuties {
 
   /** Switches to a new encryption key once every member has it. */
   #updateKey(): void {
-    const key = this.#proposals.open ? this.#proposals.nextKey() : undefined;
+    const key = this.#proposals.open ? this.#keys.next() : undefined;
     if (key !== undefined && key !== "awaited") this.#append([key]);
   }
 

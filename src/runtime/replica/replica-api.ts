@@ -10,11 +10,13 @@ import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
 import type { QueuesApi } from "./queues/queues-api.ts";
 import type { KeyIndexApi, CompactedKeysApi, ReadApi } from "./reads/read-api.ts";
-import type { StateLag } from "./embedded-state.ts";
+import type { HeaderCheck, StateLag } from "./embedded-state.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
 export interface ReplicaApi {
   readonly proposals: AppendApi;
+  /** Undefined unless a program builds its state from this log, which reserves some headers. */
+  readonly checkHeaders?: HeaderCheck | undefined;
   /** The operations on named producers and consumer groups. */
   readonly cursors: CursorsApi;
   readonly queues: QueuesApi;

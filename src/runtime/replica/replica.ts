@@ -22,7 +22,9 @@ import { Applier } from "./applier.ts";
 import { conflictOf } from "./conflict.ts";
 import { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
+import { type HeaderCheck, headerCheckOf } from "./embedded-state.ts";
 import { awaitedKey, needKeys } from "./encryption.ts";
+import { settingsInForce } from "./features.ts";
 import { EntryRepair } from "./repair/entry-repair.ts";
 import { Fitness } from "./fitness/fitness.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
@@ -72,6 +74,7 @@ export class Replica implements ReplicaApi {
   readonly state: LogState;
   readonly messages: PeerMessages;
   readonly proposals: ProposalQueue;
+  readonly checkHeaders: HeaderCheck | undefined;
   readonly consumers: StoredConsumers;
   readonly cursors: Cursors;
   readonly queues: Queues;
@@ -133,6 +136,7 @@ export class Replica implements ReplicaApi {
     this.compactedKeys = new CompactedKeys(context, this.reader, () => this.#cleaner.wake());
     this.keyIndex = new KeyIndex(context, this.reader);
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
+    this.checkHeaders = headerCheckOf(context.embedded);
     this.consumers = new StoredConsumers(context, this.proposals, this.reader.gate, {
       holdTaken: () => this.maintenance.checkSoon(),
       needsSource: (id) => this.fitness.needsSource(id),
@@ -142,7 +146,7 @@ export class Replica implements ReplicaApi {
     this.queues = new Queues(context, this.proposals, this.reader.gate, this.consumers);
     this.messages = new PeerMessages(context);
     const pins = new TransferPins((worthBytes) => {
-      const { segmentBytes } = withLongerSegments(this.proposals.settings, this.state);
+      const { segmentBytes } = withLongerSegments(settingsInForce(context), this.state);
       // The leader keeps old segments for a follower that is catching up. If the leader's disk is
       // nearly full, it keeps fewer of them, because room for appends matters more.
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
@@ -309,7 +313,7 @@ export class Replica implements ReplicaApi {
       this.duties.check();
       this.#keyRetirement.check();
       this.settings.followTopic();
-      this.purges.orderIfDue();
+      if (!this.settings.areChanging) this.purges.orderIfDue();
     }
     this.#purgeDeadline.review();
     this.maintenance.checkRetention();

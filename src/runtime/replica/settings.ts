@@ -1,10 +1,12 @@
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { partitionOf } from "../../common/partition-name.ts";
+import { deferred } from "../../common/promises.ts";
 import { areSameSettings, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
+import { ownEntry } from "./appends/proposed-entries.ts";
 import { settingsRefusal } from "./embedded-state.ts";
-import { requireFeaturesOf } from "./features.ts";
+import { requireFeaturesOf, settingsInForce } from "./features.ts";
 import type { SiblingLog } from "./holds/consumers.ts";
 import { remoteStorageProblem } from "./maintenance/remote-tier.ts";
 import type { SettingsApi } from "./replica-api.ts";
@@ -20,6 +22,8 @@ export class Settings implements SettingsApi {
   readonly #proposals: ProposalQueue;
   #partitionZeroId: LogId | undefined;
   #isCopying = false;
+  /** The newest settings that are not applied yet. The next change builds on them. */
+  #changing: LogSettings | undefined;
 
   constructor(context: ReplicaContext, proposals: ProposalQueue) {
     this.#context = context;
@@ -30,11 +34,35 @@ export class Settings implements SettingsApi {
     return this.#context.state.settings;
   }
 
+  /** Whether new settings are on their way into the log. */
+  get areChanging(): boolean {
+    return this.#changing !== undefined;
+  }
+
   async change(changes: Partial<LogSettings>): Promise<LogSettings> {
     this.#checkFeatures(changes);
     const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);
     if (problem) throw new LogError("INVALID_ARGUMENT", problem);
-    return this.#proposals.changeSettings(changes);
+    return this.propose(changes);
+  }
+
+  /** Appends the entry for a change that the caller has checked against this node's features. */
+  propose(changes: Partial<LogSettings>): Promise<LogSettings> {
+    const { leader, state } = this.#context;
+    if (!this.#proposals.open) return Promise.reject(leader.refusal());
+    const settings = { ...(this.#changing ?? settingsInForce(this.#context)), ...changes };
+    const problem = settingsProblem(settings, state.clusterVersion);
+    if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
+    const changed = deferred<LogSettings>();
+    const entry = ownEntry({ control: "settings", settings }, (result) => {
+      if (this.#changing === settings) this.#changing = undefined;
+      if (result instanceof LogError) changed.reject(result);
+      else changed.resolve(settings);
+    });
+    // A change of settings is accepted even on full disks, because it may shorten the retention and
+    // so free space.
+    if (this.#proposals.gather({ ...entry, makesRoom: true })) this.#changing = settings;
+    return changed.promise;
   }
 
   check(changes: Partial<LogSettings>): void {
@@ -42,7 +70,7 @@ export class Settings implements SettingsApi {
     const { clusterVersion } = this.#context.state;
     const problem =
       remoteStorageProblem(this.#context, changes) ??
-      settingsProblem({ ...this.#proposals.settings, ...changes }, clusterVersion);
+      settingsProblem({ ...settingsInForce(this.#context), ...changes }, clusterVersion);
     if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
   }
 
@@ -53,7 +81,7 @@ export class Settings implements SettingsApi {
 
   get differFromTopic(): boolean {
     const { ofTopic } = this;
-    return ofTopic !== undefined && !areSameSettings(ofTopic, this.#proposals.settings);
+    return ofTopic !== undefined && !areSameSettings(ofTopic, settingsInForce(this.#context));
   }
 
   /** On the leader, a message that says why the settings of the topic cannot be copied. */
@@ -94,7 +122,7 @@ export class Settings implements SettingsApi {
     await source?.catchUp();
     const wanted = source?.state.settings;
     if (wanted === undefined || leader.term !== term || !this.differFromTopic) return;
-    if (this.obstacle === undefined) await this.#proposals.changeSettings(wanted);
+    if (this.obstacle === undefined) await this.propose(wanted);
   }
 
   /**

@@ -169,7 +169,7 @@ export class Upload {
     const { clock, log } = this.#handlers.context;
     const delayMs = runAtMs - clock.wallMs();
     if (delayMs <= 0) return;
-    const keptMs = await log.replica().proposals.delayLimitMs();
+    const keptMs = await log.replica().queues.delayLimitMs();
     if (keptMs !== undefined && delayMs >= keptMs) throw beyondRetention(delayMs, keptMs);
   }
 

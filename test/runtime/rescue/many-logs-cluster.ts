@@ -5,6 +5,7 @@ import type { Membership } from "../../../src/common/membership.ts";
 import { partitionsOf } from "../../../src/common/partition-name.ts";
 import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../src/runtime/node.ts";
+import { ownEntry } from "../../../src/runtime/replica/appends/proposed-entries.ts";
 import type { Replica } from "../../../src/runtime/replica/replica.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
@@ -123,7 +124,7 @@ export class ManyLogsCluster extends SmallCluster {
 
   async #appendForQueue(log: NamedLog, control: QueueControl): Promise<void> {
     const { proposals } = (await this.leaderOf(log)).replica() as Replica;
-    const appended = new Promise((settle) => proposals.appendForQueue([], control, settle));
+    const appended = new Promise((settle) => proposals.propose([ownEntry(control, settle)]));
     const result = await this.result(appended);
     if (result instanceof LogError) throw result;
   }

@@ -12,24 +12,8 @@ export interface AppendApi {
    * whose outcome is `failed` or `unknown`.
    */
   append(batch: AppendBatch, settle: AppendCallback): void;
-  /**
-   * Checks a well-formed batch of a client before it is appended.
-   * @throws LogError INVALID_ARGUMENT if it has a header that is reserved in this log
-   */
-  checkHeaders(batch: Uint8Array, rights: readonly string[] | undefined): void;
   /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
-  /**
-   * Resolves with how long a delayed job can wait before retention may delete it, or with undefined
-   * if there is no such limit.
-   * @throws LogError INVALID_ARGUMENT if the queues of this cluster version ignore delays
-   */
-  delayLimitMs(): Promise<number | undefined>;
-  /**
-   * Returns the current time on the clock with which the leader timestamps records, if this node
-   * knows it. Delayed jobs become due by that clock.
-   */
-  logTimeMs(): number | undefined;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Control } from "../../../statemachine/control.ts";
-import { nextKey } from "../encryption.ts";
+import { KeyChooser } from "../encryption.ts";
 import { configuredSettings } from "../features.ts";
 import { originOf } from "../checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -9,9 +9,6 @@ import type { AppendCallback } from "./append-api.ts";
 
 /** How soon the first settings are proposed again, if they were refused or had to wait. */
 const SETTINGS_RETRY_MS = 200;
-
-/** The entry that names the next key, or "awaited" while a member lacks that key. */
-export type NextKey = Extract<Control, { control: "key" }> | "awaited";
 
 /** What the proposal queue does for {@link LogInitializer}. */
 interface Queue {
@@ -21,20 +18,17 @@ interface Queue {
   retry(): void;
 }
 
-/**
- * Begins a new log on its leader: it proposes the first key and the first settings. It also chooses
- * the later keys of the log.
- */
+/** Begins a new log on its leader: it proposes the first key and the first settings. */
 export class LogInitializer {
   readonly #context: ReplicaContext;
   readonly #queue: Queue;
+  readonly #keys: KeyChooser;
   #settingsProposed = false;
-  /** The members that lacked the next key at the last check. Only changes are traced. */
-  #keyLackedBy = "";
 
   constructor(context: ReplicaContext, queue: Queue) {
     this.#context = context;
     this.#queue = queue;
+    this.#keys = new KeyChooser(context);
   }
 
   /**
@@ -45,7 +39,7 @@ export class LogInitializer {
     if (this.#settingsProposed) return;
     this.#settingsProposed = true;
     const { leader, options, state } = this.#context;
-    const key = this.nextKey();
+    const key = this.#keys.next();
     if (key === "awaited") return this.#beginLater();
     const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
     const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
@@ -75,20 +69,6 @@ export class LogInitializer {
 
   steppedDown(): void {
     this.#settingsProposed = false;
-  }
-
-  /** Returns undefined while the current key stays. Traces the members that lack the next key. */
-  nextKey(): NextKey | undefined {
-    const { state, tracer } = this.#context;
-    const { keyId, lackedBy } = nextKey(this.#context) ?? {};
-    const lacking = lackedBy?.join(", ") ?? "";
-    const isNews = lacking !== this.#keyLackedBy;
-    this.#keyLackedBy = lacking;
-    if (keyId === undefined) return undefined;
-    if (lacking === "") return { control: "key", keyId };
-    const isNewLog = state.settings === undefined;
-    if (isNews) tracer.trace("key.awaited", { keyId, lacking, isNewLog });
-    return "awaited";
   }
 
   #beginLater(): void {

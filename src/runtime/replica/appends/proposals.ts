@@ -1,40 +1,15 @@
 import { assert } from "../../../common/assert.ts";
 import type { LogIndex, Term } from "../../../common/brand.ts";
 import { copyError, LogError } from "../../../common/errors.ts";
-import {
-  type EntryType,
-  FRAME_HEADER_BYTES,
-  type FrameBlock,
-  type PayloadSealer,
-} from "../../../common/frame.ts";
-import {
-  MAX_APPEND_ENTRIES_BYTES,
-  MAX_BATCH_BYTES,
-  MAX_UNCOMMITTED_BYTES,
-} from "../../../common/limits.ts";
-import { deferred, type Deferred } from "../../../common/promises.ts";
-import {
-  changeTo,
-  type Effect,
-  type EntryId,
-  type Membership,
-  type RejectReason,
-} from "../../../raft/index.ts";
-import {
-  type Control,
-  decodeControl,
-  encodeControl,
-  type Space,
-  spaceFor,
-} from "../../../statemachine/control.ts";
+import type { FrameBlock, PayloadSealer } from "../../../common/frame.ts";
+import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
+import { deferred } from "../../../common/promises.ts";
+import type { Effect, EntryId, RejectReason } from "../../../raft/index.ts";
+import type { Control } from "../../../statemachine/control.ts";
 import type { CursorControl, CursorTable } from "../../../statemachine/cursors.ts";
-import { encodeMembers } from "../../../statemachine/members.ts";
-import type { QueueControl } from "../../../statemachine/queue-controls.ts";
-import { type LogSettings, settingsProblem } from "../../../statemachine/settings.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
-import { batchRefusal } from "../embedded-state.ts";
 import { keyNamedIn } from "../encryption.ts";
-import { requireFeature } from "../features.ts";
+import { settingsInForce } from "../features.ts";
 import { withLongerSegments } from "../checkpoints/large-state.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
@@ -42,8 +17,9 @@ import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } fro
 import type { AppendAck, AppendBatch, ProducerOpened, AppendCallback } from "./append-api.ts";
 import { AppendQueue } from "./append-queue.ts";
 import type { KeyIndexes } from "./committed-keys.ts";
-import { LogInitializer, type NextKey } from "./log-initializer.ts";
+import { LogInitializer } from "./log-initializer.ts";
 import { ProducerFences } from "./producer-fences.ts";
+import { checkReadable, membersEntry, newEntry, ownEntry, settleOf } from "./proposed-entries.ts";
 import { TracedEntries } from "./traced-entries.ts";
 
 /** A group is full at this size. Its frames stay in memory until none of them is needed. */
@@ -97,8 +73,6 @@ export class ProposalQueue {
   #paused = false;
   /** True while the first gathered append waits for the key index on the disk. */
   #isLoading = false;
-  /** The newest settings that are not applied yet. The next change builds on them. */
-  #changing: LogSettings | undefined;
   /** Encrypts the records while this node leads. Undefined if the log has no key yet. */
   #sealer: PayloadSealer | undefined;
 
@@ -124,11 +98,6 @@ export class ProposalQueue {
     return this.#periodStart?.term === leader.term && state.appliedIndex < this.#periodStart.index;
   }
 
-  /** Whether new settings are on their way into the log. */
-  get isChangingSettings(): boolean {
-    return this.#changing !== undefined;
-  }
-
   /**
    * On the leader, the named producers and consumer groups as they will be once all appended
    * entries are applied.
@@ -150,12 +119,28 @@ export class ProposalQueue {
     if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
     const fenced = this.#fences.check(batch.producer);
     if (fenced !== undefined) return settle(fenced);
-    if (!this.#gather(newEntry("data", batch, settle))) settle(leader.refusal("backpressure"));
+    this.gather(newEntry("data", batch, settle));
   }
 
-  checkHeaders(batch: Uint8Array, rights: readonly string[] | undefined): void {
-    const refusal = this.#context.embedded && batchRefusal(this.#context.embedded, batch, rights);
-    if (refusal !== undefined) throw refusal;
+  /** Adds an entry to the next group, or refuses it and returns false if there is no room. */
+  gather(entry: ProposedEntry): boolean {
+    if (!this.#queue.gather(entry)) {
+      entry.settle?.(this.#context.leader.refusal("backpressure"));
+      return false;
+    }
+    // Appends wait until the end of this turn of the event loop, so that they share a sync.
+    if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
+    return true;
+  }
+
+  /**
+   * Proposes these entries at once, as one group, ahead of the gathered appends. After an error of
+   * the last entry, those before it may still be committed.
+   */
+  propose(group: readonly ProposedEntry[]): void {
+    if (this.#open && !this.#paused) return this.#propose(group);
+    const refusal = this.#context.leader.refusal(this.#open ? "transferring" : undefined);
+    for (const { settle } of group) settle?.(refusal);
   }
 
   /** @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED */
@@ -165,29 +150,6 @@ export class ProposalQueue {
     this.#admission.checkEpoch(id, epoch);
     this.#fences.open(id, epoch);
     return { term: this.#context.leader.term, barrier: this.#context.log.tail.nextOffset };
-  }
-
-  /**
-   * Changes the given settings with an entry of the log, and returns all settings once the entry is
-   * applied. Only a leader that accepts appends accepts this call.
-   */
-  changeSettings(changes: Partial<LogSettings>): Promise<LogSettings> {
-    if (!this.#open) return Promise.reject(this.#context.leader.refusal());
-    const settings = { ...(this.#changing ?? this.settings), ...changes };
-    const problem = settingsProblem(settings, this.#context.state.clusterVersion);
-    if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
-    const changed = deferred<LogSettings>();
-    const settle: AppendCallback = (result) => {
-      if (this.#changing === settings) this.#changing = undefined;
-      if (result instanceof LogError) changed.reject(result);
-      else changed.resolve(settings);
-    };
-    // A change of settings is accepted even on full disks, because it may shorten the retention and
-    // so free space.
-    if (!this.#gather({ ...ownEntry({ control: "settings", settings }, settle), makesRoom: true }))
-      return Promise.reject(this.#context.leader.refusal("backpressure"));
-    this.#changing = settings;
-    return changed.promise;
   }
 
   /**
@@ -229,76 +191,6 @@ export class ProposalQueue {
   }
 
   /**
-   * Appends the results of jobs and then a control entry of their queue, as one group. The caller
-   * has checked them against the queue. `settle` receives the outcome of the last entry. After an
-   * error, the entries before it may still be committed.
-   */
-  appendForQueue(
-    results: readonly AppendBatch[],
-    control: QueueControl | undefined,
-    settle: AppendCallback,
-  ): void {
-    if (!this.#open) return settle(this.#context.leader.refusal());
-    if (this.#paused) return settle(this.#context.leader.refusal("transferring"));
-    const last = control === undefined ? results.length - 1 : undefined;
-    const group = results.map((batch, at) =>
-      newEntry("data", batch, at === last ? settle : undefined),
-    );
-    this.#propose(control === undefined ? group : [...group, ownEntry(control, settle)]);
-  }
-
-  /**
-   * Changes the members to `wanted`, with one entry, or with two if the voters change. Resolves
-   * with the place of the first entry once it is applied. Only the leader accepts this call, and
-   * only while no other change runs.
-   */
-  changeMembers(wanted: Membership): Promise<AppendAck> {
-    if (!this.#open) return Promise.reject(this.#context.leader.refusal());
-    const changed = deferred<AppendAck>();
-    const { membership: present } = this.#context.core.status().configuration;
-    const membership = changeTo(present, wanted);
-    const entry = membersEntry(membership, settleOf(changed));
-    this.#propose([{ ...entry, membership }]);
-    return changed.promise;
-  }
-
-  /**
-   * Returns the age at which retention may delete the record of a delayed job that has not run.
-   * Returns undefined if there is no such limit. A follower can answer this call too.
-   */
-  async delayLimitMs(): Promise<number | undefined> {
-    await this.#gate.pass();
-    requireFeature(this.#context, "delayedJobs");
-    const { retentionKeepUnprocessed, retentionMs } = this.settings;
-    return retentionKeepUnprocessed ? undefined : retentionMs;
-  }
-
-  logTimeMs(): number | undefined {
-    const { leader, log, time } = this.#context;
-    return leader.role === "leader" ? time.nowMs(log.tail.timestamp) : time.followedMs;
-  }
-
-  /**
-   * Returns the error, if any, with which this leader would refuse an entry for lack of space.
-   * @param space the part of the disk space that the entry may use
-   */
-  lackOfSpace(space: Exclude<Space, "all">): LogError | undefined {
-    const { core, leader } = this.#context;
-    const isLacking = core.lacksSpaceFor({ bytes: 0, usesAllowance: space === "allowance" });
-    return isLacking ? leader.storageFull(core.status()) : undefined;
-  }
-
-  /** Returns the key that the log should use next, or undefined while the current key stays. */
-  nextKey(): NextKey | undefined {
-    return this.#beginning.nextKey();
-  }
-
-  /** The settings in force, or those that this node proposes while the log has none. */
-  get settings(): LogSettings {
-    return this.#context.state.settings ?? this.#context.options.settings;
-  }
-
-  /**
    * Makes the frames for entries that the core has accepted. These are proposals, or an entry of
    * the core itself.
    */
@@ -311,7 +203,7 @@ export class ProposalQueue {
     const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
     const frames = stampBlock(
       this.#context.log.tail,
-      withLongerSegments(this.settings, this.#context.state),
+      withLongerSegments(settingsInForce(this.#context), this.#context.state),
       last.term,
       this.#stampMs(accepted, last),
       accepted,
@@ -436,14 +328,10 @@ export class ProposalQueue {
     this.#flush();
   }
 
-  /** Adds an append to the next group. Returns false if there is no room for it. */
-  #gather(append: ProposedEntry): boolean {
-    if (!this.#queue.gather(append)) return false;
-    // Appends wait until the end of this turn of the event loop, so that they share a sync.
-    if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
-    return true;
-  }
-
+  /**
+   * Proposes the gathered appends. It runs in a task of its own, where the core of a leader is
+   * idle. So the core has accepted or refused each group before the next append is checked.
+   */
   #flush(): void {
     if (!this.#open || this.#paused || this.#context.leader.role !== "leader") return;
     if (this.#isLoading) return;
@@ -566,69 +454,6 @@ export class ProposalQueue {
   }
 }
 
-/**
- * Throws if a node of any release would refuse to read the entry. That is a bug in the code that
- * made it, but once in the log, the entry would stop all nodes.
- */
-function checkReadable({ payload, type }: ProposedEntry): void {
-  if (payload.length > MAX_BATCH_BYTES)
-    throw new Error(
-      `a new ${type} entry has ${payload.length} bytes; the limit is ${MAX_BATCH_BYTES}`,
-    );
-  try {
-    if (type === "control") decodeControl(payload);
-  } catch (cause) {
-    throw new Error("a new control entry has invalid fields", { cause });
-  }
-}
-
-/**
- * Returns an entry of the leader itself. On full disks it is refused like an append, unless it may
- * help to free space.
- */
-function ownEntry(entry: Control | "noop", settle: AppendCallback | undefined): ProposedEntry {
-  const payload = entry === "noop" ? new Uint8Array(0) : encodeControl(entry);
-  const batch = { payload, recordCount: 0, producer: undefined };
-  if (entry === "noop") return newEntry("noop", batch, settle, "all");
-  return newEntry("control", batch, settle, spaceFor(entry));
-}
-
-function settleOf(outcome: Deferred<AppendAck>): AppendCallback {
-  return (result) => {
-    if (result instanceof LogError) outcome.reject(result);
-    else outcome.resolve(result);
-  };
-}
-
 function withUnknownOutcome(error: LogError): LogError {
   return copyError(error, { outcome: "unknown" });
-}
-
-function membersEntry(membership: Membership, settle: AppendCallback | undefined): ProposedEntry {
-  const payload = encodeMembers(membership);
-  return newEntry("config", { payload, recordCount: 0, producer: undefined }, settle, "all");
-}
-
-function newEntry(
-  type: EntryType,
-  { expect, payload, recordCount, producer, span, onStamp }: AppendBatch,
-  settle: AppendCallback | undefined,
-  space: Space = "ordinary",
-): ProposedEntry {
-  const bytes = FRAME_HEADER_BYTES + payload.length;
-  const makesRoom = space === "all";
-  const usesAllowance = space === "allowance";
-  return {
-    type,
-    payload,
-    recordCount,
-    producer,
-    bytes,
-    makesRoom,
-    usesAllowance,
-    settle,
-    expect,
-    span,
-    onStamp,
-  };
 }

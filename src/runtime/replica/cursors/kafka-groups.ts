@@ -12,6 +12,7 @@ import {
 } from "../../../statemachine/cursors.ts";
 import { endOfGeneration, type StoredText } from "../../../statemachine/kafka-generations.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import { lackOfSpace } from "../appends/proposed-entries.ts";
 import { needsHold, type StoredConsumers, type WantedHold } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { plainName, plainText, storedName, storedText, unreadableText } from "../stored-texts.ts";
@@ -227,7 +228,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     coordinator: KafkaMemberships | undefined,
   ): readonly CursorControl[] {
     if (coordinator === undefined) return [];
-    const hasSpace = this.#proposals.lackOfSpace("allowance") === undefined;
+    const hasSpace = lackOfSpace(this.#context, "allowance") === undefined;
     const roster = coordinator.rosterOf(group);
     return rosterChanges(this.#context, cursors, hashOf(KIND, group), roster, hasSpace);
   }

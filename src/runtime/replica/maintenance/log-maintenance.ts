@@ -15,6 +15,7 @@ import {
   withoutDeletion,
 } from "../embedded-state.ts";
 import { keysOf } from "../encryption.ts";
+import { settingsInForce } from "../features.ts";
 import { ConsumerMonitor } from "../holds/consumer-monitor.ts";
 import type { Unprocessed, VisibilityCheck } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
@@ -162,7 +163,7 @@ export class LogMaintenance implements MaintenanceApi {
     if (this.#isProposing || this.#stopped || !this.#proposals.open) return;
     // Wait while new settings are being appended, because they may keep records that the current
     // settings would delete.
-    if (this.#context.state.settings === undefined || this.#proposals.isChangingSettings) return;
+    if (this.#context.state.settings === undefined || this.#settings.areChanging) return;
     if (this.#settings.differFromTopic) return;
     // Until the state knows of a jump of the clocks, the jump would count as age.
     if (this.#proposals.isStartingPeriod) return;
@@ -197,7 +198,7 @@ export class LogMaintenance implements MaintenanceApi {
    */
   get isUrgent(): boolean {
     const { state } = this.#context;
-    const { settings } = this.#proposals;
+    const settings = settingsInForce(this.#context);
     return (
       this.#held !== undefined ||
       this.#isProposing ||
@@ -274,7 +275,7 @@ export class LogMaintenance implements MaintenanceApi {
   get lastingHold(): string | undefined {
     if (this.#held === undefined) return undefined;
     const { bytes, sinceMs } = this.#held;
-    const { retentionBytes = 0, retentionKeepUnprocessed } = this.#proposals.settings;
+    const { retentionBytes = 0, retentionKeepUnprocessed } = settingsInForce(this.#context);
     // Tolerate an excess of up to `retention.bytes`. Some excess is normal, because the entries in
     // which queues and groups record their progress make the log larger too.
     if (!retentionKeepUnprocessed && bytes <= retentionBytes) return undefined;
@@ -303,7 +304,7 @@ export class LogMaintenance implements MaintenanceApi {
 
   async triggerSnapshot(): Promise<LogIndex> {
     const { embedded, state, log } = this.#context;
-    const refusal = embedded && snapshotRefusal(this.#proposals.settings);
+    const refusal = embedded && snapshotRefusal(settingsInForce(this.#context));
     if (refusal !== undefined) throw refusal;
     this.#needLeader();
     if (this.#purges.isUseful) return this.#purges.order();
@@ -313,7 +314,7 @@ export class LogMaintenance implements MaintenanceApi {
     await this.#rolls.sealedAt(index);
     // With remote storage, a snapshot entry would let nodes delete the segments that
     // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
-    if (state.remote !== undefined && !compacts(this.#proposals.settings)) return index;
+    if (state.remote !== undefined && !compacts(settingsInForce(this.#context))) return index;
     await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
     return state.snapshotMark.index;
   }
@@ -446,7 +447,7 @@ export class LogMaintenance implements MaintenanceApi {
     if (
       from !== undefined &&
       !this.#isMeasured &&
-      !this.#proposals.settings.retentionKeepUnprocessed
+      !settingsInForce(this.#context).retentionKeepUnprocessed
     )
       this.#measureSegments().catch(fail);
   }
@@ -482,7 +483,7 @@ export class LogMaintenance implements MaintenanceApi {
     const { log, state, compacted, clock, remote, time, leader } = this.#context;
     const isCompacted = usesCompacted(this.#context);
     const leads = leader.role === "leader";
-    const settings = withLongerSegments(this.#proposals.settings, state);
+    const settings = withLongerSegments(settingsInForce(this.#context), state);
     return {
       settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
       segments: log.segments(),

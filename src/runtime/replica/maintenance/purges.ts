@@ -6,10 +6,14 @@ import type { LogState } from "../../../statemachine/log-state.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import { settingsInForce } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Rolls } from "./rolls.ts";
 
-type Context = Pick<ReplicaContext, "clock" | "embedded" | "fail" | "log" | "state" | "time">;
+type Context = Pick<
+  ReplicaContext,
+  "clock" | "embedded" | "fail" | "log" | "options" | "state" | "time"
+>;
 
 /**
  * Compactions are scheduled as if `max.compaction.lag.ms` were shorter by this margin. It covers
@@ -54,7 +58,7 @@ export class Purges {
    */
   get isUseful(): boolean {
     const { log, state, time } = this.#context;
-    const { settings } = this.#proposals;
+    const settings = settingsInForce(this.#context);
     if (!compacts(settings) || state.clusterVersion < SINCE_VERSION.purges) return false;
     return isPurgeUseful(settings, state, time.nowMs(log.tail.timestamp));
   }
@@ -97,8 +101,7 @@ export class Purges {
   /** Orders a purge (forced compaction) if `max.compaction.lag.ms` requires one by now. */
   orderIfDue(): void {
     const { embedded, fail } = this.#context;
-    const { isChangingSettings, open } = this.#proposals;
-    if (!open || isChangingSettings || embedded !== undefined) return;
+    if (!this.#proposals.open || embedded !== undefined) return;
     // A failure needs no handling, because the next call finds the purge due and orders it again.
     if (this.#pending.size === 0 && this.#isDue()) this.order().catch(exceptLogErrors(fail));
   }

@@ -21,7 +21,9 @@ import {
 } from "../../../raft/index.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
 import { isEventLoopBusy } from "../../peers/peer-delays.ts";
+import type { AppendAck } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import { membersEntry, settleOf } from "../appends/proposed-entries.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import { requireFeature } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -156,12 +158,25 @@ export class MemberChanges implements MembersApi {
       });
     const isJoint = changeTo(present, wanted).outgoing !== undefined;
     try {
-      const { index } = await this.#proposals.changeMembers(described);
+      const { index } = await this.#propose(described);
       if (isJoint) await this.#ended(index);
     } catch (thrown) {
       const error = LogError.from(thrown);
       throw error.outcome === "unknown" ? undecided(error) : thrown;
     }
+  }
+
+  /**
+   * Changes the members to `wanted`, with one entry, or with two if the voters change. Resolves
+   * with the place of the first entry once it is applied.
+   */
+  #propose(wanted: Membership): Promise<AppendAck> {
+    const { core, leader } = this.#context;
+    if (!this.#proposals.open) return Promise.reject(leader.refusal());
+    const changed = deferred<AppendAck>();
+    const membership = changeTo(core.status().configuration.membership, wanted);
+    this.#proposals.propose([{ ...membersEntry(membership, settleOf(changed)), membership }]);
+    return changed.promise;
   }
 
   /**
@@ -390,7 +405,7 @@ export class MemberChanges implements MembersApi {
 
   /** Appends corrected details of the members. The entry does not change who votes. */
   #correct(corrected: Membership): void {
-    this.#proposals.changeMembers(corrected).catch((thrown: unknown) => {
+    this.#propose(corrected).catch((thrown: unknown) => {
       // If the entry is refused or lost, the next check shows whether it is still needed.
       if (!(thrown instanceof LogError)) this.#context.fail(thrown);
     });

@@ -5,8 +5,9 @@ import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
 import type { QueueControl } from "../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
-import type { AppendBatch } from "../appends/append-api.ts";
+import type { AppendBatch, AppendCallback } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import { newEntry, ownEntry } from "../appends/proposed-entries.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { type CommandEntry, planCommand } from "./commands.ts";
 import { stateRoom } from "./job-budget.ts";
@@ -48,7 +49,7 @@ const NO_OUTCOMES: ReadonlySet<Outcome> = new Set();
 
 /** The parts of the replica that a dispatcher uses. */
 export interface JobDispatcherPorts {
-  readonly proposals: Pick<ProposalQueue, "appendForQueue" | "lackOfSpace">;
+  readonly proposals: Pick<ProposalQueue, "propose">;
   /** Reports that this node cannot read the log with the jobs. `retry` repeats the failed read. */
   stalled(reason: LogError, retry: () => Promise<void>): void;
 }
@@ -92,7 +93,7 @@ export class JobDispatcher {
     this.#texts = new QueueTexts(context, queue.definition.hash);
     this.#name = this.#texts.show(queue.definition.name);
     this.#schedule = new JobSchedule(queue, new JobKeys(queue, this.#texts, context.random));
-    this.space = new SpaceWait(ports.proposals);
+    this.space = new SpaceWait(context);
     this.pool = new WorkerPool(context, queue, this.#name, () => this.#wake());
     this.#wake();
   }
@@ -270,7 +271,7 @@ export class JobDispatcher {
   ): void {
     this.#isBusy = true;
     this.#schedule.expect(changedJobs(results, control));
-    this.#ports.proposals.appendForQueue(results, control, (result) => {
+    const settle: AppendCallback = (result) => {
       const error = result instanceof LogError ? result : undefined;
       settled(error);
       if (this.#hasEnded) return;
@@ -279,7 +280,14 @@ export class JobDispatcher {
       this.#cancelTimer?.();
       const pauseMs = error.retryAfterMs ?? REFUSED_PAUSE_MS;
       this.#cancelTimer = this.#context.scheduler.after(pauseMs, () => this.#continue());
-    });
+    };
+    // The last entry reports the outcome.
+    const last = control === undefined ? results.length - 1 : undefined;
+    const group = results.map((batch, at) =>
+      newEntry("data", batch, at === last ? settle : undefined),
+    );
+    if (control !== undefined) group.push(ownEntry(control, settle));
+    this.#ports.proposals.propose(group);
   }
 
   #continue(): void {

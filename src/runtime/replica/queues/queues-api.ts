@@ -32,6 +32,17 @@ export interface QueuesApi {
    * `sourceSurvey`. Never rejects.
    */
   surveySources(sourceOf: SourceOf): Promise<void>;
+  /**
+   * Resolves with how long a delayed job can wait before retention may delete it, or with undefined
+   * if there is no such limit.
+   * @throws LogError INVALID_ARGUMENT if the queues of this cluster version ignore delays
+   */
+  delayLimitMs(): Promise<number | undefined>;
+  /**
+   * Returns the current time on the clock with which the leader timestamps records, if this node
+   * knows it. Delayed jobs become due by that clock.
+   */
+  logTimeMs(): number | undefined;
 }
 
 /** A queue as a worker describes it. */

@@ -9,10 +9,11 @@ import { sleep } from "../../../common/scope.ts";
 import { MAX_NAME_BYTES } from "../../../statemachine/cursors.ts";
 import { isDelayed, type Queue, stateOf, trimmedCount } from "../../../statemachine/queues.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import { ownEntry } from "../appends/proposed-entries.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { LogOffsets } from "../reads/read-api.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
-import { requireFeature } from "../features.ts";
+import { requireFeature, settingsInForce } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { JobDispatcher, type JobDispatcherPorts } from "./job-dispatcher.ts";
 import { type JobSummary, JobSummaries } from "./job-summary.ts";
@@ -112,6 +113,18 @@ export class Queues implements QueuesApi {
     if (this.#leads) await this.#sources.refresh(sourceOf);
   }
 
+  async delayLimitMs(): Promise<number | undefined> {
+    await this.#gate.pass();
+    requireFeature(this.#context, "delayedJobs");
+    const { retentionKeepUnprocessed, retentionMs } = settingsInForce(this.#context);
+    return retentionKeepUnprocessed ? undefined : retentionMs;
+  }
+
+  logTimeMs(): number | undefined {
+    const { leader, log, time } = this.#context;
+    return leader.role === "leader" ? time.nowMs(log.tail.timestamp) : time.followedMs;
+  }
+
   /** Called when this leader has appended entries, which are not committed yet. */
   stamped(frames: FrameBlock): void {
     for (const dispatcher of this.#dispatchers.values()) dispatcher.stamped(frames);
@@ -185,7 +198,7 @@ export class Queues implements QueuesApi {
         const next = firstOffset(wanted, { ...offsets, logStartOffset }, skipTrimmed);
         const creation = { control: "createQueue", queue, next } as const;
         const control = isLarge ? { ...creation, unreserved: true as const } : creation;
-        return new Promise((settle) => this.#proposals.appendForQueue([], control, settle));
+        return new Promise((settle) => this.#proposals.propose([ownEntry(control, settle)]));
       });
       if (result instanceof LogError) throw result;
     }

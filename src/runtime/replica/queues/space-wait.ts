@@ -1,4 +1,5 @@
-import type { ProposalQueue } from "../appends/proposals.ts";
+import { lackOfSpace } from "../appends/proposed-entries.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 import type { JoinedWorker } from "./joined-worker.ts";
 
 /** How often a queue checks whether the disks have free space again. */
@@ -13,17 +14,17 @@ export class SpaceWait {
    * jobs (dead letters) is on the same disks, so it would refuse them too.
    */
   refusesRecords = false;
-  readonly #proposals: Pick<ProposalQueue, "lackOfSpace">;
+  readonly #context: ReplicaContext;
   /** The kinds of records that have had to wait since the disks became nearly full. */
   readonly #waiting = new Set<"results" | "dead letters">();
 
-  constructor(proposals: Pick<ProposalQueue, "lackOfSpace">) {
-    this.#proposals = proposals;
+  constructor(context: ReplicaContext) {
+    this.#context = context;
   }
 
   /** Checks the disk space before jobs are assigned, and returns the time of the next check. */
   look(workers: readonly JoinedWorker[], nowMs: number): number {
-    const lack = this.#proposals.lackOfSpace("ordinary");
+    const lack = lackOfSpace(this.#context, "ordinary");
     if (lack === undefined && !this.refusesRecords) return Number.POSITIVE_INFINITY;
     this.refusesRecords = lack !== undefined;
     if (lack === undefined) this.#waiting.clear();
@@ -45,7 +46,7 @@ export class SpaceWait {
   }
 
   #whatWaits(): string | undefined {
-    if (this.#proposals.lackOfSpace("allowance") !== undefined)
+    if (lackOfSpace(this.#context, "allowance") !== undefined)
       return "no job can be started or closed";
     if (this.#waiting.size === 0) return undefined;
     return `${[...this.#waiting].join(" and ")} cannot be stored`;

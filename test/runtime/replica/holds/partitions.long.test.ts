@@ -3,6 +3,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { DEFAULT_LOG } from "../../../../src/common/log-id.ts";
 import type { Replica } from "../../../../src/runtime/replica/replica.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
+import type { LogSettings } from "../../../../src/statemachine/settings.ts";
 import { LogsCluster, withMutedLogs } from "../../logs/logs-cluster.ts";
 
 const RECORDS = 6;
@@ -24,7 +25,7 @@ async function started(keeps: boolean, options: Partial<SimulationOptions>) {
       cluster.result((await groups()).commit(group, new Map([[id, offset]]))),
     extend: async () => {
       const { catalogue } = await cluster.leader();
-      const { settings: all } = (await replicaOf(first)).proposals;
+      const all = (await replicaOf(first)).settings.current() as LogSettings;
       await cluster.result(catalogue.extend(first, all, { partitions: 2 }));
       const id = (await cluster.result(catalogue.list("linearizable"))).at(-1)?.id ?? "";
       await cluster.simulation.runFor(2000);

@@ -49,12 +49,12 @@ describe("a compacted log that changes to remote storage", () => {
   it("keeps its segments and names the trim if the compaction has ended first", async () => {
     const cluster = await RemoteCluster.with(3, COMPACT);
     await cluster.fill(20);
-    const { maintenance, proposals, settings } = await compacting(cluster, "compaction.finished");
+    const { maintenance, settings } = await compacting(cluster, "compaction.finished");
     const trim = "segments trim --before-offset 20";
     await expect(settings.change(TO_REMOTE)).rejects.toThrow(trim);
     await cluster.simulation.runFor(1000);
     // The compaction can end between the leader's check and the commit of the settings.
-    await cluster.result(proposals.changeSettings(TO_REMOTE));
+    await cluster.result(settings.propose(TO_REMOTE));
     await cluster.fill(60);
     await cluster.until("all report it", () =>
       cluster.openLogs.every((log) => JSON.stringify(log.problems()).includes(trim)),

@@ -6,7 +6,7 @@ import { OUTCOME_OVERHEAD_BYTES } from "../../../../src/runtime/replica/queues/j
 import { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
 import type { Replica } from "../../../../src/runtime/replica/replica.ts";
 import { REAL_NETWORK } from "../../../../src/sim/network/limits.ts";
-import { encodeControl } from "../../../../src/statemachine/control.ts";
+import { decodeControl, encodeControl } from "../../../../src/statemachine/control.ts";
 import { OpenJobs } from "../../../../src/statemachine/open-jobs.ts";
 import type { Deal } from "../../../../src/statemachine/queue-controls.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
@@ -39,10 +39,12 @@ describe("A leader", () => {
     const { cluster, jobs } = await withJobs(places);
     const worker = await RawWorker.join(cluster, { places, maxAttempts: 1 });
     await cluster.until("all jobs run", () => worker.jobs.length === places);
-    using appends = vi.spyOn(ProposalQueue.prototype, "appendForQueue");
+    using appends = vi.spyOn(ProposalQueue.prototype, "propose");
     worker.stream.end();
     await cluster.until("no job runs", () => jobs()?.held.size === 0);
-    const sizes = appends.mock.calls.map(([, deal]) => (deal as Deal).release.length);
+    const sizes = appends.mock.calls
+      .flatMap(([group]) => group)
+      .map(({ payload }) => (decodeControl(payload) as Deal).release.length);
     expect(sizes).toEqual([ROUND_JOBS, ROUND_JOBS + 1]);
     expect([jobs()?.size, jobs()?.parked]).toEqual([places, 0]);
   });

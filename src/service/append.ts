@@ -279,7 +279,7 @@ class AppendStream {
     }
     const { producerId, producerEpoch } = this.#opened;
     const producer = { id: producerId, epoch: producerEpoch, sequence };
-    const span = continueSpan?.(traceparent, log.name);
+    const span = traceparent === undefined ? undefined : continueSpan?.(traceparent, log.name);
     const release = this.#pending.reserve(batch, this.#share);
     const waiting = { sequence, recordCount, bytes: batch.length, span, release };
     const settle: AppendCallback = (result) => this.#answer(waiting, result);
@@ -371,32 +371,35 @@ class AppendStream {
   };
 }
 
+interface NextAnswers {
+  readonly opened: null;
+  acks:
+    | ({ term: Term } & Record<"sequences" | "offsets" | "indexes" | "duplicates", number[]>)
+    | null;
+  readonly failures: AppendFailure[];
+}
+
 /**
  * Collects the answers of one tick in a single message, because one commit acknowledges many
  * appends. The message holds the acknowledgements as columns and the failures as a list.
  */
 class AppendAcks {
   readonly #send: (message: AppendStreamResponse) => void;
-  #term = 0;
-  #sequences: number[] = [];
-  #offsets: number[] = [];
-  #indexes: number[] = [];
-  #duplicates: number[] = [];
-  #failures: AppendFailure[] = [];
-  #scheduled = false;
+  /** The answers that are not sent yet. A microtask is queued to send them. */
+  #next: NextAnswers | undefined;
 
   constructor(send: (message: AppendStreamResponse) => void) {
     this.#send = send;
   }
 
-  acknowledge(sequence: number, ack: AppendAck): void {
-    if (this.#sequences.length > 0 && this.#term !== ack.term) this.flush();
-    this.#term = ack.term;
-    this.#sequences.push(sequence);
-    this.#offsets.push(ack.offset);
-    this.#indexes.push(ack.index);
-    if (ack.duplicate) this.#duplicates.push(sequence);
-    this.#schedule();
+  acknowledge(sequence: number, { duplicate, index, offset, term }: AppendAck): void {
+    if ((this.#next?.acks?.term ?? term) !== term) this.flush();
+    const next = this.#message();
+    next.acks ??= { term, sequences: [], offsets: [], indexes: [], duplicates: [] };
+    next.acks.sequences.push(sequence);
+    next.acks.offsets.push(offset);
+    next.acks.indexes.push(index);
+    if (duplicate) next.acks.duplicates.push(sequence);
   }
 
   fail(sequence: number, error: LogError): void {
@@ -404,40 +407,19 @@ class AppendAcks {
     const message = withoutHint(error);
     const unknown = error.outcome === "unknown";
     const actual = typeof actualOffset === "number" ? { actualOffset } : {};
-    this.#failures.push({ sequence, code, message, unknown, leader, ...actual });
-    this.#schedule();
+    this.#message().failures.push({ sequence, code, message, unknown, leader, ...actual });
   }
 
   /** Sends the collected answers, if there are any. */
-  flush(): void {
-    const count = this.#sequences.length;
-    if (count === 0 && this.#failures.length === 0) return;
-    const acks =
-      count === 0
-        ? null
-        : {
-            term: this.#term,
-            sequences: this.#sequences,
-            offsets: this.#offsets,
-            indexes: this.#indexes,
-            duplicates: this.#duplicates,
-          };
-    const failures = this.#failures;
-    this.#sequences = [];
-    this.#offsets = [];
-    this.#indexes = [];
-    this.#duplicates = [];
-    this.#failures = [];
-    this.#send({ opened: null, acks, failures });
-  }
+  readonly flush = (): void => {
+    const next = this.#next;
+    this.#next = undefined;
+    if (next !== undefined) this.#send(next);
+  };
 
-  #schedule(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
-    queueMicrotask(() => {
-      this.#scheduled = false;
-      this.flush();
-    });
+  #message(): NextAnswers {
+    if (this.#next === undefined) queueMicrotask(this.flush);
+    return (this.#next ??= { opened: null, acks: null, failures: [] });
   }
 }
 

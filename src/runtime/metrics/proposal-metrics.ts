@@ -54,11 +54,13 @@ export class ProposalMetrics {
   committed(index: LogIndex): void {
     const nowMs = this.#clock.nowMs();
     this.#unapplied ??= { last: index, atMs: nowMs };
-    const [oldest] = this.#waiting;
-    if (oldest === undefined || oldest.last > index) return;
-    const open = this.#waiting.findIndex(({ last }) => last > index);
-    const done = this.#waiting.splice(0, open < 0 ? this.#waiting.length : open);
-    for (const { atMs } of done) this.#latency.observe((nowMs - atMs) / 1000);
+    let count = 0;
+    for (const { last, atMs } of this.#waiting) {
+      if (last > index) break;
+      this.#latency.observe((nowMs - atMs) / 1000);
+      count++;
+    }
+    this.#waiting.splice(0, count);
   }
 
   applied(index: LogIndex): void {

@@ -13,7 +13,7 @@ import { Sequencer } from "../../common/promises.ts";
 import { type Control, decodeControl } from "../../statemachine/control.ts";
 import type { KeyInForce } from "../../statemachine/log-state.ts";
 import type { PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
-import type { FrameRun, SegmentStatus, StampInput } from "../../storage/types.ts";
+import type { FrameRun, SegmentStatus } from "../../storage/types.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /**
@@ -105,13 +105,10 @@ function keyAfter(
   return { keyId, lackedBy: own.includes(keyId) ? [] : [nodeId] };
 }
 
-/** Returns the key for the records after these entries, or undefined if no entry names a key. */
-export function keyNamedIn(entries: readonly StampInput[]): string | undefined {
-  for (const { type, payload } of entries.toReversed()) {
-    const control = type === "control" ? decodeControl(payload) : undefined;
-    if (control?.control === "key") return control.keyId;
-  }
-  return undefined;
+/** Returns the key for the records after this control entry, or undefined if it names none. */
+export function keyNamedIn(payload: Uint8Array): string | undefined {
+  const control = decodeControl(payload);
+  return control.control === "key" ? control.keyId : undefined;
 }
 
 /**

@@ -2,9 +2,9 @@
  * Codecs for the two messages that replicate every entry. They write the same bytes as protobufjs,
  * much faster. Where they return undefined, protobufjs does the work.
  */
-import { ProtoReader, varintSize, writeVarint } from "./protobuf.ts";
+import { varintSize, writeVarint } from "./protobuf.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../messages/raft-messages.ts";
-import { attempt, readCounter, isPlain, NO_BYTES, uint32 } from "./fields.ts";
+import { readCounter, isPlain, NO_BYTES, uint32, plainDecoder } from "./fields.ts";
 
 /** Tags of `AppendEntriesRequest`: field number << 3 | wire type. */
 const ENTRIES_TAGS = {
@@ -73,37 +73,34 @@ export function encodeAppendEntries(
 }
 
 /** Decodes a request that has no traced entries. The frames of the result are a view of `bytes`. */
-export function decodePlainEntries(bytes: Buffer): AppendEntriesRequest | undefined {
-  return attempt(() => {
-    const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");
-    const message = {
-      term: 0,
-      leaderId: "",
-      prevLogIndex: 0,
-      prevLogTerm: 0,
-      prevChain: 0,
-      leaderCommit: 0,
-      readRound: 0,
-      frames: NO_BYTES,
-      logTimeMs: 0,
-      traced: [],
-    };
-    while (reader.at < reader.end) {
-      const tag = reader.tag();
-      if (tag === ENTRIES_TAGS.term) message.term = readCounter(reader);
-      else if (tag === ENTRIES_TAGS.leaderId) message.leaderId = reader.view().toString();
-      else if (tag === ENTRIES_TAGS.prevLogIndex) message.prevLogIndex = readCounter(reader);
-      else if (tag === ENTRIES_TAGS.prevLogTerm) message.prevLogTerm = readCounter(reader);
-      else if (tag === ENTRIES_TAGS.prevChain) message.prevChain = uint32(reader);
-      else if (tag === ENTRIES_TAGS.leaderCommit) message.leaderCommit = readCounter(reader);
-      else if (tag === ENTRIES_TAGS.readRound) message.readRound = readCounter(reader);
-      else if (tag === ENTRIES_TAGS.frames) message.frames = reader.view();
-      else if (tag === ENTRIES_TAGS.logTimeMs) message.logTimeMs = readCounter(reader);
-      else return undefined;
-    }
-    return message;
-  });
-}
+export const decodePlainEntries = plainDecoder((reader): AppendEntriesRequest | undefined => {
+  const message = {
+    term: 0,
+    leaderId: "",
+    prevLogIndex: 0,
+    prevLogTerm: 0,
+    prevChain: 0,
+    leaderCommit: 0,
+    readRound: 0,
+    frames: NO_BYTES,
+    logTimeMs: 0,
+    traced: [],
+  };
+  while (reader.at < reader.end) {
+    const tag = reader.tag();
+    if (tag === ENTRIES_TAGS.term) message.term = readCounter(reader);
+    else if (tag === ENTRIES_TAGS.leaderId) message.leaderId = reader.view().toString();
+    else if (tag === ENTRIES_TAGS.prevLogIndex) message.prevLogIndex = readCounter(reader);
+    else if (tag === ENTRIES_TAGS.prevLogTerm) message.prevLogTerm = readCounter(reader);
+    else if (tag === ENTRIES_TAGS.prevChain) message.prevChain = uint32(reader);
+    else if (tag === ENTRIES_TAGS.leaderCommit) message.leaderCommit = readCounter(reader);
+    else if (tag === ENTRIES_TAGS.readRound) message.readRound = readCounter(reader);
+    else if (tag === ENTRIES_TAGS.frames) message.frames = reader.view();
+    else if (tag === ENTRIES_TAGS.logTimeMs) message.logTimeMs = readCounter(reader);
+    else return undefined;
+  }
+  return message;
+});
 
 const RESULT_TERM = 0x08;
 const MATCH_INDEX = 0x10;
@@ -142,28 +139,25 @@ export function encodePlainResult(message: AppendEntriesResponse): Buffer | unde
   return bytes;
 }
 
-export function decodePlainResult(bytes: Uint8Array): AppendEntriesResponse | undefined {
-  return attempt(() => {
-    const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");
-    const message = {
-      term: 0,
-      matchIndex: 0,
-      readRound: 0,
-      conflict: null,
-      diskLow: false,
-      wallMs: 0,
-      readersWait: undefined as boolean | undefined,
-    };
-    while (reader.at < reader.end) {
-      const tag = reader.tag();
-      if (tag === RESULT_TERM) message.term = readCounter(reader);
-      else if (tag === MATCH_INDEX) message.matchIndex = readCounter(reader);
-      else if (tag === READ_ROUND) message.readRound = readCounter(reader);
-      else if (tag === DISK_LOW) message.diskLow = uint32(reader) !== 0;
-      else if (tag === WALL_MS) message.wallMs = readCounter(reader);
-      else if (tag === READERS_WAIT) message.readersWait = uint32(reader) !== 0;
-      else return undefined;
-    }
-    return message;
-  });
-}
+export const decodePlainResult = plainDecoder((reader): AppendEntriesResponse | undefined => {
+  const message = {
+    term: 0,
+    matchIndex: 0,
+    readRound: 0,
+    conflict: null,
+    diskLow: false,
+    wallMs: 0,
+    readersWait: undefined as boolean | undefined,
+  };
+  while (reader.at < reader.end) {
+    const tag = reader.tag();
+    if (tag === RESULT_TERM) message.term = readCounter(reader);
+    else if (tag === MATCH_INDEX) message.matchIndex = readCounter(reader);
+    else if (tag === READ_ROUND) message.readRound = readCounter(reader);
+    else if (tag === DISK_LOW) message.diskLow = uint32(reader) !== 0;
+    else if (tag === WALL_MS) message.wallMs = readCounter(reader);
+    else if (tag === READERS_WAIT) message.readersWait = uint32(reader) !== 0;
+    else return undefined;
+  }
+  return message;
+});

@@ -10,8 +10,8 @@ import type {
   AppendStreamResponse,
   StreamedAppend,
 } from "../messages/log-messages.ts";
-import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
-import { attempt, readCounter, isPlain, MAX_UINT32, NO_BYTES, uint32 } from "./fields.ts";
+import { type ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
+import { readCounter, isPlain, MAX_UINT32, NO_BYTES, uint32, plainDecoder } from "./fields.ts";
 
 const APPENDS = 0x12;
 const BATCH = 0x0a;
@@ -79,20 +79,17 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
 }
 
 /** Decodes a request without copying: the batches of the result are views of `bytes`. */
-export function decodePlainRequest(bytes: Uint8Array): AppendStreamRequest | undefined {
-  return attempt(() => {
-    const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");
-    const appends: StreamedAppend[] = [];
-    while (reader.at < reader.end) {
-      if (reader.tag() !== APPENDS) return undefined;
-      const length = reader.length();
-      const append = readAppend(reader, reader.at + length);
-      if (append === undefined) return undefined;
-      appends.push(append);
-    }
-    return { open: null, appends };
-  });
-}
+export const decodePlainRequest = plainDecoder((reader): AppendStreamRequest | undefined => {
+  const appends: StreamedAppend[] = [];
+  while (reader.at < reader.end) {
+    if (reader.tag() !== APPENDS) return undefined;
+    const length = reader.length();
+    const append = readAppend(reader, reader.at + length);
+    if (append === undefined) return undefined;
+    appends.push(append);
+  }
+  return { open: null, appends };
+});
 
 function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefined {
   let batch = NO_BYTES;
@@ -119,39 +116,36 @@ export function encodePlainResponse(message: AppendStreamResponse): Buffer | und
   const { opened, acks, failures } = message;
   if (opened !== null || acks === null || failures.length > 0) return undefined;
   if (acks.duplicates.length > 0) return undefined;
-  const columns = [acks.sequences, acks.offsets, acks.indexes];
-  if (!isPlain(acks.term) || !columns.every((column) => column.every(isPlain))) return undefined;
-  const sizes = columns.map(columnSize);
-  let length = 1 + varintSize(acks.term);
-  for (const size of sizes) if (size > 0) length += 1 + varintSize(size) + size;
-  const bytes = Buffer.allocUnsafe(1 + varintSize(length) + length);
-  bytes[0] = ACKS;
-  let at = writeVarint(bytes, 1, length);
-  bytes[at] = TERM;
-  at = writeVarint(bytes, at + 1, acks.term);
-  [SEQUENCES, OFFSETS, INDEXES].forEach((tag, i) => {
-    const size = sizes[i] ?? 0;
-    if (size === 0) return;
-    bytes[at] = tag;
-    at = writeVarint(bytes, at + 1, size);
-    (columns[i] ?? []).forEach((value) => (at = writeVarint(bytes, at, value)));
-  });
+  if (!isPlain(acks.term)) return undefined;
+  const columns = [
+    { tag: SEQUENCES, values: acks.sequences, size: 0 },
+    { tag: OFFSETS, values: acks.offsets, size: 0 },
+    { tag: INDEXES, values: acks.indexes, size: 0 },
+  ];
+  let length = fieldSize(acks.term);
+  for (const column of columns) {
+    for (const value of column.values) {
+      if (!isPlain(value)) return undefined;
+      column.size += varintSize(value);
+    }
+    if (column.size > 0) length += fieldSize(column.size) + column.size;
+  }
+  const bytes = Buffer.allocUnsafe(fieldSize(length) + length);
+  let at = writeField(bytes, 0, ACKS, length);
+  at = writeField(bytes, at, TERM, acks.term);
+  for (const { tag, values, size } of columns) {
+    if (size > 0) at = writeField(bytes, at, tag, size);
+    for (const value of values) at = writeVarint(bytes, at, value);
+  }
   return bytes;
 }
 
-function columnSize(values: readonly number[]): number {
-  return values.reduce((size, value) => size + varintSize(value), 0);
-}
-
-export function decodePlainResponse(bytes: Uint8Array): AppendStreamResponse | undefined {
-  return attempt(() => {
-    const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");
-    if (bytes.length === 0 || reader.tag() !== ACKS) return undefined;
-    const length = reader.length();
-    const acks = length === reader.end - reader.at ? readAcks(reader) : undefined;
-    return acks === undefined ? undefined : { opened: null, acks, failures: [] };
-  });
-}
+export const decodePlainResponse = plainDecoder((reader): AppendStreamResponse | undefined => {
+  if (reader.end === 0 || reader.tag() !== ACKS) return undefined;
+  const length = reader.length();
+  const acks = length === reader.end - reader.at ? readAcks(reader) : undefined;
+  return acks === undefined ? undefined : { opened: null, acks, failures: [] };
+});
 
 function readAcks(reader: ProtoReader): AppendAcks | undefined {
   let term = 0;

@@ -1,6 +1,6 @@
 /** These helpers of the hand-written codecs accept only what protobufjs reads in the same way. */
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
-import type { ProtoReader } from "./protobuf.ts";
+import { ProtoReader } from "./protobuf.ts";
 
 export const MAX_UINT32 = 0xffff_ffff;
 
@@ -31,12 +31,17 @@ export function readCounter(reader: ProtoReader): number {
 export const NO_BYTES: Uint8Array = Buffer.alloc(0);
 
 /**
- * Returns undefined if `decode` throws, so that protobufjs reads the bytes and reports the error.
+ * Makes a decoder that returns undefined if `read` throws, so that protobufjs reads the bytes and
+ * reports the error.
  */
-export function attempt<T>(decode: () => T | undefined): T | undefined {
-  try {
-    return decode();
-  } catch {
-    return undefined;
-  }
+export function plainDecoder<Message, Bytes extends Uint8Array = Uint8Array>(
+  read: (reader: ProtoReader, bytes: Bytes) => Message | undefined,
+): (bytes: Bytes) => Message | undefined {
+  return (bytes) => {
+    try {
+      return read(new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT"), bytes);
+    } catch {
+      return undefined;
+    }
+  };
 }

@@ -4,8 +4,8 @@
  * protobufjs does the work.
  */
 import type { WireKind, WireLogBatch, WireLogMessage } from "../messages/raft-messages.ts";
-import { attempt, NO_BYTES, uint32 } from "./fields.ts";
-import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
+import { NO_BYTES, uint32, plainDecoder } from "./fields.ts";
+import { type ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
 
 /** Tags: field number << 3 | wire type. */
 const MESSAGES = 0x0a;
@@ -58,19 +58,16 @@ function withLength(bytes: number): number {
 }
 
 /** The bodies of the result are views of `bytes`. */
-export function decodePlainBatch(bytes: Buffer): WireLogBatch | undefined {
-  return attempt(() => {
-    const reader = new ProtoReader(bytes, 0, bytes.length, "INVALID_ARGUMENT");
-    const messages: WireLogMessage[] = [];
-    while (reader.at < reader.end) {
-      if (reader.tag() !== MESSAGES) return undefined;
-      const message = decodeMessage(bytes, reader);
-      if (message === undefined) return undefined;
-      messages.push(message);
-    }
-    return { messages };
-  });
-}
+export const decodePlainBatch = plainDecoder((reader, bytes: Buffer): WireLogBatch | undefined => {
+  const messages: WireLogMessage[] = [];
+  while (reader.at < reader.end) {
+    if (reader.tag() !== MESSAGES) return undefined;
+    const message = decodeMessage(bytes, reader);
+    if (message === undefined) return undefined;
+    messages.push(message);
+  }
+  return { messages };
+});
 
 function decodeMessage(bytes: Buffer, reader: ProtoReader): WireLogMessage | undefined {
   const end = reader.length() + reader.at;

@@ -1,4 +1,3 @@
-import { partitionPoint } from "../../../common/binary-search.ts";
 import type { LogIndex, Offset, Term } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import type { ProposedEntry } from "../replica-context.ts";
@@ -79,9 +78,10 @@ export class AppendQueue {
 
   /** Acknowledges all stamped appends up to the entry `upTo`, which was committed in `term`. */
   acknowledge(upTo: LogIndex, term: Term): void {
-    const isCommitted = (at: number) => (this.#stamped[at]?.index ?? 0) <= upTo;
-    const committed = this.#stamped.splice(0, partitionPoint(this.#stamped.length, isCommitted));
-    for (const { index, offset, settle } of committed) settle({ offset, term, index });
+    let count = 0;
+    while ((this.#stamped[count]?.index ?? Number.POSITIVE_INFINITY) <= upTo) count++;
+    for (const { index, offset, settle } of this.#stamped.splice(0, count))
+      settle({ offset, term, index });
   }
 
   /**

@@ -210,14 +210,14 @@ export class ProposalQueue {
       this.#sealer,
     );
     this.#context.budgets.lowDisk.take(frames.bytes.length);
-    this.#sealWith(keyNamedIn(accepted));
     this.#admission.stamped(frames, accepted);
     assert(frames.index(0) === first, "the core and the log agree on the next index");
-    accepted.forEach(({ onStamp, settle, span }, at) => {
+    for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
+      if (type === "control") this.#sealWith(keyNamedIn(payload));
       onStamp?.(frames.timestamp(at));
       this.#queue.stamped(settle, frames.index(at), frames.baseOffset(at));
       if (span !== undefined) this.traced.add(frames.index(at), span);
-    });
+    }
     return frames;
   }
 
@@ -445,7 +445,8 @@ export class ProposalQueue {
   #stampMs(accepted: readonly ProposedEntry[], last: EntryId): number {
     const { time, log } = this.#context;
     const { timestamp } = log.tail;
-    if (accepted.some(({ type, payload }) => isTimePeriod(type, payload))) {
+    for (const { type, payload } of accepted) {
+      if (!isTimePeriod(type, payload)) continue;
       this.#periodStart = last;
       return time.startPeriod();
     }

@@ -12,7 +12,8 @@ const MAX_DELAY_MS = 0x7fff_ffff;
 /** The event loop's own timers. */
 export const systemScheduler: Scheduler = {
   after(delayMs, run) {
-    const timer = setTimeout(run, Math.min(delayMs, MAX_DELAY_MS));
+    // Node rounds a delay down, so whoever waits for a deadline would need a second timer.
+    const timer = setTimeout(run, Math.min(Math.ceil(delayMs), MAX_DELAY_MS));
     return () => clearTimeout(timer);
   },
   defer(run) {

@@ -377,7 +377,7 @@ export class LogNode implements NodeApi {
   #followCluster(replica: Replica): void {
     const { state } = replica;
     let { catalogue, clusterVersion, configuration, encryptionKeys } = state;
-    replica.onApplied(() => {
+    replica.onStateChange(() => {
       const isSame =
         clusterVersion === state.clusterVersion && encryptionKeys === state.encryptionKeys;
       if (!isSame || configuration !== state.configuration) this.#context.budgets.checks.alert();

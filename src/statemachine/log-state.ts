@@ -90,6 +90,7 @@ export class LogState {
   #catalogue = EMPTY_CATALOGUE;
   #holds = NO_HOLDS;
   #origin: LogOrigin;
+  #revision = 0;
 
   constructor(origin: LogOrigin = FIRST_ORIGIN) {
     this.#origin = origin;
@@ -104,6 +105,15 @@ export class LogState {
 
   get appliedIndex(): LogIndex {
     return this.#appliedIndex;
+  }
+
+  /**
+   * Rises with each snapshot that is installed, and each applied entry that is not a data entry.
+   * While it stays the same, only the applied index, the high watermark, the cursors and the queues
+   * change. It is not stored, and differs between nodes.
+   */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** The offset after the last committed record. It never decreases. */
@@ -215,6 +225,7 @@ export class LogState {
 
   /** Replaces the whole state with the state of a snapshot, which must not be older. */
   install(image: StateImage, { index, nextOffset }: ImagePosition): void {
+    this.#revision++;
     this.#settings = image.settings;
     this.#logStartOffset = image.logStartOffset;
     this.#snapshotMark = image.snapshot;
@@ -244,6 +255,7 @@ export class LogState {
       this.#cursors.appended(frame.header);
       return this.#queues.appended(frame.header);
     }
+    this.#revision++;
     this.#configuration = configurationIn(frame) ?? this.#configuration;
     const control = checkControl(frame);
     if (control === undefined) return;

@@ -549,7 +549,7 @@ export class NamedLogs {
     log.context.members.joined(cluster, preferred);
     log.wait(`recovering the log ${name}`);
     const replica = await log.start();
-    replica?.onApplied(() => this.#wakeWaiters(id));
+    replica?.onStateChange(() => this.#wakeWaiters(id));
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
     if (replica !== undefined) this.#announceSoon(log);
     log.changed();

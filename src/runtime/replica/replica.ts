@@ -106,6 +106,10 @@ export class Replica implements ReplicaApi {
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
+  /** The revision of the state that the parts know. Undefined if they must look at it anew. */
+  #revision: number | undefined;
+  /** The optional parts that need every applied entry at this revision. */
+  #recordWaiters: readonly { applied(): void }[] = [];
   #tracedSettings: LogSettings | undefined;
   /** The newest committed configuration that the replica has acted on. */
   #configuration: Configuration | undefined;
@@ -117,7 +121,7 @@ export class Replica implements ReplicaApi {
   #tracedKey: KeyInForce | undefined;
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
-  #onApplied: (() => void) | undefined;
+  #onStateChange: (() => void) | undefined;
   #isDiskFull = false;
   #mayRest = false;
   #started = false;
@@ -338,9 +342,9 @@ export class Replica implements ReplicaApi {
     return conflictOf(this.#context);
   }
 
-  /** Calls `listener` whenever `state` may have changed. The listener must be cheap. */
-  onApplied(listener: () => void): void {
-    this.#onApplied = listener;
+  /** Calls `listener` whenever the revision of `state` may have risen. */
+  onStateChange(listener: () => void): void {
+    this.#onStateChange = listener;
   }
 
   /** Whether appends succeed here, or this node knows the leader. */
@@ -550,37 +554,58 @@ export class Replica implements ReplicaApi {
   }
 
   /**
-   * Tells the other parts that all entries up to `index` are applied. The order of these calls is
-   * visible in the trace.
+   * Tells the other parts that all entries up to `index` are applied. Entries that only have
+   * records wake only the parts that wait for records. The order of these calls is visible in the
+   * trace.
    */
   #applied(index: LogIndex, term: Term | undefined): void {
     const { core, leader, state, tracer, metrics } = this.#context;
     tracer.detail("entry.applied", { index, ofTerm: term });
     metrics.proposals.applied(index);
+    if (term === leader.term) this.#endReplayIfCaughtUp();
+    const isRevised = state.revision !== this.#revision;
+    this.#revision = state.revision;
+    if (isRevised) this.#followState();
+    this.proposals.acknowledge(index, term);
+    this.fitness.applied(index);
+    this.reader.applied(term === leader.term);
+    if (isRevised) this.#reviewRecordWaiters();
+    else for (const part of this.#recordWaiters) part.applied();
+    core.post({ type: "applied", index });
+    this.maintenance.applied();
+    if (isRevised) this.#announceState();
+    this.proposals.openSoon();
+  }
+
+  /** Adopts the settings, keys, version and members, before any caller learns of them. */
+  #followState(): void {
+    const { budgets, replay, state, tracer } = this.#context;
     if (state.settings !== this.#tracedSettings) {
       this.#tracedSettings = state.settings;
       tracer.trace("settings.applied", { ...state.settings });
       // Request the periodic check of all logs on this node, so that the topic's other partitions
       // copy the new settings.
-      this.#context.budgets.checks.alert();
+      budgets.checks.alert();
     }
-    if (term === leader.term) this.#endReplayIfCaughtUp();
-    if (this.#context.replay.isOver) this.#followKeys();
+    if (replay.isOver) this.#followKeys();
     this.#followVersion(state.clusterVersion);
     this.#allowRest(state.clusterVersion);
     this.#followMembers(state.configuration);
-    this.proposals.acknowledge(index, term);
-    this.fitness.applied(index);
-    this.reader.applied(term === leader.term);
-    this.compactedKeys.applied();
-    this.keyIndex.applied();
+  }
+
+  /** Wakes the parts that only some logs use, and notes which of them wait for records now. */
+  #reviewRecordWaiters(): void {
+    const parts = [this.compactedKeys, this.keyIndex, this.snapshotReceiver];
+    for (const part of parts) part.applied();
+    this.#recordWaiters = parts.filter((part) => part.waitsForRecords);
+  }
+
+  /** Wakes the parts whose work follows from the state alone, and never from records. */
+  #announceState(): void {
     this.#context.remote.applied();
-    core.post({ type: "applied", index });
-    this.maintenance.applied();
-    this.snapshotReceiver.applied();
+    this.maintenance.stateChanged();
     this.consumers.applied();
-    this.proposals.openSoon();
-    this.#onApplied?.();
+    this.#onStateChange?.();
   }
 
   /** Does the work that had to wait for the present state. */
@@ -593,6 +618,8 @@ export class Replica implements ReplicaApi {
     replay.isOver = true;
     this.#forgetRemovedDisks();
     this.#cleaner.wake();
+    // The keys were not checked during the replay.
+    this.#revision = undefined;
   }
 
   /** Reports corruption that the other nodes could not repair, whenever that changes. */
@@ -685,7 +712,7 @@ export class Replica implements ReplicaApi {
     this.reader.applied(false);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     if (keepSuffix) this.#applier.prefixReplaced(last.index);
-    this.#onApplied?.();
+    this.#onStateChange?.();
   }
 }
 

@@ -73,6 +73,11 @@ export class KeyIndex implements KeyIndexApi {
     return Offset(Math.max(end ?? 0, end === undefined ? 0 : this.#reader.logStartOffset));
   }
 
+  /** Whether `applied` must follow every entry: the index is on, or has files left to delete. */
+  get waitsForRecords(): boolean {
+    return this.#mayHaveFiles;
+  }
+
   /** Follows the log after entries were applied, or a snapshot was installed. */
   applied(): void {
     const { log, state } = this.#context;

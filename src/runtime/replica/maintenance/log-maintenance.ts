@@ -219,12 +219,17 @@ export class LogMaintenance implements MaintenanceApi {
     this.#tier.wake();
   }
 
-  /** Reacts to newly applied entries, which may include a trim, a snapshot or a time period. */
+  /** Called after any entries were applied. */
   applied(): void {
-    const { clock, log, state, tracer } = this.#context;
-    const { logStartOffset, snapshotMark, period } = state;
+    const { clock, log, state } = this.#context;
     this.#ages.note(log.tail.segmentFirstIndex, state.highWatermark, clock.nowMs());
     this.#tier.wakeFence();
+  }
+
+  /** Reacts to applied entries that may include a trim, a snapshot or a time period. */
+  stateChanged(): void {
+    const { state, tracer } = this.#context;
+    const { logStartOffset, snapshotMark, period } = state;
     if (period !== undefined && period.index !== this.#periodIndex) {
       this.#periodIndex = period.index;
       tracer.trace("period.started", { ...period });

@@ -92,10 +92,16 @@ export class CompactedKeys implements CompactedKeysApi {
     return this.#full && withoutHint(tooManyKeys(this.#full.limit, this.#budgets.keys.limit));
   }
 
+  /** Whether the log is compacted by key, so that `applied` must follow every entry. */
+  get waitsForRecords(): boolean {
+    const { settings } = this.#context.state;
+    return settings !== undefined && compacts(settings);
+  }
+
   /** Updates the index after more entries were applied, which may hold records or new settings. */
   applied(): void {
     const { state } = this.#context;
-    if (state.settings === undefined || !compacts(state.settings)) {
+    if (!this.waitsForRecords) {
       if (this.#records !== undefined) this.#release();
       this.#full = undefined;
       return;

@@ -61,7 +61,8 @@ export class LogReader {
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
     // A reader that is woken now will most likely wait again.
-    if (this.#waiters.areAllPatient && !this.#awaitsCommit) this.#reportReaders(false);
+    if (this.#readersWait && this.#waiters.areAllPatient && !this.#awaitsCommit)
+      this.#reportReaders(false);
     const { highWatermark, logStartOffset } = this.#context.state;
     this.#waiters.advance(highWatermark);
     if (logStartOffset === this.#trimmedTo) return;

@@ -86,6 +86,11 @@ export class SnapshotReceiver {
     }).catch(() => undefined);
   }
 
+  /** Whether `applied` must follow every entry, because a transfer may break off after a purge. */
+  get waitsForRecords(): boolean {
+    return this.#context.state.purge !== undefined;
+  }
+
   /**
    * Deletes a partly received snapshot if it is older than the newest *purge*. A purge is a forced
    * compaction that must erase deleted and overwritten values from all disks, and the older

@@ -1,4 +1,5 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import type { RaftStatus } from "../../../../src/raft/index.ts";
 import { LogIndex, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
@@ -94,8 +95,7 @@ describe("the monitor of a leader's disk", () => {
 });
 
 /** Returns `n1`, which leads term 3 and transfers the leadership. */
-function bench() {
-  const context = testReplicaContext();
+function bench(context = testReplicaContext()) {
   const { leader } = context;
   const appends = { paused: false };
   const proposals: Pick<ProposalQueue, "pause" | "resume"> = {
@@ -116,5 +116,19 @@ describe("a leadership transfer whose target loses the election", () => {
     leader.update("leader", Term(5), "n1");
     expect(appends.paused).toBe(false);
     await expect(done).rejects.toThrow("n1 still leads: it was elected again");
+  });
+});
+
+describe("a leadership transfer that has to wait for the core", () => {
+  it("still gets the time that the core allows for slow disks", () => {
+    const context = testReplicaContext();
+    const post = vi.fn<typeof context.core.post>();
+    const status = { transferAllowanceMs: 0 };
+    const core = { ...context.core, post, status: () => status as RaftStatus };
+    const timers = vi.spyOn(context.budgets.processor, "after");
+    bench({ ...context, core });
+    status.transferAllowanceMs = 2000;
+    post.mock.lastCall?.[1]?.processed?.();
+    expect(timers.mock.lastCall?.[0]).toBe(2 * (context.options.electionTimeoutMsMax + 2000));
   });
 });

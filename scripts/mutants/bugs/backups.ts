@@ -112,8 +112,8 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/restore/prune-backups.ts",
-        find: "(await faultOfCopy(this.#place, { backup, log }))",
-        replace: '(await faultOfCopy(this.#place, { backup, log })) === ""',
+        find: "(await faultOfCopy(this.#place, { backup, log }, this.#found))",
+        replace: '(await faultOfCopy(this.#place, { backup, log }, this.#found)) === ""',
       },
     ],
     test: COVERAGE_TEST,

@@ -8,7 +8,11 @@ import {
 import { belongsTo } from "../../statemachine/control.ts";
 import { checkControl, decodeStateImage } from "../../statemachine/log-state.ts";
 import { type Backup, endOf, logOf, type MissingLog } from "../../storage/backup/backup-folder.ts";
-import { readStoredLog, type StoredSegment } from "../../storage/backup/check-backup.ts";
+import {
+  type FoundFiles,
+  readStoredLog,
+  type StoredSegment,
+} from "../../storage/backup/check-backup.ts";
 import { type BackupPlace, changesIn } from "../../storage/backup/restore-log.ts";
 
 interface Change {
@@ -29,10 +33,11 @@ export async function omittedLogs(
   place: BackupPlace,
   backup: Backup,
   createdBy = Number.POSITIVE_INFINITY,
+  found?: FoundFiles,
 ): Promise<readonly MissingLog[]> {
   const log = logOf(backup, DEFAULT_LOG.id);
   if (log === undefined) return [];
-  const { checkpoint, segments } = await readStoredLog(place.fileSystem, place.folder, log);
+  const { checkpoint, segments } = await readStoredLog(place.fileSystem, place.folder, log, found);
   let last = (checkpoint && decodeStateImage(checkpoint.state).catalogue) ?? EMPTY_CATALOGUE;
   let atTime = last;
   for (const segment of segments)

@@ -7,6 +7,7 @@ import {
   logOf,
   unusedPaths,
 } from "../../storage/backup/backup-folder.ts";
+import type { FoundFiles } from "../../storage/backup/check-backup.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
 import { findBestCopy } from "./best-copy.ts";
@@ -88,6 +89,7 @@ class Substitutes {
   readonly #place: BackupPlace;
   readonly #backups: readonly Backup[];
   readonly #faultyLogs = new Map<Backup, readonly string[]>();
+  readonly #found: FoundFiles = new Map();
 
   constructor(place: BackupPlace, backups: readonly Backup[]) {
     this.#place = place;
@@ -131,11 +133,13 @@ class Substitutes {
     const ids: string[] = [];
     for (const { id } of [DEFAULT_LOG, ...namedLogsOf([backup])]) {
       const log = logOf(backup, id);
-      if (log === undefined || (await faultOfCopy(this.#place, { backup, log }))) ids.push(id);
+      if (log === undefined || (await faultOfCopy(this.#place, { backup, log }, this.#found)))
+        ids.push(id);
     }
     // A log that seems younger than the backup counts too, so that no deletion relies on a clock.
     if (!ids.includes(DEFAULT_LOG.id))
-      for (const { id } of await omittedLogs(this.#place, backup)) ids.push(id);
+      for (const { id } of await omittedLogs(this.#place, backup, undefined, this.#found))
+        ids.push(id);
     this.#faultyLogs.set(backup, ids);
     return ids;
   }

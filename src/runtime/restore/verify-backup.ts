@@ -6,7 +6,12 @@ import {
   logsOf,
   missingTexts,
 } from "../../storage/backup/backup-folder.ts";
-import { corruptionOf, readStoredLog, verifyFiles } from "../../storage/backup/check-backup.ts";
+import {
+  corruptionOf,
+  type FoundFiles,
+  readStoredLog,
+  verifyFiles,
+} from "../../storage/backup/check-backup.ts";
 import { type CopyStart, heldFrom, uncovered } from "../../storage/backup/coverage.ts";
 import { type BackupPlace, readManifest } from "../../storage/backup/restore-log.ts";
 import { omittedLogs } from "./omitted-logs.ts";
@@ -33,11 +38,15 @@ async function omissionsOf(place: BackupPlace, backup: Backup): Promise<readonly
 }
 
 /** Returns why a copy is corrupt or incomplete, or undefined if it is neither. */
-export async function faultOfCopy(place: BackupPlace, copy: Copy): Promise<string | undefined> {
+export async function faultOfCopy(
+  place: BackupPlace,
+  copy: Copy,
+  found?: FoundFiles,
+): Promise<string | undefined> {
   const { fileSystem, folder, verified } = place;
   try {
     await verifyFiles(fileSystem, folder, copy.log.files, verified);
-    await readStoredLog(fileSystem, folder, copy.log);
+    await readStoredLog(fileSystem, folder, copy.log, found);
     return await whyIncomplete(place, copy);
   } catch (thrown) {
     return corruptionOf(thrown).message;

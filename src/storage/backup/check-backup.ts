@@ -73,39 +73,59 @@ export interface StoredLog {
   readonly segments: readonly StoredSegment[];
 }
 
+/** The files that were found in a folder, each with its footer if it is a segment. */
+export type FoundFiles = Map<string, FooterSummary | undefined>;
+
 /**
  * Reads the checkpoint and the segment footers. The first segment must continue the checkpoint, and
  * each other segment must continue the one before it.
+ * @param found What earlier calls have read. It is reused because backups share files.
  * @throws FatalError("corruption") naming the file
  */
 export async function readStoredLog(
   fileSystem: FileSystem,
   folder: string,
   { files }: BackupLog,
+  found: FoundFiles = new Map(),
 ): Promise<StoredLog> {
   const segments: StoredSegment[] = [];
   let checkpoint: Checkpoint | undefined;
   let expected: Parameters<typeof continues>[1] | undefined;
   for (const file of files) {
     const path = storedPath(folder, file);
-    if (!(await exists(fileSystem, path))) throw corrupt(path, ABSENT);
+    // The path is not enough, because each backup's own size and hash must be checked.
+    const key = `${file.name} ${file.bytes} ${file.sha256}`;
+    if (!found.has(key)) found.set(key, await findFile(fileSystem, path, file));
     if (file.kind === "checkpoint") {
       const decoded = decodeCheckpoint(await readWhole(fileSystem, path));
       if (decoded.kind !== "valid") throw corrupt(path, "the checkpoint is corrupt");
       checkpoint = decoded.checkpoint;
       expected = startBehind(checkpoint.start);
     }
-    if (file.kind !== "segment") continue;
-    const footer = await withFile(fileSystem, path, "read", (stored) =>
-      readFooter(stored, file.bytes),
-    );
-    if (!isFooterOf(footer, file)) throw corrupt(path, "its footer is corrupt");
+    const footer = found.get(key);
+    if (footer === undefined) continue;
     const begins = expected === undefined ? footer.firstIndex === 1 : continues(footer, expected);
     if (!begins) throw corrupt(path, "it does not continue what comes before it");
     expected = startAfter(footer);
-    segments.push({ file, footer: withoutLists(footer) });
+    segments.push({ file, footer });
   }
   return { checkpoint, segments };
+}
+
+/**
+ * Makes sure that a file exists, and returns its footer if it is a segment.
+ * @throws FatalError("corruption") naming the file
+ */
+async function findFile(
+  fileSystem: FileSystem,
+  path: string,
+  file: BackupFile,
+): Promise<FooterSummary | undefined> {
+  if (!(await exists(fileSystem, path))) throw corrupt(path, ABSENT);
+  if (file.kind !== "segment") return undefined;
+  const footer = await withFile(fileSystem, path, "read", (one) => readFooter(one, file.bytes));
+  if (!isFooterOf(footer, file)) throw corrupt(path, "its footer is corrupt");
+  return withoutLists(footer);
 }
 
 /**

@@ -1,11 +1,17 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { historiesOf } from "../../../src/runtime/restore/histories.ts";
-import { pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
+import { planPruning, pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
 import { restoreBackup } from "../../../src/runtime/restore/restore-backup.ts";
 import { faultsOf } from "../../../src/runtime/restore/verify-backup.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
-import { listBackups } from "../../../src/storage/backup/backup-folder.ts";
+import {
+  type Backup,
+  type BackupFile,
+  backupId,
+  listBackups,
+  writeBackup,
+} from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
 import { FileCounter } from "../../support/file-counter.ts";
 import { append, data, openLog } from "../log/support/log-bench.ts";
@@ -32,6 +38,23 @@ async function sealedSegments(count: number) {
   return sealed.map((status) => ({ status, content: disk.readFile(`data/log/${status.file}`) }));
 }
 
+function nodeOf(
+  segments: Awaited<ReturnType<typeof sealedSegments>>,
+  sent?: (bytes: number) => void,
+): BackupSource {
+  return {
+    nodeId: "n1",
+    logStartOffset: async () => 0,
+    segments: async () => segments.map(({ status }) => status),
+    async read(file, position) {
+      const content = file.kind === "segment" ? segments[file.index - 1]?.content : undefined;
+      if (content === undefined) return undefined;
+      sent?.(content.length - position);
+      return { totalBytes: content.length, bytes: content.subarray(position) };
+    },
+  };
+}
+
 /** Runs each command as the command line does, and returns its counts. */
 async function costsWith(count: number) {
   const segments = await sealedSegments(count + 1);
@@ -44,17 +67,8 @@ async function costsWith(count: number) {
     costs[command] = { ...counter.take(), bytesSent };
     bytesSent = 0;
   };
-  const nodeWith = (length: number): BackupSource => ({
-    nodeId: "n1",
-    logStartOffset: async () => 0,
-    segments: async () => segments.slice(0, length).map(({ status }) => status),
-    async read(file, position) {
-      const content = file.kind === "segment" ? segments[file.index - 1]?.content : undefined;
-      if (content === undefined) return undefined;
-      bytesSent += content.length - position;
-      return { totalBytes: content.length, bytes: content.subarray(position) };
-    },
-  });
+  const nodeWith = (length: number) =>
+    nodeOf(segments.slice(0, length), (bytes) => (bytesSent += bytes));
   const list = async () => (await listBackups(fileSystem, FOLDER)).backups;
 
   expect((await backUp(fileSystem, [nodeWith(count)]))?.files).toHaveLength(count);
@@ -83,5 +97,47 @@ describe("each command for backups", () => {
     for (const [command, counts] of Object.entries(few))
       for (const [what, count] of Object.entries(counts))
         expect.soft(many[command]?.[what], `${command}: ${what}`).toBeLessThanOrEqual(12 * count);
+  });
+});
+
+describe("prune", () => {
+  /** Writes 21 backups of the same files. `change` may alter the list of the newest. */
+  async function sameFiles(change = (files: readonly BackupFile[]) => files) {
+    const fileSystem = new SimDisk().mount();
+    const first = await backUp(fileSystem, [nodeOf(await sealedSegments(SEGMENTS))]);
+    if (first === undefined) throw new Error("nothing was sealed");
+    for (let day = 1; day <= 20; day++) {
+      const files = day === 20 ? change(first.files) : first.files;
+      await writeBackup(fileSystem, FOLDER, { ...first, id: backupId(day * 86_400_000), files });
+    }
+    return fileSystem;
+  }
+
+  it("keeps 20 backups of the same files for at most twice the cost of one", async () => {
+    const counter = new FileCounter();
+    const fileSystem = counter.wrap(await sameFiles());
+    const costOfKeeping = async (count: number) => {
+      const { backups } = await planPruning(fileSystem, FOLDER, (all) => all.slice(-count));
+      expect(backups).toHaveLength(21 - count);
+      return counter.take();
+    };
+    const [one, twenty] = [await costOfKeeping(1), await costOfKeeping(20)];
+    if (WANTED !== undefined) process.stdout.write(`keep: ${JSON.stringify({ one, twenty })}\n`);
+    expect(twenty.calls).toBeLessThanOrEqual(2 * one.calls);
+    expect(twenty.bytesRead).toBeLessThanOrEqual(2 * one.bytesRead);
+  });
+
+  const inFirst = (fields: (file: BackupFile) => object) => (files: readonly BackupFile[]) =>
+    files.map((file, at) => (at === 0 ? { ...file, ...fields(file) } : file));
+
+  it.each([
+    ["a gap", (files: readonly BackupFile[]) => files.toSpliced(1, 1)],
+    ["a wrong size", inFirst(({ bytes }) => ({ bytes: bytes - 1 }))],
+    ["a wrong hash", inFirst(({ sha256 }) => ({ sha256: sha256.slice(0, 16).padEnd(64, "0") }))],
+  ])("finds %s in a backup whose files it has checked for another", async (_, change) => {
+    const notes: string[] = [];
+    const firstAndLast = (all: readonly Backup[]) => all.toSpliced(1, 19);
+    await planPruning(await sameFiles(change), FOLDER, firstAndLast, notes);
+    expect(notes).toEqual([expect.stringContaining("19700121T000000Z is corrupt or incomplete")]);
   });
 });

@@ -30,6 +30,7 @@ import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
 import { measureRecovery } from "./bench/recovery/measure-recovery.ts";
+import { measureAppendCost } from "./bench/relay/measure-append-cost.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
 import { withRunFolder } from "./bench/run-folder.ts";
 import { installedSystems } from "./bench/peers/subjects.ts";
@@ -112,6 +113,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const cases = await measureCases(options);
   // Each of these runs on its own cluster, with nothing else beside it.
   const own = { directory: join(directory, "own") };
+  const appendCost = names.has("append-cost") ? await measureAppendCost(directory, rounds) : [];
   const kills = names.has("failover")
     ? await withCluster(own, (cluster) => measureFailover(cluster, options.kills))
     : [];
@@ -141,6 +143,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       directory,
     },
     figures: allFigures({ cases, kills, scale }, [
+      ...appendCost,
       ...contests,
       ...manyLogs,
       ...logsStart,

@@ -2,6 +2,11 @@
 export const BENCHMARKS = [
   { name: "own-entries", id: "P1", sentence: "1024 appends in flight, each an entry of its own." },
   { name: "single-append", id: "P2", sentence: "Latency and CPU time of one append at a time." },
+  {
+    name: "append-cost",
+    id: "P52",
+    sentence: "CPU time of one append against a bare relay, and the functions that it runs.",
+  },
   { name: "batches", id: "P3", sentence: "Atomic batches of 1000 records, 16 in flight." },
   {
     name: "tail",

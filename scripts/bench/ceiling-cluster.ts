@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { type CeilingProcess, startCeilingNode } from "./child.ts";
 
-/** A leader and two followers of the bare pipeline. */
+/** A leader and two followers of the bare pipeline, or of the relay. */
 export class CeilingCluster {
   readonly #processes: readonly CeilingProcess[];
   /** Port of the leader. */
@@ -15,13 +15,13 @@ export class CeilingCluster {
     this.#processes = [leader, ...followers];
   }
 
-  static async start(directory: string): Promise<CeilingCluster> {
+  static async start(directory: string, script = "ceiling-node"): Promise<CeilingCluster> {
     mkdirSync(directory, { recursive: true });
     const followers = await Promise.all(
-      ["b", "c"].map((name) => startCeilingNode([join(directory, name)])),
+      ["b", "c"].map((name) => startCeilingNode(script, [join(directory, name)])),
     );
     const ports = followers.map(({ port }) => String(port));
-    const leader = await startCeilingNode([join(directory, "a"), ...ports]);
+    const leader = await startCeilingNode(script, [join(directory, "a"), ...ports]);
     return new CeilingCluster(leader, followers);
   }
 

@@ -22,14 +22,14 @@ export interface CeilingProcess {
   stop(): Promise<void>;
 }
 
-/** Starts one node of the bare pipeline; resolves when it listens. */
-export function startCeilingNode(argv: readonly string[]): Promise<CeilingProcess> {
-  const command = [scriptPath("ceiling-node"), ...argv];
+/** Starts one node of the bare pipeline or of the relay; resolves when it listens. */
+export function startCeilingNode(script: string, argv: readonly string[]): Promise<CeilingProcess> {
+  const command = [scriptPath(script), ...argv];
   const child = spawn(process.execPath, command, { stdio: ["pipe", "pipe", "inherit"] });
   const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   return new Promise((resolve, reject) => {
     child.once("error", reject);
-    child.once("exit", (code) => reject(new Error(`the ceiling's node ended with ${code}`)));
+    child.once("exit", (code) => reject(new Error(`${script} ended with ${code}`)));
     child.stdout.on("data", (chunk: Buffer) => {
       const port = /^ready (\d+)$/m.exec(String(chunk))?.[1];
       if (port === undefined) return;

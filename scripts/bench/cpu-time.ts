@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 
 /** The length of the kernel's clock tick in microseconds. `/proc/PID/stat` counts in ticks. */
 const TICK_US = 1e6 / Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "utf8" }));
@@ -15,6 +15,15 @@ function cpuTimeUs(pid: number | "self", first: number): number {
 /** CPU time that several processes have used so far together, in microseconds. */
 export function cpuTimesUs(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuTimeUs(pid, 11), 0);
+}
+
+/** Like {@link cpuTimesUs}, but finer than a tick, and without the threads that have ended. */
+export function threadTimesUs(pids: readonly number[]): number {
+  let ns = 0;
+  for (const pid of pids)
+    for (const thread of readdirSync(`/proc/${pid}/task`))
+      ns += Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
+  return ns / 1000;
 }
 
 /** CPU time of all children of this process that have ended, in microseconds. */

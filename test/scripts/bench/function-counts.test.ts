@@ -1,0 +1,27 @@
+import { describe, expect, it } from "vitest";
+import { countFunctions } from "../../../scripts/bench/relay/function-counts.ts";
+
+function script(url: string, ...counts: number[]) {
+  const functions = counts.map((count) => ({
+    functionName: "",
+    isBlockCoverage: false,
+    ranges: [{ startOffset: 0, endOffset: 1, count }],
+  }));
+  return { scriptId: "1", url, functions };
+}
+
+describe("the count of functions", () => {
+  it("has those of Balsa that ran for at least half of the appends", () => {
+    const scripts = [
+      script("file:///balsa/dist/raft/core.js", 3000, 499, 0),
+      script("file:///balsa/dist/storage/log/writer.js", 500, 1500),
+      script("file:///balsa/node_modules/other/dist/index.js", 1000),
+      script("node:events", 1000),
+    ];
+    expect(countFunctions(scripts, "file:///balsa/dist/", 1000)).toEqual({
+      functions: 3,
+      calls: 5,
+      byFolder: { raft: 1, storage: 2 },
+    });
+  });
+});

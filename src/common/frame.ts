@@ -397,101 +397,94 @@ export function changesState({ producer, type }: FrameHeader): boolean {
 }
 
 /**
+ * How many decoded headers a block keeps. A scan or a catch-up has thousands of frames in a block.
+ * Their headers would outlive the young generation, and add 60 MB to a node's start.
+ */
+const KEPT_HEADERS = 256;
+
+/**
  * Consecutive frames in one buffer, on their way to the disk. They were verified, or encoded by
- * this node. Besides its bytes, each entry costs only one number, because a {@link Frame} is made
- * only when it is needed.
+ * this node. The steps of an append share the decoded headers.
  */
 export class FrameBlock {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   /** Where each frame starts in `bytes`. */
   readonly starts: readonly number[];
+  readonly count: number;
+  readonly #headers: FrameHeader[] = [];
 
-  constructor(bytes: Uint8Array, starts: readonly number[], view: DataView = viewOf(bytes)) {
+  /** @param bytes Whole frames and nothing else. */
+  constructor(bytes: Uint8Array, view: DataView = viewOf(bytes)) {
+    const starts: number[] = [];
+    for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) starts.push(at);
     this.bytes = bytes;
     this.view = view;
     this.starts = starts;
+    this.count = starts.length;
   }
 
   /** Copies the frames into one block. */
   static of(frames: readonly Frame[]): FrameBlock {
-    let end = 0;
-    const starts = frames.map(({ bytes }) => (end += bytes.length) - bytes.length);
-    return new FrameBlock(Buffer.concat(frames.map(({ bytes }) => bytes)), starts);
-  }
-
-  get count(): number {
-    return this.starts.length;
+    return new FrameBlock(Buffer.concat(frames.map(({ bytes }) => bytes)));
   }
 
   start(at: number): number {
     return this.starts[at] ?? this.bytes.length;
   }
 
-  /** Returns the length of a frame, including its header. */
-  length(at: number): number {
-    return this.start(at + 1) - this.start(at);
+  header(at: number): FrameHeader {
+    if (at >= KEPT_HEADERS) return readHeader(this.view, this.start(at));
+    return (this.#headers[at] ??= readHeader(this.view, this.start(at)));
   }
 
   index(at: number): LogIndex {
-    return headerIndexAt(this.view, this.start(at));
+    return this.header(at).index;
   }
 
   term(at: number): Term {
-    return headerTermAt(this.view, this.start(at));
+    return this.header(at).term;
   }
 
   baseOffset(at: number): Offset {
-    return headerBaseOffsetAt(this.view, this.start(at));
+    return this.header(at).baseOffset;
   }
 
   segmentFirstIndex(at: number): LogIndex {
-    return headerSegmentAt(this.view, this.start(at));
+    return this.header(at).segmentFirstIndex;
   }
 
   timestamp(at: number): number {
-    return headerTimestampAt(this.view, this.start(at));
+    return this.header(at).timestamp;
   }
 
   recordCount(at: number): number {
-    return headerRecordCountAt(this.view, this.start(at));
-  }
-
-  flags(at: number): number {
-    return headerFlagsAt(this.view, this.start(at));
+    return this.header(at).recordCount;
   }
 
   chain(at: number): number {
-    return headerChainAt(this.view, this.start(at));
+    return this.header(at).chain;
+  }
+
+  changesState(at: number): boolean {
+    return changesState(this.header(at));
   }
 
   payload(at: number): Uint8Array {
     return this.bytes.subarray(this.start(at) + FRAME_HEADER_BYTES, this.start(at + 1));
   }
 
-  isData(at: number): boolean {
-    return isDataAt(this.view, this.start(at));
-  }
-
-  /** Applies the rule of {@link changesState} without decoding the header. */
-  changesState(at: number): boolean {
-    const start = this.start(at);
-    return !isDataAt(this.view, start) || readU64(this.view, start + 56) >= FIRST_NAMED_ID;
-  }
-
   frame(at: number): Frame {
-    return frameAt(this.bytes, this.view, this.start(at));
+    const bytes = this.bytes.subarray(this.start(at), this.start(at + 1));
+    return { header: this.header(at), bytes };
   }
 
   frames(): Frame[] {
-    return this.starts.map((start) => frameAt(this.bytes, this.view, start));
+    return this.starts.map((_, at) => this.frame(at));
   }
 
   /** Returns the block without its first `count` frames. */
   after(count: number): FrameBlock {
-    if (count === 0) return this;
-    const from = this.start(count);
-    const starts = this.starts.slice(count).map((start) => start - from);
-    return new FrameBlock(this.bytes.subarray(from), starts);
+    return count === 0 ? this : new FrameBlock(this.bytes.subarray(this.start(count)));
   }
 }

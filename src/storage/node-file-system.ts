@@ -3,7 +3,7 @@ import fs from "node:fs/promises";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { failInvariant } from "../common/assert.ts";
+import { AssertionError, failInvariant } from "../common/assert.ts";
 import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import {
   byteLengthOf,
@@ -11,6 +11,7 @@ import {
   failing,
   type File,
   type FileSystem,
+  ioError,
   withFile,
 } from "./disk/file-system.ts";
 import { JOURNAL_FILE } from "./disk/layout.ts";
@@ -23,7 +24,6 @@ const descriptors = {
   open: promisify(callbacks.open),
   stat: promisify(callbacks.fstat),
   read: promisify(callbacks.read),
-  write,
   sync: promisify(callbacks.fsync),
   syncData: promisify(callbacks.fdatasync),
   truncate: promisify(callbacks.ftruncate),
@@ -35,23 +35,6 @@ const descriptors = {
  * if the directory is missing.
  */
 const readDirectory = promisify(callbacks.readdir);
-
-/**
- * Writes chunks to a descriptor. Every group commit calls this, so it avoids `promisify`, which
- * would allocate an object for each result.
- */
-function write(fd: number, chunks: readonly Uint8Array[], position: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const written = (error: Error | null, bytes: number): void => {
-      if (error === null) resolve(bytes);
-      else reject(error);
-    };
-    const [first] = chunks;
-    if (first !== undefined && chunks.length === 1)
-      callbacks.write(fd, first, 0, first.length, position, written);
-    else callbacks.writev(fd, chunks, position, written);
-  });
-}
 
 /** How long opening a file for writing waits for a free descriptor. Reads wait without a limit. */
 const WRITE_TIMEOUT_MS = 10_000;
@@ -203,23 +186,28 @@ export class NodeFile implements File {
     return filled;
   }
 
-  async write(chunks: readonly Uint8Array[], position: number): Promise<void> {
-    this.#check();
-    const total = byteLengthOf(chunks);
-    let rest = chunks;
-    for (let written = 0; written < total; ) {
-      const writing = descriptors.write(this.#fd, rest, position + written);
-      const bytesWritten = await failing("write", this.path, writing);
-      if (bytesWritten === 0)
-        failInvariant(`a write to ${this.path} wrote nothing and reported no error`);
-      written += bytesWritten;
-      if (written < total) rest = chunksAfter(rest, bytesWritten);
-    }
+  /** Every group commit waits for this call, so it makes only one promise. */
+  write(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#check();
+      const total = byteLengthOf(chunks);
+      const written = (error: Error | null, bytes: number): void => {
+        if (error !== null) reject(ioError("write", this.path, codeOf(error), error));
+        else if (bytes === total) resolve();
+        else if (bytes > 0) resolve(this.write(chunksAfter(chunks, bytes), position + bytes));
+        else
+          reject(new AssertionError(`a write to ${this.path} wrote nothing and reported no error`));
+      };
+      const [first] = chunks;
+      if (first === undefined || total === 0) resolve();
+      else if (chunks.length === 1) callbacks.write(this.#fd, first, 0, total, position, written);
+      else callbacks.writev(this.#fd, chunks, position, written);
+    });
   }
 
-  async writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
-    await this.write(chunks, position);
-    if (!this.#writesAreSynced) await this.sync();
+  writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
+    const written = this.write(chunks, position);
+    return this.#writesAreSynced ? written : written.then(() => this.sync());
   }
 
   async sync(): Promise<void> {

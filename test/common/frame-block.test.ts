@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { crc32At } from "../../src/common/crc32.ts";
-import { FrameBlock, viewOf } from "../../src/common/frame.ts";
+import { decodeFrame, FrameBlock, viewOf } from "../../src/common/frame.ts";
 import { parseBlock, stampBlock } from "../../src/storage/log/log-tail.ts";
 import {
   isIndexEntryIntact,
@@ -10,7 +10,7 @@ import {
   indexEntryOf,
   indexEntrySeed,
 } from "../../src/storage/log/index-entry.ts";
-import { IndexEntryTable } from "../../src/storage/log/segment.ts";
+import { IndexEntryTable, OpenSegment } from "../../src/storage/log/segment.ts";
 import { data, other } from "../storage/log/support/log-bench.ts";
 import { emptyTail } from "../support/log-frames.ts";
 
@@ -26,19 +26,16 @@ function blockOf(count: number): FrameBlock {
 
 describe("a block of frames", () => {
   it("returns the fields of every frame", () => {
-    const block = blockOf(30);
-    block.frames().forEach(({ header, bytes }, at) => {
-      expect(block.frame(at).header).toEqual(header);
-      expect(block.index(at)).toBe(header.index);
-      expect(block.term(at)).toBe(header.term);
-      expect(block.baseOffset(at)).toBe(header.baseOffset);
-      expect(block.segmentFirstIndex(at)).toBe(header.segmentFirstIndex);
-      expect(block.timestamp(at)).toBe(header.timestamp);
-      expect(block.recordCount(at)).toBe(header.recordCount);
-      expect(block.chain(at)).toBe(header.chain);
-      expect(block.isData(at)).toBe(header.type === "data");
-      expect(block.length(at)).toBe(bytes.length);
+    const block = blockOf(300);
+    expect(block.count).toBe(300);
+    block.starts.forEach((start, at) => {
+      expect(block.frame(at)).toEqual(decodeFrame(block.bytes, start, undefined));
     });
+  });
+
+  it("decodes the header of a frame once", () => {
+    const block = blockOf(2);
+    expect(block.frame(1).header).toBe(block.header(1));
   });
 
   it("is the same whether it is made from bytes or from frames", () => {
@@ -62,11 +59,14 @@ describe("a table of index entries", () => {
     const block = blockOf(2500);
     const start = { ...block.frame(0).header, firstIndex: LogIndex(1), prevTerm: Term(0) };
     const segment = { ...start, prevChain: SEED };
-    const [one, other] = [new IndexEntryTable(segment), new IndexEntryTable(segment)];
-    for (const { header } of block.frames())
-      one.appendIndexEntry(indexEntryOf(header, one.frameBytes));
-    other.appendBlock(block, 0, 700);
-    other.appendBlock(block, 700, block.count);
+    const [one, open] = [new IndexEntryTable(segment), new OpenSegment("0", segment)];
+    for (const { header } of block.frames()) {
+      const indexEntry = indexEntryOf(header, one.frameBytes);
+      one.append(indexEntry, indexEntry.offset, indexEntry.length);
+    }
+    open.appendBlock(block, 0, 700);
+    open.appendBlock(block, 700, block.count);
+    const other = open.indexEntries;
     expect([other.count, other.frameBytes, other.nextOffset]).toEqual([
       ...[one.count, one.frameBytes, one.nextOffset],
     ]);

@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { constants, statfsSync } from "node:fs";
+import fs, { constants, statfsSync } from "node:fs";
 import {
   mkdtemp,
   readdir,
@@ -12,7 +12,7 @@ import {
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { JOURNAL_FILE } from "../../src/storage/disk/layout.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
 import { chunksAfter, nodeFileSystem } from "../../src/storage/node-file-system.ts";
@@ -37,6 +37,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
+  vi.restoreAllMocks();
   await rm(directory, { recursive: true, force: true });
 });
 
@@ -135,7 +136,35 @@ describe("a file on the real disk", () => {
     await file.close();
   });
 
-  it("continues after a short write", () => {
+  it("writes the rest after a short write, and fails if a write makes no progress", async () => {
+    const file = await nodeFileSystem.open(at("f"), "create", "synced");
+    let most = 2;
+    const { writev } = fs;
+    vi.spyOn(fs, "writev").mockImplementation((fd, chunks, position, written) => {
+      const all = Buffer.concat(chunks as Uint8Array[]);
+      writev(fd, [all.subarray(0, most)], position, written);
+    });
+    await file.writeAndSync([bytes("abc"), bytes("def"), bytes("ghi")], 1);
+    expect(await readFile(at("f"), "utf8")).toBe("\0abcdefghi");
+    most = 0;
+    await expect(file.writeAndSync([bytes("a"), bytes("b")], 0)).rejects.toThrow("wrote nothing");
+    await file.close();
+    await expect(file.writeAndSync([bytes("a")], 0)).rejects.toThrow("was closed");
+  });
+
+  it.each([undefined, "synced"] as const)(
+    "syncs apart unless writes are synced: %s",
+    async (writes) => {
+      const file = await nodeFileSystem.open(at("f"), "create", writes);
+      vi.spyOn(file, "sync").mockRejectedValue(new Error("the sync failed"));
+      const outcome = await file.writeAndSync([bytes("a")], 0).then(() => "durable", String);
+      const isSynced = writes === "synced" && process.platform === "linux";
+      expect(outcome).toBe(isSynced ? "durable" : "Error: the sync failed");
+      await file.close();
+    },
+  );
+
+  it("finds the rest of the chunks after a short write", () => {
     const chunks = [bytes("abc"), bytes("def"), bytes("ghi")];
     const rest = (written: number) => Buffer.concat(chunksAfter(chunks, written)).toString();
     for (let written = 0; written <= 9; written++)

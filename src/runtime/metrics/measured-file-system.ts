@@ -40,31 +40,35 @@ export function measuredFileSystem(
   const all = metrics
     .counter("balsa_wal_written_bytes_total", "Bytes written into segments' log files.")
     .series();
-  // Failed calls are not measured, because they halt the node.
-  const timed = async (call: Promise<void>): Promise<number> => {
-    const beganMs = clock.nowMs();
-    await call;
-    return (clock.nowMs() - beganMs) / 1000;
-  };
+  const secondsSince = (beganMs: number): number => (clock.nowMs() - beganMs) / 1000;
   const written = (chunks: readonly Uint8Array[], seconds: number): void => {
     writing.observe(seconds);
     const bytes = byteLengthOf(chunks);
     batches.observe(bytes);
     all.value += bytes;
   };
-  const measured = (file: File, count: typeof written): File => ({
+  // Failed calls are not measured, because they halt the node.
+  const measured = (file: File, count?: typeof written): File => ({
     path: file.path,
     size: () => file.size(),
     read: (into, position) => file.read(into, position),
     async write(chunks, position) {
-      count(chunks, await timed(file.write(chunks, position)));
+      const beganMs = clock.nowMs();
+      await file.write(chunks, position);
+      count?.(chunks, secondsSince(beganMs));
     },
     async writeAndSync(chunks, position) {
-      const seconds = await timed(file.writeAndSync(chunks, position));
+      const beganMs = clock.nowMs();
+      await file.writeAndSync(chunks, position);
+      const seconds = secondsSince(beganMs);
       syncing.observe(seconds);
-      count(chunks, seconds);
+      count?.(chunks, seconds);
     },
-    sync: async () => syncing.observe(await timed(file.sync())),
+    async sync() {
+      const beganMs = clock.nowMs();
+      await file.sync();
+      syncing.observe(secondsSince(beganMs));
+    },
     truncate: (length) => file.truncate(length),
     close: () => file.close(),
   });
@@ -74,7 +78,7 @@ export function measuredFileSystem(
       if (mode === "read") return file;
       if (path.endsWith(".log")) return measured(file, written);
       // The entries of the journal are counted when they move to their segments.
-      return nameOf(path) === JOURNAL_FILE ? measured(file, () => undefined) : file;
+      return nameOf(path) === JOURNAL_FILE ? measured(file) : file;
     },
   });
 }

@@ -26,10 +26,9 @@ export class AppendMoments {
   /** Notes new entries of the log. It must be called before they are written or sent. */
   appending(frames: FrameBlock, isOwn: boolean): void {
     for (let at = 0; at < frames.count; at++) {
-      const records = frames.recordCount(at);
+      const { baseOffset: offset, recordCount: records, index, term } = frames.header(at);
       if (records === 0) continue;
-      const offset = frames.baseOffset(at);
-      const facts = { offset, records, index: frames.index(at), term: frames.term(at) };
+      const facts = { offset, records, index, term };
       this.#unsynced.push({ facts, isOwn });
       if (!isOwn) continue;
       this.#uncommitted.push({ facts, isOwn });

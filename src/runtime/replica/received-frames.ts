@@ -1,6 +1,11 @@
 import type { Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import { ENCRYPTED_FLAG, FRAME_HEADER_BYTES, type FrameBlock } from "../../common/frame.ts";
+import {
+  ENCRYPTED_FLAG,
+  FRAME_HEADER_BYTES,
+  type FrameBlock,
+  type FrameHeader,
+} from "../../common/frame.ts";
 import { ENCRYPTION_BYTES, MAX_BATCH_RECORDS, MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { AppendEntries, Configuration, Message, TermRun } from "../../raft/index.ts";
 import { checkControl } from "../../statemachine/log-state.ts";
@@ -48,8 +53,9 @@ export function receiveFrames(
   const bytes = first !== undefined && frames.length === 1 ? first : Buffer.concat(frames);
   const parsed = parseBlock(bytes, prevChain);
   if (parsed.count === 0) return { message, frames: undefined };
-  if (parsed.index(0) !== message.prevLogIndex + 1)
-    throw corrupt(`entry ${parsed.index(0)} comes after entry ${message.prevLogIndex}`);
+  const { index } = parsed.header(0);
+  if (index !== message.prevLogIndex + 1)
+    throw corrupt(`entry ${index} comes after entry ${message.prevLogIndex}`);
   const configurations = checkContents(parsed);
   checkPlace(parsed, message, prevChain, log);
   // The fields are copied one by one. With a spread, V8 would give each message a different shape
@@ -76,29 +82,25 @@ export function receiveFrames(
 function checkContents(frames: FrameBlock): readonly Configuration[] | undefined {
   let configurations: Configuration[] | undefined;
   // The numbers only grow within a block, so it is enough to check the last frame.
-  const last = frames.count - 1;
-  const highest = Math.max(
-    frames.index(last),
-    frames.term(last),
-    frames.baseOffset(last),
-    frames.timestamp(last),
-  );
+  const last = frames.header(frames.count - 1);
+  const highest = Math.max(last.index, last.term, last.baseOffset, last.timestamp);
   if (highest > MAX_RECEIVED_NUMBER) throw corrupt("a number in a frame is too large");
   for (let at = 0; at < frames.count; at++) {
+    const { index, type, flags, recordCount } = frames.header(at);
     // The leader has counted the records of an encrypted batch. A node without the key cannot count
     // them, and a node with the key need not.
-    if (frames.isData(at) && frames.flags(at) === ENCRYPTED_FLAG) {
-      checkEncrypted(frames, at);
+    if (type === "data" && flags === ENCRYPTED_FLAG) {
+      checkEncrypted(frames.header(at));
       continue;
     }
-    if (frames.flags(at) !== 0) throw corrupt(`entry ${frames.index(at)} has unknown flags`);
-    if (!frames.isData(at)) {
+    if (flags !== 0) throw corrupt(`entry ${index} has unknown flags`);
+    if (type !== "data") {
       const frame = frames.frame(at);
       checkControl(frame);
       const configuration = configurationIn(frame);
       if (configuration !== undefined) (configurations ??= []).push(configuration);
-    } else if (recordsIn(frames, at) !== frames.recordCount(at))
-      throw corrupt(`entry ${frames.index(at)} holds another number of records than it says`);
+    } else if (recordsIn(frames, at) !== recordCount)
+      throw corrupt(`entry ${index} holds another number of records than it says`);
   }
   return configurations;
 }
@@ -107,10 +109,9 @@ function recordsIn(frames: FrameBlock, at: number): number {
   return countRecords(frames.bytes, frames.start(at) + FRAME_HEADER_BYTES, frames.start(at + 1));
 }
 
-function checkEncrypted(frames: FrameBlock, at: number): void {
-  const count = frames.recordCount(at);
-  if (frames.payload(at).length <= ENCRYPTION_BYTES || count < 1 || count > MAX_BATCH_RECORDS)
-    throw corrupt(`entry ${frames.index(at)} cannot be an encrypted batch`);
+function checkEncrypted({ index, payloadLength, recordCount }: FrameHeader): void {
+  if (payloadLength <= ENCRYPTION_BYTES || recordCount < 1 || recordCount > MAX_BATCH_RECORDS)
+    throw corrupt(`entry ${index} cannot be an encrypted batch`);
 }
 
 /**
@@ -123,16 +124,15 @@ function checkPlace(
   prevChain: number,
   log: Pick<WriteAheadLog, "endAt" | "tail">,
 ): void {
+  const prev = { index: prevLogIndex, term: prevLogTerm, chain: prevChain };
   let fault: string | undefined;
   for (let at = -1; at < frames.count; at++) {
-    const index = at < 0 ? prevLogIndex : frames.index(at);
+    const { index, term, chain } = at < 0 ? prev : frames.header(at);
     if (index > log.tail.last.index) break;
     const held = log.endAt(index);
     // The entry was committed long ago. Only its term can be compared, and the core does that.
     if (held === undefined) continue;
-    const term = at < 0 ? prevLogTerm : frames.term(at);
     if (held.last.term !== term) break;
-    const chain = at < 0 ? prevChain : frames.chain(at);
     if (held.chain !== chain) throw new DivergenceError({ index, term, chain });
     const next = at + 1;
     fault = next < frames.count ? followFault(held, frames, next, next) : undefined;
@@ -144,7 +144,7 @@ function termRuns(frames: FrameBlock): readonly TermRun[] {
   const runs: { term: Term; count: number }[] = [];
   let last: { term: Term; count: number } | undefined;
   for (let at = 0; at < frames.count; at++) {
-    const term = frames.term(at);
+    const { term } = frames.header(at);
     if (last?.term === term) last.count++;
     else runs.push((last = { term, count: 1 }));
   }

@@ -1,6 +1,6 @@
 import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
-import type { Frame, FrameHeader } from "../../common/frame.ts";
+import { changesState, type Frame, type FrameHeader } from "../../common/frame.ts";
 import { decodeManifest, type Manifest } from "../compaction/manifest.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { copyBytes, readWhole } from "../disk/files.ts";
@@ -155,8 +155,8 @@ export async function* entriesIn(
     const stored = await fileSystem.open(storedPath(folder, file), "read");
     try {
       for await (const { frames } of framesIn(stored, footer)) {
-        for (let at = 0; at < frames.count && frames.index(at) <= end.index; at++)
-          if (which === "all" || frames.changesState(at)) yield frames.frame(at);
+        for (let at = 0; at < frames.count && frames.header(at).index <= end.index; at++)
+          if (which === "all" || changesState(frames.header(at))) yield frames.frame(at);
       }
     } finally {
       await stored.close();

@@ -66,7 +66,7 @@ export function missingEntries(
 function entryAfter(end: LogEnd, groups: readonly JournaledGroup[]): JournaledEntry | undefined {
   for (const group of groups) {
     const { frames } = group;
-    const at = end.last.index + 1 - frames.index(0);
+    const at = end.last.index + 1 - frames.header(0).index;
     if (at >= 0 && at < frames.count && followFault(end, frames, at, at) === undefined)
       return { frame: frames.frame(at), position: group.positionOf(frames.start(at)) };
   }

@@ -126,14 +126,6 @@ export class JournalRing {
   }
 
   /**
-   * Writes one journal record, and resolves when it is durable. Calls must not overlap.
-   * @param waitingBytes the size of the data that is already waiting for the next record
-   */
-  write(groups: readonly Group[], oldest: number, waitingBytes = 0): Promise<void> {
-    return this.#writeRecord(groups, oldest, waitingBytes, undefined);
-  }
-
-  /**
    * Overwrites the slots in `range`, so that deleted entries leave the disk. An empty journal
    * record that names the range is written first, so that recovery does not report torn slots there
    * as corrupt. The caller must write another record afterwards, to show that the overwriting
@@ -148,7 +140,7 @@ export class JournalRing {
     // while erasing one could tear the slot just after the newest record, and recovery could then
     // conclude that corruption has destroyed newer records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
-    await this.#writeRecord([], oldest, waitingBytes, { from, to });
+    await this.write([], oldest, waitingBytes, { from, to });
     // Fill the erased slots with empty records, because a blank slot marks the end of the journal.
     // If erased slots were blank and corruption destroyed all newer slots, recovery would take them
     // for the end, and would not notice the loss.
@@ -160,11 +152,15 @@ export class JournalRing {
     if (from < to) await this.#writeSlots(from, to - from);
   }
 
-  #writeRecord(
+  /**
+   * Writes one journal record, and resolves when it is durable. Calls must not overlap.
+   * @param waitingBytes the size of the data that is already waiting for the next record
+   */
+  write(
     groups: readonly Group[],
     oldest: number,
-    waitingBytes: number,
-    erases: SlotRange | undefined,
+    waitingBytes = 0,
+    erases?: SlotRange,
   ): Promise<void> {
     const { id, slots } = this;
     const recordBytes = encodeGroups(this.#record, groups);

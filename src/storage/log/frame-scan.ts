@@ -161,7 +161,6 @@ export class FrameWalk {
    */
   #take(bytes: Uint8Array): { frames: FrameBlock; fault: FoundFault["fault"] } {
     const view = viewOf(bytes);
-    const starts: number[] = [];
     let fault: FoundFault["fault"] = "end";
     let end = 0;
     while (end < bytes.length) {
@@ -175,7 +174,6 @@ export class FrameWalk {
         fault = length;
         break;
       }
-      starts.push(end);
       this.nextIndex = (headerIndexAt(view, end) + this.indexStep) as LogIndex;
       this.nextOffset = (headerBaseOffsetAt(view, end) + headerRecordCountAt(view, end)) as Offset;
       this.lastTerm = headerTermAt(view, end);
@@ -184,7 +182,7 @@ export class FrameWalk {
       end += length;
     }
     this.#position += end;
-    return { frames: new FrameBlock(bytes.subarray(0, end), starts), fault };
+    return { frames: new FrameBlock(bytes.subarray(0, end)), fault };
   }
 
   /** Whether the intact header at `at` has the expected index, offset and segment. */

@@ -2,9 +2,9 @@ import { assert, failInvariant } from "../../common/assert.ts";
 import { partitionPoint } from "../../common/binary-search.ts";
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import type { FrameBlock } from "../../common/frame.ts";
+import type { FrameBlock, FrameHeader } from "../../common/frame.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
-import type { FaultyEntry, LogEnd, LogStart, LogTail } from "../types.ts";
+import type { FaultyEntry, LogEnd, LogStart, LogTail, SegmentRef } from "../types.ts";
 import { startBehind, tailBehind } from "./log-tail.ts";
 import type { SealedSegment } from "./sealed-segment.ts";
 import { segmentHolding } from "./search.ts";
@@ -68,18 +68,16 @@ export class LogContents {
   append(frames: FrameBlock, from: number, to: number): OpenSegment {
     const segment = this.#activeSegment;
     segment.appendBlock(frames, from, to);
-    for (let at = from; at < to; at++) this.terms.append(frames.term(at), 1);
-    this.tail = this.#currentTail();
+    for (let at = from; at < to; at++) this.terms.append(frames.header(at).term, 1);
+    this.tail = tailOf(segment, frames.header(to - 1));
     return segment;
   }
 
-  /** Starts the segment whose first entry is `frames[at]`. */
-  startSegment(frames: FrameBlock, at: number): void {
+  /** Closes the active segment, and starts the one that follows it. */
+  startSegment(ref: SegmentRef): void {
     const previous = this.segments.active;
     if (previous !== undefined) previous.state = "closed";
-    const firstIndex = frames.index(at);
-    const ref = { baseOffset: frames.baseOffset(at), firstIndex };
-    const prevTerm = this.terms.termAt((firstIndex - 1) as LogIndex);
+    const prevTerm = this.terms.termAt((ref.firstIndex - 1) as LogIndex);
     const prevChain = previous?.lastChain ?? this.start.chain;
     const stem = segmentStem(ref, previous?.ref);
     this.segments.push(new OpenSegment(stem, { ...ref, prevTerm, prevChain }));
@@ -198,7 +196,7 @@ export class LogContents {
     const { active } = this.segments;
     return active === undefined || active.indexEntries.count === 0
       ? tailBehind(this.start)
-      : tailOf(active);
+      : tailOf(active, active.indexEntries.indexEntry(active.lastIndex));
   }
 }
 
@@ -284,17 +282,14 @@ export class SegmentList {
     this.#unsealed = this.#unsealed.filter((segment) => segment !== open);
   }
 
-  /** Yields each segment without a footer, oldest first, together with its successor. */
-  *unsealed(): Iterable<{ readonly segment: OpenSegment; readonly next: Segment | undefined }> {
-    for (const segment of this.#unsealed) {
-      const at = this.#lastPosition(({ firstIndex }) => firstIndex <= segment.firstIndex);
-      yield { segment, next: this.#segments[at + 1] };
-    }
+  /** The segments without a footer, oldest first. */
+  get unsealed(): readonly OpenSegment[] {
+    return this.#unsealed;
   }
 
   /** The segment that holds the entry at `index`. */
   holding(index: LogIndex): Segment {
-    const segment = this.#last((candidate) => candidate.firstIndex <= index);
+    const segment = this.#segments[this.#lastPosition(({ firstIndex }) => firstIndex <= index)];
     if (segment === undefined || segment.lastIndex < index)
       failInvariant(`the log does not hold entry ${index}`);
     return segment;
@@ -317,10 +312,6 @@ export class SegmentList {
       if (segment !== undefined && segment.lastTimestamp >= timestamp) return segment;
     }
     return undefined;
-  }
-
-  #last(holds: (segment: Segment) => boolean): Segment | undefined {
-    return this.#segments[this.#lastPosition(holds)];
   }
 
   /**
@@ -391,14 +382,17 @@ export class FaultSet {
   }
 }
 
-/** Returns the tail of a log that ends with the last entry of `segment`. */
-function tailOf(segment: OpenSegment): LogTail {
-  const { indexEntries, lastIndex } = segment;
+/** Returns the tail of a log that ends with `last`, the last entry of `segment`. */
+function tailOf(
+  segment: OpenSegment,
+  last: Pick<FrameHeader, "index" | "term" | "chain" | "timestamp">,
+): LogTail {
+  const { indexEntries } = segment;
   return {
-    last: { index: lastIndex, term: indexEntries.term(lastIndex) },
+    last: { index: last.index, term: last.term },
     nextOffset: indexEntries.nextOffset,
-    chain: segment.lastChain,
-    timestamp: segment.lastTimestamp,
+    chain: last.chain,
+    timestamp: last.timestamp,
     segmentFirstIndex: segment.firstIndex,
     segmentBytes: indexEntries.frameBytes,
     segmentFirstTimestamp: segment.firstTimestamp,

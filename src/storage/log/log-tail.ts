@@ -9,6 +9,7 @@ import {
   type EntryType,
   type Frame,
   FrameBlock,
+  type FrameHeader,
   type FrameStamp,
   headerChainAt,
   type PayloadSealer,
@@ -109,7 +110,6 @@ export function stampBlock(
   for (const { type, payload } of inputs) byteLength += encodedLength(payload, sealerOf(type));
   const bytes = Buffer.allocUnsafe(byteLength);
   const view = viewOf(bytes);
-  const starts: number[] = [];
   const end: Writable<LogTail> = { ...tail };
   const stamp = firstStamp(tail, term, Math.max(tail.timestamp, nowWallMs));
   let at = 0;
@@ -132,12 +132,11 @@ export function stampBlock(
     end.segmentHasRecords ||= recordCount > 0;
     if (recordCount === 0) end.segmentNonDataBytes += length;
     end.rollRequested = isRollRequest(type, payload);
-    starts.push(at);
     at += length;
     stamp.index = (stamp.index + 1) as LogIndex;
     stamp.baseOffset = (stamp.baseOffset + recordCount) as typeof stamp.baseOffset;
   }
-  return new FrameBlock(bytes, starts, view);
+  return new FrameBlock(bytes, view);
 }
 
 /** Returns the stamp of the next entry. The caller reuses this object for the whole group. */
@@ -161,31 +160,26 @@ function firstStamp(tail: LogTail, term: Term, timestamp: number): Writable<Fram
  */
 export function parseBlock(bytes: Uint8Array, prevChain: number | undefined): FrameBlock {
   const view = viewOf(bytes);
-  const starts: number[] = [];
   let chain = prevChain;
   for (let at = 0; at < bytes.length; ) {
     const length = checkFrame(view, at, chain);
     if (typeof length === "string")
       throw new LogError("CORRUPT", `byte ${at} of received frames: ${FAULT_WORDS[length]}`);
     chain = headerChainAt(view, at);
-    starts.push(at);
     at += length;
   }
-  const frames = new FrameBlock(bytes, starts, view);
-  const fault = frames.count < 2 ? undefined : followFault(endOfFirst(frames), frames, 1);
+  const frames = new FrameBlock(bytes, view);
+  const fault = frames.count < 2 ? undefined : followFault(endBehind(frames.header(0)), frames, 1);
   if (fault === undefined) return frames;
-  const [first, last] = [frames.index(0), frames.index(frames.count - 1)];
+  const [first, last] = [frames.header(0).index, frames.header(frames.count - 1).index];
   throw new LogError("CORRUPT", `entries ${first} to ${last} do not follow each other: ${fault}`);
 }
 
-function endOfFirst(frames: FrameBlock): LogEnd {
-  return {
-    last: { index: frames.index(0), term: frames.term(0) },
-    nextOffset: (frames.baseOffset(0) + frames.recordCount(0)) as Offset,
-    chain: frames.chain(0),
-    timestamp: frames.timestamp(0),
-    segmentFirstIndex: frames.segmentFirstIndex(0),
-  };
+/** The end of a log whose last entry has this header. */
+function endBehind(header: FrameHeader): LogEnd {
+  const { index, term, chain, timestamp, segmentFirstIndex } = header;
+  const nextOffset = (header.baseOffset + header.recordCount) as Offset;
+  return { last: { index, term }, nextOffset, chain, timestamp, segmentFirstIndex };
 }
 
 /** Payload of `control: roll`, which ends a segment. */
@@ -214,20 +208,20 @@ export function followFault(
   let time = timestamp;
   let segment: number = segmentFirstIndex;
   for (let at = first; at <= last; at++) {
-    const recordCount = frames.recordCount(at);
-    const ofSegment = frames.segmentFirstIndex(at);
-    if (frames.index(at) !== index + 1) return "indexes have no gaps";
-    if (frames.baseOffset(at) !== offset) return "offsets have no gaps";
-    if (frames.term(at) < term) return "terms never fall";
-    if (frames.timestamp(at) < time && !timeMayFallAt(frames.frame(at)))
+    const header = frames.header(at);
+    const { recordCount, segmentFirstIndex: ofSegment } = header;
+    if (header.index !== index + 1) return "indexes have no gaps";
+    if (header.baseOffset !== offset) return "offsets have no gaps";
+    if (header.term < term) return "terms never fall";
+    if (header.timestamp < time && !timeMayFallAt(frames.frame(at)))
       return "timestamps fall only where a time period starts";
-    if (frames.isData(at) !== recordCount > 0) return "only data has records";
+    if ((header.type === "data") !== recordCount > 0) return "only data has records";
     if (ofSegment !== segment && ofSegment !== index + 1)
       return "an entry continues or starts a segment";
     index++;
-    term = frames.term(at);
+    term = header.term;
     offset += recordCount;
-    time = frames.timestamp(at);
+    time = header.timestamp;
     segment = ofSegment;
   }
   return undefined;

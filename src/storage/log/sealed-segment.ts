@@ -309,15 +309,14 @@ export class SegmentStatistics {
   add(position: number, frames: FrameBlock): void {
     const { count } = frames;
     if (!this.#broken) this.#digest.update(frames.bytes);
-    this.#first ??= frames.frame(0).header;
-    this.#last = frames.frame(count - 1).header;
+    this.#first ??= frames.header(0);
+    this.#last = frames.header(count - 1);
     this.#frames += count;
     for (let at = 0; at < count; at++) {
-      this.#records += frames.recordCount(at);
-      if (!frames.isData(at))
-        this.#nonData.push({ index: frames.index(at), position: position + frames.start(at) });
+      const { index, term, type, recordCount } = frames.header(at);
+      this.#records += recordCount;
+      if (type !== "data") this.#nonData.push({ index, position: position + frames.start(at) });
       const run = this.#runs.at(-1);
-      const term = frames.term(at);
       if (run !== undefined && run.term === term) run.count++;
       else this.#runs.push({ term, count: 1 });
     }

@@ -51,13 +51,14 @@ export class Sealer {
     if (this.#stopped) return undefined;
     const { segments } = this.#contents;
     const settled = Math.min(this.#contents.committed, this.#contents.durable);
-    for (const { segment, next } of segments.unsealed()) {
+    for (const segment of segments.unsealed) {
       const { files } = segment;
-      if (files === undefined || next === undefined || next.firstIndex > settled) return undefined;
+      const next = (segment.lastIndex + 1) as LogIndex;
+      if (files === undefined || next > settled) return undefined;
       if (this.#isWhole(segment)) return { segment, files };
       // A segment that lost its footer waits for its corrupt entries to be repaired, but does not
       // delay later segments.
-      if (!next.sealed) return undefined;
+      if (!segments.holding(next).sealed) return undefined;
     }
     return undefined;
   }

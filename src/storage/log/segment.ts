@@ -2,7 +2,14 @@ import { createHash, type Hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset, Term } from "../../common/brand.ts";
-import { type Frame, type FrameBlock, payloadOf, viewOf } from "../../common/frame.ts";
+import {
+  type Frame,
+  type FrameBlock,
+  type FrameHeader,
+  frameLength,
+  payloadOf,
+  viewOf,
+} from "../../common/frame.ts";
 import type { TermRun } from "../../raft/index.ts";
 import type { File } from "../disk/file-system.ts";
 import type { SegmentRef, SegmentState, SegmentStatus } from "../types.ts";
@@ -27,6 +34,9 @@ export interface FilePair {
 export class OpenSegment {
   readonly sealed = false;
   readonly stem: string;
+  readonly start: SegmentStart;
+  readonly firstIndex: LogIndex;
+  readonly baseOffset: Offset;
   readonly indexEntries: IndexEntryTable;
   /** The state is `active` while the segment receives new entries. */
   state: SegmentState = "active";
@@ -44,11 +54,10 @@ export class OpenSegment {
 
   constructor(stem: string, start: SegmentStart) {
     this.stem = stem;
+    this.start = start;
+    this.firstIndex = start.firstIndex;
+    this.baseOffset = start.baseOffset;
     this.indexEntries = new IndexEntryTable(start);
-  }
-
-  get start(): SegmentStart {
-    return this.indexEntries.start;
   }
 
   /** Whether the segment's last entry is `control: roll`. */
@@ -57,20 +66,11 @@ export class OpenSegment {
   }
 
   get ref(): SegmentRef {
-    const { baseOffset, firstIndex } = this.indexEntries.start;
-    return { baseOffset, firstIndex };
-  }
-
-  get firstIndex(): LogIndex {
-    return this.indexEntries.start.firstIndex;
+    return { baseOffset: this.baseOffset, firstIndex: this.firstIndex };
   }
 
   get lastIndex(): LogIndex {
     return this.indexEntries.lastIndex;
-  }
-
-  get baseOffset(): Offset {
-    return this.indexEntries.start.baseOffset;
   }
 
   get nextOffset(): Offset {
@@ -78,8 +78,7 @@ export class OpenSegment {
   }
 
   get firstTimestamp(): number {
-    const { indexEntries } = this;
-    return indexEntries.count === 0 ? 0 : indexEntries.timestamp(this.firstIndex);
+    return this.indexEntries.firstTimestamp;
   }
 
   get lastTimestamp(): number {
@@ -102,17 +101,19 @@ export class OpenSegment {
 
   /** Adds the frames from..to-1 of `frames`. */
   appendBlock(frames: FrameBlock, from: number, to: number): void {
-    this.indexEntries.appendBlock(frames, from, to);
     for (let at = from; at < to; at++) {
-      if (frames.isData(at)) continue;
-      this.#addNonData(frames.index(at), frames.length(at));
+      const header = frames.header(at);
+      const length = frameLength(header);
+      this.indexEntries.append(header, header.baseOffset, length);
+      if (header.type === "data") continue;
+      this.#addNonData(header.index, length);
       this.#noteRoll(frames.frame(at));
     }
   }
 
   /** Adds a corrupt entry, of which only the index entry is known. */
   appendFaulty(indexEntry: IndexEntry): void {
-    this.indexEntries.appendIndexEntry(indexEntry);
+    this.indexEntries.append(indexEntry, indexEntry.offset, indexEntry.length);
     if (indexEntry.recordCount === 0) this.#addNonData(indexEntry.index, indexEntry.length);
     // A running digest would lack this entry's bytes, so it must be recomputed from the file.
     this.digest = undefined;
@@ -216,38 +217,33 @@ export class IndexEntryTable {
     return this.#nextOffset;
   }
 
+  /** The timestamp of the first entry, or 0 if there is none. */
+  get firstTimestamp(): number {
+    return this.#count === 0 ? 0 : (this.#pages[0]?.getFloat64(TIMESTAMP_AT, true) ?? 0);
+  }
+
   get lastIndex(): LogIndex {
     return (this.start.firstIndex + this.#count - 1) as LogIndex;
   }
 
-  /** Adds the frames from..to-1 of `frames`, which must follow the last one. */
-  appendBlock(frames: FrameBlock, from: number, to: number): void {
-    for (let at = from; at < to; at++) {
-      this.#append(frames.chain(at), frames.timestamp(at), frames.term(at));
-      this.#frameBytes += frames.length(at);
-      this.#nextOffset = (frames.baseOffset(at) + frames.recordCount(at)) as Offset;
-    }
-  }
-
-  /** Adds an entry of which only the index entry is known; it must follow the last one. */
-  appendIndexEntry(next: IndexEntry): void {
-    this.#append(next.chain, next.timestamp, next.term);
-    this.#frameBytes += next.length;
-    this.#nextOffset = (next.offset + next.recordCount) as Offset;
-  }
-
-  /** Adds an entry that begins where the last one ends. */
-  #append(chain: number, timestamp: number, term: Term): void {
+  /** Adds the entry that follows the last one. `length` is that of its frame. */
+  append(
+    entry: Pick<FrameHeader, "chain" | "timestamp" | "term" | "recordCount">,
+    offset: Offset,
+    length: number,
+  ): void {
     const page = (this.#pages[Math.floor(this.#count / PAGE_ENTRIES)] ??= viewOf(
       new Uint8Array(PAGE_ENTRIES * KEPT_BYTES),
     ));
     const at = (this.#count % PAGE_ENTRIES) * KEPT_BYTES;
     page.setUint32(at, this.#frameBytes, true);
-    page.setUint32(at + CHAIN_AT, chain, true);
+    page.setUint32(at + CHAIN_AT, entry.chain, true);
     page.setFloat64(at + OFFSET_AT, this.#nextOffset, true);
-    page.setFloat64(at + TIMESTAMP_AT, timestamp, true);
-    this.#terms.append(term, 1);
+    page.setFloat64(at + TIMESTAMP_AT, entry.timestamp, true);
+    this.#terms.append(entry.term, 1);
     this.#count++;
+    this.#frameBytes += length;
+    this.#nextOffset = (offset + entry.recordCount) as Offset;
   }
 
   /** Forgets the index entries from `index` on. */

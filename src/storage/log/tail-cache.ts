@@ -25,24 +25,20 @@ interface Slab {
 }
 
 /** Consecutive frames that lie next to each other in memory. */
-interface Piece {
-  readonly bytes: Uint8Array;
-  /** The slab that holds the bytes. Undefined for a long piece, which has its own buffer. */
-  readonly slab: Slab | undefined;
-}
-
-/** A piece in the cache. `start` is its position, in bytes since the cache was created. */
-interface Chunk extends Piece {
+interface Chunk {
   readonly firstIndex: number;
+  /** The position, in bytes since the cache was created. */
   readonly start: number;
   bytes: Uint8Array;
+  /** The slab that holds the bytes. Undefined for a long chunk, which has its own buffer. */
+  readonly slab: Slab | undefined;
 }
 
 /**
  * Caches the frames at the end of the log: those that wait to be written, and recent ones that
  * followers and readers need. Each entry costs eight bytes in addition to its frame.
  *
- * Short pieces are copied into slabs, so that one write covers many of them and their memory can be
+ * Short chunks are copied into slabs, so that one write covers many of them and their memory can be
  * reused. V8 frees such long-lived buffers only in full collections, so without reuse a node would
  * hold 60 MB of them.
  */
@@ -214,29 +210,37 @@ export class TailCache implements Holder {
 
   /**
    * Returns the bytes of the frames first..last, which must be cached, in as few pieces as
-   * possible. The bytes are valid until the next call of `evict`.
+   * possible. Unless they are copied, the bytes are valid until the next call of `evict`.
    */
-  slices(first: LogIndex, last: LogIndex): Uint8Array[] {
-    return this.#pieces(first, last).map(({ bytes }) => bytes);
+  slices(first: LogIndex, last: LogIndex, bytesAre?: "copied"): Uint8Array[] {
+    assert(first >= this.#first && last < this.#next, "only frames that are held can be sliced");
+    const start = this.#startOf(first);
+    const end = this.#endOf(last);
+    const slices: Uint8Array[] = [];
+    for (let at = this.#chunkAt(start); at < this.#chunks.length; at++) {
+      const chunk = this.#chunks[at];
+      if (chunk === undefined || chunk.start >= end) break;
+      const { bytes, slab } = chunk;
+      const from = Math.max(0, start - chunk.start);
+      const to = Math.min(bytes.length, end - chunk.start);
+      const slice = from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to);
+      // Only the memory of slabs is reused, so other bytes need no copy.
+      slices.push(bytesAre === "copied" && slab !== undefined ? new Uint8Array(slice) : slice);
+    }
+    return slices;
   }
 
   /** Reads like `WriteAheadLog.read`. Returns undefined if `from` is not cached. */
   read(from: LogIndex, maxBytes: number, upTo: LogIndex): FrameRun | undefined {
-    return this.#run(from, maxBytes, upTo, ({ bytes, slab }) =>
-      slab === undefined ? bytes : new Uint8Array(bytes),
-    );
+    return this.peek(from, maxBytes, upTo, "copied");
   }
 
-  /** Reads like `read`, but without copying. The bytes are valid until the next call of `evict`. */
-  peek(from: LogIndex, maxBytes: number, upTo: LogIndex): FrameRun | undefined {
-    return this.#run(from, maxBytes, upTo, ({ bytes }) => bytes);
-  }
-
-  #run(
+  /** Reads like `read`, but the bytes stay valid only as long as those of {@link slices}. */
+  peek(
     from: LogIndex,
     maxBytes: number,
     upTo: LogIndex,
-    take: (piece: Piece) => Uint8Array,
+    bytesAre?: "copied",
   ): FrameRun | undefined {
     if (from < this.#first || from >= this.#next || upTo < from) return undefined;
     const last = this.lastWithin(from, upTo, maxBytes);
@@ -244,26 +248,9 @@ export class TailCache implements Holder {
       first: from,
       last: { index: last, term: headerTermAt(this.#headerOf(last), 0) },
       prevChain: from === this.#first ? this.#prevChain : this.#chainOf(from - 1),
-      chunks: this.#pieces(from, last).map(take),
+      chunks: this.slices(from, last, bytesAre),
       byteLength: this.byteLength(from, last),
     };
-  }
-
-  #pieces(first: LogIndex, last: LogIndex): Piece[] {
-    assert(first >= this.#first && last < this.#next, "only frames that are held can be sliced");
-    const start = this.#startOf(first);
-    const end = this.#endOf(last);
-    const pieces: Piece[] = [];
-    for (let at = this.#chunkAt(start); at < this.#chunks.length; at++) {
-      const chunk = this.#chunks[at];
-      if (chunk === undefined || chunk.start >= end) break;
-      const { bytes, slab } = chunk;
-      const from = Math.max(0, start - chunk.start);
-      const to = Math.min(bytes.length, end - chunk.start);
-      const isWhole = from === 0 && to === bytes.length;
-      pieces.push({ bytes: isWhole ? bytes : bytes.subarray(from, to), slab });
-    }
-    return pieces;
   }
 
   #addBytes(firstIndex: number, start: number, bytes: Uint8Array): void {

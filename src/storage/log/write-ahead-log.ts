@@ -193,11 +193,11 @@ export class WriteAheadLog {
     cache.append(frames);
     let from = 0;
     for (let at = 0; at < frames.count; at++) {
-      const index = frames.index(at);
-      if (frames.segmentFirstIndex(at) !== index || segments.isFirstOfEmpty(index)) continue;
+      const { index, segmentFirstIndex, baseOffset } = frames.header(at);
+      if (segmentFirstIndex !== index || segments.isFirstOfEmpty(index)) continue;
       this.#appendRun(frames, from, at);
       from = at;
-      this.#contents.startSegment(frames, at);
+      this.#contents.startSegment({ baseOffset, firstIndex: index });
     }
     this.#appendRun(frames, from, frames.count);
   }
@@ -206,7 +206,7 @@ export class WriteAheadLog {
   #appendRun(frames: FrameBlock, from: number, to: number): void {
     if (to === from) return;
     const segment = this.#contents.append(frames, from, to);
-    this.#writer.append(segment, frames.index(from), frames.index(to - 1));
+    this.#writer.append(segment, frames.header(from).index, segment.lastIndex);
   }
 
   truncateSuffix(from: LogIndex): void {

@@ -2,6 +2,7 @@ import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
 import { MAX_GROUP_BYTES, MAX_JOURNALED_LOG_BYTES } from "../../common/limits.ts";
 import { deferred } from "../../common/promises.ts";
+import type { NewGroup } from "../journal/journal-writer.ts";
 import type { LogJournal } from "../journal/log-journal.ts";
 import type { LogListener } from "../types.ts";
 import { indexEntryPosition } from "./index-entry.ts";
@@ -162,10 +163,21 @@ export class LogWriter {
     const { segment } = group;
     if (!isEmptyGroup(group)) segment.files ??= await this.#roll(segment);
     const journal = this.#journalFor(group);
-    const isJournaled = journal !== undefined && (await this.#writeToJournal(group, journal));
-    if (!isJournaled && !isEmptyGroup(group)) {
-      this.#current = this.#withJournaled(group);
-      await this.#writeFrames(this.#current, this.#beginMove());
+    // Earlier entries must be durable first: in the journal, or in the segment with index entries.
+    if (journal !== undefined && this.#contents.durable < group.first - 1)
+      await this.#indexEntries.idle();
+    // A truncation may empty the group during any wait.
+    const isJournaled =
+      journal !== undefined && !isEmptyGroup(group) && (await journal.write(this.#encoded(group)));
+    if (!isEmptyGroup(group)) {
+      const merged = this.#withJournaled(group);
+      if (isJournaled) {
+        this.#journaled = merged;
+        this.#indexEntries.persisted(group.last);
+      } else {
+        this.#current = merged;
+        await this.#writeFrames(merged, this.#beginMove());
+      }
     }
     this.#current = undefined;
   }
@@ -183,21 +195,11 @@ export class LogWriter {
     return this.#journal?.takes(cache.byteLength(first, last)) === true ? this.#journal : undefined;
   }
 
-  /** Returns false if the journal is full and the group must not wait. */
-  async #writeToJournal(group: WriteGroup, journal: LogJournal): Promise<boolean> {
+  #encoded({ first, last }: WriteGroup): NewGroup {
     const { cache } = this.#contents;
-    // Earlier entries must be durable first: in the journal, or in the segment with index entries.
-    if (this.#contents.durable < group.first - 1) await this.#indexEntries.idle();
-    if (isEmptyGroup(group)) return true;
-    const { first, last } = group;
     const prevChain = cache.chainAt((first - 1) as LogIndex);
     assert(prevChain !== undefined, "the cache knows what its first entry follows");
-    const chunks = cache.slices(first, last);
-    if (!(await journal.write({ prevChain, chunks, first, last }))) return false;
-    if (isEmptyGroup(group)) return true;
-    this.#journaled = this.#withJournaled(group);
-    this.#indexEntries.persisted(group.last);
-    return true;
+    return { prevChain, chunks: cache.slices(first, last), first, last };
   }
 
   /** Merges the entries that only the journal has with `group`, which follows them. */

@@ -2,11 +2,7 @@ import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { decodeFrame, encodeFrame, viewOf } from "../../../src/common/frame.ts";
-import {
-  decodeIndexHeader,
-  encodeIndexHeader,
-  indexEntryOf,
-} from "../../../src/storage/log/index-entry.ts";
+import { decodeIndexHeader, encodeIndexHeader } from "../../../src/storage/log/index-entry.ts";
 import {
   decodeFooter,
   encodeFooter,
@@ -87,7 +83,7 @@ describe("format version 1", () => {
 
   it("encodes an index entry as fixed bytes", () => {
     const indexEntries = new IndexEntryTable(START);
-    indexEntries.appendIndexEntry(indexEntryOf(FRAME.header, 0));
+    indexEntries.append(FRAME.header, FRAME.header.baseOffset, FRAME.bytes.length);
     expect(hex(indexEntries.encode(7 as LogIndex, 7 as LogIndex, 5))).toMatchInlineSnapshot(`
       [
         "00000000000000005d0000004d92ec3b",

@@ -34,9 +34,7 @@ function sealed(entries: number, growth: Growth) {
   for (let at = 0; at < entries; at++) {
     const [recordCount, ms] = growth(at, random);
     timestamp += ms;
-    const place = { index: LogIndex(START.firstIndex + at), offset: table.nextOffset };
-    const frame = { position: table.frameBytes, length: 100, term: Term(1), chain: at };
-    table.appendIndexEntry({ ...place, ...frame, recordCount, timestamp });
+    table.append({ term: Term(1), chain: at, recordCount, timestamp }, table.nextOffset, 100);
   }
   const { baseOffset, firstIndex, prevTerm, prevChain } = START;
   const segment = new SealedSegment(

@@ -123,9 +123,10 @@ export class JobRecords implements KnownRecords {
    * unencrypted.
    */
   offer(block: FrameBlock): boolean {
-    const isAwaited = this.readTo === this.#queue.next && this.readTo === block.baseOffset(0);
+    const isAwaited =
+      this.readTo === this.#queue.next && this.readTo === block.header(0).baseOffset;
     if (!isAwaited || block.bytes.length > OPEN_READ_BYTES) return false;
-    if (block.starts.some((_, at) => (block.flags(at) & ENCRYPTED_FLAG) !== 0)) return false;
+    if (block.starts.some((_, at) => (block.header(at).flags & ENCRYPTED_FLAG) !== 0)) return false;
     this.#keepAhead([...iterateFrames(block.bytes)], this.readTo);
     return this.readTo > this.#queue.next;
   }

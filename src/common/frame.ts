@@ -438,38 +438,6 @@ export class FrameBlock {
     return (this.#headers[at] ??= readHeader(this.view, this.start(at)));
   }
 
-  index(at: number): LogIndex {
-    return this.header(at).index;
-  }
-
-  term(at: number): Term {
-    return this.header(at).term;
-  }
-
-  baseOffset(at: number): Offset {
-    return this.header(at).baseOffset;
-  }
-
-  segmentFirstIndex(at: number): LogIndex {
-    return this.header(at).segmentFirstIndex;
-  }
-
-  timestamp(at: number): number {
-    return this.header(at).timestamp;
-  }
-
-  recordCount(at: number): number {
-    return this.header(at).recordCount;
-  }
-
-  chain(at: number): number {
-    return this.header(at).chain;
-  }
-
-  changesState(at: number): boolean {
-    return changesState(this.header(at));
-  }
-
   payload(at: number): Uint8Array {
     return this.bytes.subarray(this.start(at) + FRAME_HEADER_BYTES, this.start(at + 1));
   }

@@ -71,9 +71,8 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/appends/proposals.ts",
-        find: "this.#queue.stamped(settle, frames.index(at), frames.baseOffset(at))",
-        replace:
-          "settle?.({ index: frames.index(at), term: last.term, offset: frames.baseOffset(at) })",
+        find: "this.#queue.stamped(settle, index, baseOffset)",
+        replace: "settle?.({ index, term: last.term, offset: baseOffset })",
       },
     ],
   },

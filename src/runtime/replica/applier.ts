@@ -65,11 +65,12 @@ export class Applier {
   /** Must be called before entries are appended to the log. */
   appending(frames: FrameBlock): void {
     for (let at = 0; at < frames.count; at++)
-      if (frames.changesState(at)) this.#changes.add(frames.frame(at));
-    if (frames.segmentFirstIndex(frames.count - 1) < frames.index(0)) return;
-    for (let at = 0; at < frames.count; at++)
-      if (frames.segmentFirstIndex(at) === frames.index(at))
-        this.#segmentEnded(LogIndex(frames.index(at) - 1));
+      if (changesState(frames.header(at))) this.#changes.add(frames.frame(at));
+    if (frames.header(frames.count - 1).segmentFirstIndex < frames.header(0).index) return;
+    for (let at = 0; at < frames.count; at++) {
+      const { index, segmentFirstIndex } = frames.header(at);
+      if (segmentFirstIndex === index) this.#segmentEnded(LogIndex(index - 1));
+    }
   }
 
   /** Resets the applier after a snapshot has replaced the whole log and the state. */

@@ -208,8 +208,8 @@ export class Effects implements Sender {
     if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
     if (this.#context.tracer.detailed) this.#traceAppended(frames);
     this.#context.appendMoments?.appending(frames, effect.source !== "leader");
-    const last = frames.count - 1;
-    const records = frames.baseOffset(last) + frames.recordCount(last) - frames.baseOffset(0);
+    const last = frames.header(frames.count - 1);
+    const records = last.baseOffset + last.recordCount - frames.header(0).baseOffset;
     this.#context.budgets.busyLogs.appended(this.#context.logRef, records);
     this.#applier.appending(frames);
     this.#context.log.append(frames);
@@ -221,15 +221,12 @@ export class Effects implements Sender {
    * every entry in the log.
    */
   #traceAppended(frames: FrameBlock): void {
-    let first = frames.index(0);
+    let first = frames.header(0).index;
     for (let at = 0; at < frames.count; at++) {
-      const ofTerm = frames.term(at);
-      const after = at + 1;
-      if (after < frames.count && frames.term(after) === ofTerm) continue;
-      const [last, chain, timestamp] = [frames.index(at), frames.chain(at), frames.timestamp(at)];
-      const facts = { first, last, ofTerm, chain, timestamp };
-      this.#context.tracer.trace("entry.appended", facts);
-      if (after < frames.count) first = frames.index(after);
+      const { index: last, term: ofTerm, chain, timestamp } = frames.header(at);
+      if (at + 1 < frames.count && frames.header(at + 1).term === ofTerm) continue;
+      this.#context.tracer.trace("entry.appended", { first, last, ofTerm, chain, timestamp });
+      first = LogIndex(last + 1);
     }
   }
 
@@ -296,7 +293,7 @@ export class Effects implements Sender {
  */
 function newFrames(first: LogIndex, frames: FrameBlock | undefined): FrameBlock {
   assert(frames !== undefined, "entries come with their frames");
-  const start = first - frames.index(0);
+  const start = first - frames.header(0).index;
   assert(start >= 0 && start < frames.count, "the core appends only what the message holds");
   return frames.after(start);
 }

@@ -97,7 +97,7 @@ export function lostGroup(
   last: number,
 ): JournalFault | undefined {
   const newest = groups[0]?.frames;
-  if (corruptGroup === undefined || newest === undefined || newest.index(0) <= last + 1)
+  if (corruptGroup === undefined || newest === undefined || newest.header(0).index <= last + 1)
     return undefined;
   return { byte: corruptGroup, what: `both copies of a group after entry ${last} are corrupt` };
 }

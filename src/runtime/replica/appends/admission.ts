@@ -1,6 +1,11 @@
 import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import { FIRST_NAMED_ID, type FrameBlock, type ProducerStamp } from "../../../common/frame.ts";
+import {
+  changesState,
+  FIRST_NAMED_ID,
+  type FrameBlock,
+  type ProducerStamp,
+} from "../../../common/frame.ts";
 import {
   continuesKafkaProducer,
   kafkaEpochOf,
@@ -65,10 +70,10 @@ export class Admission {
   stamped(frames: FrameBlock, entries: readonly ProposedEntry[]): void {
     if (this.#keys !== undefined)
       for (const [at, { payload, type }] of entries.entries())
-        if (type === "data") this.#keys.stamped(payload, frames.baseOffset(at));
+        if (type === "data") this.#keys.stamped(payload, frames.header(at).baseOffset);
     if (this.#keys?.useless === true) this.#keys = undefined;
     for (let at = 0; at < frames.count; at++) {
-      if (!frames.changesState(at)) continue;
+      if (!changesState(frames.header(at))) continue;
       const frame = frames.frame(at);
       const control = checkControl(frame);
       if (control === undefined) this.#cursors.appended(frame.header);

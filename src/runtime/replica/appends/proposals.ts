@@ -211,12 +211,13 @@ export class ProposalQueue {
     );
     this.#context.budgets.lowDisk.take(frames.bytes.length);
     this.#admission.stamped(frames, accepted);
-    assert(frames.index(0) === first, "the core and the log agree on the next index");
+    assert(frames.header(0).index === first, "the core and the log agree on the next index");
     for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
       if (type === "control") this.#sealWith(keyNamedIn(payload));
-      onStamp?.(frames.timestamp(at));
-      this.#queue.stamped(settle, frames.index(at), frames.baseOffset(at));
-      if (span !== undefined) this.traced.add(frames.index(at), span);
+      const { index, baseOffset, timestamp } = frames.header(at);
+      onStamp?.(timestamp);
+      this.#queue.stamped(settle, index, baseOffset);
+      if (span !== undefined) this.traced.add(index, span);
     }
     return frames;
   }

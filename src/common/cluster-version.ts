@@ -30,11 +30,12 @@
  * - 10: `retention.bytes` below `segment.bytes`.
  * - 10: the catalogue remembers which topics were deleted.
  * - 11: `control: reencrypt`.
+ * - 12: the checkpoint in a remote object lists at most one earlier object.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 11;
+export const CLUSTER_VERSION = 12;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
@@ -67,4 +68,5 @@ export const SINCE_VERSION = {
   fittedSegments: 10,
   rememberedDeletions: 10,
   reencryption: 11,
+  shortObjectLists: 12,
 } as const;

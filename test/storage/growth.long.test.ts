@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type Cost, localCosts, remoteCosts } from "../support/segment-costs.ts";
+import { type Cost, localCosts, remoteBytes, remoteCosts } from "../support/segment-costs.ts";
 
 /** `GROWTH_SEGMENTS=900` compares 900 segments with 9000, and prints the counts. */
 const WANTED = process.env["GROWTH_SEGMENTS"];
@@ -23,6 +23,19 @@ describe("ten times the segments", () => {
             .soft(many.get(work)?.[kind], `${work}: ${kind}`)
             .toBeLessThanOrEqual(12 * cost[kind]);
       }
+    },
+    FEW * 10_000,
+  );
+
+  it(
+    "take at most twelve times the space if remote storage is on from the start",
+    async () => {
+      // The first objects are smaller than the others, so fewer than four would distort the ratio.
+      const segments = Number(WANTED ?? 4);
+      const [few, many] = [await remoteBytes(segments), await remoteBytes(10 * segments)];
+      if (WANTED !== undefined) console.table({ few, many });
+      expect(many.bucket).toBeGreaterThan(10 * segments * 1024);
+      expect(many.bucket).toBeLessThanOrEqual(12 * few.bucket);
     },
     FEW * 10_000,
   );

@@ -19,7 +19,8 @@ class CountedNode {
   readonly costs = new Map<string, Cost>();
   readonly #disks = new FileCounter();
   readonly #shared = new FileCounter();
-  readonly #share = new SimDisk().mount();
+  readonly #bucket = new SimDisk();
+  readonly #share = this.#bucket.mount();
   readonly #cluster = new SmallCluster(
     1,
     {},
@@ -29,6 +30,10 @@ class CountedNode {
 
   get replica(): Replica {
     return this.#cluster.openLogs[0]?.replica() as Replica;
+  }
+
+  get storedBytes(): Record<"bucket" | "disk", number> {
+    return { bucket: bytesOn(this.#bucket), disk: bytesOn(this.#cluster.host("n1").disk) };
   }
 
   /** Counts `work`, and the background work that follows it. */
@@ -145,6 +150,10 @@ class CountedNode {
   }
 }
 
+function bytesOn(disk: SimDisk): number {
+  return disk.files().reduce((sum, path) => sum + disk.readFile(path).length, 0);
+}
+
 /** Counts the work of a log that stays on the node's disk. */
 export async function localCosts(segments: number): Promise<Costs> {
   const node = new CountedNode();
@@ -180,4 +189,17 @@ export async function remoteCosts(segments: number): Promise<Costs> {
   await node.measure("transfer a snapshot", () => node.addLearner());
   await node.measure("trim all segments", () => node.trim(Infinity));
   return node.costs;
+}
+
+/** Counts the bytes of a log that has remote storage from the start, and uploads as it goes. */
+export async function remoteBytes(
+  segments: number,
+): Promise<Record<"bucket" | "disk" | "writtenToDisk", number>> {
+  const node = new CountedNode();
+  await node.start();
+  await node.set({ segmentBytes: 64 << 20, remoteStorageEnable: true, localRetentionBytes: 1 });
+  await node.measure("write", async () => {
+    for (let at = 0; at < segments; at++) await node.roll().then(() => node.uploaded());
+  });
+  return { ...node.storedBytes, writtenToDisk: node.costs.get("write")?.bytesWritten ?? 0 };
 }

@@ -63,11 +63,6 @@ export class RemoteLog {
     });
   }
 
-  /** Whether the store has the record at `offset`. */
-  holds(offset: Offset): boolean {
-    return this.#holding(offset) !== undefined;
-  }
-
   /** Whether the store has the entry at `index`. */
   holdsEntry(index: LogIndex): boolean {
     return this.#segmentWith(index) !== undefined;
@@ -197,7 +192,8 @@ export class RemoteLog {
     trail?: LookupTrail,
   ): Promise<{ readonly segment: RemoteSegment; readonly frames: CompactedFrames }> {
     const segment = (next && this.#segmentWith(next)) ?? this.#holding(offset);
-    assert(segment !== undefined, `offset ${offset} is read where the store does not hold it`);
+    if (segment === undefined)
+      throw new LogError("UNAVAILABLE", `the log names no remote object for offset ${offset}`);
     const frames = await this.#using(segment, trail, async (opened, file, notes) => {
       const found = await this.#reader.read(opened, file, offset, maxBytes, next, notes);
       const { first, last } = found?.run ?? {};

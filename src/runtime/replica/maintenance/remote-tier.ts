@@ -32,6 +32,7 @@ import { type Problem, problemsOf } from "../../problems.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { checkpointBefore } from "../checkpoints/checkpoints.ts";
+import { objectCheckpoint } from "../checkpoints/object-checkpoint.ts";
 import { hasCompactedRecords, partsOf, usesCompacted } from "../log-parts.ts";
 
 type Context = Pick<
@@ -532,7 +533,7 @@ export class RemoteTier {
     const fromStore = kept === undefined && before !== undefined;
     const checkpoint = fromStore
       ? ((await remote.checkpointBefore(firstIndex)) ?? new Uint8Array(0))
-      : await checkpointBefore(this.#context, segment);
+      : objectCheckpoint(await checkpointBefore(this.#context, segment));
     const queued: RemoteStore = { ...store, put: (...call) => this.#putInTurn(store, call) };
     const copy = (file: Pick<File, "path" | "read">) =>
       upload(queued, object, file, segment, checkpoint);

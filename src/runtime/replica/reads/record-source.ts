@@ -5,11 +5,12 @@ import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import { unlocatedFrom } from "../../../statemachine/remote-segments.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
-import { reachesSegments } from "../../../storage/log-layout.ts";
+import { placeOf } from "../../../storage/log-layout.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import type { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
+import { partsOf, usesCompacted } from "../log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { StoredEntry } from "./read-api.ts";
 import { segmentAtTime } from "./segment-at-time.ts";
@@ -26,8 +27,11 @@ export interface SourcedRun {
   readonly deletionsDroppedTo?: Offset;
 }
 
+type Context = Pick<ReplicaContext, "log" | "compacted" | "remote" | "state" | "unrepaired">;
+
 /** Finds committed records in the log, or before it in the compacted log or the remote store. */
 export class RecordSource {
+  readonly #context: Context;
   readonly #log: WriteAheadLog;
   readonly #compacted: CompactedLog;
   readonly #remote: RemoteLog;
@@ -35,13 +39,9 @@ export class RecordSource {
   readonly #unrepaired: ReplicaContext["unrepaired"];
   readonly #continuations = new Map<Offset, LogIndex>();
 
-  constructor({
-    log,
-    compacted,
-    remote,
-    state,
-    unrepaired,
-  }: Pick<ReplicaContext, "log" | "compacted" | "remote" | "state" | "unrepaired">) {
+  constructor(context: Context) {
+    const { log, compacted, remote, state, unrepaired } = context;
+    this.#context = context;
     this.#unrepaired = unrepaired;
     this.#log = log;
     this.#compacted = compacted;
@@ -76,11 +76,10 @@ export class RecordSource {
   }
 
   async #readRun(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
-    const prefix = this.#usableCompacted;
-    if (prefix !== undefined && from < this.#log.logStartOffset)
-      return this.#intactPrefix(() => prefix.read(from, maxBytes));
+    const part = this.#partWith(from);
+    if (part === "compacted") return this.#intactPrefix(() => this.#compacted.read(from, maxBytes));
     const next = this.#remoteContinuation(from);
-    if (next !== undefined || this.#isRemote(from)) {
+    if (next !== undefined || part === "remote") {
       const found = await this.#remote.read(from, maxBytes, next);
       this.#remember(found.nextOffset, LogIndex(found.run.last.index + 1));
       return found;
@@ -146,12 +145,11 @@ export class RecordSource {
 
   /** Locates the entry that holds `offset`, or the next entry if compaction dropped that record. */
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
-    const prefix = this.#usableCompacted;
-    const log = this.#log;
-    if (this.#isRemote(offset)) return this.#remote.locate(offset, trail);
-    if (prefix === undefined || offset >= log.logStartOffset) return log.locate(offset, trail);
-    const { logStartOffset } = log;
-    const found = await this.#intactPrefix(() => prefix.locate(offset, trail));
+    const part = this.#partWith(offset);
+    if (part === "remote") return this.#remote.locate(offset, trail);
+    if (part === "local") return this.#log.locate(offset, trail);
+    const { logStartOffset } = this.#log;
+    const found = await this.#intactPrefix(() => this.#compacted.locate(offset, trail));
     // If the compacted files have no record at or after `offset`, look in the segments. They began
     // at `logStartOffset` when this search started. A compaction may since have moved the records
     // at that offset into the compacted files, so call `this.locate` and not `log.locate`.
@@ -240,20 +238,22 @@ export class RecordSource {
   }
 
   /**
-   * Whether the remote store has the record and this node's log does not.
+   * Returns the part of the log that answers for a record.
    * @throws LogError UNAVAILABLE if this node has not yet applied the entry that says where it is
    */
-  #isRemote(offset: Offset): boolean {
-    const isOlder = this.#usableCompacted === undefined && offset < this.#log.logStartOffset;
-    if (!isOlder || !this.#usesRemote) return false;
-    if (this.#remote.holds(offset)) return true;
-    throw notKnownYet(offset);
+  #partWith(offset: Offset): "local" | "compacted" | "remote" {
+    // The caller hides trimmed records. A read that a trim overtakes goes on while its file exists.
+    const place = placeOf({ ...partsOf(this.#context), logStartOffset: 0 }, offset);
+    if (place === "local" || place === "remote") return place;
+    // If no part has the record, the oldest one on this node reports why.
+    if (usesCompacted(this.#context)) return "compacted";
+    if (this.#usesRemote) throw notKnownYet(offset);
+    return "local";
   }
 
   /** The compacted log, if it reaches up to the log. */
   get #usableCompacted(): CompactedLog | undefined {
-    const { index } = this.#compacted.upTo;
-    return reachesSegments(index, this.#log.start.last.index) ? this.#compacted : undefined;
+    return usesCompacted(this.#context) ? this.#compacted : undefined;
   }
 
   /**

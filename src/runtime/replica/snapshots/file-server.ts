@@ -57,7 +57,7 @@ export class FileServer {
    * The checkpoints that peers are fetching piece by piece. They are cached, because otherwise each
    * request for a piece would read the whole file.
    */
-  readonly #checkpoints = new Map<LogIndex, KeptCheckpoint>();
+  readonly #checkpoints = new Map<string, KeptCheckpoint>();
   #stopped = false;
 
   constructor(context: Context) {
@@ -68,7 +68,8 @@ export class FileServer {
   async piece(from: NodeId, { file, position }: PieceRequest): Promise<FilePiece | undefined> {
     if (this.#stopped) return undefined;
     try {
-      if (file.kind === "checkpoint") return await this.#checkpointPiece(file.index, position);
+      if (file.kind === "checkpoint")
+        return await this.#checkpointPiece(file.index, position, from === BACKUP_READER);
       const found = await this.#find(from, file, position);
       if (found === undefined) return undefined;
       const left = Math.max(0, found.bytes - position);
@@ -121,35 +122,42 @@ export class FileServer {
     return { totalBytes: found.bytes, bytes };
   }
 
-  async #checkpointPiece(index: LogIndex, position: number): Promise<FilePiece | undefined> {
-    const bytes = this.#checkpoints.get(index)?.bytes ?? (await this.#readCheckpoint(index));
+  async #checkpointPiece(
+    index: LogIndex,
+    position: number,
+    isBackup: boolean,
+  ): Promise<FilePiece | undefined> {
+    const key = `${index} for ${isBackup ? "a backup" : "a peer"}`;
+    const kept = this.#checkpoints.get(key)?.bytes;
+    const bytes = kept ?? (await this.#readCheckpoint(index, isBackup));
     if (bytes === undefined || this.#stopped) return undefined;
-    this.#dropCheckpoint(index);
+    this.#dropCheckpoint(key);
     const end = position + SNAPSHOT_CHUNK_BYTES;
     if (end < bytes.length) {
-      const cancel = this.#context.scheduler.after(KEPT_MS, () => this.#dropCheckpoint(index));
-      this.#checkpoints.set(index, { bytes, cancel });
+      const cancel = this.#context.scheduler.after(KEPT_MS, () => this.#dropCheckpoint(key));
+      this.#checkpoints.set(key, { bytes, cancel });
       for (const older of [...this.#checkpoints.keys()].slice(0, -MAX_KEPT_CHECKPOINTS))
         this.#dropCheckpoint(older);
     }
     return { totalBytes: bytes.length, bytes: bytes.subarray(position, end) };
   }
 
-  #readCheckpoint(index: LogIndex): Promise<Uint8Array | undefined> {
+  async #readCheckpoint(index: LogIndex, isBackup: boolean): Promise<Uint8Array | undefined> {
     const { directory, remote } = this.#context;
-    return directory.checkpoints.list().some((one) => one.index === index)
-      ? directory.checkpoints.readFile(index)
-      : remote.checkpointBefore(LogIndex(index + 1));
+    if (directory.checkpoints.list().some((one) => one.index === index))
+      return directory.checkpoints.readFile(index);
+    // An object's checkpoint omits earlier objects, so a peer would lose track of their records.
+    return isBackup ? remote.checkpointBefore(LogIndex(index + 1)) : undefined;
   }
 
-  #dropCheckpoint(index: LogIndex): void {
-    this.#checkpoints.get(index)?.cancel();
-    this.#checkpoints.delete(index);
+  #dropCheckpoint(key: string): void {
+    this.#checkpoints.get(key)?.cancel();
+    this.#checkpoints.delete(key);
   }
 
   stop(): void {
     this.#stopped = true;
-    for (const index of [...this.#checkpoints.keys()]) this.#dropCheckpoint(index);
+    for (const key of [...this.#checkpoints.keys()]) this.#dropCheckpoint(key);
     for (const from of [...this.#sessions.keys()]) this.#release(from);
   }
 

@@ -21,7 +21,7 @@ export class RemoteCluster extends SmallCluster {
     super(seed, settings, {
       ...options,
       ports: (nodeId, ports) => ({
-        ...ports,
+        ...(options.ports?.(nodeId, ports) ?? ports),
         remoteStore: (stores.get(nodeId) ?? stores.get("all"))?.forNode(nodeId),
       }),
     });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { LogIndex, Offset } from "../../../../src/common/brand.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
 import type * as api from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
 import { Rescue } from "../../../../src/runtime/rescue/rescue.ts";
@@ -6,6 +7,12 @@ import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { createBackup } from "../../../../src/storage/backup/create-backup.ts";
 import { restoreBackup } from "../../../../src/runtime/restore/restore-backup.ts";
+import { decodeStateImage } from "../../../../src/statemachine/log-state.ts";
+import { unlocatedFrom } from "../../../../src/statemachine/remote-segments.ts";
+import type { Backup } from "../../../../src/storage/backup/backup-folder.ts";
+import type { RestorePoint } from "../../../../src/storage/backup/restore-log.ts";
+import { decodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-file.ts";
+import { withOldPeers } from "../../logs/logs-cluster.ts";
 import { REMOTE, RemoteCluster } from "./remote-cluster.ts";
 
 const upTo = (count: number) => Array.from({ length: count }, (_, at) => at);
@@ -61,6 +68,45 @@ async function backedUp(cluster: RemoteCluster, disk: SimDisk, listsRemote = tru
   return backup;
 }
 
+/** Starts a new cluster from backups, with a copy of the old cluster's store. */
+async function restoredFrom(
+  old: RemoteCluster,
+  disk: SimDisk,
+  backups: readonly Backup[],
+  to?: RestorePoint,
+): Promise<RemoteCluster> {
+  const restored = new RemoteCluster(2);
+  for (const [name, bytes] of old.store.objects) restored.store.objects.set(name, bytes);
+  const { hosts } = restored.simulation;
+  const nodes = hosts.map(({ nodeId }) => ({ nodeId, path: `new/${nodeId}` }));
+  const fileSystem = disk.mount();
+  await restoreBackup({
+    fileSystem,
+    folder: "backup",
+    backups,
+    to,
+    nodes,
+    random: seededRandom(4),
+  });
+  for (const { nodeId, disk: own } of hosts)
+    for (const path of disk.files())
+      if (path.startsWith(`new/${nodeId}/`))
+        own.put(path.replace(`new/${nodeId}`, "data"), disk.readFile(path));
+  for (const host of hosts) restored.simulation.start(host);
+  return restored;
+}
+
+/** Rescues the disk of a stopped host, and returns the id of the new cluster. */
+async function rescued(cluster: RemoteCluster, host: SimHost): Promise<string> {
+  const ports = { fileSystem: host.disk.mount(), random: seededRandom(5) };
+  const rescue = await cluster.result(Rescue.open(ports, ["data"]));
+  await cluster.result(rescue.preview());
+  const newId = await cluster.result(rescue.run());
+  await cluster.result(rescue.close());
+  host.disk.kill();
+  return newId;
+}
+
 describe("a log whose old part is in the remote storage", () => {
   it("is not backed up from a node that lists only its local segments", async () => {
     const made = backedUp(await filled(1, 100), new SimDisk(), false);
@@ -102,23 +148,7 @@ describe("a log whose old part is in the remote storage", () => {
     const disk = new SimDisk();
     const backup = await backedUp(old, disk);
     expect(backup.start.offset).toBe(0);
-    const restored = new RemoteCluster(2);
-    for (const [name, bytes] of old.store.objects) restored.store.objects.set(name, bytes);
-    const { hosts } = restored.simulation;
-    const nodes = hosts.map(({ nodeId }) => ({ nodeId, path: `new/${nodeId}` }));
-    const fileSystem = disk.mount();
-    await restoreBackup({
-      fileSystem,
-      folder: "backup",
-      backups: [backup],
-      nodes,
-      random: seededRandom(4),
-    });
-    for (const { nodeId, disk: own } of hosts)
-      for (const path of disk.files())
-        if (path.startsWith(`new/${nodeId}/`))
-          own.put(path.replace(`new/${nodeId}`, "data"), disk.readFile(path));
-    for (const host of hosts) restored.simulation.start(host);
+    const restored = await restoredFrom(old, disk, [backup]);
     await restored.fill(10);
     for (const node of restored.nodes) expect(await restored.offsetsOf(node)).toEqual(upTo(110));
     const before = objectsOf(old, clusterId);
@@ -140,12 +170,7 @@ describe("a log whose old part is in the remote storage", () => {
     const [first = ""] = before;
     const lost = cluster.store.objects.get(first) ?? new Uint8Array(0);
     cluster.store.objects.delete(first);
-    const ports = { fileSystem: n1.disk.mount(), random: seededRandom(5) };
-    const rescue = await cluster.result(Rescue.open(ports, ["data"]));
-    await cluster.result(rescue.preview());
-    const newId = await cluster.result(rescue.run());
-    await cluster.result(rescue.close());
-    n1.disk.kill();
+    const newId = await rescued(cluster, n1);
     let node = await cluster.restarted(n1);
     // One object that is missing delays none of the others.
     await cluster.fill(60);
@@ -170,5 +195,128 @@ describe("a log whose old part is in the remote storage", () => {
     cluster.simulation.kill(n1);
     await cluster.restarted(n1);
     expect(await cluster.offsetsOf(await cluster.leader())).toEqual(upTo(160));
+  });
+});
+
+/** Returns 100 records in a store that often fails. Half of them are from cluster version 11. */
+async function upgraded(seed: number): Promise<RemoteCluster> {
+  let isOld = true;
+  const cluster = await RemoteCluster.with(seed, REMOTE, {
+    ports: (_nodeId, ports) => withOldPeers(ports, 11, () => isOld),
+  });
+  const fill = async () => {
+    // A checkpoint lists only the uploads that have ended, so the second half waits for the first.
+    for (const faultRate of [0, 0.1]) {
+      cluster.store.faultRate = faultRate;
+      await cluster.fill(25);
+      cluster.store.clearFaults();
+      await cluster.until("the sealed records are uploaded", () =>
+        cluster.openLogs.every((log) => {
+          const sealed = log.status().segments.findLast(({ state }) => state === "sealed");
+          return unlocatedFrom(log.replica().state) >= (sealed?.nextOffset ?? 0);
+        }),
+      );
+    }
+  };
+  await fill();
+  isOld = false;
+  for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
+  for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
+  await cluster.simulation.runFor(3000);
+  await cluster.result((await cluster.leadingLog()).replica().duties.upgrade());
+  await fill();
+  await cluster.moved();
+  await cluster.agreed();
+  return cluster;
+}
+
+/** Returns a segment that only the store has, and whose checkpoint has this cluster version. */
+async function objectAt(cluster: RemoteCluster, version: 11 | 12) {
+  const log = await cluster.leadingLog();
+  const { segments = [] } = log.replica().state.remote ?? {};
+  for (const segment of segments.filter((one) => one.nextOffset > one.baseOffset)) {
+    if (segment.baseOffset === 0) continue;
+    const object = Buffer.from(cluster.store.objects.get(segment.object) ?? []);
+    const file = object.subarray(object.lastIndexOf("BALSACKP"));
+    const decoded = decodeCheckpoint(file);
+    if (decoded.kind !== "valid") throw new Error(`${segment.object} has no checkpoint`);
+    const { clusterVersion, remote } = decodeStateImage(decoded.checkpoint.state);
+    const listed = remote?.segments.length ?? 0;
+    if (clusterVersion !== version || listed < (version === 11 ? 2 : 1)) continue;
+    expect(listed === 1).toBe(version === 12);
+    expect(segment.lastIndex).toBeLessThan(log.status().segments[0]?.firstIndex ?? 0);
+    return { ...segment, checkpointBytes: file.length };
+  }
+  throw new Error(`no object is from version ${version}`);
+}
+
+async function trimTo(cluster: RemoteCluster, offset: Offset): Promise<void> {
+  await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(offset));
+  await cluster.agreed();
+}
+
+/** Checks that a restored cluster has these offsets, and goes on with a store of its own. */
+async function expectRestored(restored: RemoteCluster, from: number, end: number): Promise<void> {
+  await restored.fill(10);
+  await restored.moved();
+  await restored.agreed();
+  const { clusterId } = (await restored.leader()).defaultLog.status();
+  const own = objectsOf(restored, clusterId);
+  for (const name of restored.store.objects.keys())
+    if (!own.includes(name)) restored.store.objects.delete(name);
+  for (const node of restored.nodes)
+    expect(await restored.offsetsOf(node)).toEqual(upTo(end + 10).slice(from));
+}
+
+describe("a store with objects from before and after cluster version 12", () => {
+  it("is read, backed up and restored from an object of each kind", async () => {
+    const cluster = await upgraded(6);
+    const [older, newer] = [await objectAt(cluster, 11), await objectAt(cluster, 12)];
+    for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(100));
+    const disk = new SimDisk();
+    const backups: Backup[] = [];
+    for (const { baseOffset, firstIndex } of [older, newer]) {
+      await trimTo(cluster, baseOffset);
+      backups.push(await backedUp(cluster, disk));
+      expect(backups.at(-1)?.start.index).toBe(firstIndex - 1);
+    }
+    const restore = (from: readonly Backup[], offset?: number) => {
+      const copy = new SimDisk();
+      for (const path of disk.files()) copy.put(path, disk.readFile(path));
+      return restoredFrom(cluster, copy, from, offset ? { offset: Offset(offset) } : undefined);
+    };
+    await expectRestored(await restore(backups.slice(1)), newer.baseOffset, 100);
+    await expectRestored(await restore(backups, 90), older.baseOffset, 90);
+    // This restore ends before the trim, so the log's own entries never drop the earlier objects.
+    await expectRestored(await restore(backups.slice(1), 90), newer.baseOffset, 90);
+  });
+
+  it("is complete after a rescue, and in a backup of the rescued log", async () => {
+    const cluster = await upgraded(7);
+    const { baseOffset } = await objectAt(cluster, 12);
+    const before = [...cluster.store.objects.keys()];
+    const [n1] = cluster.simulation.hosts as [SimHost];
+    for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
+    const newId = await rescued(cluster, n1);
+    const node = await cluster.restarted(n1);
+    const { state } = (await cluster.leadingLog()).replica();
+    await cluster.until("the new cluster has copies of its own", () =>
+      (state.remote?.segments ?? []).every(({ object }) => object.startsWith(newId)),
+    );
+    for (const name of before) cluster.store.objects.delete(name);
+    expect(await cluster.offsetsOf(node)).toEqual(upTo(100));
+    await trimTo(cluster, baseOffset);
+    const disk = new SimDisk();
+    const backup = await backedUp(cluster, disk);
+    await expectRestored(await restoredFrom(cluster, disk, [backup]), baseOffset, 100);
+  });
+
+  it("gives an object's checkpoint to a backup, but not to a peer", async () => {
+    const cluster = await upgraded(8);
+    const { checkpointBytes, firstIndex } = await objectAt(cluster, 12);
+    const { fileServer } = (await cluster.leadingLog()).replica();
+    const file = { kind: "checkpoint", index: LogIndex(firstIndex - 1) } as const;
+    expect((await cluster.result(fileServer.read(file, 0)))?.totalBytes).toBe(checkpointBytes);
+    expect(await cluster.result(fileServer.piece("n2", { file, position: 0 }))).toBeUndefined();
   });
 });

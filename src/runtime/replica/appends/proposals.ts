@@ -138,7 +138,9 @@ export class ProposalQueue {
    * the last entry, those before it may still be committed.
    */
   propose(group: readonly ProposedEntry[]): void {
-    if (this.#open && !this.#paused) return this.#propose(group);
+    // During a transfer, the core refuses a change of the members, so that it counts as failed.
+    const isPaused = this.#paused && group[0]?.type !== "config";
+    if (this.#open && !isPaused) return this.#propose(group);
     const refusal = this.#context.leader.refusal(this.#open ? "transferring" : undefined);
     for (const { settle } of group) settle?.(refusal);
   }

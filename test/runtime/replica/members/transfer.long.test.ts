@@ -6,6 +6,7 @@ import type { AppendAck } from "../../../../src/runtime/replica/appends/append-a
 import type { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
 import { SlowDiskDetector } from "../../../../src/runtime/replica/fitness/detectors.ts";
 import { LeadershipTransfer } from "../../../../src/runtime/replica/members/transfer.ts";
+import { metricsText } from "../../../../src/service/metrics-text.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
@@ -34,6 +35,19 @@ describe("a leadership transfer", () => {
     expect(failed.map(({ outcome }) => outcome)).not.toContain("unknown");
     expect((await cluster.leader()).nodeId).toBe(leaderId);
     expect(await cluster.append("k", "v")).toMatchObject({ term: 2 });
+  });
+
+  it("refuses a change of the members, and counts it as a failed proposal", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const leader = await cluster.leader();
+    const { members, transfer } = leader.defaultLog.replica();
+    const moved = transfer.request();
+    const changed = members.change({ ...members.present(), preferred: [leader.nodeId] });
+    await expect(cluster.result(changed)).rejects.toThrow("the leadership is being transferred");
+    expect(metricsText(leader.metrics())).toMatch(
+      /^balsa_proposals_failed_total.*UNAVAILABLE.* 1$/m,
+    );
+    await cluster.result(moved);
   });
 
   it("fails if the target is down, and the waiting appends are acknowledged", async () => {

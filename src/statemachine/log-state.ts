@@ -386,6 +386,8 @@ export interface StateImage extends LogOrigin {
   readonly keys?: readonly KeyInForce[] | undefined;
   /** Undefined if the log has never used a remote store. */
   readonly remote?: RemoteSegments | undefined;
+  /** Only in a remote object, where `remote` is shortened: the SHA-256 of the whole `remote`. */
+  readonly remoteSha256?: string | undefined;
   /** Undefined if the log has never had a named producer or group. */
   readonly names?: CursorTable | undefined;
   /** Undefined if the log has never had a queue. */
@@ -429,6 +431,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
     ...(image.purge !== undefined && { purge: image.purge }),
     ...(queues !== undefined && { queues: queues.fields }),
     ...(remote !== undefined && { remote: remoteFields(remote) }),
+    ...(image.remoteSha256 !== undefined && { remoteSha256: image.remoteSha256 }),
     ...(settings !== undefined && { settings: settingsFields(settings) }),
     snapshot: {
       index: snapshot.index,
@@ -460,7 +463,7 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
   if (!isCount(clusterVersion) || clusterVersion > CLUSTER_VERSION) throw unreadable();
   const fields = clusterVersion === FIRST_CLUSTER_VERSION ? outer : fieldsOf(outer["state"]);
   const { configuration, logStartOffset, settings, snapshot, voters } = fields;
-  const { keys = [], periods = [] } = fields;
+  const { keys = [], periods = [], remoteSha256 } = fields;
   const { index, timestamp, period: snapshotPeriod } = fieldsOf(snapshot);
   const read = settings === undefined ? undefined : settingsOf(fieldsOf(settings));
   if (!isCount(logStartOffset) || !isCount(index) || !isCount(timestamp)) throw unreadable();
@@ -480,6 +483,7 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
     ...(keys.length > 0 && { keys: keys.map(keyOf) }),
     ...(fields["purge"] !== undefined && { purge: purgeOf(fields["purge"]) }),
     ...(fields["remote"] !== undefined && { remote: remoteOf(fields["remote"]) }),
+    ...(typeof remoteSha256 === "string" && { remoteSha256 }),
     ...(fields["names"] !== undefined && { names: namesOf(fields["names"]) }),
     ...(fields["queues"] !== undefined && { queues: queuesOf(fields["queues"], rows) }),
     ...(fields["catalogue"] !== undefined && { catalogue: logsOf(fields["catalogue"]) }),

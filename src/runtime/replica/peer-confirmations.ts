@@ -78,7 +78,8 @@ export class PeerConfirmations {
     if (answer.kind === "have" || answer.isHeld === true) return true;
     const bytes = await fetchWhole(transport, peer, { kind: "checkpoint", index });
     const decoded = bytes && decodeCheckpoint(bytes);
-    return decoded?.kind === "valid" && decoded.checkpoint.start.last.term === term;
+    const last = decoded?.kind === "valid" ? decoded.checkpoint.start.last : undefined;
+    return last?.index === index && last.term === term;
   }
 
   /** Checks for a divergence when `peer` requests `entry`, because the peer may have found one. */

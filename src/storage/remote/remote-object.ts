@@ -28,7 +28,7 @@ import type { RemoteStore } from "./remote-store.ts";
  * - Index entries as in compacted files. Entry `k` locates the frame that holds byte `k *
  *   INDEX_ENTRY_INTERVAL_BYTES`.
  * - The checkpoint before the first entry, from which a backup can start. The first segment of a
- *   log has none. It may omit earlier objects, so no running log may adopt it.
+ *   log has none. It may omit earlier objects, so a running log must not adopt it as it is.
  */
 export function objectFile(object: string, bytes: number, footer: Footer): IndexedFile {
   const { frameBytes, prevChain } = footer;

@@ -107,10 +107,9 @@ export class FileRepair {
     let refusals = 0;
     for (const peer of members.peers) {
       try {
-        const index = missingCheckpoint(log, checkpoints);
         const fetched =
-          index !== undefined &&
-          (await fetchCheckpoint(this.#context, log, checkpoints, peer, index));
+          missingCheckpoint(log, checkpoints) !== undefined &&
+          (await fetchCheckpoint(this.#context, log, checkpoints, peer));
         if (fetched) return true;
         if (compacted.corruption.length === 0) continue;
         if (await this.#compactedRepair.run(peer)) return true;
@@ -150,8 +149,8 @@ const START_ROUNDS = 10;
 const START_PAUSE_MS = 1000;
 
 /**
- * Fetches the checkpoint at the start of the log, if the log has no intact one to start from. If no
- * peer has it, the start then fails and names what is lost.
+ * Fetches a checkpoint if the log has no intact one to start from. If no peer has one that fits,
+ * the start then fails and names what is lost.
  */
 export async function fetchStartCheckpoint(
   context: LogContext,
@@ -159,13 +158,14 @@ export async function fetchStartCheckpoint(
   checkpoints: CheckpointStore,
 ): Promise<void> {
   const { members, scheduler, stopped } = context;
-  const { index } = log.start.last;
-  if (index === 0) return;
+  if (log.start.last.index === 0) return;
   if ((await newestInLog(checkpoints, log)) !== undefined) return;
+  const endsSegment = ({ last: { index }, chain }: LogStart) =>
+    log.segmentEndingAt(index)?.state === "sealed" && log.chainAt(index) === chain;
   for (let round = 1; round <= START_ROUNDS && !stopped.aborted; round++) {
     // The log's members are unknown without the checkpoint, and its founders may all be gone.
     for (const peer of members.contacts)
-      if (await fetchCheckpoint(context, log, checkpoints, peer, index)) return;
+      if (await fetchCheckpoint(context, log, checkpoints, peer, endsSegment)) return;
     if (round < START_ROUNDS)
       await sleep(scheduler, START_PAUSE_MS, stopped).catch(() => undefined);
   }
@@ -185,24 +185,26 @@ export function missingCheckpoint(
 }
 
 /**
- * Fetches a checkpoint from a peer, and returns whether that succeeded. A checkpoint follows from
- * the log alone, so it is the same on all nodes.
+ * Fetches the checkpoint at the start of the log from a peer, and returns whether that succeeded. A
+ * checkpoint follows from the log alone, so it is the same on all nodes.
+ * @param acceptsLater whether to take a later checkpoint that the peer sends in its place
  */
 async function fetchCheckpoint(
   context: LogContext,
   log: Pick<WriteAheadLog, "start">,
   checkpoints: Pick<CheckpointStore, "save">,
   peer: NodeId,
-  index: LogIndex,
+  acceptsLater: (start: LogStart) => boolean = () => false,
 ): Promise<boolean> {
+  const { index } = log.start.last;
   const bytes = await fetchWhole(untilStopped(context), peer, { kind: "checkpoint", index });
   const decoded = bytes && decodeCheckpoint(bytes);
   if (decoded?.kind !== "valid") return false;
   const { checkpoint } = decoded;
   // The start of the log may have moved during the fetch.
-  if (!isSame(checkpoint.start, log.start)) return false;
+  if (!isSame(checkpoint.start, log.start) && !acceptsLater(checkpoint.start)) return false;
   await checkpoints.save(checkpoint);
-  context.tracer.trace("snapshot.mended", { from: peer, lastIndex: index });
+  context.tracer.trace("snapshot.mended", { from: peer, lastIndex: checkpoint.start.last.index });
   return true;
 }
 

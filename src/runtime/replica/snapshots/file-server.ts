@@ -1,4 +1,5 @@
 import { LogIndex, type NodeId } from "../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { SNAPSHOT_CHUNK_BYTES } from "../../../common/limits.ts";
 import type { Cancel } from "../../../common/ports.ts";
@@ -7,6 +8,7 @@ import { isAbsent, withFile } from "../../../storage/disk/file-system.ts";
 import { readAt, unlessDeleted } from "../../../storage/disk/files.ts";
 import { join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { FilePiece, FileWanted, PieceRequest } from "../../../transport/peer-transport.ts";
+import { wholeCheckpoint } from "../checkpoints/object-checkpoint.ts";
 import type { ImmutableFile } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
@@ -143,11 +145,17 @@ export class FileServer {
   }
 
   async #readCheckpoint(index: LogIndex, isBackup: boolean): Promise<Uint8Array | undefined> {
-    const { directory, remote } = this.#context;
-    if (directory.checkpoints.list().some((one) => one.index === index))
-      return directory.checkpoints.readFile(index);
+    const { directory, remote, state } = this.#context;
+    const { checkpoints } = directory;
+    if (checkpoints.list().some((one) => one.index === index)) return checkpoints.readFile(index);
+    const stored = await remote.checkpointBefore(LogIndex(index + 1));
+    if (isBackup || stored === undefined) return stored;
     // An object's checkpoint omits earlier objects, so a peer would lose track of their records.
-    return isBackup ? remote.checkpointBefore(LogIndex(index + 1)) : undefined;
+    const whole = wholeCheckpoint(stored, state.remote?.segments ?? []);
+    if (whole !== undefined || state.clusterVersion < SINCE_VERSION.shortObjectLists) return whole;
+    // A peer that has no checkpoint at all can also start from a later one.
+    const later = checkpoints.list().find((one) => one.index > index && !one.corruption);
+    return later && checkpoints.readFile(later.index);
   }
 
   #dropCheckpoint(key: string): void {

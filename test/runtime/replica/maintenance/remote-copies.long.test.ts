@@ -311,12 +311,21 @@ describe("a store with objects from before and after cluster version 12", () => 
     await expectRestored(await restoredFrom(cluster, disk, [backup]), baseOffset, 100);
   });
 
-  it("gives an object's checkpoint to a backup, but not to a peer", async () => {
+  it("gives a backup an object's checkpoint as it is, and a peer only a whole one", async () => {
     const cluster = await upgraded(8);
-    const { checkpointBytes, firstIndex } = await objectAt(cluster, 12);
+    const { baseOffset, checkpointBytes, firstIndex } = await objectAt(cluster, 12);
     const { fileServer } = (await cluster.leadingLog()).replica();
     const file = { kind: "checkpoint", index: LogIndex(firstIndex - 1) } as const;
+    const forPeer = async () => {
+      const piece = await cluster.result(fileServer.piece("n2", { file, position: 0 }));
+      const decoded = decodeCheckpoint(piece?.bytes ?? new Uint8Array(0));
+      if (decoded.kind !== "valid") throw new Error("the peer got no checkpoint");
+      const { start, state } = decoded.checkpoint;
+      return { index: start.last.index, first: decodeStateImage(state).remote?.segments[0] };
+    };
     expect((await cluster.result(fileServer.read(file, 0)))?.totalBytes).toBe(checkpointBytes);
-    expect(await cluster.result(fileServer.piece("n2", { file, position: 0 }))).toBeUndefined();
+    expect(await forPeer()).toMatchObject({ index: file.index, first: { firstIndex: 1 } });
+    await trimTo(cluster, baseOffset);
+    expect((await forPeer()).index).toBeGreaterThan(file.index);
   });
 });

@@ -71,6 +71,9 @@ describe("a node that is started with --join", () => {
       });
     await at(`[::1]:${peer2}`, `[::1]:${client2}`);
 
+    // A node learns the members from its log, so it must have that before it moves.
+    const read = ["tail", "-o", "start", "-e", "--from-node", "n2"];
+    await eventually("n2 has the log", async () => (await balsa(read, { env })).code === 0);
     await nodes.stop(n2);
     const moved = nodes.start("n2", {
       "listen-peer": `127.0.0.1:${peer3}`,

@@ -10,7 +10,9 @@ const WITHOUT_TIMES = {
   "balsa cluster down": "kill $watcher; wait $watcher || cat messages; balsa cluster down",
   "seq -f 'order %g' 40": "until [ -e cut ]; do echo order; sleep 0.1; done | tee orders",
   "--rate 4 &\nsleep 3": "--print-acks > acks &\nuntil [ -s acks ]; do sleep 0.1; done",
-  "wait $!": "sleep 1; touch cut; wait $!; echo sent $(wc -l < orders)",
+  "wait $!":
+    "sleep 1; touch cut; wait $!; echo sent $(wc -l < orders)\n" +
+    "until curl -s 127.0.0.1:7301/metrics | grep -q '^balsa_raft_is_leader 0'; do sleep 0.2; done",
 };
 
 it("The guide to replication shows batches, shared syncs and a conflicting end", async () => {

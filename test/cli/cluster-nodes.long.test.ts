@@ -114,13 +114,13 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     const { pid } = cluster.file().nodes.find(({ name }) => name === "n4")?.process ?? {};
     expect(execFileSync("ps", ["-ww", "-o", "args=", "-p", `${pid}`]).toString()).toContain("90ms");
     await promote(cluster, "n4", peer);
+    const killed = await cluster.balsa(["cluster", "kill", "leader"]);
+    expect(killed.stdout.toString()).toMatch(/^n4 got SIGKILL/);
     // The log now has the members' addresses, so the nodes of a copy would call this cluster.
     await using copy = await cluster.copy();
     const { code, stderr } = await copy.balsa(["cluster", "up", "--detach"]);
     expect([code, stderr]).toEqual([6, expect.stringContaining("a copy from a running cluster")]);
     expect(await copy.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
-    const killed = await cluster.balsa(["cluster", "kill", "leader"]);
-    expect(killed.stdout.toString()).toMatch(/^n4 got SIGKILL/);
   });
 
   // Otherwise `cluster up --detach` would find no leader, and fail.

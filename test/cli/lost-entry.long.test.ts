@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { connect } from "../../src/index.ts";
-import { eventually } from "../support/until.ts";
+import { eventually, withinSomeLimit } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
 
 const VALUES = [0, 1, 2, 3, 4].map((at) => `record-${at}-${"x".repeat(20)}`);
@@ -85,7 +85,9 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     await node.start("entry.unrepaired");
     const place = "with offset 1 is corrupt";
     expect(await node.run("append", "more")).toEqual(ends(0, "offset 5"));
-    expect(await node.run("get", "1", "--timeout", "2s")).toEqual(ends(8, place));
+    await withinSomeLimit(async (limitMs) => {
+      expect(await node.run("get", "1", "--timeout", `${20 * limitMs}ms`)).toEqual(ends(8, place));
+    });
     expect(await node.run("tail", "-o", "start", "-e")).toEqual(ends(8, `${VALUES[0]}\n`));
     expect(await node.run("status")).toEqual(ends(0, place));
     expect(await node.run("check")).toEqual(ends(5, "segments trim --before-offset 2"));
@@ -156,7 +158,9 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
       expect(await node.run(...words)).toEqual(ends(8, place));
     expect(await node.run("check")).toEqual(ends(5, "balsa rescue"));
     expect((await node.run("log", "list")).text).toMatch(/default +- +\d+ +0 +\? .* is corrupt/);
-    expect(await node.run("wait", "--timeout", "1s")).toEqual(ends(124, place));
+    await withinSomeLimit(async (limitMs) => {
+      expect(await node.run("wait", "--timeout", `${10 * limitMs}ms`)).toEqual(ends(124, place));
+    });
     const ready = await node.get("/readyz");
     expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining(place)]);
 

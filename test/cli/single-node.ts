@@ -20,6 +20,8 @@ export class SingleNode implements AsyncDisposable {
     const where = ["--data-dir", join(directory, "d"), "--listen-client", "127.0.0.1:0"];
     const node = new RunningBalsa(["start", ...where, ...flags]);
     await node.says('"event":"leader.ready"');
+    // A single node elects itself while it opens its port, so either line may come first.
+    await node.says("serves clients at");
     const [, address = ""] = /serves clients at ([0-9.:]+)/.exec(node.output) ?? [];
     return new SingleNode(directory, address, node);
   }

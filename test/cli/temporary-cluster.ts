@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { type ClusterFile, readClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
 import { signalGroup, liveProcesses } from "../../src/cli/supervisor/processes.ts";
+import { eventually } from "../support/until.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
 /** A directory with a Procfile and config files on free ports, and its processes. */
@@ -104,6 +105,8 @@ export class TemporaryCluster implements AsyncDisposable {
   async up(): Promise<RunningBalsa> {
     const supervisor = this.start("cluster", "up");
     await supervisor.says("try, in another terminal");
+    // The supervisor prints that text without waiting for the first write of its file.
+    await eventually("the cluster file", () => readClusterFile(this.path("data", "cluster.json")));
     this.file();
     return supervisor;
   }

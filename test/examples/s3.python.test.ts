@@ -87,8 +87,9 @@ describe("A cluster with an S3 bucket", () => {
     const input = join(directory, "input");
     const lines = writeNumberedLines(input, byTier(2, 4) << 20);
     await appendFileTo(cluster, input);
-    await eventually("each node keeps a small part", async () => {
-      const members = await membersOf(cluster);
+    await eventually("each node has all records, and keeps a small part", async () => {
+      // A follower that lags or does not answer has few segments, too.
+      const members = (await membersOf(cluster)).filter((one) => one.highWatermark === lines);
       return members.length === 3 && members.every(({ segments }) => segments.length < 6);
     });
     for (const id of cluster.nodeIds) {

@@ -210,7 +210,15 @@ describe("A queue with a parked job", () => {
       readdirSync(directory, { recursive: true, withFileTypes: true })
         .filter((entry) => entry.isFile())
         .map(({ name, parentPath }) => join(parentPath, name));
-    const having = (text: string) => files().filter((file) => readFileSync(file).includes(text));
+    const having = (text: string): string[] => {
+      try {
+        return files().filter((file) => readFileSync(file).includes(text));
+      } catch (thrown) {
+        // The node may rename its new checkpoint after the files were listed.
+        if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return having(text);
+        throw thrown;
+      }
+    };
     await eventually("a checkpoint with queues", () => having('"queues"').length > 0);
     expect(having("secret ")).toEqual([]);
   });

@@ -5,6 +5,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +30,9 @@ let cluster: ProcessCluster;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "balsa-remote-"));
-  mkdirSync(join(folder, "store"));
+  // An upload that has just begun could create a folder again, but not the target of a link.
+  mkdirSync(join(folder, "share"));
+  symlinkSync(join(folder, "share"), join(folder, "store"));
   const keys = join(folder, "keys");
   writeFileSync(keys, "5a".repeat(32));
   cluster = await ProcessCluster.start({
@@ -48,10 +51,12 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Waits until every node has deleted what the settings do not keep. */
-async function moved(): Promise<void> {
+/** Waits until every node has all records, and has deleted what the settings do not keep. */
+async function moved(records: number): Promise<void> {
   await eventually("each node keeps a small part", async () => {
     const members = await membersOf(cluster);
+    // A node that is still starting keeps little, too.
+    if (members.some(({ highWatermark }) => highWatermark < records)) return false;
     const kept = members.map(({ segments }) => segments.reduce((sum, { bytes }) => sum + bytes, 0));
     return kept.length === 3 && kept.every((bytes) => bytes < KEPT_BYTES + 2 * SEGMENT_BYTES);
   });
@@ -76,11 +81,11 @@ describe("a cluster with remote storage and encrypted records", () => {
       return id !== undefined && readdirSync(join(folder, "store", id)).length > 1;
     });
     await cluster.kill("n2");
-    renameSync(join(folder, "store"), join(folder, "away"));
+    renameSync(join(folder, "share"), join(folder, "away"));
     cluster.start("n2");
     await fed;
-    renameSync(join(folder, "away"), join(folder, "store"));
-    await moved();
+    renameSync(join(folder, "away"), join(folder, "share"));
+    await moved(lines);
     let text = "";
     for (const id of cluster.nodeIds) {
       const { records } = await copyOf(cluster, id);

@@ -49,7 +49,9 @@ class Reader {
 
 describe("a rolling restart", () => {
   it("fails no append and no linearizable read, because leaders hand over first", async () => {
-    await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB" });
+    // A leader gives up a transfer after an election timeout, which a busy machine must not use up.
+    const settings = { "raft.election-timeout": "2s-3s" };
+    await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB", settings });
     const clients = await AppendingClients.start(2, cluster.endpoints, { pauseMs: PAUSE_MS });
     const readers = cluster.endpoints.map(() => new Reader(cluster.endpoints));
     const progress = async () => {

@@ -7,6 +7,8 @@ const WITHOUT_TIMES = {
   "balsa trace --messages":
     "balsa trace --messages --timeout 4m > messages 2>&1 & watcher=$!\n" +
     "until grep -q watching messages; do kill -0 $watcher; sleep 0.1; done",
+  "balsa cluster restart":
+    "balsa cluster restart\nuntil grep -q 'watching n3 from now' messages; do sleep 0.1; done",
   "balsa cluster down": "kill $watcher; wait $watcher || cat messages; balsa cluster down",
   "seq -f 'order %g' 40": "until [ -e cut ]; do echo order; sleep 0.1; done | tee orders",
   "--rate 4 &\nsleep 3": "--print-acks > acks &\nuntil [ -s acks ]; do sleep 0.1; done",

@@ -40,19 +40,34 @@ function reportIn(stdout: Buffer): ChaosReport {
   return JSON.parse(stdout.toString()) as ChaosReport;
 }
 
+async function keptRun(seconds: number): Promise<ChaosReport> {
+  const words = `chaos run everything --own --duration ${seconds}s --seed 1 --json`.split(" ");
+  const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
+  expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
+  const report = reportIn(stdout);
+  expect(report).toMatchObject({ verdict: "kept", violations: [], kept: null });
+  return report;
+}
+
+function casesMissingIn({ acknowledged, faults, load }: ChaosReport): readonly string[] {
+  const { conditions, group, queue } = load!;
+  const met = {
+    "an acknowledged append": acknowledged > 0,
+    "two kinds of fault": Object.keys(faults).length > 1,
+    "a condition that held": conditions.held > 0,
+    "a group's result of a plain append": group.results > conditions.held,
+    "a job's second attempt": queue.attempts > queue.results,
+  };
+  return Object.entries(met).flatMap(([name, isMet]) => (isMet ? [] : name));
+}
+
 describe("balsa chaos run", () => {
   it("injects all kinds of faults into its own nodes and finds no violation", async () => {
-    const words = "chaos run everything --own --duration 8s --seed 1 --json".split(" ");
-    const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
-    expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
-    const report = reportIn(stdout);
-    expect(report).toMatchObject({ verdict: "kept", violations: [], kept: null });
-    expect(report.acknowledged).toBeGreaterThan(0);
-    expect(Object.keys(report.faults).length).toBeGreaterThan(1);
-    const { conditions, group, queue } = report.load ?? {};
-    expect(conditions?.held).toBeGreaterThan(0);
-    expect(group?.results).toBeGreaterThan(conditions?.held ?? 0);
-    expect(queue?.attempts).toBeGreaterThan(queue?.results ?? 0);
+    // A slow machine may do too little in a short run to meet every case. Every run must be kept.
+    let report = await keptRun(8);
+    for (let seconds = 16; seconds <= 64 && casesMissingIn(report).length > 0; seconds *= 2)
+      report = await keptRun(seconds);
+    expect(casesMissingIn(report)).toEqual([]);
     expect(report.logs).toContainEqual(
       expect.objectContaining({ name: "chaos-1", verdict: "kept" }),
     );

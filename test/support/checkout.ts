@@ -32,7 +32,7 @@ export function copyCheckout(target: string): void {
 
 /**
  * Copies the current files to `target`, for `docker build`. The real build runs there. In tier one,
- * the compiler finds the results of its last run, and only the bundles are made anew.
+ * the compiler finds the results of its last run, and only the bundles are rebuilt.
  */
 export function copyImageContext(target: string): void {
   copyFiles(target);

@@ -106,7 +106,7 @@ export class Replica implements ReplicaApi {
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
-  /** The revision of the state that the parts know. Undefined if they must look at it anew. */
+  /** The revision of the state that the parts know. Undefined if they must read it again. */
   #revision: number | undefined;
   /** The optional parts that need every applied entry at this revision. */
   #recordWaiters: readonly { applied(): void }[] = [];

@@ -50,10 +50,16 @@ export class LogMembers {
 
   /**
    * Returns the names of the logs in which, as far as this node knows, `nodeId` has yet to become a
-   * voter or has yet to leave.
+   * voter or has yet to leave. Like the list of members, it follows the newest configuration, so
+   * that a change does not look finished while its last entry waits to be applied.
    */
   awaitedBy(nodeId: NodeId): readonly string[] {
-    const cluster = this.#cluster;
+    const replica = this.#defaultLog.recoveredReplica;
+    if (replica?.state.configuration === undefined) return [];
+    return this.#awaitedIn(replica.core.status().configuration.membership, nodeId);
+  }
+
+  #awaitedIn(cluster: Membership | undefined, nodeId: NodeId): readonly string[] {
     if (cluster === undefined) return [];
     const isLeaving = cluster.leaving?.includes(nodeId) === true;
     if (!isLeaving && !cluster.voters.includes(nodeId)) return [];
@@ -93,7 +99,7 @@ export class LogMembers {
     for (const replica of behind)
       if (this.#next(replica) !== undefined) this.#change(replica, () => this.#step(replica));
     const { leaving = [] } = cluster;
-    const gone = leaving.find((nodeId) => this.awaitedBy(nodeId).length === 0);
+    const gone = leaving.find((nodeId) => this.#awaitedIn(cluster, nodeId).length === 0);
     if (gone !== undefined && defaultReplica.proposals.open)
       this.#change(defaultReplica, () => this.#drop(gone));
     const isChanging = behind.length > 0 || leaving.length > 0;
@@ -164,7 +170,7 @@ export class LogMembers {
     for (const { id } of state.catalogue.logs) fitness.needsSource(id);
     const replicas = state.catalogue.logs.map(({ id }) => this.#named.get(id).replica());
     await Promise.all(replicas.map(({ reader }) => reader.gate.pass()));
-    if (this.awaitedBy(nodeId).length === 0) await members.drop(nodeId);
+    if (this.#awaitedIn(this.#cluster, nodeId).length === 0) await members.drop(nodeId);
   }
 }
 

@@ -3,7 +3,7 @@ import { isDefaultLog } from "../../../src/common/log-id.ts";
 import { type Membership, withoutMember } from "../../../src/common/membership.ts";
 import { type LeaderView, nextMembers } from "../../../src/runtime/logs/next-members.ts";
 import { chosenLeaders, nextPreferred } from "../../../src/runtime/logs/preferred-leaders.ts";
-import { withChange } from "../../../src/service/members.ts";
+import { members, withChange } from "../../../src/service/members.ts";
 import { LogsCluster, membersIn } from "./logs-cluster.ts";
 
 const replacing = (replaces: string, nodeId: string) => (present: Membership) => ({
@@ -47,6 +47,31 @@ describe("the members of the cluster", () => {
     await cluster.restarted(next);
     await cluster.until("n1 ends", () => cluster.host("n1").halted?.kind === "removed");
     expect(await cluster.appendTo(id, "on n2")).toBe(2);
+  });
+
+  it("never list a new node as a voter while a named log lacks it", async () => {
+    const cluster = await LogsCluster.withLogs(2, { nodes: 3, founders: 2 });
+    await cluster.create("orders");
+    const node = await cluster.leader();
+    const hang = { operation: "create", path: /logs\//, effect: "hang", times: 1000 };
+    cluster.host("n3").disk.fault(hang);
+    // Slow disks stretch the time between the change's last entry and its commit.
+    for (const nodeId of ["n1", "n2"])
+      cluster
+        .host(nodeId)
+        .disk.fault({ operation: "write", effect: "slow", delayMs: 50, times: 99 });
+    await cluster.changeMembers((present) => ({
+      ...replacing("", "n3")(present),
+      promotions: [{ nodeId: "n3" }],
+    }));
+    const roles = new Set();
+    for (let look = 0; look < 500; look++) {
+      const answer = await members({ node, log: node.defaultLog }, { local: true });
+      roles.add(answer.members.find(({ nodeId }) => nodeId === "n3").role);
+      await cluster.simulation.runFor(10);
+    }
+    expect(membersIn(node.defaultLog).voters).toContain("n3");
+    expect([...roles]).toEqual(["learner", "becomes a voter"]);
   });
 
   it("keep a founder of the first log that is removed before the creation is applied", async () => {

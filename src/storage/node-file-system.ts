@@ -74,9 +74,10 @@ const bareFileSystem: FileSystem = {
   // A link whose target is missing still takes up its name.
   exists: (at) => exists(at, fs.lstat),
 
-  async makeDirectory(directory) {
+  async makeDirectory(directory, root) {
+    const top = root && path.resolve(root);
     const missing: string[] = [];
-    for (let at = path.resolve(directory); !(await exists(at)); at = path.dirname(at))
+    for (let at = path.resolve(directory); at !== top && !(await exists(at)); at = path.dirname(at))
       missing.unshift(at);
     for (const at of missing) {
       const making = fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {

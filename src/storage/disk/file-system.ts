@@ -21,8 +21,11 @@ export interface FileSystem {
   list(path: string): Promise<readonly string[] | undefined>;
   /** Whether a file or directory has this name. The cost does not grow with its directory. */
   exists(path: string): Promise<boolean>;
-  /** Creates the directory and its parents, and syncs each parent that got a new name. */
-  makeDirectory(path: string): Promise<void>;
+  /**
+   * Creates the directory and its parents, and syncs each parent that got a new name.
+   * @param root A parent that a real disk never creates, because its share may be unmounted.
+   */
+  makeDirectory(path: string, root?: string): Promise<void>;
   /**
    * Renames a file or directory, and replaces `to` if that is a file. The change is durable after
    * `syncDirectory`.
@@ -188,7 +191,7 @@ export function withOverrides(beneath: FileSystem, changes: Partial<FileSystem>)
     open: (path, mode, writes) => beneath.open(path, mode, writes),
     list: (path) => beneath.list(path),
     exists: (path) => beneath.exists(path),
-    makeDirectory: (path) => beneath.makeDirectory(path),
+    makeDirectory: (path, root) => beneath.makeDirectory(path, root),
     rename: (from, to) => beneath.rename(from, to),
     unlink: (path) => beneath.unlink(path),
     removeDirectory: (path) => beneath.removeDirectory(path),

@@ -82,7 +82,7 @@ export class FolderStore implements RemoteStore {
   async put(name: string, content: AsyncIterable<Uint8Array>): Promise<void> {
     const path = join(this.place, name);
     await this.#needFolder();
-    await this.#fileSystem.makeDirectory(directoryOf(path));
+    await this.#fileSystem.makeDirectory(directoryOf(path), this.place);
     await replaceFile(this.#fileSystem, path, path + PART, (file) => write(content, file));
   }
 
@@ -179,7 +179,7 @@ function oneAtATime(beneath: FileSystem, calls: ShareCalls): FileSystem {
     open: (path, mode) => calls.run(async () => fileOf(await beneath.open(path, mode))),
     list: (path) => calls.run(() => beneath.list(path)),
     exists: (path) => calls.run(() => beneath.exists(path)),
-    makeDirectory: (path) => calls.run(() => beneath.makeDirectory(path)),
+    makeDirectory: (path, root) => calls.run(() => beneath.makeDirectory(path, root)),
     rename: (from, to) => calls.run(() => beneath.rename(from, to)),
     unlink: (path) => calls.run(() => beneath.unlink(path)),
     removeDirectory: (path) => calls.run(() => beneath.removeDirectory(path)),

@@ -14,7 +14,7 @@ import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { printRows, write } from "../output/output.ts";
 import { requireAnswer } from "../supervisor/control.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
-import { ask, say } from "../output/terminal.ts";
+import { ask, exitWhenReaderLeaves, say } from "../output/terminal.ts";
 
 /** A program may find a lesson by its position in the list. */
 const BY_NUMBER = COURSE.toSorted((a, b) => a.number - b.number);
@@ -44,6 +44,7 @@ export const lesson = defineCommand({
     ["lesson partition --sandbox", "without one"],
   ],
   async run({ name, sandbox, procfile, writeOut }) {
+    exitWhenReaderLeaves();
     if (name === undefined)
       return printRows(writeOut, writeOut === "table" ? COURSE : BY_NUMBER, [
         { header: "NAME", value: ({ id }) => id },

@@ -265,7 +265,7 @@ export class NodeActions {
     const done = node.report().starts === 0 ? "is started" : "is started again";
     node.start();
     this.#narrator.sayOf(node.name, done);
-    await this.#untilItServes(node);
+    await this.untilItServes(node);
     const still = node.isIsolated ? ", and stays isolated until `balsa cluster heal`" : "";
     if (node.isUp) return `${node.name} ${done}${still}`;
     return `${node.name} was started and is down again, ${node.report().reason}`;
@@ -385,7 +385,7 @@ export class NodeActions {
    * Waits until the node listens, so that the next command finds it and two nodes are never down at
    * once.
    */
-  async #untilItServes(node: ManagedNode): Promise<void> {
+  async untilItServes(node: ManagedNode): Promise<void> {
     const deadline = Date.now() + SERVING_TIMEOUT_MS;
     while (node.isUp && !this.#supervisor.isStopping() && Date.now() < deadline) {
       if ((await connectError(node.spec.listenClient)) === undefined) return;

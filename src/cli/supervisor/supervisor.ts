@@ -211,7 +211,9 @@ export class Supervisor {
     }
     if (verb === "awaitLeader") {
       const checkWait = () => requireEnoughNodes(this.#nodes);
-      const { name, term } = await this.#actions.leader(undefined, checkWait);
+      const { name, node, term } = await this.#actions.leader(undefined, checkWait);
+      // A single node needs no votes, so it may lead before its client port is open.
+      if (node !== undefined) await this.#actions.untilItServes(node);
       return this.#answer([`${name} leads term ${term}`]);
     }
     if (request.at !== undefined)

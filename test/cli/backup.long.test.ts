@@ -16,6 +16,7 @@ let cluster: TemporaryCluster;
 
 beforeAll(async () => {
   cluster = await TemporaryCluster.create();
+  cluster.keepLeader();
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 

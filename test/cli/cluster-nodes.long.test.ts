@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually, withinSomeLimit } from "../support/until.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
@@ -28,7 +29,8 @@ async function addNode(
   const [client, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const listen = ["--listen-client", `${client}`, "--listen-peer", `${peer}`];
   const join = ["--join", `127.0.0.1:${cluster.ports[0]}`, "--data-dir", `data/${nodeId}`];
-  start(["start", "--node-id", nodeId, ...join, ...listen]);
+  const steady = ["--election-timeout", STEADY_LEADER["raft.election-timeout"]];
+  start(["start", "--node-id", nodeId, ...join, ...listen, ...steady]);
   return `${peer}`;
 }
 
@@ -39,6 +41,11 @@ async function promote(cluster: TemporaryCluster, nodeId: string, peer: string):
   await eventually(`${nodeId} leads`, async () => {
     const { code } = await cluster.balsa(["leader", "transfer", "--to", nodeId]);
     return code === 0;
+  });
+  // The supervisor learns the roles from the nodes' output, which may come after their answers.
+  await eventually("the supervisor knows that n1 follows", async () => {
+    const { stdout } = await cluster.balsa(["cluster", "status", "--json"]);
+    return (JSON.parse(stdout.toString()) as { role?: string }[])[0]?.role === "follower";
   });
 }
 
@@ -99,6 +106,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
 
   it("starts a node that is new in the Procfile, and manages it like the others", async () => {
     await using cluster = await TemporaryCluster.withOneNode();
+    cluster.keepLeader();
     await cluster.up();
     const unknown = await cluster.balsa(["cluster", "restart", "n4"]);
     expect(unknown).toMatchObject({ code: 3, stdout: Buffer.alloc(0) });
@@ -126,6 +134,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
   // Otherwise `cluster up --detach` would find no leader, and fail.
   it("recognizes a leader that was started elsewhere", async () => {
     await using cluster = await TemporaryCluster.withOneNode();
+    cluster.keepLeader();
     await cluster.up();
     const peer = await addNode(cluster, "n4", (command) => void cluster.start(...command));
     await promote(cluster, "n4", peer);

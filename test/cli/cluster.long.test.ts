@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { packagePath } from "../../src/server/package-files.ts";
 import { stagedIn } from "../support/git.ts";
 import { eventually } from "../support/until.ts";
-import { RunningBalsa } from "./run-balsa.ts";
+import type { RunningBalsa } from "./run-balsa.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
 async function appends(cluster: TemporaryCluster, value: string): Promise<void> {
@@ -56,6 +56,7 @@ describe("a running local cluster", () => {
 
   beforeAll(async () => {
     cluster = await TemporaryCluster.create();
+    cluster.keepLeader();
     // The supervisor's program is deleted while it runs, as by a new installation.
     const installed = cluster.path("installed");
     cpSync(packagePath("dist/bin"), join(installed, "dist/bin"), {
@@ -64,10 +65,7 @@ describe("a running local cluster", () => {
     });
     for (const name of ["package.json", "node_modules", "dist/page"])
       symlinkSync(packagePath(name), join(installed, name));
-    const program = join(installed, "dist/bin/balsa.js");
-    supervisor = new RunningBalsa(["cluster", "up"], { program, cwd: cluster.directory });
-    await supervisor.says("try, in another terminal");
-    cluster.file();
+    supervisor = await cluster.up(join(installed, "dist/bin/balsa.js"));
     rmSync(join(installed, "dist"), { recursive: true });
   });
 

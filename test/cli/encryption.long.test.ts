@@ -25,7 +25,13 @@ afterAll(() => single[Symbol.asyncDispose]());
 function filesWith(text: string): readonly string[] {
   const names = readdirSync(single.dataDirectory, { recursive: true, withFileTypes: true });
   const files = names.filter((entry) => entry.isFile()).map((e) => join(e.parentPath, e.name));
-  return files.filter((file) => readFileSync(file).includes(text));
+  try {
+    return files.filter((file) => readFileSync(file).includes(text));
+  } catch (thrown) {
+    // The node may rename or delete a file after it was listed.
+    if ((thrown as NodeJS.ErrnoException).code === "ENOENT") return filesWith(text);
+    throw thrown;
+  }
 }
 
 describe("a node with a key", () => {

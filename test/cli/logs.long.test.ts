@@ -15,6 +15,7 @@ import { loadProto } from "../../src/service/proto-files.ts";
 import { LOG_PROTO } from "../../src/wire/protos.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
 
@@ -37,7 +38,8 @@ beforeAll(async () => {
   cluster = await ProcessCluster.start({
     segmentBytes: "1MiB",
     http: true,
-    settings: { "access.file": file },
+    // The requests over HTTP are not repeated after an election.
+    settings: { "access.file": file, ...STEADY_LEADER },
   });
   await using client = await connect({ endpoints: cluster.endpoints });
   await Promise.all(["bills", "web", "stock"].map((name) => client.logs.create(name)));

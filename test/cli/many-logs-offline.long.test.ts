@@ -42,6 +42,8 @@ describe("the commands for the files of a cluster with many logs", () => {
       await succeed("log create bills");
       await succeed("append --log orders apple pear");
       expect(await succeed("backup create store")).toMatch(/3 logs.*orders: up to offset 2,/s);
+      // The tests below read the files of each node.
+      await succeed("wait --for caught-up --timeout 4m");
     });
     expect(await succeed("backup list store")).toMatch(/ default .* orders .* bills /s);
     renameSync(cluster.path("data"), cluster.path("old"));

@@ -46,9 +46,10 @@ async function feed(lines: number): Promise<void> {
 describe("a log larger than its retention", () => {
   it("loses its oldest segments, and each other segment has a reason to stay", async () => {
     for (let round = 0; round < 5; round++) await feed(400);
-    await eventually("old segments are deleted", async () => {
+    await eventually("full segments are sealed, and old ones deleted", async () => {
       const held = await segments();
-      return (held[0]?.baseOffset ?? 0) > 0 && held.every(({ reason }) => reason !== "goes next");
+      const isPending = ({ reason }: Segment) => ["goes next", "not sealed yet"].includes(reason);
+      return (held[0]?.baseOffset ?? 0) > 0 && !held.some(isPending);
     });
     const held = await segments();
     expect(held.at(-1)).toMatchObject({ state: "active", reason: "active" });

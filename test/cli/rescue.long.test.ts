@@ -53,7 +53,9 @@ describe("a cluster that lost two of three disks", () => {
     const old = ["n1", "n2", "n3"].map(start);
     await succeed([0, 1, 2], ["wait"]);
     await succeed([0, 1, 2], ["append", "-q"], numbers(0, 3000));
-    await eventually("n1 has all records", async () => (await records([0])) === numbers(0, 3000));
+    // A read does not show that the records are on the disk of n1.
+    await succeed([0, 1, 2], ["wait", "--for", "caught-up", "--timeout", "4m"]);
+    expect(await records([0])).toBe(numbers(0, 3000));
     const inUse = await cluster.balsa(["rescue", "data/n1", "--dry-run"]);
     expect(inUse).toMatchObject({ code: 6 });
     for (const node of old) await kill(node);

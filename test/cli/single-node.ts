@@ -22,6 +22,7 @@ export class SingleNode implements AsyncDisposable {
     await node.says('"event":"leader.ready"');
     // A single node elects itself while it opens its port, so either line may come first.
     await node.says("serves clients at");
+    if (flags.includes("--listen-http")) await node.says("serves metrics at");
     const [, address = ""] = /serves clients at ([0-9.:]+)/.exec(node.output) ?? [];
     return new SingleNode(directory, address, node);
   }

@@ -11,8 +11,10 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { connectError } from "../../src/cli/connection/reachability.ts";
 import { type ClusterFile, readClusterFile } from "../../src/cli/supervisor/cluster-file.ts";
 import { signalGroup, liveProcesses } from "../../src/cli/supervisor/processes.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually } from "../support/until.ts";
 import { BALSA, balsa, type Finished, RunningBalsa, type RunOptions } from "./run-balsa.ts";
 
@@ -76,6 +78,13 @@ export class TemporaryCluster implements AsyncDisposable {
     }
   }
 
+  /** Configures the nodes so that a busy machine causes no election. */
+  keepLeader(): void {
+    for (const id of this.#nodes)
+      for (const [key, value] of Object.entries(STEADY_LEADER))
+        appendFileSync(this.path("cluster", `${id}.yaml`), `${key}: ${value}\n`);
+  }
+
   /** Returns a project with other ports, and with a copy of this one's `data`. */
   async copy(): Promise<TemporaryCluster> {
     const copy = await TemporaryCluster.create(this.#program, this.#nodes);
@@ -102,12 +111,16 @@ export class TemporaryCluster implements AsyncDisposable {
   }
 
   /** Runs `cluster up` in the foreground. Resolves when the cluster has a leader. */
-  async up(): Promise<RunningBalsa> {
-    const supervisor = this.start("cluster", "up");
+  async up(program = this.#program): Promise<RunningBalsa> {
+    const supervisor = new RunningBalsa(["cluster", "up"], { program, cwd: this.directory });
+    this.#running.push(supervisor);
     await supervisor.says("try, in another terminal");
     // The supervisor prints that text without waiting for the first write of its file.
     await eventually("the cluster file", () => readClusterFile(this.path("data", "cluster.json")));
-    this.file();
+    const [first = ""] = this.file().endpoints;
+    // A single node may elect itself before it has opened its port.
+    if (this.#nodes.length === 1)
+      await eventually("the client port", async () => (await connectError(first)) === undefined);
     return supervisor;
   }
 

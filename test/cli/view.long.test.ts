@@ -55,7 +55,11 @@ class Page implements AsyncDisposable {
 
 /** Takes snapshots beside a user's log that has partitions and the name of the demo log. */
 async function takeSnapshots(page: Page, cluster: TemporaryCluster): Promise<void> {
-  const run = async (words: string) => (await cluster.balsa(words.split(" "))).stdout.toString();
+  const run = async (words: string) => {
+    const { code, stderr, stdout } = await cluster.balsa([...words.split(" "), "--timeout", "4m"]);
+    expect(code, stderr).toBe(0);
+    return stdout.toString();
+  };
   const click = async (path: string) => (await page.post(path, {})).json();
   await run("log create snapshot-demo --partitions 2");
   await run("append --log snapshot-demo@1 mine");
@@ -82,16 +86,21 @@ describe("the page of a running cluster", () => {
     const { stdout } = await cluster.balsa(["view"]);
     expect(supervisor.output).toContain(stdout.toString().trim());
     await using page = new Page(stdout.toString());
-    const leader = await eventually("a leader on the page", () => page.leader);
+    await eventually("a leader on the page", () => page.leader);
 
     expect((await page.post("act", { verb: "append" })).status).toBe(200);
     await eventually("three appends", () => page.history.appends.length === 3);
     const [first] = page.history.appends;
-    expect(first).toMatchObject({ outcome: "acknowledged", to: leader });
+    expect(first).toMatchObject({ outcome: "acknowledged" });
+    // A busy machine may cause an election at any time.
+    await eventually(`the election of ${first?.to}, which got the append`, () =>
+      page.history.events.some(({ event, node }) => event === "election.won" && node === first?.to),
+    );
     const index = first?.index ?? 0;
     await eventually("the entry on all nodes", () =>
       page.history.nodes.every((node) => (page.now(node)?.durableIndex ?? 0) >= index),
     );
+    const leader = await eventually("a leader on the page", () => page.leader);
     const file = page.now(leader)?.segments?.[0]?.file;
     const answer = await page.post("inspect", { node: leader, file, index });
     const structures = (await answer.json()) as readonly StructurePicture[];

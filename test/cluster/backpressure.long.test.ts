@@ -7,6 +7,7 @@ import { connect } from "../../src/index.ts";
 import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
 import { byTier } from "../support/seed.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** `IDLE_CLIENTS=10000 npx vitest run test/cluster/backpressure.long.test.ts` opens more. */
@@ -51,7 +52,7 @@ describe("the memory of a leader", () => {
   });
 
   it("is bounded while a follower and a reader stall, and a client only writes", async () => {
-    cluster = await ProcessCluster.start();
+    cluster = await ProcessCluster.start({ settings: STEADY_LEADER });
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const { members } = await client.admin.status();
     const leader = members.find(({ role }) => role === "leader");

@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { membersOf } from "../support/cluster-state.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually } from "../support/until.ts";
 
 const run = promisify(execFile);
@@ -28,7 +29,11 @@ it("writes each line once when curl repeats a request that failed with the leade
   const directory = mkdtempSync(join(tmpdir(), "balsa-curl-"));
   const file = join(directory, "lines");
   writeFileSync(file, LINES.join("\n"));
-  await using cluster = await ProcessCluster.start({ segmentBytes: "1MiB", http: true });
+  await using cluster = await ProcessCluster.start({
+    segmentBytes: "1MiB",
+    http: true,
+    settings: STEADY_LEADER,
+  });
   const urlOf = (nodeId: string) => `http://${cluster.node(nodeId).http}/records`;
   const leader = await cluster.waitForLeader();
   const [first = "", second = ""] = cluster.nodeIds.filter((id) => id !== leader);
@@ -40,9 +45,10 @@ it("writes each line once when curl repeats a request that failed with the leade
   ]);
   const exit = once(broken, "exit");
   broken.stdin.write(`${LINES.slice(0, 2 * BATCH + 5).join("\n")}\n`);
-  await eventually("two batches in the log", async () =>
-    (await membersOf(cluster)).every(({ highWatermark }) => highWatermark === 2 * BATCH),
-  );
+  await eventually("two batches in the log", async () => {
+    const members = await membersOf(cluster);
+    return members.length > 0 && members.every(({ highWatermark }) => highWatermark === 2 * BATCH);
+  });
   await cluster.kill(leader);
   broken.stdin.on("error", () => undefined).end();
   expect((await exit)[0]).not.toBe(0);

@@ -10,6 +10,7 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
 import { byTier } from "../support/seed.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** `npm run tool -- kafka-clients` runs more clients, and more probes. */
@@ -22,8 +23,7 @@ describe("Stock Kafka clients on three real nodes", () => {
     // Without kcat, this throws an error that says how to install it.
     CLIENTS.kcat();
     // In an election that a busy machine causes, kcat with its defaults could write twice.
-    const settings = { "raft.election-timeout": "2s-3s" };
-    cluster = await ProcessCluster.start({ kafka: true, settings });
+    cluster = await ProcessCluster.start({ kafka: true, settings: STEADY_LEADER });
     brokers = balsaBrokers(cluster);
     client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
   });
@@ -135,7 +135,10 @@ describe("Stock Kafka clients on three real nodes", () => {
     await producer.connect();
     const leaders = ["n1", "n2", "n3", "n1"];
     for (const leader of leaders) {
-      await balsaAt(cluster, "leader", "transfer", "--to", leader);
+      // A new leader refuses to hand over to a follower that has not answered it yet.
+      await eventually(`${leader} leads`, () =>
+        balsaAt(cluster, "leader", "transfer", "--to", leader).catch(() => undefined),
+      );
       await producer.send({ topic: "default", messages: [{ value: leader }] });
     }
     expect((await readWithBalsa("default")).map(({ value }) => value)).toEqual(leaders);

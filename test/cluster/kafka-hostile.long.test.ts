@@ -1,4 +1,5 @@
 import { connect as connectTcp, type Socket } from "node:net";
+import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
@@ -15,10 +16,14 @@ import { KafkaCaller } from "../support/kafka-caller.ts";
 import { COMPRESSORS, javaSnappy } from "../support/kafka-codecs.ts";
 import { batchAround, bodyOf, bodyWithHeaders } from "../support/kafka-messages.ts";
 import { byTier } from "../support/seed.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 /** The number of connections for each kind of flood. */
 const FLOODS = byTier(1, 3);
+
+/** The longer election timeout must not hide a request that blocks the leader. */
+const nodeFlags = () => ["--require", resolve("test/support/report-blocking.cjs")];
 
 const times = <T>(length: number, make: (at: number) => T): T[] =>
   Array.from({ length }, (_, at) => make(at));
@@ -28,12 +33,14 @@ describe("a leader whose Kafka port gets bad requests", () => {
   let cluster: ProcessCluster;
   let client: Client;
   let before: { leader: string | null; term: number };
+  let printedBefore: number;
 
   beforeAll(async () => {
-    cluster = await ProcessCluster.start({ kafka: true });
+    cluster = await ProcessCluster.start({ kafka: true, settings: STEADY_LEADER, nodeFlags });
     client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const { leader, term } = await client.admin.status();
     before = { leader, term };
+    printedBefore = cluster.output(leader ?? "").length;
   });
 
   afterAll(async () => {
@@ -115,6 +122,8 @@ describe("a leader whose Kafka port gets bad requests", () => {
       await produce(caller, batchAround(compress(bodyOf(batchOf([name]))), 1, codec));
     expect((await fetchFrom(caller, 0)).values).toEqual(COMPRESSORS.map(({ name }) => name));
     expect(await client.admin.status()).toMatchObject(before);
+    const printed = cluster.output(before.leader ?? "").slice(printedBefore);
+    expect(printed.match(/blocked its event loop.*/g)).toBeNull();
     expect(cluster.casualties()).toEqual([]);
   });
 });

@@ -227,6 +227,7 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
 
     if (clusterVersion < CLUSTER_VERSION) {
       // Now the older program must not take part: it would not understand the log.
+      await eventually("a checkpoint of the new version", () => hasNewCheckpoint(cluster, "n3"));
       await underLoad(clients, () => cluster.kill("n3", "SIGTERM"));
       await olderProgramEnds(cluster, previous.program);
       await restart("n3");
@@ -241,6 +242,8 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
 
     await Promise.all(clients.map((one) => one.stop()));
     await reminders?.finish();
+    // `untilSettled` covers only the default log.
+    await balsaAt(cluster, "wait", "--for", "caught-up");
     await untilSettled(cluster);
     for (const load of loads) expect(await lost(cluster, load.log, load.clients)).toEqual([]);
   });

@@ -23,6 +23,7 @@ import { secure } from "../../src/wire/tls/tls-client.ts";
 import { AppendingClients } from "../support/cluster-clients.ts";
 import { HostileClient } from "../support/hostile-client.ts";
 import { byTier } from "../support/seed.ts";
+import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
 const ACCESS = `
@@ -44,14 +45,14 @@ let cluster: ProcessCluster;
 let certificates: string;
 let accessFile: string;
 
-async function startCluster(size: number): Promise<void> {
+async function startCluster(size: number, more = {}): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "balsa-tls-"));
   certificates = join(directory, "certs");
   accessFile = join(directory, "access.yaml");
   writeFileSync(accessFile, ACCESS);
   const clients = ["--client", "admin", "--client", "reader"];
   await runBalsa("certs", "create", "n1", "n2", "n3", ...clients, "--dir", certificates);
-  const settings = { "access.file": accessFile };
+  const settings = { "access.file": accessFile, ...more };
   cluster = await ProcessCluster.start({ directory, certificates, settings, size, http: true });
 }
 
@@ -104,7 +105,8 @@ describe("a cluster with TLS whose files change", () => {
   afterEach(async () => cluster.remove());
 
   it("loses no append while its certificates and its authority are replaced", async () => {
-    await startCluster(3);
+    // Closed connections cause an election whatever the timeout is.
+    await startCluster(3, STEADY_LEADER);
     const admin = filesOf(certificates, "admin");
     const before = filesOf(join(certificates, ".."), "before");
     for (const name of ["cert", "key"] as const) copyFileSync(admin[name], before[name]);

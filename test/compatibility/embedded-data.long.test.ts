@@ -188,6 +188,8 @@ describe(`a diverged state on disk of release ${REMEMBERING}`, () => {
     await using n2 = await start(old, "n2");
     await using n3 = await start(old, "n3");
     await n1.append({ value: "x" }, CALL);
+    // A node that has not applied the record before the trim would restore the snapshot.
+    for (const node of [n2, n3]) await node.readable(CALL);
     odd.stored.count++;
     await eventually("a snapshot", () =>
       n2.snapshot().then(

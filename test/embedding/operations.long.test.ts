@@ -7,6 +7,7 @@ import { freePorts } from "../../src/chaos/free-ports.ts";
 import { createNode, type EmbeddedNode } from "../../src/embedding/create-node.ts";
 import { connect } from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
+import { eventually } from "../support/until.ts";
 
 class Counter {
   count = 0;
@@ -144,7 +145,10 @@ describe("a node inside a program", () => {
       return named();
     };
     const namedUnder = async (leader: string) => {
-      await run("leader", "transfer", "--to", leader);
+      // A new leader refuses to hand over to a follower that has not answered it yet.
+      await eventually(`${leader} leads`, async () =>
+        (await run("leader", "transfer", "--to", leader)).startsWith(`${leader} leads`),
+      );
       expect(await run("snapshot", "trigger")).toContain(`${leader} freed`);
       return named();
     };

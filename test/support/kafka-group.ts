@@ -20,7 +20,16 @@ export async function readToEnd(admin: Admin, reading: Reading): Promise<readonl
   const values = new Set<string>();
   try {
     await consumer.connect();
-    await consumer.subscribe({ topic, fromBeginning: true });
+    // A node closes the connection during a long election, and kafkajs does not repeat this call.
+    await eventually(`${groupId} has subscribed to ${topic}`, async () => {
+      try {
+        await consumer.subscribe({ topic, fromBeginning: true });
+        return true;
+      } catch (thrown) {
+        if ((thrown as Error).name === "KafkaJSConnectionClosedError") return false;
+        throw thrown;
+      }
+    });
     await consumer.run({
       eachMessage: async ({ message }) => void values.add(String(message.value).trimEnd()),
     });

@@ -1,5 +1,6 @@
 import { createHash, type X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
+import type { SecureContextOptions } from "node:tls";
 import { LogError, withoutHint } from "../common/errors.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { isPipe } from "../common/system-text-file.ts";
@@ -45,6 +46,8 @@ export class NodeAccess {
   /** The version of the files at the last check, and when they were last read. */
   #version = "";
   #versionRead = "";
+  /** The certificates with which this node last connected to the others. */
+  #connectedWith: SecureContextOptions | undefined;
   #hadPeers = false;
   #checksUntilRetry = Number.POSITIVE_INFINITY;
   #sparedSerial: string | undefined;
@@ -55,6 +58,7 @@ export class NodeAccess {
     this.#logger = logger;
     this.warn = limitedWarnings(logger, WARNINGS_PER_MINUTE);
     this.tls = tls;
+    this.#connectedWith = tls?.options;
     this.access = new AccessControl(undefined, {
       clock: systemClock,
       log: (action) => {
@@ -143,7 +147,10 @@ export class NodeAccess {
     if (this.tls !== undefined) this.tls.roles = hasPeers ? ["server", "client"] : ["server"];
     const [refused, accessFile] = await Promise.all([
       problemOf(async () => {
-        if (!(await this.tls?.refresh())) return;
+        await this.tls?.refresh();
+        // A call to another node may have loaded the new files first.
+        if (this.tls?.options === this.#connectedWith) return;
+        this.#connectedWith = this.tls?.options;
         this.#logger.say("uses the new certificate files");
         await renewConnections();
       }),

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { validFor } from "../../src/cli/authority.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import { TestAuthority } from "../support/certificates.ts";
@@ -45,6 +45,17 @@ it("reports a key file that cannot be read again as a problem", async () => {
   writeFileSync(access.tls?.files.key ?? "", "half a key");
   await checkUntil("the problem", check, () => access.problems.length > 0);
   expect(access.problems).toMatchObject([{ kind: "certificateFiles" }]);
+});
+
+it("reconnects to the other nodes also if a call has loaded the new files first", async () => {
+  const { access } = await open(90);
+  const renewConnections = vi.fn(async () => {});
+  const check = watch(access, { hasPeers: true }, { renewConnections });
+  await authority.files("balsa:node:n1");
+  expect(await access.tls?.refresh()).toBe(true);
+  const { problems } = access;
+  await checkUntil("the files are read", check, () => access.problems !== problems);
+  expect(renewConnections).toHaveBeenCalledOnce();
 });
 
 it("has the same hash for access files that differ only in order and comments", async () => {

@@ -19,7 +19,11 @@ export async function openAccess({ ca, cert, key }: TlsFiles, accessFile?: strin
 }
 
 /** Watches the files, and returns a function that does what the timer does every second. */
-export function watch(access: NodeAccess, node = { hasPeers: true }): () => void {
+export function watch(
+  access: NodeAccess,
+  node = { hasPeers: true },
+  transport = { renewConnections: () => Promise.resolve() },
+): () => void {
   let check: (() => void) | undefined;
   // This applies only during the call, because timers left by other tests may be set again.
   const keepingTimer = <T>(call: () => T): T => {
@@ -29,7 +33,6 @@ export function watch(access: NodeAccess, node = { hasPeers: true }): () => void
     });
     return call();
   };
-  const transport = { renewConnections: () => Promise.resolve() };
   onTestFinished(keepingTimer(() => access.watch([], transport, node)));
   return () => keepingTimer(() => check?.());
 }

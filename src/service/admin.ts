@@ -2,6 +2,7 @@ import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_CLEANUP_WAIT_MS } from "../common/limits.ts";
 import { isDefaultLog } from "../common/log-id.ts";
+import { sleep } from "../common/scope.ts";
 import { settingText } from "../runtime/config/quantity.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
@@ -15,6 +16,10 @@ import { measureForMetrics } from "./group-lags.ts";
 import { metricsText } from "./metrics-text.ts";
 import { changeTopicSettings, requestedChanges, toWireSettings } from "./settings.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
+
+/** How long a transfer waits until the leader knows the log of its successor. */
+const PROBE_LIMIT_MS = 500;
+const LOOK_EVERY_MS = 20;
 
 /**
  * Returns this node's replica of the log, or undefined until the log is recovered from disk.
@@ -64,13 +69,18 @@ export async function roll(
 }
 
 export async function transferLeadership(
-  { log }: ServiceContext,
+  { log, scheduler }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
   const { voters = [] } = log.status().raft?.configuration.membership ?? {};
   // This node may not know a new voter yet, so it catches up first. A transfer to a known voter
   // must not wait for that, because this node's disk may hang.
   if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
+  // A new leader has yet to learn how much of the log the voter has, and would refuse it.
+  const isProbed = (): boolean =>
+    log.status().raft?.peers.find(({ peer }) => peer === to)?.state === "probe";
+  for (let waitedMs = 0; waitedMs < PROBE_LIMIT_MS && isProbed(); waitedMs += LOOK_EVERY_MS)
+    await sleep(scheduler, LOOK_EVERY_MS);
   const { ready, role } = log.status().raft ?? {};
   // Throw a retryable error here, because a leader that is not ready yet would refuse the transfer
   // with an error that clients do not retry.

@@ -92,3 +92,25 @@ it.each(["leader", "third"] as const)("replaces a disk just after a kill (%s)", 
   const votes = () => simulation.membership.voters.length === 3 && simulation.areMembersSettled;
   await cluster.until("the new disk votes in all logs", votes);
 });
+
+describe("a transfer from a leader that was just elected", () => {
+  it("waits for the first answer of its successor", async () => {
+    const { admin, cluster, next, simulation, third } = await started();
+    const degree = { ...DEGREES.usual, roundTripMs: 100 };
+    const distant = FAULTS.find(({ name }) => name === "distant");
+    distant?.begin({ simulation, host: third, peer: next, degree });
+    await cluster.result(admin.transferLeadership(next.nodeId));
+    await simulation.runUntil(() => next.node?.defaultLog.status().raft?.ready === true, 1000);
+    const { leaderId } = await cluster.result(admin.transferLeadership(third.nodeId));
+    expect(leaderId).toBe(third.nodeId);
+  });
+
+  it("is still refused if the successor is dead", async () => {
+    const { admin, cluster, expectServed, next, strike, third } = await started();
+    strike("dead");
+    await cluster.result(admin.transferLeadership(next.nodeId));
+    const transfer = cluster.result(admin.transferLeadership(third.nodeId));
+    await expect(transfer).rejects.toMatchObject({ code: "ABORTED" });
+    await expectServed();
+  });
+});

@@ -49,7 +49,7 @@ it("reports a key file that cannot be read again as a problem", async () => {
 
 it("reconnects to the other nodes also if a call has loaded the new files first", async () => {
   const { access } = await open(90);
-  const renewConnections = vi.fn(async () => {});
+  const renewConnections = vi.fn<() => Promise<void>>(async () => {});
   const check = watch(access, { hasPeers: true }, { renewConnections });
   await authority.files("balsa:node:n1");
   expect(await access.tls?.refresh()).toBe(true);

@@ -364,6 +364,14 @@ export function frameLengthAt(view: DataView, at: number): number {
   return FRAME_HEADER_BYTES + view.getUint32(at + 4, true);
 }
 
+/** Returns the position of the last frame in `view`, which holds whole frames. */
+export function lastFrameIn(view: DataView): number {
+  let last = 0;
+  for (let at = 0; at + FRAME_HEADER_BYTES <= view.byteLength; at += frameLengthAt(view, at))
+    last = at;
+  return last;
+}
+
 /** Whether the chain value of the frame at `at` continues `previousChain`. */
 export function chainFollowsAt(view: DataView, at: number, previousChain: number): boolean {
   return chainOf(view, at, previousChain) === headerChainAt(view, at);

@@ -1,6 +1,6 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { decodeHeader, FRAME_HEADER_BYTES } from "../common/frame.ts";
+import { decodeHeader, lastFrameIn, viewOf } from "../common/frame.ts";
 import type { Consistency, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import type { ServerCall } from "../wire/call-network.ts";
 import { frameRecords, halvedAbove, iterateFrames } from "../wire/records/frame-records.ts";
@@ -179,20 +179,13 @@ export function frameBytes({ run }: ReadAnswer): Uint8Array {
   return run.chunks.length === 1 && only !== undefined ? only : Buffer.concat(run.chunks);
 }
 
-const PAYLOAD_LENGTH_AT = 4;
-
 /**
  * Returns the offset after the last record in `bytes`, which holds whole frames. It checks only the
  * last header, because the frames were verified when they were read from disk and the reader
  * verifies them again.
  */
 export function offsetAfterFrames(bytes: Uint8Array): Offset {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  let last = 0;
-  for (let at = 0; at + FRAME_HEADER_BYTES <= bytes.length; ) {
-    last = at;
-    at += FRAME_HEADER_BYTES + view.getUint32(at + PAYLOAD_LENGTH_AT, true);
-  }
+  const last = lastFrameIn(viewOf(bytes));
   const header = decodeHeader(bytes, last);
   if (typeof header === "string")
     throw new LogError("CORRUPT", `bad frame at byte ${last} of what was read (${header})`);

@@ -165,6 +165,7 @@ export interface FrameRun {
   readonly last: EntryId;
   /** Chain of the entry before `first`. */
   readonly prevChain: number;
+  /** Each chunk holds whole frames. */
   readonly chunks: readonly Uint8Array[];
   readonly byteLength: number;
 }

@@ -2,8 +2,10 @@ import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import {
   ENCRYPTED_FLAG,
+  FRAME_HEADER_BYTES,
   frameLengthAt,
   headerFlagsAt,
+  lastFrameIn,
   viewOf,
   writeDecrypted,
 } from "../../common/frame.ts";
@@ -198,6 +200,16 @@ const FRAME_COST_BYTES = 4 << 10;
 const MAX_KEPT_RUNS = 4;
 
 /**
+ * Names the content of a run. Its indexes and length are not enough, because compaction splits an
+ * entry and drops parts of it. The last header has the chain, which covers all frames of the run.
+ */
+function nameOf({ byteLength, chunks }: FrameRun): string {
+  const chunk = chunks.at(-1) as Uint8Array;
+  const at = chunk.byteOffset + lastFrameIn(viewOf(chunk));
+  return `${byteLength} ${Buffer.from(chunk.buffer, at, FRAME_HEADER_BYTES).toString("latin1")}`;
+}
+
+/**
  * Decrypts entries for the readers of a node. The readers take turns, so that many readers block
  * the event loop no longer than one does. Readers of the same entries share the result.
  */
@@ -223,10 +235,8 @@ export class RunDecrypter {
    *   encrypted
    */
   decrypt(run: FrameRun): Promise<FrameRun> {
-    const { byteLength, first, last, prevChain } = run;
-    if (byteLength === 0) return Promise.resolve(run);
-    // Compaction may split an entry into several frames. The chain tells them apart.
-    const name = `${first} ${last.index} ${prevChain} ${byteLength}`;
+    if (run.byteLength === 0) return Promise.resolve(run);
+    const name = nameOf(run);
     const known = this.#runs.get(name);
     if (known !== undefined) return known;
     const plain = this.#decrypt(run);

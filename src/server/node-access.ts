@@ -50,7 +50,7 @@ export class NodeAccess {
   #connectedWith: SecureContextOptions | undefined;
   #hadPeers = false;
   #checksUntilRetry = Number.POSITIVE_INFINITY;
-  #sparedSerial: string | undefined;
+  #warnedSerial: string | undefined;
   #warnedMs = Number.NEGATIVE_INFINITY;
 
   private constructor(config: NodeConfig, logger: NodeLogger, tls: TlsCredentials | undefined) {
@@ -76,7 +76,7 @@ export class NodeAccess {
     const made = new NodeAccess(config, logger, tls);
     await made.#readRules();
     made.#warnOfExpiry();
-    made.#warnOfSpared();
+    made.#warnOfRevokedIssuer();
     return made;
   }
 
@@ -165,7 +165,7 @@ export class NodeAccess {
     this.#versionRead = this.#version;
     this.#hadPeers = hasPeers;
     this.#checksUntilRetry = problems.length > 0 ? RETRY_CHECKS : Number.POSITIVE_INFINITY;
-    this.#warnOfSpared();
+    this.#warnOfRevokedIssuer();
   }
 
   /** Returns a text that changes whenever a file, its owner or its permissions change. */
@@ -193,16 +193,17 @@ export class NodeAccess {
     if (this.tls !== undefined) this.tls.revoked = rules.revoked;
   }
 
-  /** Warns once that `revoked` does not apply to an intermediate above this node. */
-  #warnOfSpared(): void {
+  /** Warns once that an intermediate above this node is revoked, which may be a mistake. */
+  #warnOfRevokedIssuer(): void {
     const { tls } = this;
-    const spared = tls?.issuers?.intermediates.find((one) => tls.revoked.has(one.serialNumber));
-    if (spared !== undefined && spared.serialNumber !== this.#sparedSerial)
+    const issuer = tls?.issuers?.intermediates.find((one) => tls.revoked.has(one.serialNumber));
+    if (issuer !== undefined && issuer.serialNumber !== this.#warnedSerial)
       this.#logger.warn(
-        `revoked serial ${spared.serialNumber} is also that of ${subjectOf(spared)}, which ` +
-          "stays trusted for as long as this node's own certificate depends on it",
+        `revoked serial ${issuer.serialNumber} is that of ${subjectOf(issuer)} above this node, ` +
+          "so all certificates below it are refused; to revoke only a client with that number, " +
+          `write leaf:${issuer.serialNumber} in the access file`,
       );
-    this.#sparedSerial = spared?.serialNumber;
+    this.#warnedSerial = issuer?.serialNumber;
   }
 
   #expiries(): readonly Expiry[] {

@@ -92,14 +92,13 @@ const FAULTS: Decisions = {
 /** The calls of `logger.warn`, by the start of their argument. */
 const WARNINGS: Decisions = {
   // Settings without an effect are reported at the start, to the person who starts the node.
-  // So is a revoked serial number that an intermediate above the node also has.
-  "needs nobody": "notice revoked",
+  "needs nobody": "notice",
   // This warning shows as the problem `accessFile` or `certificateFiles`.
   accessFile: "what",
   // The other lasting warnings about a state show as `statePaused` or `stateDiverged`.
   stateUnsaved: "aboutState",
   // A stranger at the peer port needs no operator, but a member that is refused there does.
-  "members: balsa_peer_reachable": "message",
+  "members: balsa_peer_reachable": "message revoked",
   "certificates: balsa_certificate_expiry_seconds": "file",
 };
 

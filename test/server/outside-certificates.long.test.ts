@@ -1,4 +1,3 @@
-import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -198,14 +197,20 @@ it.each([
   expect(checkOf(access)).toMatch(said);
 });
 
-it("revoking a client spares the intermediate with the same serial number", async () => {
-  const shared = await issue("shared", { issuer: root, serial: "1000" });
+it.each([
+  ["leaf:00:10:0a", "bob", []],
+  [
+    "100A",
+    "its certificate is from an intermediate authority that was revoked",
+    [expect.stringMatching(/^revoked serial 100A .*"CN=shared".* write leaf:100A /)],
+  ],
+])("%s revokes a client that has its issuer's serial number", async (entry, ofBob, warned) => {
+  const shared = await issue("shared", { issuer: root, serial: "100A" });
   const make = (name: string, serial: string) => textsOf(name, { issuer: shared, serial });
-  const alice = await make(ALICE, "1000");
   const rules = join(directory, "access.yaml");
-  writeFileSync(rules, `revoked: ["${new X509Certificate(alice.cert).serialNumber}"]`);
+  writeFileSync(rules, `revoked: [${entry}]`);
   const { access, warnings } = await openAccess(write("n1", await make(N1, "1001")), rules);
-  expect(await call(access, alice)).toBe("its certificate was revoked");
-  expect(await call(access, await make("balsa:client:bob", "1002"))).toBe("bob");
-  expect(warnings).toEqual([expect.stringMatching(/^revoked serial 1000 .*"CN=shared"/)]);
+  expect(await call(access, await make(ALICE, "100A"))).toBe("its certificate was revoked");
+  expect(await call(access, await make("balsa:client:bob", "1002"))).toBe(ofBob);
+  expect(warnings).toEqual(warned);
 });

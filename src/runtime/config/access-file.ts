@@ -18,7 +18,7 @@ export interface AccessRules {
   readonly tokens: readonly TokenRule[];
   /** The rights of callers that have neither a certificate nor a token. */
   readonly anonymous: readonly Right[];
-  /** The serial numbers of the revoked certificates. */
+  /** The serial numbers of the revoked certificates. Some may have the prefix `leaf:`. */
   readonly revoked: ReadonlySet<string>;
 }
 
@@ -46,14 +46,14 @@ function section<Entry extends z.ZodType>(entry: Entry) {
   return z.preprocess((given) => given || {}, z.record(z.string(), entry, "is not a map of names"));
 }
 
-const NO_SERIAL = "is not a serial number in hex";
+const NO_SERIAL = "is not a serial number in hex, such as 8C36 or leaf:8C36";
 
 const schema = z.strictObject(
   {
     clients: section(rights),
     tokens: section(token),
     anonymous: rights,
-    revoked: list(z.string(NO_SERIAL).regex(/^[0-9a-fA-F:]+$/, NO_SERIAL), "[8C36, 1F0A]"),
+    revoked: list(z.string(NO_SERIAL).regex(/^(leaf:)?[0-9a-fA-F:]+$/, NO_SERIAL), "[8C36, 1F0A]"),
   },
   "the keys are clients, tokens, anonymous and revoked",
 );
@@ -89,6 +89,7 @@ export function parseAccess(path: string, text: string): AccessRules {
  * byte. Other programs print it differently.
  */
 function serialNumber(text: string): string {
+  if (text.startsWith("leaf:")) return `leaf:${serialNumber(text.slice("leaf:".length))}`;
   const digits = text.replaceAll(":", "").replace(/^0+/, "").toUpperCase();
   return digits.length % 2 === 0 ? digits : `0${digits}`;
 }

@@ -51,7 +51,10 @@ interface Accepted {
 export class TlsCredentials {
   readonly files: TlsFiles;
   readonly #owner: string | undefined;
-  /** The serial numbers of revoked certificates. */
+  /**
+   * The serial numbers of revoked certificates. A number is unique only for one issuer, so the
+   * prefix `leaf:` keeps it from applying to an intermediate.
+   */
   revoked: ReadonlySet<string> = new Set();
   /** The roles that this process needs. New files must not lose one of them. */
   roles: readonly Role[];
@@ -131,7 +134,9 @@ export class TlsCredentials {
   /** Returns why a correctly signed certificate is refused, or undefined if it is acceptable. */
   #faultOf(accepted: Accepted): string | undefined {
     const { certificate, between } = accepted;
-    if (this.revoked.has(certificate.serialNumber)) return "its certificate was revoked";
+    const { serialNumber } = certificate;
+    if (this.revoked.has(serialNumber) || this.revoked.has(`leaf:${serialNumber}`))
+      return "its certificate was revoked";
     if (accepted.trustedBy !== this.#loaded) {
       accepted.issuers = issuersOf(certificate, this.#loaded.authorities, between);
       accepted.trustedBy = this.#loaded;
@@ -139,18 +144,9 @@ export class TlsCredentials {
     const { issuers } = accepted;
     if (issuers === undefined)
       return "its certificate is from an authority that is not trusted any more";
-    if (issuers.intermediates.some((one) => this.#isRevoked(one)))
+    if (issuers.intermediates.some((one) => this.revoked.has(one.serialNumber)))
       return "its certificate is from an intermediate authority that was revoked";
     return expiredAmong(certificate, issuers);
-  }
-
-  /**
-   * A serial number is unique only for one issuer. If it is that of an intermediate above this
-   * process, it is taken to mean another certificate, because everybody would be locked out.
-   */
-  #isRevoked(intermediate: X509Certificate): boolean {
-    if (!this.revoked.has(intermediate.serialNumber)) return false;
-    return !this.issuers?.intermediates.some(({ raw }) => raw.equals(intermediate.raw));
   }
 
   /** Ends connections whose certificates have expired, were revoked, or lost their authority. */

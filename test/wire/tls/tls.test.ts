@@ -122,29 +122,22 @@ async function answer(socket: TLSSocket): Promise<string> {
 describe.each(["in each party's file", "in the file of authorities"])(
   "a chain whose intermediates are %s",
   (where) => {
-    /**
-     * A connection of alice to n1. The upper intermediate expires before their certificates. The
-     * party `apart` has another intermediate.
-     */
-    async function connected(apart?: "n1" | "alice") {
+    /** A connection of alice to n1. The upper intermediate expires before their certificates. */
+    async function connected() {
       const root = await chainAuthority("root", validFor(9));
       const upper = await chainAuthority("upper", validFor(1), root);
       const lower = await chainAuthority("lower", validFor(9), upper);
       const between = lower.pem + upper.pem;
-      const other = await chainAuthority("other", validFor(9), root);
       const isShown = where.includes("party");
-      writeFileSync(authority.ca, root.pem + (isShown ? "" : between + other.pem));
-      const load = async (name: string, { signer } = lower, chain = between) => {
-        const made = await signer.issue({ name, hosts: ["127.0.0.1"] }, validFor(5));
+      writeFileSync(authority.ca, root.pem + (isShown ? "" : between));
+      const load = async (name: string) => {
+        const made = await lower.signer.issue({ name, hosts: ["127.0.0.1"] }, validFor(5));
         const path = `${authority.directory}/${name}`;
-        writeFileSync(`${path}.crt`, made.certificate + (isShown ? chain : ""));
+        writeFileSync(`${path}.crt`, made.certificate + (isShown ? between : ""));
         writeFileSync(`${path}.key`, made.key);
         return TlsCredentials.load({ ca: authority.ca, cert: `${path}.crt`, key: `${path}.key` });
       };
-      const own = (name: string) =>
-        apart === name ? ([other, other.pem] as const) : ([lower, between] as const);
-      const n1 = await load("balsa:node:n1", ...own("n1"));
-      const alice = await load("balsa:client:alice", ...own("alice"));
+      const [n1, alice] = [await load("balsa:node:n1"), await load("balsa:client:alice")];
       const { port, address, sockets } = await serve(n1);
       const ask = async () => answer(await call(port, alice, { address, node: "n1" }));
       expect(await ask()).toBe("alice");
@@ -163,16 +156,12 @@ describe.each(["in each party's file", "in the file of authorities"])(
       expect([isEnded(), await ask()]).toEqual([true, "its certificate was revoked"]);
     });
 
-    it("is refused by a server once an intermediate is revoked", async () => {
-      const { n1, upper, ask, isEnded } = await connected("n1");
+    it("is refused by both sides once an intermediate is revoked", async () => {
+      const { n1, alice, upper, ask, isEnded } = await connected();
       n1.revoked = new Set([upper.serialNumber]);
       expect(isEnded()).toBe(true);
       expect(await ask()).toContain("an intermediate authority that was revoked");
-    });
-
-    it("is refused by a client once an intermediate is revoked", async () => {
-      const { alice, upper, ask } = await connected("alice");
-      alice.revoked = new Set([upper.serialNumber]);
+      alice.revoked = n1.revoked;
       await expect(ask()).rejects.toThrow("an intermediate authority that was revoked");
     });
 

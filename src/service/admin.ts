@@ -69,7 +69,7 @@ export async function roll(
 }
 
 export async function transferLeadership(
-  { log, scheduler }: ServiceContext,
+  { clock, log, scheduler }: ServiceContext,
   { to }: admin.TransferLeadershipRequest,
 ): Promise<admin.TransferLeadershipResponse> {
   const { voters = [] } = log.status().raft?.configuration.membership ?? {};
@@ -77,8 +77,12 @@ export async function transferLeadership(
   // must not wait for that, because this node's disk may hang.
   if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
   // A new leader has yet to learn how much of the log the voter has, and would refuse it.
-  const isProbed = (): boolean =>
-    log.status().raft?.peers.find(({ peer }) => peer === to)?.state === "probe";
+  const isProbed = (): boolean => {
+    const progress = log.status().raft?.peers.find(({ peer }) => peer === to);
+    const silentMs = clock.nowMs() - (progress?.lastContactMs ?? Number.NEGATIVE_INFINITY);
+    const fellSilent = Number.isFinite(silentMs) && silentMs > PROBE_LIMIT_MS;
+    return progress?.state === "probe" && !fellSilent;
+  };
   for (let waitedMs = 0; waitedMs < PROBE_LIMIT_MS && isProbed(); waitedMs += LOOK_EVERY_MS)
     await sleep(scheduler, LOOK_EVERY_MS);
   const { ready, role } = log.status().raft ?? {};

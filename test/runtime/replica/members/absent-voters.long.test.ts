@@ -93,6 +93,14 @@ it.each(["leader", "third"] as const)("replaces a disk just after a kill (%s)", 
   await cluster.until("the new disk votes in all logs", votes);
 });
 
+it("refuses at once to transfer the leadership to a follower that fell silent", async () => {
+  const { admin, cluster, simulation, strike, third } = await started();
+  strike("dead");
+  await simulation.runFor(3000);
+  const transfer = cluster.result(admin.transferLeadership(third.nodeId, { timeoutMs: 300 }));
+  await expect(transfer).rejects.toMatchObject({ code: "ABORTED", outcome: "failed" });
+});
+
 describe("a transfer from a leader that was just elected", () => {
   it("waits for the first answer of its successor", async () => {
     const { admin, cluster, next, simulation, third } = await started();

@@ -54,6 +54,8 @@ export interface RaftStatus {
   readonly resting: boolean;
   /** When this node campaigns unless it hears from a leader. Undefined on a leader and at rest. */
   readonly electionDeadlineMs: number | undefined;
+  /** The time between two heartbeats, if this node leads. */
+  readonly heartbeatIntervalMs?: number | undefined;
   readonly peers: readonly PeerProgressStatus[];
 }
 
@@ -107,6 +109,7 @@ export function statusOf(state: RaftState): RaftStatus {
     resting: state.resting,
     electionDeadlineMs:
       role.role === "leader" || state.resting ? undefined : role.electionDeadlineMs,
+    heartbeatIntervalMs: leader && config.heartbeatIntervalMs,
     peers: leader === undefined ? [] : followersOf(state, leader),
   };
 }

@@ -184,6 +184,7 @@ function viewOf(
     segmentBytes: log.recoveredReplica?.settings.current()?.segmentBytes,
     terms: terms.slice(-MAX_TERM_RUNS),
     electionDueUs: microseconds(raft?.electionDeadlineMs),
+    heartbeatIntervalUs: microseconds(raft?.heartbeatIntervalMs),
     readers: calls.readers(),
     events: wireEvents(log.trace(afterSeq)),
     members: membersOf(raft),

@@ -6,6 +6,8 @@ import { refusalText } from "./vote-refusals.ts";
  * renews the time of a contact only once a second.
  */
 export const SILENT_MS = 2500;
+/** Slow heartbeats raise that limit to this many intervals. An idle log skips every second one. */
+const SILENT_HEARTBEATS = 4;
 /** Answers to requests for votes count for this long, or until the next request. */
 const RECENT_MS = 3000;
 /** A request for votes has arrived after this time, if it arrives at all. */
@@ -44,7 +46,9 @@ export class Contacts extends Moment {
     if (node === leader) return undefined;
     const contactMs = this.contactMs(leader, node);
     const silentMs = contactMs === undefined ? undefined : this.timeMs - contactMs;
-    const isHeard = silentMs !== undefined && silentMs < SILENT_MS;
+    const { heartbeatIntervalMs = 0 } = this.viewOf(leader);
+    const limitMs = Math.max(SILENT_MS, SILENT_HEARTBEATS * heartbeatIntervalMs);
+    const isHeard = silentMs !== undefined && silentMs < limitMs;
     if (!this.runs(node))
       return isHeard && this.unheard.includes(node) ? undefined : this.absence(node);
     if (this.isCut(leader, node)) return `The link between ${leader} and ${node} is cut.`;

@@ -469,6 +469,7 @@ function pictureOf(
       terms: view.terms.map(({ firstIndex, term }) => [firstIndex, term]),
       batches: view.batches,
       readers: view.readers,
+      heartbeatIntervalMs: view.heartbeatIntervalUs && view.heartbeatIntervalUs / 1000,
       electionDeadline:
         view.electionDueUs === undefined
           ? undefined

@@ -149,6 +149,12 @@ describe("why, in a scene that does not know its links", () => {
     ["n2 does not hear from n1.", LEADS, ASKS, FOLLOWS],
     ["n1 has not heard from n2 for 5 s.", heard(0), FOLLOWS, FOLLOWS],
     ["It would not wait", heard(4000), { ...FOLLOWS, appliedIndex: 4 }, GONE],
+    [
+      "It would not wait",
+      { ...heard(0), heartbeatIntervalMs: 2000 },
+      { ...FOLLOWS, appliedIndex: 4 },
+      FOLLOWS,
+    ],
     ["n1, n2 and n3 run, but none reaches a majority.", ASKS, ASKS, ASKS],
     ["Only an election shows", {}, {}, {}],
     ["That is not known: n1 is taken for the leader", GONE, FOLLOWS, FOLLOWS],

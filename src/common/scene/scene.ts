@@ -212,6 +212,8 @@ export interface NodePicture {
   readonly highWatermark: number;
   /** When the node's election timer was set, and when the node campaigns if it hears no leader. */
   readonly electionDeadline: readonly [setMs: TimeMs, dueMs: TimeMs];
+  /** The time between two heartbeats. Only the leader of a running cluster reports it. */
+  readonly heartbeatIntervalMs: number;
   /** The followers, if the node is a leader. */
   readonly peers: readonly PeerPicture[];
   /**

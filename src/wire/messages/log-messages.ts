@@ -1090,6 +1090,8 @@ export interface WireNodeView {
    * are left out.
    */
   readonly batches: readonly WireBatchRun[];
+  /** The time between two heartbeats; set only while the node leads. */
+  readonly heartbeatIntervalUs?: number | undefined;
 }
 
 /** Consecutive entries that all have the same number of records. That number may be 0. */

@@ -59,12 +59,12 @@ export class LiveLogs implements ViewSource {
   async logs(): Promise<readonly LogSummary[]> {
     const endpoints = (await this.#findNodes()).map(({ address }) => address);
     const nodes = await this.#connection.askStatus(endpoints, ASK_TIMEOUT_MS);
-    const { logs, unseen } = await askLogsOnNodes(this.#connection, nodes, ASK_TIMEOUT_MS);
+    const { failure, logs } = await askLogsOnNodes(this.#connection, nodes, ASK_TIMEOUT_MS);
     // A node that is behind may still list a deleted log of the same name. The newer log comes
     // later and wins.
     const byName = new Map(logs.map((log) => [log.name, log]));
     this.#ids = new Map([...byName].map(([name, { id }]) => [name, id]));
-    if (unseen === undefined && leaderOf(nodes) !== undefined) await this.#closeDeleted();
+    if (failure === undefined && leaderOf(nodes) !== undefined) await this.#closeDeleted();
     return [{ name: DEFAULT_LOG_NAME, nodes }, ...byName.values()].map((log) => ({
       name: log.name,
       leader: leaderOf(log.nodes)?.nodeId,

@@ -5,7 +5,7 @@ import { refusalText } from "./vote-refusals.ts";
  * A leader has lost a follower that it has not heard for this long. A scene of running nodes
  * renews the time of a contact only once a second.
  */
-export const SILENT_MS = 2500;
+const SILENT_MS = 2500;
 /** Slow heartbeats raise that limit to this many intervals. An idle log skips every second one. */
 const SILENT_HEARTBEATS = 4;
 /** Answers to requests for votes count for this long, or until the next request. */
@@ -41,14 +41,18 @@ export class Contacts extends Moment {
     return this.viewOf(leader).peers?.find((peer) => peer.node === node)?.lastContactMs;
   }
 
+  /** After this long without an answer, `leader` has lost a follower. */
+  silenceLimitMs(leader: string | undefined): number {
+    const { heartbeatIntervalMs = 0 } = this.viewOf(leader ?? "");
+    return Math.max(SILENT_MS, SILENT_HEARTBEATS * heartbeatIntervalMs);
+  }
+
   /** Says why `leader` gets no answers from `node`. Returns undefined if it gets them. */
   trouble(leader: string, node: string): string | undefined {
     if (node === leader) return undefined;
     const contactMs = this.contactMs(leader, node);
     const silentMs = contactMs === undefined ? undefined : this.timeMs - contactMs;
-    const { heartbeatIntervalMs = 0 } = this.viewOf(leader);
-    const limitMs = Math.max(SILENT_MS, SILENT_HEARTBEATS * heartbeatIntervalMs);
-    const isHeard = silentMs !== undefined && silentMs < limitMs;
+    const isHeard = silentMs !== undefined && silentMs < this.silenceLimitMs(leader);
     if (!this.runs(node))
       return isHeard && this.unheard.includes(node) ? undefined : this.absence(node);
     if (this.isCut(leader, node)) return `The link between ${leader} and ${node} is cut.`;

@@ -1,6 +1,6 @@
 import { basename } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Contacts, SILENT_MS } from "../../view/contacts.ts";
+import { Contacts } from "../../view/contacts.ts";
 import { LiveCluster } from "../../view/live-cluster.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { type Question, why as whyOf } from "../../view/why.ts";
@@ -94,7 +94,8 @@ async function historyOf(
     await sleep(LOOK_EVERY_MS);
   const beginMs = history.endMs;
   await sleep(LISTENS_MS);
-  const limitMs = performance.now() + SILENT_MS;
+  const first = new Contacts(history, history.endMs);
+  const limitMs = performance.now() + first.silenceLimitMs(first.leader);
   while (!isSettled(new Contacts(history, history.endMs), beginMs) && performance.now() < limitMs)
     await sleep(LOOK_EVERY_MS);
   cluster.close();
@@ -110,7 +111,7 @@ function isSettled(now: Contacts, beginMs: number): boolean {
   if (leader === undefined) return false;
   return now.known.every((node) => {
     const contactMs = now.contactMs(leader, node) ?? -Infinity;
-    return contactMs > beginMs || timeMs - contactMs >= SILENT_MS;
+    return contactMs > beginMs || timeMs - contactMs >= now.silenceLimitMs(leader);
   });
 }
 

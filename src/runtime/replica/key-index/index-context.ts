@@ -33,7 +33,9 @@ export interface IndexContext {
 
 /** Returns a number that changes whenever compaction drops records. */
 export function compactionId({ compacted }: ReplicaContext): number {
-  return crc32(Buffer.from(compactionOf(compacted)));
+  // Releases up to 0.6.0 could miss compacted records, so their key files must not match.
+  const revision = compacted.upTo.index > 0 ? " 2" : "";
+  return crc32(Buffer.from(compactionOf(compacted) + revision));
 }
 
 /** Whether the error comes from the disk, the store or a file, and so is not a bug. */

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { KafkaError } from "../../../src/kafka/errors.ts";
 import type { Codec } from "../../../src/kafka/records/batches.ts";
 import { decompress } from "../../../src/kafka/records/compression.ts";
+import { readRecords } from "../../../src/kafka/records/records.ts";
 import { xxhash32 } from "../../../src/kafka/records/xxhash32.ts";
 import { COMPRESSORS, javaSnappy, lz4Frame } from "../../support/kafka-codecs.ts";
 import { mutation } from "../../support/mutations.ts";
@@ -48,13 +49,18 @@ describe.each(COMPRESSORS)("$name", ({ codec, compress }) => {
   });
 
   it("refuses data that is cut off at any byte", async () => {
-    const compressed = compress(Buffer.from(`first${"x".repeat(50)}last`));
+    const value = Buffer.from(`first${"x".repeat(41)}last`);
+    const compressed = compress(Buffer.concat([hex("70 00 00 00 01 64"), value, hex("00")]));
+    const read = async (end: number) =>
+      readRecords(await decompress(codec, compressed.subarray(0, end), LIMIT), 1);
+    expect(await read(compressed.length)).toHaveLength(1);
+    const codes = ["CORRUPT_MESSAGE", "MESSAGE_TOO_LARGE"];
+    // The zstd of Node 22 returns what it has so far. The count of records then shows the cut.
+    if (codec === "zstd") codes.push("INVALID_RECORD");
     // Java's header alone is a whole stream without blocks.
     const cuts = [...compressed.keys()].filter((at) => compressed[0] !== 0x82 || at !== 16);
     for (const at of cuts)
-      expect(await outcome(codec, compressed.subarray(0, at)), `at ${at}`).toMatch(
-        /^(CORRUPT_MESSAGE|MESSAGE_TOO_LARGE)$/,
-      );
+      await expect(read(at), `at ${at}`).rejects.toMatchObject({ code: expect.toBeOneOf(codes) });
   });
 
   it("refuses a small input with a large output", async () => {

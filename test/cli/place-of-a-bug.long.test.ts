@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { exitBecause } from "../../src/cli/node-exit.ts";
 import { AssertionError } from "../../src/common/assert.ts";
@@ -85,10 +85,17 @@ describe("a bug that halts a real node", () => {
 });
 
 describe("an expected halt", () => {
+  // Vitest guards `process.exit` only for the first file of a shared process.
+  beforeEach(() => {
+    const exit = vi.spyOn(process, "exit").mockImplementation(() => {
+      throw new Error("process.exit");
+    });
+    return () => exit.mockRestore();
+  });
+
   it.each(["io", "corruption"] as const)("of the kind %s has no stack", (kind) => {
     using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
     const error = new FatalError(kind, "the reason", new Error("the cause"));
-    // Vitest replaces `process.exit` with a function that throws.
     expect(() => exitBecause(error)).toThrow("process.exit");
     expect(write.mock.calls).toEqual([["balsa: the reason\n"]]);
   });

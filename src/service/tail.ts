@@ -90,13 +90,14 @@ export async function* tailMessages(
   const { log, readers } = context;
   const consistency = readConsistency(request.consistency);
   if (consistency === "linearizable") context.calls.needLeader(signal);
-  let position = request.fromOffset as Offset;
 
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
   const replica = log.replica();
   const ends = await replica.reader.offsets(consistency, { signal, minHighWatermark });
   const { highWatermark } = ends;
-  yield firstMessage(replica, request, ends);
+  const first = firstMessage(replica, request, ends);
+  let position = first.message.nextOffset as Offset;
+  yield first;
 
   const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);
   const history = KeyHistoryTail.of(context, replica, request, signal);
@@ -163,8 +164,9 @@ export async function* tailMessages(
 
 /** @throws LogError OFFSET_TRIMMED if the tail would begin before the start of the log */
 function firstMessage(replica: ReplicaApi, request: TailRequest, ends: LogOffsets): TailMessage {
-  const position = request.fromOffset;
+  const { fromOffset, skipTrimmed } = request;
   const { highWatermark, logStartOffset } = ends;
+  const position = skipTrimmed === true ? Math.max(fromOffset, logStartOffset) : fromOffset;
   if (position < logStartOffset)
     throw new LogError("OFFSET_TRIMMED", `offset ${position} is gone`, {
       logStartOffset,

@@ -77,6 +77,12 @@ describe("The history of a key", () => {
     expect((await load(client, "a", { from: { offset: 2 } })).values).toEqual(["2"]);
   });
 
+  it("ends at once if onSkipped throws", async () => {
+    const onSkipped = vi.fn<() => Promise<void>>().mockRejectedValueOnce(new Error("no pager"));
+    const rest = load(await trimmed(true), "a", { onTrimmed: "skip-to-start", onSkipped });
+    await expect(rest).rejects.toThrow("no pager");
+  });
+
   it("says so too if all offsets before its end are deleted", async () => {
     const client = await trimmed(true);
     for (const to of [1, 2])

@@ -290,6 +290,38 @@ describe("Tail", () => {
     expect(await collect({ from: "start", to: 2 })).toEqual(["1:b"]);
   });
 
+  describe("in a log whose start moves during every round trip", () => {
+    const skipping = { from: { offset: 0 }, to: 5, onTrimmed: "skip-to-start" } as const;
+
+    beforeEach(async () => {
+      for (const value of "abcde") await append(value);
+      for (const node of cluster.nodes) {
+        const offsets = node.offsets.bind(node);
+        node.offsets = (...given) => {
+          for (const each of cluster.nodes) each.logStartOffset++;
+          return offsets(...given);
+        };
+      }
+    });
+
+    it("catches up with the start, and reports all that it skips", async () => {
+      const skips: number[] = [];
+      const onSkipped = (offsets: number) => skips.push(offsets);
+      expect(await collect({ ...skipping, onSkipped })).toEqual(["2:c", "3:d", "4:e"]);
+      expect(skips).toEqual([1, 1]);
+    });
+
+    it("can begin at the start", async () => {
+      expect(await collect({ from: "start", to: 5 })).toEqual(["3:d", "4:e"]);
+    });
+
+    it("ends if onSkipped throws", async () => {
+      const onSkipped = () => expect(n1.logStartOffset, "too many").toBe(1);
+      await expect(collect({ ...skipping, onSkipped })).rejects.toThrow("too many");
+      expect(n1.logStartOffset).toBe(2);
+    });
+  });
+
   /** Reads slowly from n1, which has already sent everything when the log is trimmed. */
   async function overtaken(onTrimmed: "error" | "skip-to-start") {
     for (let i = 0; i < 100; i++) await append(`${i}`);

@@ -102,6 +102,13 @@ interface Attempt {
    * it.
    */
   hasBadAnswer: boolean;
+  /**
+   * True if the node may begin at the start of the log. Otherwise a tail would never reach a start
+   * that moves during each round trip.
+   */
+  readonly skipsTrimmed: boolean;
+  /** True while the program may be told of a skip. An error then ends the loop without a retry. */
+  isSkipping?: boolean;
 }
 
 interface Unpacked {
@@ -280,12 +287,14 @@ export class TailIterator<V> implements Tail<V> {
     // tail's signal usually only stops the tail.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
     await this.#lookUp({ signal });
+    let skipsTrimmed = false;
     while (!this.#done) {
       const isRetry = this.#begun || retries.last !== undefined;
       using slot = await readWindow.enter(signal, sinceMs, limit, isRetry);
       const { address } = retries;
       const from = this.#position;
-      const attempt: Attempt = { isServed: false, hasBadAnswer: false, slot };
+      const attempt: Attempt = { isServed: false, hasBadAnswer: false, skipsTrimmed, slot };
+      skipsTrimmed = false;
       using untilEnd = this.#untilEndTime(signal);
       try {
         for await (const batch of this.#stream(address, untilEnd?.signal ?? signal, attempt)) {
@@ -295,6 +304,7 @@ export class TailIterator<V> implements Tail<V> {
         }
         throw new LogError("UNAVAILABLE", "the node ended the stream");
       } catch (thrown) {
+        if (attempt.isSkipping === true) throw thrown;
         const error = this.#naming(LogError.from(thrown));
         slot.failed(error);
         if (signal.aborted) {
@@ -312,7 +322,8 @@ export class TailIterator<V> implements Tail<V> {
         // gained, so the backoff is not reset.
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();
-        if (await this.#skip(error)) continue;
+        skipsTrimmed = error.code === "OFFSET_TRIMMED" && (await this.#skip(error.logStartOffset));
+        if (skipsTrimmed) continue;
         const reason = this.#context.binding.failed(address, error);
         const end = retries.failed(address, reason);
         if (end !== undefined || attempt.hasBadAnswer) throw end ?? reason;
@@ -356,11 +367,10 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   /** Moves the position past trimmed records if that is allowed, and returns whether it did. */
-  async #skip({ code, logStartOffset }: LogError): Promise<boolean> {
+  async #skip(logStartOffset = 0): Promise<boolean> {
     const { from, onSkipped, onTrimmed } = this.#options;
     const position = this.#position ?? 0;
-    if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined || logStartOffset <= position)
-      return false;
+    if (logStartOffset <= position) return false;
     // If the log was trimmed between looking up the start and the first read, nothing is missed.
     const isNewStart = !this.#begun && !(typeof from === "object" && "offset" in from);
     if (!isNewStart && onTrimmed !== "skip-to-start") return false;
@@ -398,7 +408,11 @@ export class TailIterator<V> implements Tail<V> {
     const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
     const from = this.#position ?? 0;
     using stream = new Scope().follow(signal);
-    const open = (offset: number) => this.#messages(address, offset, stream.signal);
+    // Only the first message of the first call may skip, because no other skip would be reported.
+    let calls = 0;
+    let maySkip = attempt.skipsTrimmed;
+    const open = (offset: number) =>
+      this.#messages(address, offset, calls++ === 0 && maySkip, stream.signal);
     const { background } = this.#context;
     const source = joinsMessages ? messageBatches(open, from, maxBytes, background) : open(from);
     try {
@@ -409,7 +423,11 @@ export class TailIterator<V> implements Tail<V> {
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
           nextOffset > from || nextOffset >= highWatermark;
         attempt.isServed ||= messages.some(isServed);
-        if (!this.#begun) await this.#begin(messages[0] as TailResponse);
+        const first = messages[0] as TailResponse;
+        attempt.isSkipping = true;
+        if (maySkip) await this.#skip(first.nextOffset);
+        if (!this.#begun) await this.#begin(first);
+        attempt.isSkipping = maySkip = false;
         const { fault, next, records } = this.#unpack(messages);
         // Filter here too, because an older node filters only by prefix, or not at all.
         yield this.#keys === undefined ? records : records.filter(this.#keys.has);
@@ -429,6 +447,7 @@ export class TailIterator<V> implements Tail<V> {
   async *#messages(
     address: string,
     fromOffset: number,
+    skipTrimmed: boolean,
     signal: AbortSignal,
   ): AsyncGenerator<TailResponse, void, void> {
     const { maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
@@ -442,6 +461,7 @@ export class TailIterator<V> implements Tail<V> {
       keyPrefix: this.#keys?.prefix,
       newestOnly,
       toOffset: this.#end,
+      skipTrimmed: skipTrimmed || undefined,
     };
     const { binding, scheduler } = this.#context;
     const channel = await binding.channel(address, signal, this.#options.consistency === "local");

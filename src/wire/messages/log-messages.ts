@@ -781,6 +781,11 @@ export interface TailRequest {
    * offset. The node does not end the call, and may send later records.
    */
   readonly toOffset?: number | undefined;
+  /**
+   * If true, and from_offset is trimmed, the tail begins at the start of the log, which is the
+   * next_offset of its first message. A later trim still ends the call. An older node ignores this.
+   */
+  readonly skipTrimmed?: boolean | undefined;
 }
 
 export interface TailResponse {

@@ -104,11 +104,12 @@ async function turbulence(seed: number): Promise<void> {
       down = hosts[draw(hosts.length)];
       if (down !== undefined) cluster.simulation.kill(down);
     } else {
-      await cluster.restarted(down);
+      // If it had ended because it was removed, it may run again already.
+      if (!down.process.alive) await cluster.restarted(down);
       down = undefined;
     }
   }
-  if (down !== undefined) await cluster.restarted(down);
+  if (down?.process.alive === false) await cluster.restarted(down);
   await cluster.simulation.runFor(3000);
   await change(
     cluster,

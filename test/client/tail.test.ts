@@ -290,6 +290,21 @@ describe("Tail", () => {
     expect(await collect({ from: "start", to: 2 })).toEqual(["1:b"]);
   });
 
+  it("waits out a burst of trims at its start, if a later trim would be an error", async () => {
+    for (const value of "abcdefgh") await append(value);
+    const trim = () => {
+      for (const node of cluster.nodes) node.logStartOffset = Math.min(6, node.logStartOffset + 1);
+    };
+    for (const node of cluster.nodes) {
+      const offsets = node.offsets.bind(node);
+      node.offsets = (...given) => {
+        trim();
+        return offsets(...given).finally(trim);
+      };
+    }
+    expect(await collect({ from: "start", to: 8 })).toEqual(["6:g", "7:h"]);
+  });
+
   describe("in a log whose start moves during every round trip", () => {
     const skipping = { from: { offset: 0 }, to: 5, onTrimmed: "skip-to-start" } as const;
 
@@ -312,7 +327,7 @@ describe("Tail", () => {
     });
 
     it("can begin at the start", async () => {
-      expect(await collect({ from: "start", to: 5 })).toEqual(["3:d", "4:e"]);
+      expect(await collect({ ...skipping, from: "start" })).toEqual(["3:d", "4:e"]);
     });
 
     it("ends if onSkipped throws", async () => {

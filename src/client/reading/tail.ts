@@ -322,8 +322,11 @@ export class TailIterator<V> implements Tail<V> {
         // gained, so the backoff is not reset.
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();
-        skipsTrimmed = error.code === "OFFSET_TRIMMED" && (await this.#skip(error.logStartOffset));
-        if (skipsTrimmed) continue;
+        if (error.code === "OFFSET_TRIMMED" && (await this.#skip(error.logStartOffset))) {
+          // Any other tail waits until the start stands still, because the next trim would end it.
+          skipsTrimmed = this.#options.onTrimmed === "skip-to-start";
+          continue;
+        }
         const reason = this.#context.binding.failed(address, error);
         const end = retries.failed(address, reason);
         if (end !== undefined || attempt.hasBadAnswer) throw end ?? reason;

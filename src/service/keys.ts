@@ -58,10 +58,10 @@ export class KeySelection {
   readonly #key: Uint8Array | undefined;
   readonly #prefix: Uint8Array;
   readonly #newestOnly: boolean;
-  /**
-   * The keys are listed from the key index once, when it has indexed everything below this offset.
-   */
-  #listsAt: number;
+  /** The end of the log when the tail began. */
+  readonly #highWatermark: Offset;
+  /** The keys are listed from the key index once, when it has reached `#highWatermark`. */
+  #mustList: boolean;
   /** The only offsets below `#listedTo` that can hold a selected record, highest first. */
   #listed: Offset[] = [];
   #listedTo = 0;
@@ -90,18 +90,19 @@ export class KeySelection {
     this.#key = request.key;
     this.#prefix = keyPrefix;
     this.#newestOnly = newestOnly;
-    this.#listsAt = newestOnly ? highWatermark : Number.POSITIVE_INFINITY;
+    this.#highWatermark = highWatermark;
+    this.#mustList = newestOnly;
   }
 
   /** Returns the offset at which to read next. No record from `position` up to it is selected. */
   skip(position: Offset): Offset {
-    if (this.#compactedKeys.position >= this.#listsAt) this.#list();
+    if (this.#mustList && this.#compactedKeys.position >= this.#highWatermark) this.#list();
     while ((this.#listed.at(-1) ?? position) < position) this.#listed.pop();
     return this.#listed.at(-1) ?? (Math.max(position, this.#listedTo) as Offset);
   }
 
   #list(): void {
-    this.#listsAt = Number.POSITIVE_INFINITY;
+    this.#mustList = false;
     const offsets = this.#compactedKeys.offsetsOf(this.#prefix);
     if (offsets === undefined) return;
     this.#listed = offsets.toReversed();
@@ -114,8 +115,9 @@ export class KeySelection {
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
     const compactedKeys = this.#compactedKeys;
     const newestOnly = this.#newestOnly;
-    // The key index must include these records before it can tell which are the newest.
-    if (newestOnly) await compactedKeys.reached(nextOffset, { signal });
+    // The key index must include these records, and the later ones that replace or delete them.
+    const neededTo = Math.max(nextOffset, this.#highWatermark) as Offset;
+    if (newestOnly) await compactedKeys.reached(neededTo, { signal });
     let supersededTo: number | undefined;
     const supersededBelow = (end: number) => (supersededTo = Math.max(supersededTo ?? 0, end));
     // The records that compaction removed here have newer records below `compactedTo`.

@@ -126,7 +126,12 @@ export async function offsets(
     answer = { ...answer, lastOfKey: await lastOfKey(context, key, count, before, signal) };
   }
   if (request.atTimestamp === undefined) return answer;
-  return { ...answer, offsetAtTimestamp: await reader.offsetAtTime(request.atTimestamp) };
+
+  const offsetAtTimestamp = await reader.offsetAtTime(request.atTimestamp);
+  if (request.needsDeletions === true) {
+    await reader.requireDeletions(request.atTimestamp, offsetAtTimestamp);
+  }
+  return { ...answer, offsetAtTimestamp };
 }
 
 /** Handles `Entry`: returns the bytes of a committed entry and their location on this node. */

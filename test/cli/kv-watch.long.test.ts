@@ -8,6 +8,7 @@ it("kv watch asks for a new listing only if it missed a dropped deletion", async
   await using node = await SingleNode.start("--cleanup-policy", "compact", ...rules);
   await using client = await connect(node.address);
   const view = client.view({ codec: codecs.text });
+  const time = `@${new Date(Date.now() - 60_000).toISOString()}`;
   await view.put("a", "1");
   await view.del("a");
   await view.put("b", "old");
@@ -18,7 +19,9 @@ it("kv watch asks for a new listing only if it missed a dropped deletion", async
     return false;
   });
   const watch = (from: string) => node.balsa(["kv", "watch", "-o", from, "-n", "1"]);
-  const { code, stderr } = await watch("1");
-  expect([code, stderr]).toEqual([3, expect.stringContaining("list them again")]);
+  for (const from of ["1", time]) {
+    const { code, stderr } = await watch(from);
+    expect([code, stderr]).toEqual([3, expect.stringContaining("list them again")]);
+  }
   for (const from of ["0", "2"]) expect(String((await watch(from)).stdout)).toBe("put\tb\tnew\n");
 });

@@ -30,3 +30,66 @@ describe("A list of keys", () => {
     expect(await keysOf(view)).toEqual(["kept"]);
   });
 });
+
+describe("A watch from a time", () => {
+  const LIST_AGAIN = { code: "OFFSET_TRIMMED", hint: expect.stringContaining("list them again") };
+
+  /** Makes one change each second, and compacts the log. `-a` deletes the key `a`. */
+  async function compacted(...changes: readonly string[]) {
+    const cluster = await createTestCluster(1, {
+      seed: 1,
+      settings: { cleanupPolicy: "compact", deleteRetentionMs: 0, minCleanableDirtyRatio: 0 },
+    });
+    const client = await cluster.connect();
+    const view = client.view({ codec: codecs.text });
+    for (const key of changes) {
+      await (key.startsWith("-") ? view.del(key.slice(1)) : view.put(key, "1"));
+      await cluster.sleep(1000);
+    }
+    const times = (await cluster.read()).map(({ timestamp }) => timestamp);
+
+    await client.admin.triggerSnapshot();
+    await cluster.until(async () => (await cluster.read()).every(({ value }) => value !== null));
+
+    const firstKey = async (timestamp = Number.NaN) => {
+      for await (const { key } of view.watch({ from: { timestamp }, timeoutMs: 60_000 }))
+        return key;
+      return undefined;
+    };
+    return { client, cluster, firstKey, times, view };
+  }
+
+  it.each(["a -a b", "b a -a c", "b a -a", "a -a", "a -a b b"])(
+    "fails if compaction has dropped a deletion of that time from %s",
+    async (text) => {
+      const changes = text.split(" ");
+      const { firstKey, times } = await compacted(...changes);
+      await expect(firstKey(times[changes.indexOf("-a")])).rejects.toMatchObject(LIST_AGAIN);
+    },
+  );
+
+  it("begins if an older record follows the dropped deletion", async () => {
+    const { firstKey, times } = await compacted("a", "-a", "b", "c", "c");
+    expect(await firstKey(times[3])).toBe("c");
+  });
+
+  it("begins after the compaction of a quiet log that ended with a deletion", async () => {
+    const { cluster, firstKey, times, view } = await compacted("a", "-a");
+    await cluster.sleep(20_000);
+    const key = firstKey(Math.max(...times) + 10_000);
+    await cluster.sleep(1000);
+    await view.put("b", "1");
+    expect(await key).toBe("b");
+  });
+
+  it("begins at time 0, before which no key can be known", async () => {
+    const { firstKey } = await compacted("a", "-a", "b");
+    expect(await firstKey(0)).toBe("b");
+  });
+
+  it("is stricter than a tail, which begins at the next record", async () => {
+    const { client, times } = await compacted("a", "-a", "b");
+    await using tail = client.tail({ from: { timestamp: Math.min(...times) } });
+    expect((await tail[Symbol.asyncIterator]().next()).value).toMatchObject({ offset: 2 });
+  });
+});

@@ -291,6 +291,8 @@ export class FakeNode implements NodeApi, LogApi {
     return { logStartOffset, highWatermark: this.highWatermark, term: Term(this.term) };
   }
 
+  async requireDeletions(): Promise<void> {}
+
   async offsetAtTime(timestamp: number): Promise<Offset> {
     const committed = this.frames.slice(0, this.committed);
     const found = committed.find(

@@ -55,6 +55,8 @@ export interface InnerTailOptions<V> extends TailOptions<V> {
    * a key has a newer record there.
    */
   readonly newestOnly?: boolean | undefined;
+  /** Refuses a start time after which compaction may have dropped a tombstone. */
+  readonly needsDeletions?: boolean | undefined;
   /** Skips records whose key is not a string, without decoding them. Requires a codec. */
   readonly textKeysOnly?: boolean | undefined;
   /**
@@ -521,11 +523,11 @@ export class TailIterator<V> implements Tail<V> {
    * key saves these round trips: it tries offset 0, and its first message has the end.
    */
   async #lookUp(options: CallOptions): Promise<void> {
-    const { from = "start", to } = this.#options;
+    const { from = "start", needsDeletions, to } = this.#options;
     if (this.#isHistory) this.#position ??= 0;
     if (!isLastOfKey(from))
       this.#position ??= await offsetOf(from, (atTimestamp) =>
-        this.#offsets(options, { atTimestamp }),
+        this.#offsets(options, { atTimestamp, needsDeletions }),
       );
     if (typeof to === "number") this.#end ??= to;
     else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);

@@ -27,6 +27,7 @@ import {
   READ_OPTIONS,
   type ReadOptions,
   type TailOptions,
+  timeOf,
 } from "./read-options.ts";
 
 export interface ViewOptions<V = Uint8Array> {
@@ -249,12 +250,14 @@ export class KeyValueView<V> implements View<V> {
     this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
     const { prefix = this.#prefix, from, ...options } = given ?? {};
     const start = from ?? this.#position;
+    const isFromFirst = start === 0 || timeOf(watchFrom(start)) === 0;
     using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
     const tail = this.#tail(prefix, {
       ...options,
       signal: stop.signal,
       from: watchFrom(start),
-      check: deletionCheck(start === 0),
+      check: deletionCheck(isFromFirst),
+      needsDeletions: !isFromFirst,
     });
     try {
       for await (const { key, value, offset } of tail)

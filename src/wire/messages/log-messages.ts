@@ -864,6 +864,11 @@ export interface OffsetsRequest {
   readonly lastOfKey?: LastOfKeyRequest | null | undefined;
   /** Also return the current time. An older node ignores this. */
   readonly withTime?: boolean | undefined;
+  /**
+   * Fail with OFFSET_TRIMMED if compaction may have dropped a tombstone that was stamped at or
+   * after at_timestamp. An older node ignores this.
+   */
+  readonly needsDeletions?: boolean | undefined;
 }
 
 export interface LastOfKeyRequest {

@@ -111,6 +111,16 @@ export class LogReader {
     return Offset(Math.min(Math.max(found ?? highWatermark, this.logStartOffset), highWatermark));
   }
 
+  async requireDeletions(timestamp: number, offset: Offset): Promise<void> {
+    if (await this.#source.hasDeletionsSince(timestamp, offset)) return;
+    throw new LogError(
+      "OFFSET_TRIMMED",
+      `a watch from ${timeText(timestamp)} may miss a deletion: compaction has dropped ` +
+        "those that were older than delete.retention.ms",
+      { hint: "read the log again from its start" },
+    );
+  }
+
   /** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE */
   async locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
     await this.#pass("local", {});

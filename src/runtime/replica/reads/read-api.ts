@@ -15,6 +15,12 @@ export interface ReadApi {
    */
   offsetAtTime(timestamp: number): Promise<Offset>;
   /**
+   * Checks that compaction has dropped no tombstone that was stamped at or after `timestamp`.
+   * @param offset the result of `offsetAtTime`
+   * @throws LogError OFFSET_TRIMMED if it may have
+   */
+  requireDeletions(timestamp: number, offset: Offset): Promise<void>;
+  /**
    * Returns committed frames, beginning with the frame that holds `from`. At the high watermark the
    * run is empty.
    * @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END | UNAVAILABLE

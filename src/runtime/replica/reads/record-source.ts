@@ -4,6 +4,7 @@ import { timeText } from "../../../common/event-text.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import { unlocatedFrom } from "../../../statemachine/remote-segments.ts";
+import { deletionsDroppedTo } from "../../../storage/compaction/manifest.ts";
 import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import { placeOf } from "../../../storage/log-layout.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
@@ -185,6 +186,24 @@ export class RecordSource {
       if (!hasMoved || !(thrown instanceof LogError)) throw thrown;
       return this.offsetAtTime(timestamp, nowMs, periods, trail);
     }
+  }
+
+  /**
+   * Whether all tombstones that compaction has dropped are known to be older than `timestamp`.
+   * Their own times are gone, so the proof is a later snapshot or record that is older too.
+   * @param offset the first offset stamped at or after `timestamp`
+   */
+  async hasDeletionsSince(timestamp: number, offset: Offset): Promise<boolean> {
+    const manifest = this.#usableCompacted?.manifest;
+    if (manifest === undefined) return true;
+    const droppedTo = deletionsDroppedTo(manifest);
+    if (droppedTo <= this.#state.logStartOffset) return true;
+
+    const cover = manifest.covers.find(({ nextOffset }) => nextOffset >= droppedTo);
+    if (cover !== undefined && cover.timestamp < timestamp) return true;
+
+    const next = await this.#intactPrefix(() => this.#compacted.locate(droppedTo));
+    return (next?.baseOffset ?? manifest.nextOffset) < offset;
   }
 
   async #searchTime(

@@ -75,6 +75,8 @@ export const NODE_LIMITS = {
    * or many quiet ones.
    */
   cachedFrameBytes: 16 << 20,
+  /** The cache of entries that were decrypted for readers, for all logs together. */
+  decryptedBytes: 16 << 20,
   /** The memory for one log's unapplied entries. Entries beyond it are read back from the log. */
   unappliedBytes: 4 << 20,
   /** The size of the pieces in which those entries are read back and applied. */

@@ -72,6 +72,7 @@ export class NodeBudgets {
   readonly starting = new StartingLogs();
   readonly keys: KeyBudgets;
   readonly jobs: JobBudget;
+  readonly decrypted: Budget;
   readonly remoteCache: Budget;
   readonly inflight: InflightWindows;
   readonly lowDisk: LowDisk;
@@ -103,6 +104,7 @@ export class NodeBudgets {
     this.busyLogs = new BusyLogs(clock);
     this.storage = new StorageBudgets(fileSystem, this.busyLogs, limits);
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
+    this.decrypted = new Budget(limits.decryptedBytes);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
     this.processor = new EventLoopMonitor(clock, scheduler, options.heartbeatIntervalMs);
     this.syncs = new SyncMonitor(clock);

@@ -187,6 +187,7 @@ export function drawLimits(random: Random): DrawnLimits {
     syncs: oneOf(1, 2, 4),
     readFiles: oneOf(1, 2, 8),
     cachedFrameBytes: oneOf(16_384, 65_536, 1 << 20),
+    decryptedBytes: 4096,
     cachedIndexBytes: oneOf(1024, 65_536),
     cachedKeyBytes: oneOf(4096, 16_384),
     orderedKeyBytes: oneOf(1024, 65_536),

@@ -1,3 +1,4 @@
+import type { Budget, Holder } from "../../common/budget.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import {
@@ -194,8 +195,8 @@ const TURN_BYTES = 256 << 10;
 /** The fixed cost of decrypting a frame, as the number of bytes that take equally long. */
 const FRAME_COST_BYTES = 4 << 10;
 /**
- * The number of decrypted runs to cache. Tails that wait for the same entries all read them at the
- * same time.
+ * The number of decrypted runs that one log caches, as far as the node's budget allows. Tails read
+ * the same entries at the same time, and gets of neighbouring keys read the same batch.
  */
 const MAX_KEPT_RUNS = 4;
 
@@ -210,10 +211,11 @@ function nameOf({ byteLength, chunks }: FrameRun): string {
 }
 
 /**
- * Decrypts entries for the readers of a node. The readers take turns, so that many readers block
+ * Decrypts entries for the readers of a log. The readers take turns, so that many readers block
  * the event loop no longer than one does. Readers of the same entries share the result.
  */
-export class RunDecrypter {
+export class RunDecrypter implements Holder {
+  readonly #budget: Budget;
   readonly #encryption: PayloadCipher | undefined;
   readonly #scheduler: Pick<Scheduler, "defer">;
   readonly #turns = new Sequencer();
@@ -221,10 +223,11 @@ export class RunDecrypter {
   #costBytes = 0;
   /** The runs that are being decrypted, and the most recently decrypted runs. */
   readonly #runs = new Map<string, Promise<FrameRun>>();
-  /** The names of the cached runs whose decryption has finished, oldest first. */
-  readonly #kept: string[] = [];
+  /** The cached runs whose decryption has finished, oldest first. */
+  readonly #kept: { readonly name: string; readonly bytes: number }[] = [];
 
-  constructor({ encryption, scheduler }: Pick<ReplicaContext, "encryption" | "scheduler">) {
+  constructor({ budgets, encryption, scheduler }: ReplicaContext) {
+    this.#budget = budgets.decrypted;
     this.#encryption = encryption;
     this.#scheduler = scheduler;
   }
@@ -242,15 +245,24 @@ export class RunDecrypter {
     const plain = this.#decrypt(run);
     this.#runs.set(name, plain);
     plain.then(
-      () => this.#keep(name),
+      () => this.#keep(name, run.byteLength),
       () => this.#runs.delete(name),
     );
     return plain;
   }
 
-  #keep(name: string): void {
-    this.#kept.push(name);
-    if (this.#kept.length > MAX_KEPT_RUNS) this.#runs.delete(this.#kept.shift() ?? "");
+  /** Empties the cache. */
+  release(): void {
+    for (const { name } of this.#kept.splice(0)) this.#runs.delete(name);
+    this.#budget.leave(this);
+  }
+
+  #keep(name: string, bytes: number): void {
+    this.#kept.push({ name, bytes });
+    if (this.#kept.length > MAX_KEPT_RUNS) this.#runs.delete(this.#kept.shift()?.name ?? "");
+
+    const keptBytes = this.#kept.reduce((sum, run) => sum + run.bytes, 0);
+    this.#budget.report(this, keptBytes);
   }
 
   async #decrypt(run: FrameRun): Promise<FrameRun> {

@@ -255,6 +255,7 @@ export class LogReader {
   close(): void {
     this.gate.close();
     this.#waiters.close();
+    this.#decrypter.release();
   }
 
   #reportReaders(waiting: boolean): void {

@@ -118,7 +118,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "A node that joined later halts, although another member has the file.",
     edits: [
       {
-        file: "runtime/replica/repair/file-repair.ts",
+        file: "runtime/replica/repair/checkpoint-repair.ts",
         find: "for (const peer of members.contacts)",
         replace: "for (const peer of members.peers)",
       },

@@ -15,7 +15,7 @@ import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { LogListener } from "../../storage/types.ts";
 import type { LogContext } from "../context.ts";
 import { originOf, type RestoredState, restoreState } from "./checkpoints/checkpoints.ts";
-import { fetchStartCheckpoint } from "./repair/file-repair.ts";
+import { fetchStartCheckpoint } from "./repair/checkpoint-repair.ts";
 
 interface RecoveredLog {
   readonly log: WriteAheadLog;
@@ -55,7 +55,7 @@ export async function recoverReplica(
     // Corruption is reported even without peers, because peers may be added while the node runs.
     corruptionFound: corruptFileFound,
   });
-  if (!isAlone) await fetchStartCheckpoint(context, log, checkpoints);
+  if (!isAlone) await fetchStartCheckpoint({ ...context, directory, log });
   const restored = await restoreState(log, checkpoints, originOf(identity.current));
   return { log, compacted, restored, notes: [...directory.notes, ...notes] };
 }

@@ -3,7 +3,7 @@ import type { Offset } from "../../common/brand.ts";
 import { findCompactedLog } from "../../storage/compaction/open-compacted-log.ts";
 import { join, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import { type LogParts, type OffsetRange, rangesIn } from "../../storage/log-layout.ts";
-import { missingCheckpoint } from "../replica/repair/file-repair.ts";
+import { missingCheckpoint } from "../replica/repair/checkpoint-repair.ts";
 import type { OpenedLog } from "./opened-log.ts";
 import type { RepairedLog } from "./renew-log.ts";
 import type { TrialStart } from "./survivors.ts";

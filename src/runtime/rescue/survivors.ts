@@ -11,7 +11,7 @@ import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts
 import type { DiskIdentity, FaultyEntry, KnownDisks } from "../../storage/types.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import { conflictOf } from "../replica/conflict.ts";
-import { missingCheckpoint } from "../replica/repair/file-repair.ts";
+import { missingCheckpoint } from "../replica/repair/checkpoint-repair.ts";
 import { factOf } from "./identities.ts";
 import {
   chainOf,

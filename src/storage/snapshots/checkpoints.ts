@@ -129,10 +129,10 @@ export class CheckpointStore {
 
   /**
    * Deletes the checkpoints for which `keeps` returns false. A corrupt checkpoint stays until a
-   * save replaces it.
+   * save replaces it, or until it lies before `logStart`, where none will.
    */
-  prune(keeps: (index: LogIndex) => boolean): Promise<void> {
-    return this.#jobs.run(() => this.#writing(() => this.#prune(keeps)));
+  prune(keeps: (index: LogIndex) => boolean, logStart = 0): Promise<void> {
+    return this.#jobs.run(() => this.#writing(() => this.#prune(keeps, logStart)));
   }
 
   /** Waits for all pending jobs. */
@@ -177,9 +177,9 @@ export class CheckpointStore {
     this.#know(index, checkpointBytes(checkpoint), undefined);
   }
 
-  async #prune(keeps: (index: LogIndex) => boolean): Promise<void> {
-    const going = this.list().filter(
-      ({ index, corruption }) => corruption === undefined && !keeps(index),
+  async #prune(keeps: (index: LogIndex) => boolean, logStart: number): Promise<void> {
+    const going = this.list().filter(({ index, corruption }) =>
+      corruption === undefined ? !keeps(index) : index < logStart,
     );
     for (const { index } of going) {
       this.#known.delete(index);

@@ -132,6 +132,12 @@ export async function checkpointBefore(
   return encodeCheckpoint(checkpoints.derived);
 }
 
+/** Returns the oldest intact checkpoint from the log's start on. Later states follow from it. */
+export function firstCheckpoint(log: WriteAheadLog, store: CheckpointStore): LogIndex | undefined {
+  const start = log.start.last.index;
+  return store.list().find((one) => one.index >= start && one.corruption === undefined)?.index;
+}
+
 /** Returns the log start after `segment`, or undefined if the segment's end has left the log. */
 function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | undefined {
   const { lastIndex: index, nextOffset, lastTimestamp } = segment;

@@ -9,7 +9,13 @@ import { BackgroundTask } from "../../background-task.ts";
 import type { CleaningJob } from "../../cleaning-queue.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { Checkpointer, deriveImage, originOf, termAt } from "../checkpoints/checkpoints.ts";
+import {
+  Checkpointer,
+  deriveImage,
+  firstCheckpoint,
+  originOf,
+  termAt,
+} from "../checkpoints/checkpoints.ts";
 import { partsOf } from "../log-parts.ts";
 import { Compressor } from "./compressor.ts";
 import { type DeletionPlan, planDeletion } from "./deletion-plan.ts";
@@ -270,7 +276,7 @@ export class Cleaner {
   }
 
   /**
-   * Deletes old checkpoints. It keeps those at the start of the log and at the end of the compacted
+   * Deletes old checkpoints. It keeps the first of the log, the one at the end of the compacted
    * log, and the two newest. It also keeps the first after each corrupt entry, because that state
    * might be impossible to compute again.
    */
@@ -279,13 +285,15 @@ export class Cleaner {
     const store = directory.checkpoints;
     const intact = store.list().filter(({ corruption }) => corruption === undefined);
     const kept = new Set(intact.slice(-2).map(({ index }) => index));
-    kept.add(log.start.last.index);
+    kept.add(firstCheckpoint(log, store) ?? log.start.last.index);
     kept.add(compacted.upTo.index);
     for (const entry of log.faulty)
       kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
     const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
+    const start = log.start.last.index;
+    const hasPassed = store.list().some((one) => one.corruption !== undefined && one.index < start);
     // A checkpoint that is being saved now is not on the list, and stays.
-    if (going.size > 0) await store.prune((at) => !going.has(at));
+    if (going.size > 0 || hasPassed) await store.prune((at) => !going.has(at), start);
   }
 
   async #compact(): Promise<void> {

@@ -1,19 +1,12 @@
-import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { FactsOf, TraceEventName } from "../../../common/trace.ts";
-import { sleep } from "../../../common/scope.ts";
-import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
-import { newestInLog } from "../../../storage/recovery/recover-log.ts";
-import { decodeCheckpoint } from "../../../storage/snapshots/checkpoint-file.ts";
-import { type CheckpointStore, isIntact } from "../../../storage/snapshots/checkpoints.ts";
-import type { LogStart } from "../../../storage/types.ts";
 import { BackgroundTask } from "../../background-task.ts";
-import type { LogContext } from "../../context.ts";
 import type { Cleaner } from "../maintenance/cleaner.ts";
 import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { CompactedRepair, fetchWhole, untilStopped } from "./compacted-repair.ts";
+import { missingCheckpoint, repairCheckpoint } from "./checkpoint-repair.ts";
+import { CompactedRepair } from "./compacted-repair.ts";
 
 /** The pause after no peer could supply the files. It doubles each time, up to the maximum. */
 const RETRY_MS = 1000;
@@ -102,15 +95,11 @@ export class FileRepair {
 
   /** Asks the peers in turn, and returns whether anything was repaired. */
   async #askPeers(): Promise<boolean> {
-    const { log, compacted, directory, members } = this.#context;
-    const { checkpoints } = directory;
+    const { compacted, members } = this.#context;
     let refusals = 0;
     for (const peer of members.peers) {
       try {
-        const fetched =
-          missingCheckpoint(log, checkpoints) !== undefined &&
-          (await fetchCheckpoint(this.#context, log, checkpoints, peer));
-        if (fetched) return true;
+        if (await repairCheckpoint(this.#context, peer)) return true;
         if (compacted.corruption.length === 0) continue;
         if (await this.#compactedRepair.run(peer)) return true;
         if (this.#compactedRepair.isRefused) refusals++;
@@ -140,80 +129,4 @@ export class FileRepair {
     if (this.#traced.add(JSON.stringify(facts)).size > size)
       this.#context.tracer.trace(event, facts);
   }
-}
-
-/**
- * How many times a starting node asks all peers for a checkpoint. The peers may be starting too.
- */
-const START_ROUNDS = 10;
-const START_PAUSE_MS = 1000;
-
-/**
- * Fetches a checkpoint if the log has no intact one to start from. If no peer has one that fits,
- * the start then fails and names what is lost.
- */
-export async function fetchStartCheckpoint(
-  context: LogContext,
-  log: WriteAheadLog,
-  checkpoints: CheckpointStore,
-): Promise<void> {
-  const { members, scheduler, stopped } = context;
-  if (log.start.last.index === 0) return;
-  if ((await newestInLog(checkpoints, log)) !== undefined) return;
-  const endsSegment = ({ last: { index }, chain }: LogStart) =>
-    log.segmentEndingAt(index)?.state === "sealed" && log.chainAt(index) === chain;
-  for (let round = 1; round <= START_ROUNDS && !stopped.aborted; round++) {
-    // The log's members are unknown without the checkpoint, and its founders may all be gone.
-    for (const peer of members.contacts)
-      if (await fetchCheckpoint(context, log, checkpoints, peer, endsSegment)) return;
-    if (round < START_ROUNDS)
-      await sleep(scheduler, START_PAUSE_MS, stopped).catch(() => undefined);
-  }
-}
-
-/**
- * Returns the index at which the log starts if the checkpoint there is missing or corrupt. This
- * node cannot compute it again, because the entries before it are deleted, and cannot send a
- * snapshot without it.
- */
-export function missingCheckpoint(
-  log: Pick<WriteAheadLog, "start">,
-  checkpoints: Pick<CheckpointStore, "list">,
-): LogIndex | undefined {
-  const { index } = log.start.last;
-  return index === 0 || isIntact(checkpoints, index) ? undefined : index;
-}
-
-/**
- * Fetches the checkpoint at the start of the log from a peer, and returns whether that succeeded. A
- * checkpoint follows from the log alone, so it is the same on all nodes.
- * @param acceptsLater whether to take a later checkpoint that the peer sends in its place
- */
-async function fetchCheckpoint(
-  context: LogContext,
-  log: Pick<WriteAheadLog, "start">,
-  checkpoints: Pick<CheckpointStore, "save">,
-  peer: NodeId,
-  acceptsLater: (start: LogStart) => boolean = () => false,
-): Promise<boolean> {
-  const { index } = log.start.last;
-  const bytes = await fetchWhole(untilStopped(context), peer, { kind: "checkpoint", index });
-  const decoded = bytes && decodeCheckpoint(bytes);
-  if (decoded?.kind !== "valid") return false;
-  const { checkpoint } = decoded;
-  // The start of the log may have moved during the fetch.
-  if (!isSame(checkpoint.start, log.start) && !acceptsLater(checkpoint.start)) return false;
-  await checkpoints.save(checkpoint);
-  context.tracer.trace("snapshot.mended", { from: peer, lastIndex: checkpoint.start.last.index });
-  return true;
-}
-
-/** Whether two log starts are equal. Equal chains mean equal logs up to that point. */
-function isSame(one: LogStart, other: LogStart): boolean {
-  return (
-    one.last.index === other.last.index &&
-    one.last.term === other.last.term &&
-    one.nextOffset === other.nextOffset &&
-    one.chain === other.chain
-  );
 }

@@ -1,5 +1,4 @@
 import { LogIndex, type NodeId } from "../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import { SNAPSHOT_CHUNK_BYTES } from "../../../common/limits.ts";
 import type { Cancel } from "../../../common/ports.ts";
@@ -7,6 +6,7 @@ import type { CompactedExport, ExportedFile } from "../../../storage/compaction/
 import { isAbsent, withFile } from "../../../storage/disk/file-system.ts";
 import { readAt, unlessDeleted } from "../../../storage/disk/files.ts";
 import { join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
+import { reachesSegments } from "../../../storage/log-layout.ts";
 import type { FilePiece, FileWanted, PieceRequest } from "../../../transport/peer-transport.ts";
 import { wholeCheckpoint } from "../checkpoints/object-checkpoint.ts";
 import type { ImmutableFile } from "../replica-api.ts";
@@ -145,15 +145,21 @@ export class FileServer {
   }
 
   async #readCheckpoint(index: LogIndex, isBackup: boolean): Promise<Uint8Array | undefined> {
-    const { directory, remote, state } = this.#context;
+    const { compacted, directory, log, remote, state } = this.#context;
     const { checkpoints } = directory;
     if (checkpoints.list().some((one) => one.index === index)) return checkpoints.readFile(index);
     const stored = await remote.checkpointBefore(LogIndex(index + 1));
-    if (isBackup || stored === undefined) return stored;
+    if (isBackup) return stored;
+
     // An object's checkpoint omits earlier objects, so a peer would lose track of their records.
-    const whole = wholeCheckpoint(stored, state.remote?.segments ?? []);
-    if (whole !== undefined || state.clusterVersion < SINCE_VERSION.shortObjectLists) return whole;
-    // A peer that has no checkpoint at all can also start from a later one.
+    const whole = stored && wholeCheckpoint(stored, state.remote?.segments ?? []);
+    if (whole !== undefined) return whole;
+
+    // The peer can go on from a later one. It takes an answer as proof that the entry after `index`
+    // is trimmed or in remote storage.
+    const start = log.start.last.index;
+    const isLocal = index >= start || reachesSegments(compacted.upTo.index, start);
+    if (isLocal && stored === undefined) return undefined;
     const later = checkpoints.list().find((one) => one.index > index && !one.corruption);
     return later && checkpoints.readFile(later.index);
   }

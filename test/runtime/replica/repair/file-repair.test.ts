@@ -43,9 +43,14 @@ function bench({ start = 0, peers = ["n2", "n3"], low = false } = {}) {
     },
     space: { check: () => Promise.resolve({ freeBytes: 0, low }) },
   };
+  const logStart = someCheckpoint(start).start;
   const context = testReplicaContext({
     directory,
-    log: { start: someCheckpoint(start).start },
+    log: {
+      start: logStart,
+      terms: () => ({ prev: logStart.last, runs: [] }),
+      chainAt: () => logStart.chain,
+    },
     compacted,
     state: { snapshotMark: { index: LogIndex(9) } },
     options: { dataDirectory: "data", voters: ["n1", ...peers] },

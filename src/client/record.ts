@@ -87,7 +87,6 @@ const READ_FIELDS: Names<Omit<LogRecord, "createTime"> & { readonly attempt: num
   attempt: true,
 };
 
-const NO_HEADERS: ReadonlyMap<string, string> = new Map();
 const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
 
 /**
@@ -315,8 +314,9 @@ export function readKey(key: Uint8Array): string | Uint8Array {
 }
 
 export function readHeaders(headers: readonly RecordHeader[]): ReadonlyMap<string, string> {
-  if (headers.length === 0) return NO_HEADERS;
-  return new Map(headers.map(({ name, value }) => [name, utf8(value)]));
+  const byName = new Map<string, string>();
+  for (const { name, value } of headers) byName.set(name, utf8(value));
+  return byName;
 }
 
 function utf8(bytes: Uint8Array): string {

@@ -1,3 +1,4 @@
+import { AsyncResource } from "node:async_hooks";
 import { createHash } from "node:crypto";
 import { kindOf } from "../client/producer/append-arguments.ts";
 import type { LogRecord } from "../client/record.ts";
@@ -62,10 +63,11 @@ export class MachineCalls<Result> {
   apply(record: LogRecord, position: string | undefined): Result | Promise<Result> {
     const { offset } = record;
     try {
-      const result =
+      const result = inOwnScope(() =>
         position === undefined
           ? this.#machine.apply(record)
-          : this.#machine.apply(record, position);
+          : this.#machine.apply(record, position),
+      );
       if (!isThenable(result)) return result;
       return this.#call(`apply() of offset ${offset}`, applying(offset), () => result);
     } catch (cause) {
@@ -175,7 +177,7 @@ export class MachineCalls<Result> {
   async #call<T>(call: string, what: string, run: () => T | Promise<T>): Promise<T> {
     this.#running = { call, sinceMs: this.#clock.nowMs() };
     try {
-      return await run();
+      return await inOwnScope(run);
     } catch (cause) {
       throw failure(what, cause);
     } finally {
@@ -196,6 +198,11 @@ export class MachineCalls<Result> {
     );
     return result;
   }
+}
+
+/** Keeps what a method stores with `AsyncLocalStorage.enterWith` from reaching later calls. */
+function inOwnScope<T>(run: () => T): T {
+  return new AsyncResource("BalsaStateMachine").runInAsyncScope(run);
 }
 
 type AnyIterator = Iterator<unknown> | AsyncIterator<unknown>;

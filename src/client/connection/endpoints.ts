@@ -1,4 +1,5 @@
 import type { ErrorCode, LogError } from "../../common/errors.ts";
+import { inOwnContext } from "../own-context.ts";
 
 /** The leader, as reported by a node. */
 export interface LeaderInfo {
@@ -122,8 +123,9 @@ export class Endpoints {
     const known = this.#leader;
     if (known !== undefined && (known.term > leader.term || sameLeader(known, leader))) return;
     this.#leader = leader;
-    for (const [listener, failed] of this.#listeners)
-      new Promise((resolve) => resolve(listener(leader))).catch(failed);
+    for (const [listener, failed] of this.#listeners) {
+      inOwnContext(() => listener({ ...leader })).catch(failed);
+    }
   }
 
   /**

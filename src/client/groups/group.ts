@@ -37,6 +37,7 @@ import {
 import type { MemberStream, Results } from "./member-stream.ts";
 import type { UsageWarnings, Names } from "../usage-warnings.ts";
 import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
+import { interruptible } from "../reading/interruptible.ts";
 import { TailIterator } from "../reading/tail.ts";
 import {
   type BatchesOptions,
@@ -186,7 +187,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
   #generation = 0;
   #committed: number | undefined;
   #skipped = 0;
-  #iterating = false;
+  /** Aborts when the running loop must end. Undefined if no loop runs. */
+  #loopEnd: AbortSignal | undefined;
   /** Set once the member has begun to leave the group. */
   #left: Promise<void> | undefined;
   #isClosed = false;
@@ -237,24 +239,29 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
-    return this.#loop((tail) => tail);
+    return interruptible((ended) => this.#loop(ended, (tail) => tail.recordsUntil(ended)));
   }
 
   batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
     checkBatchesOptions(this.#context, options);
     const { maxRecords = DEFAULT_MAX_RECORDS } = options;
-    return this.#loop((tail) => tail.batches({ maxRecords }));
+    return interruptible((ended) =>
+      this.#loop(ended, (tail) => tail.batchesUntil(ended, { maxRecords })),
+    );
   }
 
   async *#loop<Item extends Processed>(
+    ended: AbortSignal,
     itemsOf: (tail: TailIterator<V>) => AsyncIterable<Item>,
   ): AsyncGenerator<Item, void, void> {
-    if (this.#iterating)
+    if (this.#loopEnd !== undefined)
       throw new LogError("INVALID_ARGUMENT", "the group is already being read", {
         hint: "call client.group again for a second member",
       });
-    this.#iterating = true;
-    const { signal } = this.#reading;
+
+    using scope = new Scope().follow(this.#reading.signal).follow(ended);
+    const { signal } = scope;
+    this.#loopEnd = signal;
     try {
       while (!signal.aborted) {
         const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
@@ -271,7 +278,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     } catch (thrown) {
       if (!signal.aborted) throw thrown;
     } finally {
-      this.#iterating = false;
+      this.#loopEnd = undefined;
       this.#leaveIfStopped();
     }
   }
@@ -284,7 +291,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * as a queue's worker does, and outlasts an election even if calls are not retried.
    */
   async #rejoined(turn: ActivePeriod<V>): Promise<void> {
-    using scope = new Scope().follow(this.#reading.signal).follow(turn.scope.signal);
+    using scope = new Scope().follow(this.#loopEnd).follow(turn.scope.signal);
     const { clock, closing, policy, scheduler } = this.#context;
     const { signal } = scope.follow(closing);
     // The member's own retries already last for a limit that the program has set.
@@ -422,7 +429,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * loop runs first.
    */
   #leaveIfStopped(): void {
-    if (this.#reading.signal.aborted && !this.#iterating && this.#left === undefined)
+    if (this.#reading.signal.aborted && this.#loopEnd === undefined && this.#left === undefined)
       this.#context.scheduler.defer(() => void this.#leave());
   }
 

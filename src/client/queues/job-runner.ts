@@ -7,6 +7,7 @@ import type { ClientContext } from "../connection/calls.ts";
 import type { DeadLetters } from "./dead-letters.ts";
 import { DecodedJob, type HeldJob, type Job } from "./job.ts";
 import { verdictOf } from "./job-verdicts.ts";
+import { inOwnContext } from "../own-context.ts";
 import type { WorkOptions } from "./queue-options.ts";
 import { type Codec, codecs, encodeInputs, plainOr } from "../record.ts";
 import { thrownText } from "./thrown-text.ts";
@@ -79,7 +80,7 @@ export class JobRunner<V> {
   }
 
   #callBack(option: string, call: () => unknown): void {
-    new Promise((resolve) => resolve(call())).catch((thrown: unknown) => {
+    inOwnContext(call).catch((thrown: unknown) => {
       const line = thrownText(thrown);
       this.#warn(line, `has an ${option} that failed: ${line}. Catch errors in ${option}.`);
     });

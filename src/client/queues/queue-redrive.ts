@@ -232,7 +232,7 @@ export class Redrive {
     const { signal, timeoutMs } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
-    await using tail = new TailIterator<Uint8Array>(context, {
+    const tail = new TailIterator<Uint8Array>(context, {
       from: { offset },
       to,
       signal,
@@ -248,8 +248,7 @@ export class Redrive {
         yield value.filter((record) => this.#isFirstLetter(record));
       }
     } finally {
-      // This is not awaited, because a read that has timed out ends only when the tail is closed.
-      batches.return().catch(() => undefined);
+      await batches.return();
     }
     // An aborted tail ends without an error, so this check throws the error of the abort.
     checkCallOptions(this.#call);

@@ -15,6 +15,7 @@ import type { ClientContext } from "../connection/calls.ts";
 import { HeldJob } from "./job.ts";
 import type { JobRunner } from "./job-runner.ts";
 import { Outage } from "./outage.ts";
+import { inOwnContext } from "../own-context.ts";
 import { abandonedCallError, Retries, SETTLED_MS } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 import { WorkStream } from "./work-stream.ts";
@@ -289,12 +290,14 @@ export class Worker<V> {
       const slice = new TimeSlice(this.#context);
       for (const job of this.#arrived.splice(0)) {
         if (slice.isOver) await slice.next();
-        if (!job.isTaken) void this.#runJob(job);
+        // This waits until the handler has begun, so that its time counts against the slice.
+        await inOwnContext(() => void this.#runJob(job));
       }
     }
   }
 
   async #runJob(job: HeldJob): Promise<void> {
+    if (job.isTaken) return;
     const outcome = await this.#runner.run(job);
     if (job.isTaken) return;
     job.outcome = outcome;

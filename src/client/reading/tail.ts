@@ -10,6 +10,8 @@ import type {
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
+import { interruptible } from "./interruptible.ts";
+import { inOwnContext } from "../own-context.ts";
 import { messageBatches } from "./message-batches.ts";
 import {
   callCluster,
@@ -174,12 +176,21 @@ export class TailIterator<V> implements Tail<V> {
     return this.#skipped;
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
-    using scope = this.#openScope();
+  [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
+    return interruptible((ended) => this.recordsUntil(ended));
+  }
+
+  batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
+    return interruptible((ended) => this.batchesUntil(ended, options));
+  }
+
+  /** Runs one loop. `ended` stops it without an error, and a later loop may continue. */
+  async *recordsUntil(ended: AbortSignal): AsyncGenerator<LogRecord<V>, void, void> {
+    using scope = this.#openScope().follow(ended);
     const { signal } = scope;
-    for await (const batch of this.#iterate(signal)) {
+    for await (const batch of this.#iterate(signal, ended)) {
       for (const record of batch) {
-        if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
+        if (signal.aborted) return this.#throwUnlessStopped(signal.reason, ended);
         this.#position = record.offset + 1;
         yield record;
         if (this.#slice.isOver) await this.#slice.next();
@@ -187,13 +198,16 @@ export class TailIterator<V> implements Tail<V> {
     }
   }
 
-  async *batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
+  async *batchesUntil(
+    ended: AbortSignal,
+    options: BatchesOptions,
+  ): AsyncGenerator<LogRecord<V>[], void, void> {
     checkBatchesOptions(this.#context, options);
-    using scope = this.#openScope();
+    using scope = this.#openScope().follow(ended);
     const { signal } = scope;
-    for await (const records of this.#iterate(signal)) {
+    for await (const records of this.#iterate(signal, ended)) {
       for (const batch of inParts(records, options.maxRecords ?? Infinity)) {
-        if (signal.aborted) return this.#throwUnlessStopped(signal.reason);
+        if (signal.aborted) return this.#throwUnlessStopped(signal.reason, ended);
         this.#position = (batch.at(-1)?.offset ?? 0) + 1;
         yield batch;
         if (this.#slice.isOver) await this.#slice.next();
@@ -221,12 +235,16 @@ export class TailIterator<V> implements Tail<V> {
    * Rethrows the error, unless the program stopped the loop. A timeout or a closed client is an
    * error.
    */
-  #throwUnlessStopped(thrown: unknown): void {
-    if (this.#closing.signal.aborted || this.#options.signal?.aborted === true) return;
+  #throwUnlessStopped(thrown: unknown, ended: AbortSignal): void {
+    if (ended.aborted || this.#closing.signal.aborted || this.#options.signal?.aborted === true)
+      return;
     throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
   }
 
-  async *#iterate(signal: AbortSignal): AsyncGenerator<LogRecord<V>[], void, void> {
+  async *#iterate(
+    signal: AbortSignal,
+    ended: AbortSignal,
+  ): AsyncGenerator<LogRecord<V>[], void, void> {
     if (this.#iterating)
       throw new LogError("INVALID_ARGUMENT", "the tail is already being read", {
         hint: "make another tail for a second loop",
@@ -239,7 +257,7 @@ export class TailIterator<V> implements Tail<V> {
         else yield* this.#decoding(records, codec, signal);
       }
     } catch (thrown) {
-      this.#throwUnlessStopped(thrown);
+      this.#throwUnlessStopped(thrown, ended);
     } finally {
       this.#iterating = false;
     }
@@ -265,7 +283,7 @@ export class TailIterator<V> implements Tail<V> {
         if (decoded.length > 0) yield decoded;
         decoded = [];
         signal.throwIfAborted();
-        await onUndecodable(record, LogError.from(thrown));
+        await inOwnContext(() => onUndecodable(record, LogError.from(thrown)));
         this.#pass(record.offset + 1);
       }
     }
@@ -382,7 +400,7 @@ export class TailIterator<V> implements Tail<V> {
     if (!isNewStart) {
       const skipped = Math.min(logStartOffset, this.#end ?? logStartOffset) - position;
       this.#skipped += skipped;
-      await onSkipped?.(skipped);
+      await inOwnContext(() => onSkipped?.(skipped));
     }
     this.#pass(logStartOffset);
     return true;
@@ -401,7 +419,7 @@ export class TailIterator<V> implements Tail<V> {
     if (keyIndexed !== true || !this.#isHistory || start === 0) return;
     if (onTrimmed !== "skip-to-start") throw lostBeginning(start, SKIP_TO_START);
     this.#skipped = Math.min(start, this.#end ?? start);
-    await onSkipped?.(this.#skipped);
+    await inOwnContext(() => onSkipped?.(this.#skipped));
   }
 
   /** Reads from one node, and records the progress in `attempt`. */

@@ -15,6 +15,7 @@ import { CONDITION_OPTIONS, type ConditionOptions } from "../producer/conditions
 import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
 import { type OfTopic, warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { LinearizableGets } from "./get-stream.ts";
+import { interruptible } from "./interruptible.ts";
 import type { Names } from "../usage-warnings.ts";
 import type { Producer, WriterOwner } from "../producer/producer.ts";
 import { type Codec, codecs, decode } from "../record.ts";
@@ -209,23 +210,38 @@ export class KeyValueView<V> implements View<V> {
     return this.#deletions.follow(first, key, others);
   }
 
-  async *entries(
-    given: ScanOptions = {},
+  entries(options: ScanOptions = {}): AsyncGenerator<[string, V, number], void, void> {
+    return interruptible((ended) => this.#entries(options, ended));
+  }
+
+  watch(options: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
+    return interruptible((ended) => this.#watch(options, ended));
+  }
+
+  async *#entries(
+    given: ScanOptions,
+    ended: AbortSignal,
   ): AsyncGenerator<[key: string, value: V, offset: number], void, void> {
     this.#context.mistakes?.checkOptions("entries()", given, SCAN_OPTIONS);
     const { prefix = this.#prefix, ...options } = given ?? {};
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const context = this.#context;
     const startedMs = context.clock.nowMs();
-    const ends = await callCluster(context, "read", "Offsets", request, options);
+    using stop = new Scope().follow(this.#closing.signal).follow(options.signal).follow(ended);
+    const limits = { ...options, signal: stop.signal };
+    const ends = await callCluster(context, "read", "Offsets", request, limits).catch(
+      (thrown: unknown) => {
+        if (!ended.aborted) throw thrown;
+      },
+    );
+    if (ends === undefined) return;
+
     const { highWatermark, logStartOffset } = ends;
     recordLogEnd(context, highWatermark);
     const before = this.#position;
     this.#position = highWatermark;
-    using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
     const tail = this.#tail(prefix, {
-      ...options,
-      signal: stop.signal,
+      ...limits,
       timeoutMs:
         options.timeoutMs && Math.max(0, options.timeoutMs - (context.clock.nowMs() - startedMs)),
       from: { offset: logStartOffset },
@@ -242,16 +258,16 @@ export class KeyValueView<V> implements View<V> {
     } catch (thrown) {
       // Move the position back, so that a watch does not skip changes that the scan never showed.
       if (this.#position === highWatermark) this.#position = before ?? logStartOffset;
-      throw thrown;
+      if (!ended.aborted) throw thrown;
     }
   }
 
-  async *watch(given: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
+  async *#watch(given: WatchOptions, ended: AbortSignal): AsyncGenerator<KeyChange<V>, void, void> {
     this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
     const { prefix = this.#prefix, from, ...options } = given ?? {};
     const start = from ?? this.#position;
     const isFromFirst = start === 0 || timeOf(watchFrom(start)) === 0;
-    using stop = new Scope().follow(this.#closing.signal).follow(options.signal);
+    using stop = new Scope().follow(this.#closing.signal).follow(options.signal).follow(ended);
     const tail = this.#tail(prefix, {
       ...options,
       signal: stop.signal,

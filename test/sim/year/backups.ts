@@ -29,7 +29,7 @@ export function refusal(thrown: unknown): Error {
 
 export async function backUp(site: Site): Promise<void> {
   const { client, cluster, store } = site;
-  const failing = site.chance(0.6) ? site.oneOf(CALL_KINDS) : undefined;
+  const failing = site.hasFaults && site.chance(0.6) ? site.oneOf(CALL_KINDS) : undefined;
   const listed = await site.insist("list the logs", () => client.logs.list());
   const { members } = await site.insist("ask for the status", () => client.admin.status());
   const logs = listed.map(({ id, name }) => {
@@ -66,7 +66,7 @@ export async function backUp(site: Site): Promise<void> {
   demand(why === undefined || hasCause, `a backup fails without a fault: ${why}`);
   if (made instanceof Error) return;
   cluster.backups.set(made.id, { ...site.moment(), isComplete: why === undefined });
-  if (site.chance(0.12))
+  if (site.hasFaults && site.chance(0.12))
     corruptByte(
       site,
       cluster.backupDisk,

@@ -22,7 +22,7 @@ interface Directory {
   readonly path: string;
 }
 
-const NODES = ["n1", "n2", "n3"].map((nodeId) => ({ nodeId, path: nodeId }));
+export const NODES = ["n1", "n2", "n3"].map((nodeId) => ({ nodeId, path: nodeId }));
 const STARTS = 3;
 
 /** Leaves out the copies that a rescue has replaced, which the operator is told to delete. */
@@ -32,6 +32,14 @@ function copyDirectory(from: SimDisk, path: string, to: SimDisk, newPath: string
       to.put(newPath + file.slice(path.length), from.readFile(file).slice());
 }
 
+/** Copies these directories to the machines of a new cluster. */
+export function install(site: Site, disk: SimDisk, nodes: readonly Directory[]): void {
+  if (!site.isDrill) stopAll(site);
+  site.cluster = site.newCluster(nodes.map(({ nodeId }) => nodeId));
+  for (const [at, host] of site.simulation.hosts.entries())
+    copyDirectory(disk, (nodes[at] as Directory).path, host.disk, DATA_DIRECTORY);
+}
+
 /** Starts a new cluster from these directories three times, and reads all logs each time. */
 async function moveTo(
   site: Site,
@@ -39,10 +47,7 @@ async function moveTo(
   nodes: readonly Directory[],
   prepare?: () => Promise<void>,
 ): Promise<void> {
-  if (!site.isDrill) stopAll(site);
-  site.cluster = site.newCluster(nodes.map(({ nodeId }) => nodeId));
-  for (const [at, host] of site.simulation.hosts.entries())
-    copyDirectory(disk, (nodes[at] as Directory).path, host.disk, DATA_DIRECTORY);
+  install(site, disk, nodes);
   for (let start = 0; start < STARTS; start++) {
     await restartAll(site);
     for (const log of site.logs) log.settings = await askSettings(site, log.name);

@@ -42,7 +42,7 @@ export function mountForCommand(
   disk: SimDisk,
 ): { fileSystem: FileSystem; hasFailed: () => boolean } {
   disk.clearFaults();
-  const path = site.chance(0.2) ? anyFile(site, disk) : undefined;
+  const path = site.hasFaults && site.chance(0.2) ? anyFile(site, disk) : undefined;
   if (path !== undefined) failRead(site, disk, path, "failed read of a command");
   const from = site.happened.length;
   return {

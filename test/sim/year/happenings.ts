@@ -43,4 +43,33 @@ export const HAPPENINGS = [
   "fault of the remote store",
 ] as const;
 
-export type Happening = (typeof HAPPENINGS)[number];
+/** What a year of readers counts besides. A read counts if it has delivered a record. */
+export const READERS_HAPPENINGS = [
+  "start",
+  "election",
+  "policy changed",
+  "snapshot received",
+  "restore",
+  "purge",
+  "node killed during reads",
+  "read from an offset",
+  "read from a time",
+  "read by key",
+  "read by prefix",
+  "lastOfKey",
+  "live tail",
+  "get",
+  "entries",
+  "watch",
+  "group",
+  "queue",
+  "HTTP",
+  "Kafka",
+  "dump",
+  "check",
+] as const;
+
+/** Two storage settings that a log had while it was read. */
+export type SettingsPair = `${string} with ${string}`;
+
+export type Happening = (typeof HAPPENINGS | typeof READERS_HAPPENINGS)[number] | SettingsPair;

@@ -49,12 +49,13 @@ export async function judgeKafkaCommit(site: Site, log: ToldLog): Promise<void> 
 }
 
 /** Resolves with undefined if the node gives no answer. */
-async function askAny<Request, Response>(
+export async function askAny<Request, Response>(
   site: Site,
   api: Api<Request, Response>,
   request: NoInfer<Request>,
+  host = site.oneOf(site.simulation.hosts),
 ): Promise<Response | undefined> {
-  const port = site.cluster.kafka.forHost(site.oneOf(site.simulation.hosts));
+  const port = site.cluster.kafka.forHost(host);
   if (port === undefined) return undefined;
   const input = new MessageSplitter();
   return new Promise((resolve) => {

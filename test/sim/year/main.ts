@@ -1,25 +1,27 @@
 // `npm run tool -- year --seeds N --first-seed K` plays many years, and counts what has happened.
 import { parseArgs } from "node:util";
 import { yieldToEventLoop } from "../../../src/sim/virtual-time.ts";
-import { HAPPENINGS } from "./happenings.ts";
+import { type Happening, HAPPENINGS, READERS_HAPPENINGS } from "./happenings.ts";
 import { playYear } from "./play.ts";
 
 const { values } = parseArgs({
   options: {
+    readers: { type: "boolean", default: false },
     seeds: { type: "string", default: "100" },
     "first-seed": { type: "string", default: "1" },
   },
 });
 const [seeds, first] = [Number(values.seeds), Number(values["first-seed"])];
 if (!Number.isInteger(first) || !Number.isInteger(seeds) || seeds < 1) {
-  console.error("usage: npm run tool -- year [--seeds N] [--first-seed K]");
+  console.error("usage: npm run tool -- year [--readers] [--seeds N] [--first-seed K]");
   process.exit(1);
 }
 
-const counts = new Map(HAPPENINGS.map((what) => [what, 0]));
+const expected = values.readers ? READERS_HAPPENINGS : HAPPENINGS;
+const counts = new Map<Happening, number>(expected.map((what) => [what, 0]));
 let failed = 0;
 for (let seed = first; seed < first + seeds; seed++) {
-  const { failure, happened } = await playYear(seed);
+  const { failure, happened } = await playYear(seed, values);
   for (const what of happened) counts.set(what, (counts.get(what) ?? 0) + 1);
   if (failure !== undefined) {
     failed++;

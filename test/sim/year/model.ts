@@ -10,11 +10,11 @@ export function demand(isKept: boolean, what: string): asserts isKept {
 
 export interface ReadRecord {
   readonly offset: number;
-  readonly key: string;
+  readonly key: string | null;
   readonly value: string | null;
 }
 
-interface ToldRecord extends ReadRecord {
+export interface ToldRecord extends ReadRecord {
   readonly sentMs: number;
   /** True once a trim or retention may have removed it, or a command has named it as missing. */
   mayBeGone?: boolean;
@@ -52,7 +52,7 @@ export function endOf({ records }: ToldLog): number {
   return (records.at(-1)?.offset ?? -1) + 1;
 }
 
-export function newestByKey(records: readonly ReadRecord[]): Map<string, ReadRecord> {
+export function newestByKey(records: readonly ReadRecord[]): Map<string | null, ReadRecord> {
   return new Map(records.map((record) => [record.key, record]));
 }
 

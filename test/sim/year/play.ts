@@ -16,6 +16,7 @@ import {
   stopNode,
 } from "./machines.ts";
 import { type ToldLog, Violation } from "./model.ts";
+import { playReaders } from "./readers/play.ts";
 import { erase, readAll } from "./reading.ts";
 import { Site } from "./site.ts";
 import {
@@ -79,8 +80,11 @@ export interface Year {
   readonly failure: string | undefined;
 }
 
-/** Plays an operator's year. A seed always gives the same one. */
-export async function playYear(seed: number): Promise<Year> {
+/**
+ * Plays an operator's year. A seed always gives the same one.
+ * @param readers if true, the year has large logs and all kinds of readers, in place of corruption
+ */
+export async function playYear(seed: number, { readers = false } = {}): Promise<Year> {
   const site = new Site(seed);
   const { happened, story, time } = site;
   let isDone = false;
@@ -89,7 +93,7 @@ export async function playYear(seed: number): Promise<Year> {
     cause =
       thrown instanceof Violation ? thrown.message : ((thrown as Error).stack ?? String(thrown));
   };
-  void play(site)
+  void (readers ? playReaders(site) : play(site))
     .then(() => (cause = undefined), fail)
     .then(() => (isDone = true));
   await stepByStep(() => !isDone && time.nowMs < LIMIT_MS && time.advance()).catch(fail);
@@ -101,7 +105,7 @@ export async function playYear(seed: number): Promise<Year> {
       ]
     ).map((text) => `${nodeId}: ${text}`),
   );
-  const repeat = `npm run tool -- year --seeds 1 --first-seed ${seed}`;
+  const repeat = `npm run tool -- year${readers ? " --readers" : ""} --seeds 1 --first-seed ${seed}`;
   return {
     happened,
     story,

@@ -11,6 +11,7 @@ import {
   type ReadRecord,
   type ToldLog,
 } from "./model.ts";
+import type { Operator } from "./operator.ts";
 import type { Site } from "./site.ts";
 
 export const GROUP = "readers";
@@ -19,7 +20,7 @@ export const DEADLINE_MS = 10_000;
 /** A node keeps the files that a backup has read for this long. */
 const BACKUP_PIN_MS = 30_000;
 
-export function readRecords(site: Site, log: ToldLog): Promise<readonly ReadRecord[]> {
+export function readRecords(site: Operator, log: ToldLog): Promise<readonly ReadRecord[]> {
   return site.insist(`read ${log.name}`, async () => {
     const read: ReadRecord[] = [];
     const tail = site.handle(log).tail({

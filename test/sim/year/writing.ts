@@ -12,35 +12,35 @@ import {
   type ToldLog,
 } from "./model.ts";
 import { DEADLINE_MS, GROUP, readRecords } from "./reading.ts";
-import type { Site } from "./site.ts";
+import type { Operator } from "./operator.ts";
 
 const MAX_LOGS = 4;
 /** No year takes this much simulated time. */
-const HOUR_MS = 3_600_000;
+export const HOUR_MS = 3_600_000;
 
-function topicOf({ name }: ToldLog): string {
+export function topicOf({ name }: ToldLog): string {
   return partitionOf(name).topic;
 }
 
-function partitionsOf(site: Site, log: ToldLog): readonly ToldLog[] {
+export function partitionsOf(site: Operator, log: ToldLog): readonly ToldLog[] {
   return site.logs.filter((one) => topicOf(one) === topicOf(log));
 }
 
-function topicHandle({ client }: Site, log: ToldLog) {
+export function topicHandle({ client }: Operator, log: ToldLog) {
   return log.name === DEFAULT_LOG_NAME ? client : client.log(topicOf(log));
 }
 
-export function askSettings(site: Site, name: string): Promise<LogSettings> {
+export function askSettings(site: Operator, name: string): Promise<LogSettings> {
   return site.insist(`read the settings of ${name}`, () => site.handle({ name }).admin.settings());
 }
 
-export async function learnLog(site: Site, name: string): Promise<ToldLog> {
+export async function learnLog(site: Operator, name: string): Promise<ToldLog> {
   const log = { name, settings: await askSettings(site, name), records: [], trimmedTo: 0 };
   site.logs.push(log);
   return log;
 }
 
-export function firstSettings(site: Site): Partial<LogSettings> {
+export function firstSettings(site: Operator): Partial<LogSettings> {
   if (site.chance(0.55))
     return {
       cleanupPolicy: site.oneOf(["compact", "compact,delete"]),
@@ -53,7 +53,7 @@ export function firstSettings(site: Site): Partial<LogSettings> {
 }
 
 /** Creates a log, or adds a partition to the topic of `log`. */
-export async function addLog(site: Site, log: ToldLog): Promise<void> {
+export async function addLog(site: Operator, log: ToldLog): Promise<void> {
   if (site.logs.length >= MAX_LOGS) return;
   const { logs } = site.client;
   let name = `log-${site.serial()}`;
@@ -73,7 +73,7 @@ export async function addLog(site: Site, log: ToldLog): Promise<void> {
   await append(site, await learnLog(site, name));
 }
 
-export async function append(site: Site, log: ToldLog): Promise<void> {
+export async function append(site: Operator, log: ToldLog): Promise<void> {
   const producer = site.handle(log).producer();
   for (let batches = site.between(1, 8); batches > 0; batches--) {
     const inputs = Array.from({ length: site.between(1, 4) }, () => ({
@@ -92,9 +92,9 @@ export async function append(site: Site, log: ToldLog): Promise<void> {
   site.note("append", `${log.name} up to ${endOf(log)}`);
 }
 
-export async function deleteKey(site: Site, log: ToldLog): Promise<void> {
+export async function deleteKey(site: Operator, log: ToldLog): Promise<void> {
   if (!isCompacted(log) || log.records.length === 0) return;
-  const { key } = site.oneOf(log.records);
+  const key = String(site.oneOf(log.records).key);
   const sentMs = site.wallMs;
   await site.insist("delete a key", async () => {
     const view = topicHandle(site, log).view();
@@ -118,7 +118,7 @@ export async function deleteKey(site: Site, log: ToldLog): Promise<void> {
 }
 
 export async function trim(
-  site: Site,
+  site: Operator,
   log: ToldLog,
   before = site.between(0, endOf(log)),
 ): Promise<void> {
@@ -133,7 +133,7 @@ export async function trim(
   site.note("trim", `${log.name} before ${before}`);
 }
 
-export async function changeSettings(site: Site, log: ToldLog): Promise<void> {
+export async function changeSettings(site: Operator, log: ToldLog): Promise<void> {
   const { compactionKeepLastRecord, deleteRetentionMs, minCompactionLagMs, remoteStorageEnable } =
     log.settings;
   const choices: Partial<LogSettings>[] = [{ segmentBytes: site.oneOf([512, 2048, 16_384]) }];
@@ -151,7 +151,14 @@ export async function changeSettings(site: Site, log: ToldLog): Promise<void> {
         ? { localRetentionBytes: site.oneOf([1, 4096]) }
         : { remoteStorageEnable: true },
     );
-  const changes = { ...site.oneOf(choices), ...site.oneOf(choices) };
+  await applySettings(site, log, { ...site.oneOf(choices), ...site.oneOf(choices) });
+}
+
+export async function applySettings(
+  site: Operator,
+  log: ToldLog,
+  changes: Partial<LogSettings>,
+): Promise<void> {
   await site.insist("change settings", () => topicHandle(site, log).admin.changeSettings(changes));
   for (const one of partitionsOf(site, log)) {
     age(one, site.wallMs);
@@ -160,7 +167,7 @@ export async function changeSettings(site: Site, log: ToldLog): Promise<void> {
   site.note("settings changed", `${topicOf(log)} ${JSON.stringify(changes)}`);
 }
 
-export async function commitGroup(site: Site, log: ToldLog): Promise<void> {
+export async function commitGroup(site: Operator, log: ToldLog): Promise<void> {
   for (let commits = site.between(1, 6); commits > 0; commits--)
     log.groupOffset = await site.insist("move a group", () =>
       site.handle(log).admin.seekGroup(GROUP, "end"),
@@ -169,7 +176,7 @@ export async function commitGroup(site: Site, log: ToldLog): Promise<void> {
 }
 
 /** Gives the nodes time for their background work. */
-export async function rest(site: Site, log: ToldLog): Promise<void> {
+export async function rest(site: Operator, log: ToldLog): Promise<void> {
   await site.sleep(site.between(500, 3000));
   const { segments } = await site.insist("list segments", () => site.handle(log).admin.segments());
   if (segments.some(({ state }) => state === "remote")) site.note("segment only remote", log.name);

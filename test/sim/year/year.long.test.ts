@@ -10,7 +10,7 @@ const RARE: readonly Happening[] = ["erased by the deadline", "key retired"];
 
 describe("an operator's year", () => {
   it("keeps every promise, and has every step and fault", async () => {
-    const missed = new Set(HAPPENINGS);
+    const missed = new Set<Happening>(HAPPENINGS);
     for (const what of byTier(RARE, [])) missed.delete(what);
     for (const seed of seedsUntil(() => missed, { least: byTier(2, 20), most: 200 })) {
       const { failure, happened } = await playYear(seed);

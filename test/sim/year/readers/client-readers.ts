@@ -122,7 +122,10 @@ async function watch(read: Read): Promise<void> {
     throw thrown;
   }
 
-  read.oracle().judgeWatch({ ...filter, from }, seen);
+  // A time before the log's start means that start, as it does for a tail.
+  const oracle = read.oracle();
+  if (isByTime && oracle.mayBeTrimmed(from)) oracle.judgeRange({ ...filter, from }, seen);
+  else oracle.judgeWatch({ ...filter, from }, seen);
   read.count("watch", seen);
 }
 

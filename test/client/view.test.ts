@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { type Client, codecs, connect, type KeyChange, type View } from "../../src/index.ts";
@@ -186,6 +186,16 @@ describe("a view", () => {
     await append("a=1");
     await expect(view.ready()).rejects.toThrow("the log is not compacted by key");
     await expect(entries(view)).rejects.toThrow("the log is not compacted by key");
+  });
+
+  it("lists locally only at a node that has caught up with the end of the list", async () => {
+    await append("a=1", "a");
+    const offsets = vi.spyOn(node, "offsets");
+    await view
+      .entries({ consistency: "local" } as object)
+      [Symbol.asyncIterator]()
+      .next();
+    expect(offsets).toHaveBeenCalledWith("local", expect.objectContaining({ minHighWatermark: 2 }));
   });
 
   it("refuses null as a value, which would delete the key", async () => {

@@ -479,7 +479,8 @@ export class TailIterator<V> implements Tail<V> {
       consistency: this.#consistency,
       rawFrames: true,
       maxBytes,
-      minHighWatermark: this.#bound,
+      // A node that is behind would list keys that were deleted before the end.
+      minHighWatermark: this.#bound ?? (newestOnly === true ? this.#end : undefined),
       key: this.#keys?.key,
       keyPrefix: this.#keys?.prefix,
       newestOnly,

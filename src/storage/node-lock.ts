@@ -204,7 +204,8 @@ function listenOn(name: string): Promise<net.Server | string> {
   const server = net.createServer((connection) => connection.destroy());
   return new Promise((resolve) => {
     server.on("error", (error) => resolve(codeOf(error) ?? error.message));
-    server.listen(name, () => resolve(server.unref()));
+    // Without `exclusive`, a worker of node:cluster would let its primary process bind the socket.
+    server.listen({ path: name, exclusive: true }, () => resolve(server.unref()));
   });
 }
 

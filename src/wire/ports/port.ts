@@ -107,7 +107,8 @@ function listening(options: PortOptions, host: string, port: number): Promise<Se
     connections.admit(socket, serve),
   );
   return new Promise((resolve, reject) => {
-    server.once("error", reject).listen({ port, host, backlog }, () => {
+    // Without `exclusive`, the nodes in the workers of node:cluster would share one port.
+    server.once("error", reject).listen({ port, host, backlog, exclusive: true }, () => {
       server.off("error", reject);
       // The system could not accept a connection; the node goes on.
       server.on("error", () => connections.closed.noFile++);

@@ -56,8 +56,8 @@ const LOGS = [
 
 type Log = (typeof LOGS)[number];
 
-/** The first two logs have each kind and each way of storing. */
-const TRIED = byTier(LOGS.slice(0, 2), LOGS);
+/** The first tier has each kind and each way of storing, and compaction of encrypted records. */
+const TRIED = byTier(LOGS.slice(0, 3), LOGS);
 
 describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (log) => {
   it("opens completely after a kill and from a backup, and is upgraded", async () => {
@@ -68,7 +68,7 @@ describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (l
     await using client = await old.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     await fill(client, old, log);
     // The members are stored in the same way in each kind of log.
-    const hasTwo = byTier(log.kind === "compacted", true);
+    const hasTwo = byTier(log === LOGS[0], true);
     if (hasTwo) await changeMembers(client, cluster, release);
     await maintained(client, old, cluster, log);
 

@@ -300,6 +300,33 @@ describe("a project with the package of a checkout that was not built", () => {
       expect(printed).toMatch(/Tests:? +3 passed|pass 3/);
       expect(printed).not.toMatch(/BalsaWarning: .* ignores|MaxListenersExceededWarning/);
     });
+
+    it("passes under Jest as CommonJS, with the setup file of the guide", async () => {
+      const blocks = blocksOf("docs/guide/testing-your-program.md");
+      const setup = blocks.find(({ text }) => text.startsWith("// balsa.setup.cjs\n"));
+      await writeFile(join(suite, "balsa.setup.cjs"), setup?.text ?? "");
+
+      const words = `${JEST} ${PATIENTLY} --json --setupFiles ./balsa.setup.cjs`.split(" ");
+      const report = await run(suite, "node", ...words, "--testMatch", "<rootDir>/commonjs.cjs");
+      expect(JSON.parse(report)).toMatchObject({ numPassedTests: 1 });
+    });
+
+    it("has the types of each export for TypeScript 5 with CommonJS", async () => {
+      const manifest = readFileSync(join(installed, "package.json"), "utf8");
+      const paths = Object.keys((JSON.parse(manifest) as { exports: object }).exports);
+      const lines = paths.map((path, at) => `export * as part${at} from "balsa${path.slice(1)}";`);
+      await writeFile(join(suite, "parts.ts"), lines.join("\n"));
+
+      const flags = "--noEmit --strict --skipLibCheck --module commonjs --lib es2022 --types node";
+      const words = [
+        "node_modules/.bin/tsc",
+        "--target",
+        "es2022",
+        ...flags.split(" "),
+        "parts.ts",
+      ];
+      expect(await run(suite, "node", ...words)).toBe("");
+    });
   });
 
   describe("and the tests of the guide", () => {

@@ -33,7 +33,7 @@ const flags = {
   key: { alias: "k", mayBeEmpty: true, describe: "The key of every record" },
   "key-delimiter": {
     alias: "K",
-    describe: "Split each line at its first delimiter; the part before it is the key",
+    describe: "The part of each line before this text, such as : or \\t, is its key",
   },
   delimiter: {
     alias: "D",

@@ -12,6 +12,7 @@ import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../wire/records/object-splitter.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
+import { KeyDelimiter } from "./key-delimiter.ts";
 
 /** Batches are large enough for speed and far below the limits. */
 const BATCH_RECORDS = 2_000;
@@ -41,6 +42,7 @@ export class InputNotes {
   readonly marks: TextMarks;
   #withoutKey = 0;
   #firstWithoutKey = "";
+  #delimiterNote: string | undefined;
   #arrayNote: string | undefined;
 
   constructor(delimiter: number | "none") {
@@ -50,9 +52,14 @@ export class InputNotes {
   get warnings(): readonly string[] {
     const withoutKey =
       `${pluralize(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
-      String.raw`the --key-delimiter is not in it (a tab is written $'\t')`;
+      "the --key-delimiter is not in it";
     const ofKeys = this.#withoutKey === 0 ? [] : withoutKey;
-    return [this.marks.warning ?? [], ofKeys, this.#arrayNote ?? []].flat();
+    return [
+      this.marks.warning ?? [],
+      this.#delimiterNote ?? [],
+      ofKeys,
+      this.#arrayNote ?? [],
+    ].flat();
   }
 
   /**
@@ -64,6 +71,13 @@ export class InputNotes {
     if (isLarge || /^\[\r?$/.test(line.toString("latin1", 0, 3)))
       this.#arrayNote =
         "the input looks like a JSON array, and is stored by lines: " + WITH_OBJECTS;
+  }
+
+  hasBothKeyDelimiters(isLiteral: boolean): void {
+    this.#delimiterNote =
+      "the first line with a key has the --key-delimiter both as text and as bytes, " +
+      `and keys end at the ${isLiteral ? "text" : "bytes"}: ` +
+      String.raw`to choose, write '\x09' for a tab, or '\x5ct' for a backslash and a t`;
   }
 
   /** @param name the place of the record in the input, such as `line 3` */
@@ -164,7 +178,7 @@ export async function* conditionalBatch(
 class Gatherer {
   readonly #json: InputOptions["json"];
   readonly #key: Buffer | undefined;
-  readonly #delimiter: Buffer | undefined;
+  readonly #delimiter: KeyDelimiter | undefined;
   readonly #headers: Input["headers"];
   readonly #tombstone: boolean;
   readonly #maxRecords: number;
@@ -180,7 +194,12 @@ class Gatherer {
     this.#key = key === undefined ? undefined : Buffer.from(key);
     this.#headers = headers.length === 0 ? undefined : new Map(headers);
     this.#tombstone = tombstone;
-    this.#delimiter = keyDelimiter === undefined ? undefined : Buffer.from(keyDelimiter);
+    this.#delimiter =
+      keyDelimiter === undefined
+        ? undefined
+        : new KeyDelimiter(keyDelimiter, (isLiteral) =>
+            this.#notes?.hasBothKeyDelimiters(isLiteral),
+          );
     this.#maxRecords = Math.min(maxRecords, BATCH_RECORDS);
   }
 
@@ -212,9 +231,7 @@ class Gatherer {
   }
 
   #split(line: Buffer): Input {
-    const at = this.#delimiter === undefined ? -1 : line.indexOf(this.#delimiter);
-    const key = at === -1 ? this.#key : line.subarray(0, at);
-    const value = at === -1 ? line : line.subarray(at + (this.#delimiter?.length ?? 0));
+    const { key, value } = this.#delimiter?.split(line) ?? { key: this.#key, value: line };
     const deletes = this.#tombstone && key !== undefined && value.length === 0;
     return { key, value: deletes ? undefined : value, headers: this.#headers };
   }

@@ -36,6 +36,15 @@ export function parseByte(text: string): number | "none" {
   throw new InvalidValue(`"${text}" is not one byte, such as ; or \\0 or \\x1e`);
 }
 
+/** Replaces each escape by its byte. Other backslashes stay as they are, and so does a pair. */
+export function unescaped(text: string): Buffer {
+  const parts = text.split(/(\\x[0-9a-fA-F]{2}|\\.)/u).map((part) => {
+    const escape = part === "\\\\" ? undefined : escapeAt(part, 0);
+    return escape === undefined ? Buffer.from(part) : Buffer.of(escape.byte);
+  });
+  return Buffer.concat(parts);
+}
+
 /** Parses a format such as `%o %v\n` into bytes and fields. @throws Failure */
 export function parseTemplate(text: string): readonly Part[] {
   const parts: Part[] = [];

@@ -32,3 +32,33 @@ describe("A JSON array that is appended as lines", () => {
     expect(await warningsFor("[INFO] started\n[\n")).toEqual([]);
   });
 });
+
+describe("The delimiter of the key", () => {
+  it.each([
+    ["\\t", "a\t1\t2\nb\t", ["a", "1\t2", "b", ""], 0],
+    ["\t", "a\\t\t1", ["a\\t", "1"], 0],
+    ["é\\x1f\\0", "aé\u001F\u00001", ["a", "1"], 0],
+    ["\\t", "a\t1\nC:\\temp\tD:\\tmp", ["a", "1", "C:\\temp", "D:\\tmp"], 0],
+    ["\\t", "a\tC:\\temp", ["a", "C:\\temp"], 1],
+    ["\\x09", "C:\\temp\t1", ["C:\\temp", "1"], 0],
+    ["\\t", "title\na\t1", [undefined, "title", "a", "1"], 1],
+    ["\\t", "a\\t1\nb\tc\\t2\nd\t3", ["a", "1", "b\tc", "2", undefined, "d\t3"], 1],
+    ["\\t", "a\\t1\t2", ["a", "1\t2"], 1],
+    ["\\t", "a\t1\nb\\t2", ["a", "1", "b", "2"], 0],
+    ["\\", "a\\t1", ["a", "t1"], 0],
+    ["\\\\", "a\\b\\\\1", ["a\\b", "1"], 0],
+    ["\\|", "a|b\\|1", ["a|b", "1"], 0],
+  ])("%j splits %j into %j, with %i warnings", async (keyDelimiter, input, expected, warnings) => {
+    const notes = new InputNotes(NEWLINE);
+    const stream = Readable.from([Buffer.from(input)]);
+    const records = [];
+    for await (const batch of batchesOfLines(stream, { keyDelimiter, notes }, NEWLINE)) {
+      records.push(...batch);
+    }
+
+    expect(records.flatMap(({ key, value }) => [key, value])).toEqual(
+      expected.map((text) => (text === undefined ? text : Buffer.from(text))),
+    );
+    expect(notes.warnings).toHaveLength(warnings);
+  });
+});

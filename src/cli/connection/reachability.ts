@@ -1,7 +1,7 @@
 import { setMaxListeners } from "node:events";
-import { createConnection, type LookupFunction } from "node:net";
+import { createConnection, isIP, type LookupFunction } from "node:net";
 import { isFailure, REFUSED } from "../../common/connection-failures.ts";
-import { hostOf, portOf } from "../../common/address.ts";
+import { hostOf, isThisMachine, portOf } from "../../common/address.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { lookUp } from "../../wire/name-lookup.ts";
@@ -10,6 +10,8 @@ import { EXIT, Failure } from "../failure.ts";
 import { findProject, projectAbove } from "./project.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
+/** The limit for the start of the process that looks names up, which a busy machine delays. */
+const LOOKUP_START_TIMEOUT_MS = 30_000;
 
 /**
  * Checks that a node listens, or the proxy in front of it. Without this check a wrong port is
@@ -55,12 +57,21 @@ function lookupUntil(signal: AbortSignal): LookupFunction {
     );
 }
 
+/** Waits for the process that looks names up, if `host` needs it. Its start is not a node's fault. */
+async function lookupsStarted(host: string, signal: AbortSignal): Promise<void> {
+  if (isIP(host) !== 0 || isThisMachine(host)) return;
+  // An IP address needs no name server, so the answer comes as soon as the process runs.
+  await lookUp("0.0.0.0", signal).catch(() => undefined);
+}
+
 /** Returns why a connection to the address fails, or undefined if something listens there. */
 export function connectError(endpoint: string, signal?: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve) => {
     const ended = new AbortController();
+    const host = hostOf(endpoint);
+    const started = lookupsStarted(host, ended.signal);
     const socket = createConnection({
-      host: hostOf(endpoint),
+      host,
       port: portOf(endpoint),
       lookup: lookupUntil(ended.signal),
       autoSelectFamily: true,
@@ -70,7 +81,9 @@ export function connectError(endpoint: string, signal?: AbortSignal): Promise<st
       ended.abort();
       resolve(reason);
     };
-    socket.setTimeout(CONNECT_TIMEOUT_MS, () => settle("no answer"));
+
+    socket.setTimeout(LOOKUP_START_TIMEOUT_MS, () => settle("no answer"));
+    void started.then(() => socket.setTimeout(CONNECT_TIMEOUT_MS));
     signal?.addEventListener("abort", () => settle("no answer"), { signal: ended.signal });
     socket.once("connect", () => settle(undefined));
     socket.once("error", (error: NodeJS.ErrnoException) => settle(describeSocketError(error)));

@@ -53,6 +53,7 @@ export class FailpointJournal extends ArmedFailpoints {
   passedAtMs = 0;
   #file: number | undefined;
   #readTo = 0;
+  #isCurrent = false;
   readonly #buffer = Buffer.alloc(64 << 10);
   readonly #unapplied: Line[] = [];
   readonly #counters = new Map<string, FailpointCounter>();
@@ -100,7 +101,7 @@ export class FailpointJournal extends ArmedFailpoints {
    * until the parent process has paused the node.
    */
   override pass(moment: Moment): FailpointRule | undefined {
-    this.update();
+    this.#updateOncePerRun();
     if (!this.rules.some((rule) => rule.moment === moment.name)) return undefined;
     const id = randomUUID();
     this.#append({ id, kind: "pass", moment, wallMs: Date.now() });
@@ -127,6 +128,18 @@ export class FailpointJournal extends ArmedFailpoints {
     this.#stopPolling();
     if (this.#file !== undefined) closeSync(this.#file);
     this.#file = undefined;
+  }
+
+  /**
+   * Reads the file only at the first moment of a synchronous run, which may handle many entries.
+   * Whatever the driver causes after it has armed a failpoint reaches the node in a later run.
+   */
+  #updateOncePerRun(): void {
+    if (this.#isCurrent) return;
+
+    this.#isCurrent = true;
+    queueMicrotask(() => (this.#isCurrent = false));
+    this.update();
   }
 
   #apply(line: Line): void {

@@ -1,7 +1,7 @@
 import { appendFileSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { FailpointJournal } from "../../src/chaos/failpoint-journal.ts";
 import { FailpointCounter, type Moment, type MomentName } from "../../src/common/moments.ts";
 
@@ -53,6 +53,19 @@ describe("the journal of failpoints", () => {
     const { size } = statSync(driver.path);
     expect(open().pass(momentOf("n1"))).toBeUndefined();
     expect(statSync(driver.path).size).toBe(size);
+  });
+
+  it("is read once for a run of moments, and shows a new failpoint to the next run", async () => {
+    const { driver, open } = armed(0);
+    const node = open();
+    const update = vi.spyOn(node, "update");
+    const moment = momentOf("n1", "append.committed");
+    for (let entry = 0; entry < 100; entry++) node.pass(moment);
+    expect(update).toHaveBeenCalledTimes(1);
+
+    driver.arm(new FailpointCounter({ moment: moment.name, skip: 0, action: "kill" }), () => {});
+    await new Promise(setImmediate);
+    expect(node.pass(moment)).toMatchObject({ action: "kill" });
   });
 
   it("goes on after a torn line", () => {

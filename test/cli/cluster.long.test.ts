@@ -1,7 +1,18 @@
 import { createServer } from "node:net";
-import { cpSync, existsSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { requireOwnAddresses } from "../../src/cli/supervisor/copied-data.ts";
+import { readLocalCluster } from "../../src/cli/supervisor/local-cluster.ts";
 import { packagePath } from "../../src/server/package-files.ts";
 import { stagedIn } from "../support/git.ts";
 import { eventually } from "../support/until.ts";
@@ -91,6 +102,37 @@ describe("a running local cluster", () => {
     await copy.up();
     expect(await copy.balsa(remove)).toMatchObject({ code: 0 });
     expect(await cluster.balsa(remove)).toMatchObject({ code: 0 });
+  });
+
+  it("refuses a copy that only listens elsewhere, and names all that must change", async () => {
+    await using copy = await cluster.copy();
+    cpSync(cluster.path("cluster"), copy.path("cluster"), { recursive: true });
+    const addresses = copy.ports.map((port) => `127.0.0.1:${port}`);
+    for (const at of [0, 1, 2]) {
+      const listen = `listen: { peer: ${addresses[at]}, client: ${addresses[at + 3]} }\n`;
+      appendFileSync(copy.path("cluster", `n${at + 1}.yaml`), listen);
+    }
+
+    for (const flags of [[], ["--fresh"]]) {
+      const { code, stderr } = await copy.balsa(["cluster", "up", "--detach", ...flags]);
+      expect(code).toBe(6);
+      for (const [at, port] of cluster.ports.entries()) {
+        const key = at < 3 ? "cluster.voters" : "cluster.clients";
+        expect(stderr).toMatch(new RegExp(`${key}.*:${port}.*${addresses[at]}`));
+      }
+    }
+  });
+
+  it("accepts a copy with embedded voters, unless they are the original's", async () => {
+    await using copy = await cluster.copy();
+    writeFileSync(copy.path("Procfile"), "n1: balsa start --config cluster/n1.yaml");
+    const check = async () => requireOwnAddresses(await readLocalCluster(copy.path("Procfile")));
+    await check();
+
+    const path = copy.path("cluster", "n1.yaml");
+    const original = `:${cluster.ports[1]}`;
+    writeFileSync(path, readFileSync(path, "utf8").replace(`:${copy.ports[1]}`, original));
+    await expect(check()).rejects.toThrow(original);
   });
 
   it("refuses a second supervisor, a wipe, and an unknown name, in one line each", async () => {

@@ -36,7 +36,7 @@ import { downLines } from "../supervisor/failed-start.ts";
 import { onCtrlC, onStopSignal } from "../stop-signals.ts";
 import { envFileNotice } from "../supervisor/env-file.ts";
 import { hideFromGit, removeGitIgnore } from "../../server/git-ignore.ts";
-import { adoptCopiedData } from "../supervisor/copied-data.ts";
+import { adoptCopiedData, requireOwnAddresses } from "../supervisor/copied-data.ts";
 
 /** The files of a supervisor in `data`, with their unfinished copies. */
 const SUPERVISOR_FILES = [
@@ -83,6 +83,7 @@ export const up = defineCommand({
     const cluster = await readLocalCluster(procfile);
     await requireNoOther(procfile);
     await requireFreePorts(cluster.processes);
+    await requireOwnAddresses(cluster);
     const remote = currentContext();
     if (remote !== undefined)
       say(`commands go to ${remote} and not to this cluster: \`balsa context use ${LOCAL}\``);

@@ -1,12 +1,49 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { portOf } from "../../common/address.ts";
 import { LOCK_FILE } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { hasCopiedLock } from "../../storage/node-lock.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
+import { connectError } from "../connection/reachability.ts";
 import { stateIn } from "../directories/directory-state.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster } from "./local-cluster.ts";
+
+/**
+ * Checks that the copy of a running project leads neither nodes nor clients to the original. No
+ * node of the copy runs yet, so whatever answers at one of its addresses belongs to others.
+ * @throws Failure with all addresses that must change
+ */
+export async function requireOwnAddresses({ directory, processes }: LocalCluster): Promise<void> {
+  const copied = await Promise.all(processes.map((node) => hasCopiedLock(node.dataDirectory)));
+  if (!copied.includes(true)) return;
+
+  const namesByFault = new Map<string, readonly string[]>();
+  for (const { name, contacts } of processes) {
+    for (const { key, address, nodeId, listener } of contacts) {
+      const owner = processes.find((node) => node.nodeId === nodeId);
+      const [, listen] = owner?.listening.find(([what]) => what === listener) ?? [];
+      if (address === listen) continue;
+
+      const mayBeOwn = listen === undefined || portOf(listen) === portOf(address);
+      if (mayBeOwn && (await connectError(address)) !== undefined) continue;
+
+      const cause = listen === undefined ? "it is in use" : `${nodeId} listens on ${listen}`;
+      const fault = `${key} has ${address}, but ${cause}`;
+      namesByFault.set(fault, [...(namesByFault.get(fault) ?? []), name]);
+    }
+  }
+  if (namesByFault.size === 0) return;
+
+  const lines = [...namesByFault].map(([fault, names]) => `\n  ${names.join(", ")}: ${fault}`);
+  throw new Failure(
+    EXIT.io,
+    "IO",
+    `${directory} is a copy from a running cluster, and its nodes may call that one:${lines.join("")}`,
+    "change these addresses in the configs; if they are right, stop the original for this start",
+  );
+}
 
 /**
  * Lets the nodes start on data that was copied from a running cluster.

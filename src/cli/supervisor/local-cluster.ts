@@ -3,6 +3,7 @@ import { createServer } from "node:net";
 import { dirname, resolve } from "node:path";
 import { hostOf, isLoopback, isWildcardAddress, portOf } from "../../common/address.ts";
 import { isPipe, readTextFileSync, withHome } from "../../common/system-text-file.ts";
+import type { NodeConfig } from "../../runtime/config/config.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import type { TlsFiles } from "../../wire/tls/tls.ts";
 import { readArguments } from "../arguments/arguments.ts";
@@ -33,6 +34,16 @@ interface ProcfileLine {
   readonly place: string;
 }
 
+/** An address that a node calls, or to which it sends others. */
+interface Contact {
+  /** The setting that has the address. */
+  readonly key: string;
+  readonly address: string;
+  /** The node and its listener that should be there. A node that joins does not know them. */
+  readonly nodeId?: string;
+  readonly listener?: string;
+}
+
 /**
  * A line of the Procfile with its node's configuration. It is read before the start, to report
  * errors early.
@@ -53,6 +64,7 @@ export interface NodeProcess extends ProcfileLine {
   readonly kafkaAddress: string | undefined;
   /** All addresses on which the node listens, each with the key of its setting. */
   readonly listening: readonly (readonly [string, string])[];
+  readonly contacts: readonly Contact[];
   /** The flags with which a command identifies itself as this node. Undefined without TLS. */
   readonly tls: ReturnType<typeof filesIn> | undefined;
 }
@@ -207,8 +219,26 @@ async function nodeProcess(
     listenHttp: config.listenHttp,
     kafkaAddress: config.kafka?.advertise,
     listening: listenAddresses(config),
+    contacts: contactsOf(config),
     tls: config.tls && filesIn(directory, config.tls),
   };
+}
+
+function contactsOf({ kafka, node }: NodeConfig): readonly Contact[] {
+  const of = (key: string, listener: string, addresses: Iterable<[string, string]> = []) =>
+    [...addresses].map(([nodeId, address]) => ({ key, address, nodeId, listener }));
+  const own = (address?: string): [string, string][] =>
+    address === undefined ? [] : [[node.nodeId, address]];
+
+  return [
+    ...of("cluster.voters", "listen.peer", node.voterAddresses),
+    ...of("advertise.peer", "listen.peer", own(node.peerAddress)).filter(
+      ({ address }) => address !== node.voterAddresses?.get(node.nodeId),
+    ),
+    ...of("cluster.clients or advertise.client", "listen.client", node.clientAddresses),
+    ...of("advertise.kafka", "listen.kafka", own(kafka?.advertise)),
+    ...(node.join ?? []).map((address) => ({ key: "cluster.join", address })),
+  ];
 }
 
 function filesIn(directory: string, { ca, cert = "", key = "" }: TlsFiles) {
@@ -245,7 +275,7 @@ export async function requireFreePorts(
         EXIT.io,
         "IO",
         `${address} (${what} of ${name}) cannot be used: ${reason}`,
-        `\`${tool}\` names it; or change ${what} in its config`,
+        `\`${tool}\` names it; or change that port wherever a config has it`,
       );
     }
 }

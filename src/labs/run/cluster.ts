@@ -179,6 +179,7 @@ export async function createCluster(folder: string, say: (text: string) => void)
       listenHttp: undefined,
       kafkaAddress: undefined,
       listening: [],
+      contacts: [],
       tls: undefined,
     };
     return new Member(new ManagedNode(spec, folder, observer, say));

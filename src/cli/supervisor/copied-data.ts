@@ -40,7 +40,8 @@ export async function requireOwnAddresses({ directory, processes }: LocalCluster
   throw new Failure(
     EXIT.io,
     "IO",
-    `${directory} is a copy from a running cluster, and its nodes may call that one:${lines.join("")}`,
+    `${directory} is a copy from a running cluster, and its nodes may call that one:` +
+      lines.join(""),
     "change these addresses in the configs; if they are right, stop the original for this start",
   );
 }

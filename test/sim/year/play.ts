@@ -105,7 +105,8 @@ export async function playYear(seed: number, { readers = false } = {}): Promise<
       ]
     ).map((text) => `${nodeId}: ${text}`),
   );
-  const repeat = `npm run tool -- year${readers ? " --readers" : ""} --seeds 1 --first-seed ${seed}`;
+  const tool = readers ? "year --readers" : "year";
+  const repeat = `npm run tool -- ${tool} --seeds 1 --first-seed ${seed}`;
   return {
     happened,
     story,

@@ -113,7 +113,7 @@ async function changePolicy(site: Site, log: ToldLog): Promise<void> {
   site.note("policy changed");
 }
 
-/** Deletes entries that a stopped node lacks. When it has got the snapshot, it serves the readers. */
+/** Deletes entries that a stopped node lacks. It gets the snapshot, and then the readers. */
 async function missSnapshot(site: Site, log: ToldLog, shape: Shape): Promise<void> {
   const { cluster, simulation } = site;
   await stopNode(site);

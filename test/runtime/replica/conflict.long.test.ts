@@ -107,3 +107,55 @@ describe("a node whose committed entries the cluster has lost", () => {
     expect(plan).toMatchObject({ isComplete: false, deleted });
   });
 });
+
+describe("a node that has lost all checkpoints, in a cluster with two histories", () => {
+  /** Appends several segments, and lets the running nodes delete them. */
+  async function moveOn(cluster: LogsCluster): Promise<void> {
+    await cluster.fill(30);
+    const { index } = await cluster.append("k", "deleted");
+    await cluster.fill(40);
+    await cluster.until("all begin later", () =>
+      cluster.openLogs.every((log) => (log.status().segments[0]?.firstIndex ?? 0) > index),
+    );
+  }
+
+  async function trimmed(): Promise<LogsCluster> {
+    const cluster = await started();
+    await moveOn(cluster);
+    return cluster;
+  }
+
+  async function expectHalt(cluster: LogsCluster, host: SimHost, kept: string): Promise<void> {
+    for (const path of host.disk.files().filter((one) => one.endsWith(".checkpoint"))) {
+      host.disk.remove(path);
+    }
+
+    await cluster.restarted(host);
+    expect(stores(host, kept)).toBe(true);
+    expect(host.halted?.message).toContain("no checkpoint from there on is intact");
+  }
+
+  it("keeps the entries that the cluster has lost", async () => {
+    const cluster = await trimmed();
+    const keeper = await forget(cluster, () => cluster.append("k", "the last copy"));
+    await cluster.restarted(keeper);
+    await cluster.until("it reports the conflict", () => hasConflict(keeper));
+    await cluster.simulation.runFor(2000);
+
+    cluster.simulation.kill(keeper);
+    await moveOn(cluster);
+    await expectHalt(cluster, keeper, "the last copy");
+  });
+
+  it("does not replace its entries with a checkpoint of the lost history", async () => {
+    const cluster = await trimmed();
+    const keeper = await forget(cluster, () => moveOn(cluster));
+    await cluster.append("k", "acknowledged");
+    await cluster.restarted(keeper);
+
+    const leader = cluster.host((await cluster.leader()).nodeId);
+    const follower = await cluster.follower(keeper.nodeId);
+    for (const host of [leader, follower]) cluster.simulation.kill(host);
+    await expectHalt(cluster, follower, "acknowledged");
+  });
+});

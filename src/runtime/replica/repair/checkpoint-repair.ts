@@ -8,6 +8,7 @@ import { type CheckpointStore, isIntact } from "../../../storage/snapshots/check
 import type { Checkpoint } from "../../../storage/types.ts";
 import type { LogContext } from "../../context.ts";
 import { firstCheckpoint, termAt } from "../checkpoints/checkpoints.ts";
+import { conflictOf } from "../conflict.ts";
 import { fetchWhole, untilStopped } from "./compacted-repair.ts";
 
 type Context = LogContext & { readonly log: WriteAheadLog; readonly directory: LogDirectory };
@@ -91,6 +92,8 @@ async function mayReplaceLog(
   if (last.index <= log.knownCommit || termAt(log.terms(), last.index) === last.term) return false;
   // The term of a corrupt entry proves nothing.
   if (log.faulty.some(({ index }) => index >= last.index)) return false;
+  // If the cluster has lost committed entries, this log or the peer's belongs to another history.
+  if (conflictOf(context) !== undefined || last.term < log.tail.last.term) return false;
 
   // A checkpoint is a whole snapshot only if all records before it are trimmed or in remote
   // storage. Only then does the peer also answer for the entry before it.

@@ -79,7 +79,7 @@ async function request({ process, service }: SimHost, log: string, query: URLSea
   ).emit("connection", socket);
 
   try {
-    const path = `/logs/${exactName(log)}/records?${query}`;
+    const path = `/logs/${exactName(log)}/records?${query.toString()}`;
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       const options = { path, headers: { host: "localhost" }, createConnection: () => near };
       get(options, resolve).on("error", reject);

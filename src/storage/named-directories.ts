@@ -163,7 +163,7 @@ export class NamedDirectories {
     const notes: string[] = [];
     const listed = await fileSystem.list(path);
     const names = listed ?? [];
-    if (founding === undefined && !isUsed(names)) throw absent(path, "the list of logs names it");
+    if (founding === undefined && !isUsed(names)) throw await this.#missingLog(path);
     if (listed === undefined) await fileSystem.makeDirectory(path);
     // A process that was killed may have made the directory without syncing its name.
     else if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
@@ -312,6 +312,16 @@ export class NamedDirectories {
       created: Math.max(list.created, created),
       logs: new Map([...list.logs, ...ids.map((id) => [id, state] as const)]),
     }));
+  }
+
+  /** Creates the error for a listed log without files. Their disk may not be mounted. */
+  async #missingLog(path: string): Promise<FatalError> {
+    for (const at of [directoryOf(path), path]) {
+      if ((await this.#fileSystem.exists(at)) && (await this.#fileSystem.list(at)) === undefined) {
+        return new CorruptionError(`${at} is a link whose target is missing`);
+      }
+    }
+    return absent(path, "the list of logs names it");
   }
 
   async #wasUsed(id: LogId): Promise<boolean> {

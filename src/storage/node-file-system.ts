@@ -8,7 +8,6 @@ import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import {
   byteLengthOf,
   codeOf,
-  failing,
   type File,
   type FileSystem,
   ioError,
@@ -16,6 +15,7 @@ import {
 } from "./disk/file-system.ts";
 import { JOURNAL_FILE } from "./disk/layout.ts";
 import { diskSizeOf } from "./node-disk-space.ts";
+import { failing } from "./node-io-error.ts";
 import { lockDirectory } from "./node-lock.ts";
 import { withoutIgnored } from "./disk/ignored-files.ts";
 

@@ -5,8 +5,9 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { FatalError } from "../common/errors.ts";
-import { codeOf, type DirectoryLock, failing, ioError } from "./disk/file-system.ts";
+import { codeOf, type DirectoryLock, ioError } from "./disk/file-system.ts";
 import { CLAIM_PREFIX, LOCK_FILE } from "./disk/layout.ts";
+import { explainedError, failing } from "./node-io-error.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
 
 /*
@@ -194,7 +195,7 @@ async function listen(directory: string, name: string): Promise<net.Server | und
   const server = await listenOn(name);
   if (typeof server !== "string") return server;
   if (NO_SOCKETS.has(server)) return undefined;
-  throw ioError("lock", directory, server);
+  throw await explainedError("lock", directory, server);
 }
 
 /** Returns a server that listens on the socket, or the error code if that fails. */

@@ -102,8 +102,10 @@ export async function withFile<T>(
   }
 }
 
+export type Reason = readonly [reason: string, fix: string];
+
 /** Maps each system error code to a reason in words and a suggested fix. */
-const REASONS: Readonly<Record<string, readonly [reason: string, fix: string]>> = {
+const REASONS: Readonly<Record<string, Reason>> = {
   ENOSPC: [
     "the disk is full",
     "free some space on it, or inodes if `df -i` shows none, then start the node again",
@@ -144,8 +146,8 @@ export function ioError(
   path: string,
   code: string | undefined,
   cause?: unknown,
+  known: Reason | undefined = REASONS[code ?? ""],
 ): FatalError {
-  const known = code === undefined ? undefined : REASONS[code];
   const why = isError(cause) ? cause.message : "the reason is not known";
   const [reason, fix] = known ?? [why, "check the disk, then start the node again"];
   const suffix = known === undefined ? "" : ` (${code})`;
@@ -157,15 +159,6 @@ export function ioError(
 export function codeOf(error: unknown): string | undefined {
   if (!isError(error) || !("code" in error)) return undefined;
   return typeof error.code === "string" ? error.code : undefined;
-}
-
-/** Turns any error of `work` into an {@link ioError}. */
-export async function failing<T>(action: string, path: string, work: Promise<T>): Promise<T> {
-  try {
-    return await work;
-  } catch (error) {
-    throw ioError(action, path, codeOf(error), error);
-  }
 }
 
 /** Whether the error means that the file does not exist. */

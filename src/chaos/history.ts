@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { cpSync, createWriteStream, existsSync } from "node:fs";
+import { cpSync, createWriteStream, existsSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { crc32 } from "node:zlib";
+import { makeDurable } from "../common/system-durable-file.ts";
 import type { AppendExpectation } from "../client/producer/conditions.ts";
 import type { Client, Log, LogError } from "../client/index.ts";
 import type { NodeId } from "../common/brand.ts";
@@ -179,16 +180,22 @@ export async function keepHistory(
   record: RunRecord,
   dataDirectories: readonly (readonly [NodeId, string])[],
 ): Promise<void> {
-  const stream = createWriteStream(join(directory, "history.ndjson"));
+  const history = join(directory, "history.ndjson");
+  const stream = createWriteStream(history);
   for (const line of writeHistory(record))
     if (!stream.write(`${line}\n`)) await once(stream, "drain");
   await new Promise<void>((resolve, reject) => {
     stream.once("error", reject).end(() => resolve());
   });
+  await makeDurable(history);
+
   const filter = (path: string) => !basename(path).startsWith(LOCK_FILE);
   for (const [nodeId, from] of dataDirectories) {
     const to = join(directory, nodeId);
-    if (!existsSync(to)) cpSync(from, to, { recursive: true, filter });
+    if (existsSync(to)) continue;
+    cpSync(from, to, { recursive: true, filter });
+    const names = readdirSync(to, { recursive: true, encoding: "utf8" });
+    await makeDurable(...names.map((name) => join(to, name)));
   }
 }
 

@@ -47,9 +47,9 @@ function list(copyOf: (lab: Assignment) => WorkingCopy, json: boolean): void {
     console.log(`${name.padEnd(12)}${(started ? "started" : "").padEnd(9)}${title}`);
 }
 
-function start(copy: WorkingCopy, functions: string): boolean {
+async function start(copy: WorkingCopy, functions: string): Promise<boolean> {
   console.log(
-    copy.create()
+    (await copy.create())
       ? `Write ${functions} in ${copy.path}`
       : `${copy.path} exists, and stays as it is. To begin again, rename or delete it.`,
   );

@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { makeDurable } from "../common/system-durable-file.ts";
 import { shellWord } from "../cli/output/shell-path.ts";
 import { packagePath } from "../server/package-files.ts";
 import type { Assignment } from "./lab.ts";
@@ -21,10 +22,11 @@ export class WorkingCopy<Kind extends Assignment = Assignment> {
   }
 
   /** @returns false if the file exists: then it stays as it is. */
-  create(): boolean {
+  async create(): Promise<boolean> {
     if (this.read() !== undefined) return false;
     mkdirSync(this.#folder, { recursive: true });
     writeFileSync(this.path, skeletonOf(this.lab), { flag: "wx" });
+    await makeDurable(this.path);
     return true;
   }
 

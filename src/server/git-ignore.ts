@@ -19,7 +19,7 @@ export async function hideFromGit(folder: string, patterns: readonly string[]): 
   const before = text === undefined ? HEADING : lines.at(-1) === "" ? [] : [""];
   const added = `${[...before, ...missing].join("\n")}\n`;
   // A full disk or a read-only file must not stop the real work.
-  await appendFile(join(folder, FILE), added, { mode: 0o600 }).catch(() => {});
+  await appendFile(join(folder, FILE), added, { mode: 0o600, flush: true }).catch(() => {});
 }
 
 /**

@@ -2,6 +2,7 @@ import { createPrivateKey, type KeyObject, randomBytes, X509Certificate } from "
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { replaceFile } from "../../common/system-durable-file.ts";
 import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue, parsePath } from "../../runtime/config/quantity.ts";
@@ -10,7 +11,6 @@ import type { Authority, IssuedCertificate, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
 import { Failure, EXIT, invalidValue } from "../failure.ts";
 import { printRows, write } from "../output/output.ts";
-import { replaceFile } from "../replace-file.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
 import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
@@ -126,7 +126,7 @@ export const renew = defineCommand({
     if (onlyAuthority) {
       const [newest = ""] = readText(join(dir, "ca.crt")).split(/(?<=-----END CERTIFICATE-----\n)/);
       warnOfLockedOut(dir, readCertificate(join(dir, "ca.crt")));
-      replaceFile(join(dir, "ca.crt"), newest, 0o644);
+      await replaceFile(join(dir, "ca.crt"), newest, 0o644);
       return;
     }
     const found = certificatesIn(dir).filter(({ file }) => file !== "ca");
@@ -195,7 +195,7 @@ export const token = defineCommand({
     if (existsSync(out)) throw invalidValue("--out", `${out} exists already`);
     const { hashOfToken } = await import("../../service/access.ts");
     const made = randomBytes(32).toString("base64url");
-    replaceFile(out, `${made}\n`, 0o600);
+    await replaceFile(out, `${made}\n`, 0o600);
     const kinds = right.length === 0 ? ["read"] : right;
     const rights =
       logs.length === 0 ? kinds : logs.flatMap((log) => kinds.map((kind) => `${kind}:${log}`));
@@ -220,8 +220,8 @@ async function newAuthority(dir: string, older = ""): Promise<Authority> {
   const name = `balsa ${randomBytes(4).toString("hex")}`;
   const made = await Authority.create(name, validFor(AUTHORITY_DAYS));
   await hideFromGit(dir, ["ca.key"]);
-  replaceFile(authorityPath(dir), made.pem.key, 0o600);
-  replaceFile(join(dir, "ca.crt"), made.pem.certificate + older, 0o644);
+  await replaceFile(authorityPath(dir), made.pem.key, 0o600);
+  await replaceFile(join(dir, "ca.crt"), made.pem.certificate + older, 0o644);
   say(`${join(dir, "ca.crt")}: the authority; whoever has ca.key can join the cluster`);
   return made;
 }
@@ -264,8 +264,8 @@ async function issue(
     const made: IssuedCertificate = await authority.issue(subject, validFor(days));
     const path = join(dir, subject.file);
     await hideFromGit(dir, [`${subject.file}.key`]);
-    replaceFile(`${path}.key`, made.key, 0o600);
-    replaceFile(`${path}.crt`, made.certificate, 0o644);
+    await replaceFile(`${path}.key`, made.key, 0o600);
+    await replaceFile(`${path}.crt`, made.certificate, 0o644);
     say(`${path}.crt, .key: ${subject.name}, for ${days} days`);
   }
 }

@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { makeDurable } from "../../common/system-durable-file.ts";
 import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
 import type { ChaosCluster } from "../../chaos/cluster.ts";
 import type { ChaosReport, CommandReport } from "../../chaos/report.ts";
@@ -103,7 +104,9 @@ export const run = defineCommand({
     const report = reportOf({ ...result, scenario: scenario.name, seed });
     if (report.kept !== null) {
       const json = JSON.stringify(report, undefined, 2);
-      writeFileSync(join(report.kept, "report.json"), `${json}\n`);
+      const path = join(report.kept, "report.json");
+      writeFileSync(path, `${json}\n`);
+      await makeDurable(path);
     }
     await printObject(writeOut, report, reportText(report));
     requirePassed(report);

@@ -59,7 +59,7 @@ export const add = defineCommand({
       context[flag] = resolve(withHome(path));
     }
     const { contexts, current } = readContexts();
-    writeContexts({ current, contexts: { ...contexts, [name]: context } });
+    await writeContexts({ current, contexts: { ...contexts, [name]: context } });
     const next = current === name ? "" : `; \`balsa context use ${name}\` selects it`;
     await printObject(writeOut, { name, ...context }, `stored ${name}${next}`);
   },
@@ -77,7 +77,7 @@ export const use = defineCommand({
   async run({ name, writeOut }) {
     const context = name === LOCAL ? undefined : contextNamed("<name>", name);
     const { contexts } = readContexts();
-    writeContexts({ current: context && name, contexts });
+    await writeContexts({ current: context && name, contexts });
     const where = context?.["endpoints"] ?? "the cluster on this machine";
     await printObject(writeOut, { name, ...context }, `commands go to ${name}: ${where}`);
   },
@@ -115,7 +115,7 @@ export const remove = defineCommand({
     const { contexts, current } = readContexts();
     const { [name]: removed, ...others } = contexts;
     const isCurrent = current === name;
-    writeContexts({ current: isCurrent ? undefined : current, contexts: others });
+    await writeContexts({ current: isCurrent ? undefined : current, contexts: others });
     const next = isCurrent ? "; commands go to the cluster on this machine" : "";
     await printObject(writeOut, { name, ...removed }, `removed ${name}${next}`);
   },

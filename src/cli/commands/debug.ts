@@ -2,6 +2,7 @@ import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync } from 
 import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
+import { makeDurable } from "../../common/system-durable-file.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef, sequenceOf } from "../../common/log-id.ts";
 import { isError } from "../../common/realms.ts";
@@ -60,6 +61,7 @@ export const bundle = defineCommand({
     const path = out ?? `${files.folder}.tar.gz`;
     const bytes = files.archive(Date.now());
     await writePrivately(path, bytes);
+    await makeDurable(path);
     const { missing } = files;
     const without = missing.length === 0 ? "" : `\nnot in it: ${missing.join("\nnot in it: ")}`;
     const text = `wrote ${path}, ${bytesText(bytes.length)}, without records and secrets${without}`;

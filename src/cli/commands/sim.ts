@@ -1,4 +1,5 @@
 import { writeFile } from "node:fs/promises";
+import { makeDurable } from "../../common/system-durable-file.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
 import { replayLine } from "../../sim/options.ts";
@@ -32,7 +33,10 @@ export const run = defineCommand({
     const { summaryOf } = await import("../../sim/campaign/summary.ts");
     const { traceFileOf, writeTrace } = await import("../../sim/campaign/trace-file.ts");
     const result = await runSimulation(options);
-    if (args.trace !== undefined) await writeFile(args.trace, writeTrace(traceFileOf(result)));
+    if (args.trace !== undefined) {
+      await writeFile(args.trace, writeTrace(traceFileOf(result)));
+      await makeDurable(args.trace);
+    }
     const { violations, skipped, stack, unchecked } = result;
     const replay = replayLine(options);
     const object = { ...summaryOf(result), violations, skipped, unchecked, replay, stack };
@@ -136,6 +140,7 @@ export const shrink = defineCommand({
     if (smallest === undefined)
       throw new Failure(EXIT.error, "INTERNAL", "nothing fails in this simulation");
     await writeFile(output, writeTrace(traceFileOf(smallest)));
+    await makeDurable(output);
     const { faultsMs, skip } = smallest.options;
     const strikes =
       smallest.injections - skip.filter((number) => number <= smallest.injections).length;

@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { replaceFile } from "../../common/system-durable-file.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import type { Command } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { replaceFile } from "../replace-file.ts";
 
 /** The stored flags for one cluster. The keys are flag names without the leading dashes. */
 export type Context = Readonly<Record<string, string>>;
@@ -47,10 +47,10 @@ function isContext(value: unknown): boolean {
 }
 
 /** Replaces the whole file. Only its owner may read it, because it says where the keys are. */
-export function writeContexts(contexts: Contexts): void {
+export async function writeContexts(contexts: Contexts): Promise<void> {
   const path = contextsPath();
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  replaceFile(path, `${JSON.stringify(contexts, undefined, 2)}\n`, 0o600);
+  await replaceFile(path, `${JSON.stringify(contexts, undefined, 2)}\n`, 0o600);
 }
 
 /**

@@ -3,6 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { finished } from "node:stream/promises";
+import { makeDurable } from "../../common/system-durable-file.ts";
 import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../chaos/moment-log.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
@@ -142,7 +143,7 @@ export class SceneRecorder {
   ) {
     this.#originMs = head.originMs ?? Date.now();
     this.#output = createWriteStream(file);
-    this.written = finished(this.#output);
+    this.written = finished(this.#output).then(() => makeDurable(file));
     this.written.catch(() => undefined);
     this.#put({ balsaScene: 1, ...head });
     const put = (record: SceneRecord): void => {

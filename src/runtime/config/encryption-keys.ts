@@ -1,7 +1,8 @@
 import { exec, type ExecException } from "node:child_process";
 import { promisify } from "node:util";
+import { makeDurable } from "../../common/system-durable-file.ts";
 import { invalid } from "../../common/errors.ts";
-import { MAX_TEXT_FILE_BYTES, readTextFile } from "../../common/system-text-file.ts";
+import { MAX_TEXT_FILE_BYTES, readTextFile, withHome } from "../../common/system-text-file.ts";
 import { aesCipher } from "../../storage/encryption/aes-gcm.ts";
 import { KEY_BYTES, type PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
 
@@ -14,7 +15,9 @@ const COMMAND_TIMEOUT_MS = 30_000;
 export const MAX_KEYS = 32;
 
 const KEY = new RegExp(`^[0-9a-fA-F]{${2 * KEY_BYTES}}$`);
-const MAKE_ONE = "`openssl rand -hex 32` makes one";
+const NEXT_STEP =
+  "if records were encrypted before, copy the keys from another node or from your own copy, " +
+  "because a new key cannot read them; otherwise `openssl rand -hex 32` makes one";
 
 /** @throws LogError INVALID_ARGUMENT naming the file and line, or the command, and the mistake */
 export async function readEncryptionKeys(source: KeySource): Promise<PayloadCipher> {
@@ -22,8 +25,12 @@ export async function readEncryptionKeys(source: KeySource): Promise<PayloadCiph
     const where = "the output of encryption.key.command";
     return parseEncryptionKeys(where, await outputOf(source.command));
   }
+
   const { file } = source;
-  return parseEncryptionKeys(file, await readTextFile(file, { source: "encryption.key.file:" }));
+  const text = await readTextFile(file, { source: "encryption.key.file:", hint: NEXT_STEP });
+  // A new key may be only in the page cache, and its records would be lost with it.
+  await makeDurable(withHome(file));
+  return parseEncryptionKeys(file, text);
 }
 
 /**
@@ -39,12 +46,12 @@ export function parseEncryptionKeys(where: string, text: string): PayloadCipher 
     if (key === "") continue;
     const place = `${where}:${at + 1}`;
     if (!KEY.test(key))
-      throw invalid(`${place}: a key must have ${2 * KEY_BYTES} hex digits; ${MAKE_ONE}`);
+      throw invalid(`${place}: a key must have ${2 * KEY_BYTES} hex digits; ${NEXT_STEP}`);
     const other = keys.get(key);
     if (other !== undefined) throw invalid(`${place}: the key of line ${other} again`);
     keys.set(key, at + 1);
   }
-  if (keys.size === 0) throw invalid(`${where}: there is no key in it; ${MAKE_ONE}`);
+  if (keys.size === 0) throw invalid(`${where}: there is no key in it; ${NEXT_STEP}`);
   if (keys.size > MAX_KEYS)
     throw invalid(`${where}: ${keys.size} keys; the limit is ${MAX_KEYS}, so remove unused ones`);
   return aesCipher([...keys.keys()].map((key) => Buffer.from(key, "hex")));

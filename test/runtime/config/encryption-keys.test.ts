@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -26,7 +27,11 @@ describe("the key file", () => {
   });
 
   it.each([
-    ["an empty file", "# nothing\n", "keys: there is no key in it; `openssl rand"],
+    [
+      "an empty file",
+      "# nothing\n",
+      "keys: there is no key in it; if records were encrypted before, copy",
+    ],
     ["a short key", `${OLD}\n${NEW.slice(1)}`, "keys:2: a key must have 64 hex digits"],
     ["a key twice", `${OLD}\n${NEW}\n${OLD}`, "keys:3: the key of line 1 again"],
   ])("is refused with its line: %s", (_name, text, message) => {
@@ -49,6 +54,13 @@ describe("the key file", () => {
     expect((await readEncryptionKeys({ file })).keyIds).toEqual([idOf(NEW)]);
     const absent = readEncryptionKeys({ file: `${file}2` });
     await expect(absent).rejects.toThrowError(`encryption.key.file: ${file}2: there is no such`);
+  });
+
+  it("may be a pipe, which cannot be synced", async () => {
+    const file = join(directory, "pipe");
+    execFileSync("mkfifo", [file]);
+    const [{ keyIds }] = await Promise.all([readEncryptionKeys({ file }), writeFile(file, NEW)]);
+    expect(keyIds).toEqual([idOf(NEW)]);
   });
 });
 

@@ -25,6 +25,8 @@ const SYSTEM = [
   longTestsIn("chaos,cluster,compatibility,containers,embedding,kafka,maelstrom,testing"),
   longTestsIn("examples,manual,package,pino,scripts,transport,wire"),
 ];
+/** These need root, FUSE and loop devices. */
+const POWER_CUTS = "test/power-cuts/*.long.test.ts";
 const LONG = "test/**/*.long.test.ts";
 const PYTHON = "test/**/{python,*.python}.test.ts";
 const GO = "test/**/{go,*.go}.test.ts";
@@ -109,8 +111,12 @@ export default defineConfig({
       project("long:simulated", SIMULATED, { isolate: false }),
       project("long:graded", [GRADED]),
       project("long:system", SYSTEM, { exclude: SIMULATED }),
+      project("long:power-cuts", [POWER_CUTS]),
       // These share processes too, because loading the source costs over a second for each file.
-      project("long:other", [LONG], { exclude: [...SIMULATED, GRADED, ...SYSTEM], isolate: false }),
+      project("long:other", [LONG], {
+        exclude: [...SIMULATED, GRADED, ...SYSTEM, POWER_CUTS],
+        isolate: false,
+      }),
       project("python", [PYTHON]),
       project("go", [GO]),
       // These repeat tests, so they exist only if the command line names them.

@@ -1,15 +1,23 @@
 // Reporters for the long output of `.ci/run` and `.ci/release`.
 import { appendFileSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
+import type { TestContext } from "vitest";
 import type { Reporter } from "vitest/node";
 
 type Errors = readonly { message: string; diff?: string; stack?: string }[];
+
+/** Skips a test visibly, also in CI, because it needs what no package gives, such as a device. */
+export function leaveOut({ skip, task }: TestContext, reason: string): never {
+  console.warn(`left out: ${task.name} (${reason})`);
+  Object.assign(task.meta, { isLeftOut: true });
+  return skip(reason);
+}
 
 export const failOnSkip: Reporter = {
   onTestRunEnd(modules) {
     for (const test of modules.flatMap(({ children }) => [...children.allTests("skipped")])) {
       console.error(`did not run: ${test.fullName}`);
-      process.exitCode = 1;
+      if (!("isLeftOut" in test.meta())) process.exitCode = 1;
     }
   },
 };

@@ -32,6 +32,12 @@ export const PROBLEM_KINDS = {
   diskSlow: { severity: "warning", fix: "see what else uses this disk, or replace it" },
   diskStalled: { severity: "critical", fix: "repair or replace this disk" },
   fileCorrupt: { severity: "warning", fix: "start the other nodes: one of them may have the file" },
+  filesDeleted: {
+    severity: "critical",
+    fix:
+      "do not stop or restart the node, whose open files may be the last copy: first save them " +
+      "as docs/guide/troubleshooting.md#files-were-deleted shows",
+  },
   followerBehind: {
     severity: "warning",
     fix:

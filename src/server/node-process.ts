@@ -14,7 +14,6 @@ import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
 import { startHttp } from "../service/http/server.ts";
 import { type Service, startService } from "../service/server.ts";
-import { nodeFileSystem } from "../storage/node-file-system.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
@@ -23,6 +22,7 @@ import { hideDataFromGit } from "./git-ignore.ts";
 import { holdFreePort } from "./held-port.ts";
 import { limitedWarnings } from "./limited-warnings.ts";
 import { loopbackWarnings } from "./loopback-names.ts";
+import { LostFiles } from "./lost-files.ts";
 import { momentHook } from "./moment-hook.ts";
 import { NodeAccess } from "./node-access.ts";
 import type { NodeLogger } from "./node-logger.ts";
@@ -78,15 +78,16 @@ export async function runNode(
   const metrics = processMetrics(version, access);
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
   const ports: Record<string, CountedPort> = {};
+  const lostFiles = new LostFiles();
   const node = await LogNode.start(nodeOptions, {
     ...time,
-    fileSystem: measuredFileSystem(nodeFileSystem, systemClock, metrics),
+    fileSystem: measuredFileSystem(lostFiles.watch.fileSystem, systemClock, metrics),
     transport,
     compactionWorkers,
     encryption,
     remoteStore: config.remoteStorage ? await openRemoteStore(config.remoteStorage) : undefined,
     metrics,
-    problems: () => access.problems,
+    problems: () => [...access.problems, ...lostFiles.problems],
     trace: (event) => logger.trace(event),
     halt,
     embedded,
@@ -96,12 +97,13 @@ export async function runNode(
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
   await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
-  const open: { close(): Promise<void> }[] = [compactionWorkers, node];
+  const open: { close(): Promise<void> }[] = [lostFiles, compactionWorkers, node];
   const close = async () => {
     await node.resign();
     for (const part of open.toReversed()) await part.close();
   };
   try {
+    lostFiles.start(logger);
     held?.release();
     const service = await startService({
       node,

@@ -53,14 +53,8 @@ const FLAGS = { create: O_RDWR | O_CREAT | O_EXCL, write: O_RDWR, read: O_RDONLY
 const O_SYNCED = process.platform === "linux" ? constants.O_DSYNC : 0;
 
 /** The real file system, without decompression. */
-const bareFileSystem: FileSystem = {
-  async open(file, mode, writes): Promise<File> {
-    const action = mode === "create" ? "create" : "open";
-    const flag = writes === "synced" ? O_SYNCED : 0;
-    const descriptor = openDescriptor(file, FLAGS[mode] | flag);
-    const Kind = path.basename(file) === JOURNAL_FILE ? NodeJournalFile : NodeFile;
-    return new Kind(file, await failing(action, file, descriptor), flag !== 0);
-  },
+export const bareFileSystem: FileSystem = {
+  open: openNodeFile,
 
   async list(directory) {
     try {
@@ -110,6 +104,16 @@ const bareFileSystem: FileSystem = {
 
 /** The real file system, in which compressed files read as plain files. */
 export const nodeFileSystem: FileSystem = inflatingFileSystem(bareFileSystem);
+
+export async function openNodeFile(
+  ...[file, mode, writes]: Parameters<FileSystem["open"]>
+): Promise<NodeFile> {
+  const action = mode === "create" ? "create" : "open";
+  const flag = writes === "synced" ? O_SYNCED : 0;
+  const descriptor = openDescriptor(file, FLAGS[mode] | flag);
+  const Kind = path.basename(file) === JOURNAL_FILE ? NodeJournalFile : NodeFile;
+  return new Kind(file, await failing(action, file, descriptor), flag !== 0);
+}
 
 /**
  * Opens a file. If too many files are open, it tries again until one is closed, so that a read does
@@ -167,6 +171,13 @@ export class NodeFile implements File {
     this.#check();
     const { size } = await failing("look at", this.path, descriptors.stat(this.#fd));
     return size;
+  }
+
+  /** Whether the file is still open, and its path leads to another file. */
+  async isReplaced(): Promise<boolean> {
+    const own = await descriptors.stat(this.#fd, { bigint: true });
+    const named = await fs.stat(this.path, { bigint: true });
+    return this.#open && own.ino !== named.ino;
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {

@@ -91,6 +91,7 @@ const FAULTS: Decisions = {
 
 /** The calls of `logger.warn`, by the start of their argument. */
 const WARNINGS: Decisions = {
+  filesDeleted: "lost",
   // Settings without an effect are reported at the start, to the person who starts the node.
   "needs nobody": "notice",
   // This warning shows as the problem `accessFile` or `certificateFiles`.

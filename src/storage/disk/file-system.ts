@@ -33,6 +33,8 @@ export interface FileSystem {
   rename(from: string, to: string): Promise<void>;
   /** Deletes a file. The change is durable after `syncDirectory`. */
   unlink(path: string): Promise<void>;
+  /** Takes the place of `unlink` for a file that is already gone, so that nobody misses it. */
+  forget?(path: string): void;
   /**
    * Removes a directory and its contents, if it exists. The change is durable after
    * `syncDirectory`.
@@ -187,6 +189,7 @@ export function withOverrides(beneath: FileSystem, changes: Partial<FileSystem>)
     makeDirectory: (path, root) => beneath.makeDirectory(path, root),
     rename: (from, to) => beneath.rename(from, to),
     unlink: (path) => beneath.unlink(path),
+    forget: (path) => beneath.forget?.(path),
     removeDirectory: (path) => beneath.removeDirectory(path),
     syncDirectory: (path) => beneath.syncDirectory(path),
     freeSpace: (path) => beneath.freeSpace(path),

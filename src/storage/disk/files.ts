@@ -27,6 +27,7 @@ export async function exists(fileSystem: FileSystem, path: string): Promise<bool
 
 export async function removeIfPresent(fileSystem: FileSystem, path: string): Promise<void> {
   if (await exists(fileSystem, path)) await fileSystem.unlink(path);
+  else fileSystem.forget?.(path);
 }
 
 /** Runs `read`. Returns undefined if it failed because a running node has deleted `path`. */

@@ -1,0 +1,176 @@
+import fs from "node:fs/promises";
+import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
+import { type File, type FileSystem, isAbsent, withOverrides } from "./disk/file-system.ts";
+import {
+  directoryOf,
+  HARD_STATE_FILE,
+  IDENTITY_FILE,
+  join,
+  JOURNAL_FILE,
+  KNOWN_DISKS_FILE,
+  LOG_LIST_FILE,
+  nameOf,
+  pairOf,
+} from "./disk/layout.ts";
+import { parseSegmentFileName } from "./log/segment-files.ts";
+import { bareFileSystem, type NodeFile, openNodeFile } from "./node-file-system.ts";
+
+const STATE_FILES: ReadonlySet<string> = new Set([
+  JOURNAL_FILE,
+  ...[IDENTITY_FILE, HARD_STATE_FILE, KNOWN_DISKS_FILE, LOG_LIST_FILE].flatMap(pairOf),
+]);
+
+interface WatchedFile {
+  state: "unseen" | "present" | "lost";
+  /** The descriptor that the node writes to. */
+  writer?: NodeFile | undefined;
+}
+
+interface WatchedFolder {
+  readonly files: Map<string, WatchedFile>;
+  /** The folder's inode and change time before each of its last two listings. */
+  versions: readonly (string | undefined)[];
+}
+
+/**
+ * Notices when another program deletes, moves or replaces a node's segments or state files. Writes
+ * to such a file still succeed, so nothing else would show it. The node's own deletions pass
+ * through {@link fileSystem}, which is how the two are told apart.
+ */
+export class FileWatch {
+  readonly #folders = new Map<string, WatchedFolder>();
+  /** The paths that the node itself is deleting or replacing right now. */
+  readonly #changing: string[] = [];
+  /** Lost files stay open until the node ends, because closing one would destroy its contents. */
+  readonly #kept = new Set<NodeFile>();
+
+  readonly fileSystem: FileSystem = inflatingFileSystem(
+    withOverrides(bareFileSystem, {
+      open: (path, mode, writes) => this.#open(path, mode, writes),
+      unlink: (path) => this.#change([path], bareFileSystem.unlink(path)),
+      removeDirectory: (path) => this.#change([path], bareFileSystem.removeDirectory(path)),
+      rename: async (from, to) => {
+        await this.#change([from, to], bareFileSystem.rename(from, to));
+        if (isWatched(to)) this.#watch(to).state = "present";
+      },
+      forget: (path) => this.#folders.get(directoryOf(path))?.files.delete(nameOf(path)),
+    }),
+  );
+
+  /** Returns the paths of the lost files. A folder that has not changed costs one `stat`. */
+  async findLost(): Promise<readonly string[]> {
+    const lost: string[] = [];
+    for (const [path, folder] of this.#folders) {
+      // An error, such as a lack of descriptors, proves no loss. The next call tries again.
+      await this.#inspect(path, folder).catch(() => undefined);
+      for (const [name, { state }] of folder.files) {
+        if (state === "lost") lost.push(join(path, name));
+      }
+    }
+    return lost;
+  }
+
+  async close(): Promise<void> {
+    for (const file of this.#kept) await file.close();
+  }
+
+  async #inspect(directory: string, folder: WatchedFolder): Promise<void> {
+    const stats = await fs.stat(directory).catch(() => undefined);
+    const version = stats && `${stats.ino} ${stats.ctimeMs}`;
+    // Each version is listed twice, because two changes in one tick of the clock have one time.
+    if (version !== undefined && version === folder.versions[1]) return;
+
+    const expected = [...folder.files].filter(([, { state }]) => state !== "unseen");
+    const names = new Set(await bareFileSystem.list(directory));
+    for (const [name, file] of expected) {
+      if (names.has(name) && !(await file.writer?.isReplaced())) file.state = "present";
+      else this.#noteMissing(join(directory, name), file);
+    }
+    folder.versions = [version, folder.versions[0]];
+  }
+
+  #noteMissing(path: string, file: WatchedFile): void {
+    const isCurrent = this.#folders.get(directoryOf(path))?.files.get(nameOf(path)) === file;
+    if (!isCurrent || this.#changing.some((changing) => isWithin(path, changing))) return;
+
+    file.state = "lost";
+    if (file.writer !== undefined) this.#kept.add(file.writer);
+  }
+
+  async #open(...[path, mode, writes]: Parameters<FileSystem["open"]>): Promise<File> {
+    if (!isWatched(path)) return openNodeFile(path, mode, writes);
+
+    const watched = this.#watch(path);
+    let file: NodeFile;
+    try {
+      file = await openNodeFile(path, mode, writes);
+    } catch (thrown) {
+      const { writer } = watched;
+      if (!isAbsent(thrown) || writer === undefined || mode === "create") throw thrown;
+
+      // The error would end the node, and with it the last descriptor of this file.
+      this.#noteMissing(path, watched);
+      if (!this.#kept.has(writer)) throw thrown;
+      return withClose(writer, () => Promise.resolve());
+    }
+
+    if (watched.state === "unseen") watched.state = "present";
+    if (mode === "read") return file;
+
+    watched.writer ??= file;
+    return withClose(file, async () => {
+      if (this.#kept.has(file)) return;
+      if (watched.writer === file) watched.writer = undefined;
+      await file.close();
+    });
+  }
+
+  #watch(path: string): WatchedFile {
+    const directory = directoryOf(path);
+    const folder: WatchedFolder = this.#folders.get(directory) ?? {
+      files: new Map(),
+      versions: [],
+    };
+    const file = folder.files.get(nameOf(path)) ?? { state: "unseen" };
+    this.#folders.set(directory, folder);
+    folder.files.set(nameOf(path), file);
+    return file;
+  }
+
+  /** Waits for the node's own deletion or renaming, and then forgets the files at `paths`. */
+  async #change(paths: readonly string[], change: Promise<void>): Promise<void> {
+    this.#changing.push(...paths);
+    try {
+      await change;
+    } finally {
+      for (const path of paths) {
+        this.#changing.splice(this.#changing.indexOf(path), 1);
+        this.#folders.get(directoryOf(path))?.files.delete(nameOf(path));
+        for (const folder of this.#folders.keys()) {
+          if (isWithin(folder, path)) this.#folders.delete(folder);
+        }
+      }
+    }
+  }
+}
+
+function isWatched(path: string): boolean {
+  return STATE_FILES.has(nameOf(path)) || parseSegmentFileName(nameOf(path)) !== undefined;
+}
+
+function isWithin(path: string, top: string): boolean {
+  return path === top || path.startsWith(`${top}/`);
+}
+
+function withClose(file: File, close: File["close"]): File {
+  return {
+    path: file.path,
+    size: () => file.size(),
+    read: (into, position) => file.read(into, position),
+    write: (chunks, position) => file.write(chunks, position),
+    writeAndSync: (chunks, position) => file.writeAndSync(chunks, position),
+    sync: () => file.sync(),
+    truncate: (length) => file.truncate(length),
+    close,
+  };
+}

@@ -1,6 +1,13 @@
 import fs from "node:fs/promises";
 import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
-import { type File, type FileSystem, isAbsent, withOverrides } from "./disk/file-system.ts";
+import {
+  type File,
+  type FileSystem,
+  IoError,
+  isAbsent,
+  LostFileError,
+  withOverrides,
+} from "./disk/file-system.ts";
 import {
   directoryOf,
   HARD_STATE_FILE,
@@ -105,12 +112,14 @@ export class FileWatch {
     try {
       file = await openNodeFile(path, mode, writes);
     } catch (thrown) {
-      const { writer } = watched;
-      if (!isAbsent(thrown) || writer === undefined || mode === "create") throw thrown;
+      if (!(thrown instanceof IoError) || !isAbsent(thrown) || mode === "create") throw thrown;
+      if (watched.state === "present") this.#noteMissing(path, watched);
+      if (watched.state !== "lost") throw thrown;
 
-      // The error would end the node, and with it the last descriptor of this file.
-      this.#noteMissing(path, watched);
-      if (!this.#kept.has(writer)) throw thrown;
+      // An error may end the node, so a descriptor that is still open takes the file's place.
+      const { writer } = watched;
+      const { action, fact, advice, cause } = thrown;
+      if (writer === undefined) throw new LostFileError(action, fact, advice, cause);
       return withClose(writer, () => Promise.resolve());
     }
 

@@ -1,9 +1,11 @@
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { Scrubber } from "../../src/runtime/scrubber.ts";
 import { readWhole, removeIfPresent } from "../../src/storage/disk/files.ts";
 import { bareFileSystem } from "../../src/storage/node-file-system.ts";
 import { FileWatch } from "../../src/storage/node-file-watch.ts";
+import { until } from "../support/until.ts";
 
 const STEM = "0".repeat(20);
 
@@ -72,6 +74,22 @@ it.each(["unlink", "rename", "removeDirectory"] as const)(
     expect(await watch.findLost()).toEqual([]);
   },
 );
+
+it("keeps the scrubber from ending the node over a lost file", async () => {
+  const { path, watch, file } = await watched();
+  await file.close();
+  rmSync(path);
+
+  const after = vi.fn();
+  const fail = vi.fn();
+  const log = { scrub: () => readWhole(watch.fileSystem, path) };
+  new Scrubber({ after } as never, 4096).add({ log, fail } as never);
+  after.mock.calls[0][1]();
+  await until(() => after.mock.calls.length === 2);
+
+  expect(fail).not.toHaveBeenCalled();
+  expect(await watch.findLost()).toEqual([path]);
+});
 
 it("stops listing a folder that does not change", async () => {
   const { watch } = await watched();

@@ -142,6 +142,9 @@ export class IoError extends FatalError {
   }
 }
 
+/** Another program has deleted the file, and the node reports that as a problem. */
+export class LostFileError extends IoError {}
+
 /** Creates the error for a failed disk operation, with the path, reason and fix in one line. */
 export function ioError(
   action: string,

@@ -57,8 +57,7 @@ export async function runNode(
 ): Promise<RunningNode> {
   for (const notice of notices.concat(await loopbackWarnings(configured))) logger.warn(notice);
   if (embedded !== undefined) embedded.warn = (aboutState) => logger.warn(aboutState);
-  const { listenClient } = configured;
-  using held = portOf(listenClient) === 0 ? await holdFreePort(hostOf(listenClient)) : undefined;
+  using held = await holdIfAnyPort(configured.listenClient);
   const config = held === undefined ? configured : withClientPort(configured, held.port);
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
   const access = await NodeAccess.open(config, logger);
@@ -97,7 +96,7 @@ export async function runNode(
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
   await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
-  const open: { close(): Promise<void> }[] = [lostFiles, compactionWorkers, node];
+  const open: { close(): Promise<void> | void }[] = [lostFiles, compactionWorkers, node];
   const close = async () => {
     await node.resign();
     for (const part of open.toReversed()) await part.close();
@@ -116,8 +115,7 @@ export async function runNode(
       access: access.access,
     });
     const guarded: Pick<GrpcPort, "endRefused">[] = [service.port, transport.port];
-    const stopWatching = access.watch(guarded, transport, node);
-    open.push(service, { close: async () => stopWatching() });
+    open.push(service, { close: access.watch(guarded, transport, node) });
     Object.assign(ports, { client: service.port, peer: transport.port });
     addPortMetrics(metrics, ports);
     service.log.context.readers.addMetrics(metrics);
@@ -182,6 +180,11 @@ async function* optionalPorts(
     yield ["kafka", port];
     logger.say(`serves Kafka clients at ${port.address}`);
   }
+}
+
+/** Holds a free port if the address has port 0. */
+async function holdIfAnyPort(address: string) {
+  return portOf(address) === 0 ? holdFreePort(hostOf(address)) : undefined;
 }
 
 /** Replaces client port 0 by a free port: the node reports its address to others. */

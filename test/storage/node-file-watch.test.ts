@@ -80,8 +80,8 @@ it("keeps the scrubber from ending the node over a lost file", async () => {
   await file.close();
   rmSync(path);
 
-  const after = vi.fn();
-  const fail = vi.fn();
+  const after = vi.fn<(delayMs: number, read: () => void) => void>();
+  const fail = vi.fn<() => void>();
   const log = { scrub: () => readWhole(watch.fileSystem, path) };
   new Scrubber({ after } as never, 4096).add({ log, fail } as never);
   after.mock.calls[0][1]();

@@ -16,6 +16,7 @@ test finds.
   --judge WHO     unit (default): the tests of the core
                   schedules: random schedules of the core
                   simulator: simulated clusters
+  --test FILE     this test file judges instead; may be repeated, the quick ones first
   --sample N      only N of the changes, chosen at random
   --seed N        another sample (default 1)
   --missed FILE   only the changes that an earlier run has missed; FILE is its output with --json
@@ -62,6 +63,7 @@ async function main(): Promise<void> {
     allowPositionals: true,
     options: {
       judge: { type: "string", default: "unit" },
+      test: { type: "string", multiple: true },
       sample: { type: "string" },
       seed: { type: "string", default: "1" },
       missed: { type: "string" },
@@ -89,9 +91,8 @@ async function main(): Promise<void> {
     const missed = new Set(missedIn(readFileSync(values.missed, "utf8")));
     numbers = numbers.filter((number) => missed.has(nameOf(changeOf(number))));
   }
-  const findings = await judge(JUDGES[values.judge as JudgeName](files), files, numbers, {
-    jobs: Number(values.jobs),
-  });
+  const tests = values.test ?? JUDGES[values.judge as JudgeName](files);
+  const findings = await judge(tests, files, numbers, { jobs: Number(values.jobs) });
   report(
     numbers.map((number) => [changeOf(number), findings.get(number)]),
     values.json,

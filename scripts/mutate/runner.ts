@@ -111,6 +111,13 @@ export default class MutationRunner extends TestRunner {
     const run = TestRunner.getTestFn(test);
     setMaxListeners(0, test.context.signal);
     await changes.judge(`${test.file.name}: ${test.name}`, async () => {
+      // Clean up first, because the last run may hang. Vitest cleans up after the final one.
+      for (const suite of [...suitesOf(test)].reverse()) {
+        for (const cleanUp of TestRunner.getSuiteHooks(suite).afterEach) {
+          await cleanUp(test.context, suite);
+        }
+      }
+
       for (const suite of suitesOf(test))
         for (const prepare of TestRunner.getSuiteHooks(suite).beforeEach)
           await prepare(test.context, suite);

@@ -26,7 +26,8 @@ export default defineConfig({
       name: "small changes",
       enforce: "pre",
       transform(_code, id) {
-        const file = sources.get(id);
+        // A test may load a second copy of a file by adding a query to its path.
+        const file = sources.get(id.replace(/\?.*/, ""));
         return file && { code: file.source.instrumented(file.firstNumber, "isChanged"), map: null };
       },
     },
@@ -41,7 +42,8 @@ export default defineConfig({
     maxWorkers: 1,
     fileParallelism: false,
     sequence: { sequencer: PlannedOrder },
-    testTimeout: 60_000,
+    // A test runs once for each change, and each change that hangs takes over a second.
+    testTimeout: 600_000,
     // A changed program may also fail after its test.
     dangerouslyIgnoreUnhandledErrors: true,
   },

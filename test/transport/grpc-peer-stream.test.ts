@@ -40,6 +40,7 @@ describe("PeerStream", () => {
   let time: ManualScheduler;
   let calls: FakeCall[];
   let reported: string[];
+  let ends: number;
   let accepts: boolean;
   let stream: ReturnType<typeof openStream>;
 
@@ -49,9 +50,12 @@ describe("PeerStream", () => {
   function openStream() {
     const user = {
       opened: () => void reported.push("opened"),
-      ended: (wasOpen: boolean) => wasOpen && time.defer(() => reported.push("closed")),
+      ended(wasOpen: boolean) {
+        ends++;
+        if (wasOpen) time.defer(() => reported.push("closed"));
+      },
       received: ({ matchIndex }: { matchIndex: number }) =>
-        void reported.push(`match ${matchIndex}`),
+        matchIndex < 0 ? "it is negative" : void reported.push(`match ${matchIndex}`),
     };
     const connection = {
       nodeId: "n2",
@@ -74,6 +78,7 @@ describe("PeerStream", () => {
     time = new ManualScheduler();
     calls = [];
     reported = [];
+    ends = 0;
     accepts = true;
     stream = openStream();
   });
@@ -209,6 +214,82 @@ describe("PeerStream", () => {
     }
     expect(last().cancelled).toBe(false);
     expect(last().written).toHaveLength(5001);
+  });
+
+  it("carries any number of bytes while the peer reads, and reports each write", () => {
+    stream.open();
+    last().answer();
+    const message = Buffer.alloc(1 << 20);
+    const count = (4 * MAX_INFLIGHT_BYTES) / message.length;
+    let written = 0;
+    for (let i = 0; i < count; i++) {
+      stream.send(message, () => written++);
+      last().flush();
+    }
+    expect(written).toBe(count);
+  });
+
+  it.each([
+    ["messages", heartbeat],
+    ["bytes", Buffer.alloc(1 << 20)],
+  ])("has the same room for unread %s after each reconnection", (_, message) => {
+    const taken: number[] = [];
+    for (let round = 0; round < 3; round++) {
+      stream.open();
+      last().answer();
+      // The writes of the earlier call end late.
+      if (round === 2) calls[1]?.flush();
+      for (let i = 0; i < 2000; i++) stream.send(message);
+      taken.push(last().written.length);
+      time.advance(MAX_BACKOFF_MS);
+    }
+    expect(taken).toEqual([taken[0], taken[0], taken[0]]);
+    expect(calls).toHaveLength(3);
+  });
+
+  it("is backlogged from 256 unread messages until the peer reads them", () => {
+    for (let i = 0; i < 255; i++) stream.send(heartbeat);
+    last().answer();
+    expect(stream.isBacklogged).toBe(false);
+    stream.send(heartbeat);
+    expect(stream.isBacklogged).toBe(true);
+    last().flush();
+    expect(stream.isBacklogged).toBe(false);
+  });
+
+  it("ends after an invalid result", () => {
+    stream.open();
+    last().answer();
+    last().emit("data", { matchIndex: -1 });
+    expect(last().cancelled).toBe(true);
+    expect(ends).toBe(1);
+  });
+
+  it("is opened once, and only by the answer to its present call", () => {
+    stream.open();
+    stream.reset();
+    stream.open();
+    calls[0]?.answer();
+    expect(stream.state).toBe("connecting");
+    last().answer();
+    last().answer();
+    expect(reported).toEqual(["opened"]);
+  });
+
+  it("starts again with a short wait after a reset", () => {
+    stream.open();
+    last().emit("error", { code: status.FAILED_PRECONDITION });
+    stream.reset();
+    stream.open();
+    last().emit("end");
+    expect(waitForCall()).toBe(20);
+  });
+
+  it("cannot be opened once it is closed", () => {
+    stream.close();
+    stream.reset();
+    stream.open();
+    expect(calls).toEqual([]);
   });
 
   it("reports its end once, whatever events follow", () => {

@@ -147,7 +147,8 @@ describe("the AppendEntries stream", () => {
       if (message.type === "AppendEntries")
         n2.transport.send("n1", alone(appendResult(message.prevLogIndex)));
     };
-    const count = 1000;
+    // This exceeds the number of messages that either side may leave unread.
+    const count = 1100;
     let sent = 0;
     // No more in flight than a leader would have.
     const fill = (): void => {
@@ -156,7 +157,9 @@ describe("the AppendEntries stream", () => {
     };
     n1.handler.onReceived = fill;
     fill();
-    await n1.handler.until(() => n1.handler.messages.length === count);
+    const { messages, streams } = n1.handler;
+    await n1.handler.until(() => messages.length === count || streams.includes("-n2"));
+    expect(streams).toEqual(["+n2"]);
     const expected = Array.from({ length: count }, (_, i) => i);
     const results = n1.handler.messages.map(({ message: { message } }) =>
       message.type === "AppendEntriesResult" ? message.matchIndex : -1,

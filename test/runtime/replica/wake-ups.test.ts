@@ -1,11 +1,13 @@
 import { describe, expect, it, vi } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
 import type { LogApi } from "../../../src/runtime/node-api.ts";
+import { CHECK_EVERY_MS } from "../../../src/runtime/periodic-checks.ts";
 import type { Replica } from "../../../src/runtime/replica/replica.ts";
 import { LogState } from "../../../src/statemachine/log-state.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
+import { LogsCluster } from "../logs/logs-cluster.ts";
 
 /** With segments of this size, no entry of the maintenance comes between the records. */
 const ONE_SEGMENT = { segmentBytes: 1 << 20 };
@@ -69,5 +71,53 @@ describe("the revision of the state", () => {
     expect(state.revision).toBe(0);
     state.install(state.image(), { index: LogIndex(5), nextOffset: Offset(3) });
     expect(state.revision).toBe(1);
+  });
+});
+
+describe("a hold on another log", () => {
+  it("is confirmed without waiting for that log's periodic check", async () => {
+    const cluster = await LogsCluster.withLogs(1);
+    const source = await cluster.create("orders");
+    const { settings } = replicaOf(await cluster.leaderOf(source));
+    await cluster.result(settings.change({ retentionKeepUnprocessed: true }));
+    const leader = await cluster.leader();
+    const { cursors } = replicaOf(leader.defaultLog);
+    const { time } = cluster.simulation;
+
+    const startMs = time.nowMs;
+    for (const group of ["a", "b", "c"]) {
+      await cluster.result(cursors.seek(group, Offset(0), source));
+    }
+    expect(time.nowMs - startMs).toBeLessThan(CHECK_EVERY_MS);
+  });
+});
+
+describe("an installed snapshot", () => {
+  it("wakes a waiting reader, even if no entry follows", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const { simulation } = cluster;
+    await cluster.agreed();
+    const [leader, behind] = [await cluster.leader(), await cluster.follower()];
+    const { maintenance, reader } = replicaOf(behind.node?.defaultLog as LogApi);
+    const woken = vi.fn<() => void>();
+    void reader.waitBeyond(Offset(0)).then(woken, () => undefined);
+
+    simulation.network.cut(leader.nodeId, behind.nodeId);
+    await cluster.fill(30);
+    await cluster.result(replicaOf(leader.defaultLog).maintenance.trim(Offset(30)));
+    const firstIndex = () => leader.defaultLog.status().segments[0]?.firstIndex ?? 0;
+    await cluster.until("the leader has deleted segments", () => firstIndex() > 1);
+    expect(woken).not.toHaveBeenCalled();
+
+    // The other nodes die at the moment of the installation.
+    vi.spyOn(maintenance, "stateReplaced").mockImplementationOnce(() => {
+      for (const host of simulation.hosts.filter((one) => one !== behind)) simulation.kill(host);
+      maintenance.stateReplaced();
+    });
+    simulation.network.restoreAll();
+    await cluster.until("the snapshot is installed", () => reader.highWatermark > 0);
+    await simulation.runFor(1000);
+    expect(reader.highWatermark).toBeLessThan(30);
+    expect(woken).toHaveBeenCalled();
   });
 });

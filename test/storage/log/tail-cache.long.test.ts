@@ -109,6 +109,16 @@ describe("the cache of recent frames", () => {
     fc.assert(fc.property(fc.array(step, { maxLength: 40 }), run), { numRuns: 300 });
   });
 
+  it("keeps an unwritten frame that replaces a written one when it gives up its memory", () => {
+    run([
+      { type: "append", sizes: [10, 10, 10] },
+      { type: "evict", back: 0 },
+      { type: "truncate", back: 1 },
+      { type: "append", sizes: [20] },
+      { type: "release" },
+    ]);
+  });
+
   it("removes only written frames, and only above its limit", () => {
     const cache = new TailCache(0 as LogIndex, SEED, LIMIT);
     const inputs = Array.from({ length: 20 }, (_, at) => data(at, 1, 20_000));

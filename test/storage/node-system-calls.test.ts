@@ -106,7 +106,11 @@ describe("a new journal", () => {
 
   async function fill(): Promise<void> {
     const file = await disk.open(at(JOURNAL_FILE), "create", "synced");
-    await file.writeAndSync([content], 0).finally(() => file.close());
+    try {
+      await file.writeAndSync([content], 0);
+    } finally {
+      await file.close();
+    }
   }
 
   it("is synced after all of its pieces are written", async () => {
@@ -116,11 +120,16 @@ describe("a new journal", () => {
     expect(watched.descriptors.size).toBe(0);
   });
 
-  it("fails if one piece cannot be written", async () => {
-    vi.spyOn(fs, "write").mockImplementationOnce((...args: unknown[]) =>
-      (args.at(-1) as (error: Error) => void)(new Error("a bad block")),
-    );
+  it("fails if one piece cannot be written, but stays open until the others end", async () => {
+    const wasOpen: boolean[] = [];
+    vi.spyOn(fs, "write").mockImplementation((...args: unknown[]) => {
+      setImmediate(() => {
+        wasOpen.push(watched.descriptors.has(args[0] as number));
+        (args.at(-1) as (error: Error) => void)(new Error("a bad block"));
+      });
+    });
     await expect(fill()).rejects.toThrow("a bad block");
+    expect(new Set(wasOpen)).toEqual(new Set([true]));
   });
 });
 

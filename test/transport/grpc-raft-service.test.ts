@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import { invalid } from "../../src/common/errors.ts";
 import { writeIdentity } from "../../src/transport/call-codec.ts";
 import { RaftService } from "../../src/transport/grpc-raft-service.ts";
+import { LOG_ID_KEY } from "../../src/wire/log-routing.ts";
 import { ManualScheduler } from "./manual-scheduler.ts";
 import { appendEntries, appendResult, identityOf, requestVote } from "./peers.ts";
 import { RecordingHandler } from "./recording-handler.ts";
@@ -29,20 +30,21 @@ const HEARTBEAT = { ...appendEntries("n1", 0), frames: Buffer.alloc(0), traced: 
 function serve() {
   const handler = new RecordingHandler(identityOf("n2"), new Map([["n1", "127.0.0.1:1"]]));
   const scheduler = new ManualScheduler();
-  const listener = { ended: vi.fn<() => void>() };
+  const listener = { ended: () => undefined };
   const logs = { dataMoves: vi.fn<() => void>(), accept: () => listener };
   const connections = { keepForMember: vi.fn<() => void>() };
   const service = new RaftService({ handler, scheduler, logs, connections } as never);
 
-  function call(method: string, request?: object): FakeCall {
+  function call(method: string, request?: object, logId?: string): FakeCall {
     const made = Object.assign(new FakeCall(), { request });
+    if (logId !== undefined) made.metadata.set(LOG_ID_KEY, logId);
     const ended = (error: { code: number } | null) => void made.codes.push(error?.code);
     made.on("error", ended);
     service.implementation[method]?.(made as never, ended as never);
     return made;
   }
 
-  return { handler, scheduler, listener, logs, connections, service, call };
+  return { handler, scheduler, logs, connections, service, call };
 }
 
 describe("a leader's stream at its follower", () => {
@@ -101,6 +103,30 @@ describe("the service for other nodes", () => {
     const { codes } = call(name, { ...requestVote("n1", 3), requestId: 1 });
     await new Promise(setImmediate);
     expect(codes).toEqual([status.INVALID_ARGUMENT]);
+  });
+
+  it("ends a snapshot's transfer when its own log closes or gets a newer one", () => {
+    const { service, call } = serve();
+    const [orders, bills] = ["1-0000000000000001", "2-0000000000000002"];
+    const streams = [orders, bills, orders].map((log) => call("InstallLogSnapshot", {}, log));
+    const ended = () => streams.map(({ codes }) => codes.length > 0);
+    expect(ended()).toEqual([true, false, false]);
+
+    service.endSnapshots(bills);
+    expect(ended()).toEqual([true, true, false]);
+  });
+
+  it("refuses a snapshot that ends early, and forgets one that is cancelled", () => {
+    const { service, call } = serve();
+    const short = call("InstallSnapshot");
+    short.emit("end");
+    expect(short.codes).toHaveLength(1);
+
+    const cancelled = call("InstallSnapshot");
+    cancelled.emit("cancelled");
+    cancelled.emit("end");
+    service.close();
+    expect(cancelled.codes).toEqual([]);
   });
 
   it("ends all streams and timers when it closes, and refuses later calls", () => {

@@ -1,6 +1,5 @@
 import type { Cancel, Scheduler } from "../common/ports.ts";
 import type { CompactedLog } from "../storage/compaction/index.ts";
-import { LostFileError } from "../storage/disk/file-system.ts";
 import type { WriteAheadLog } from "../storage/log/write-ahead-log.ts";
 import type { Tracer } from "./tracer.ts";
 
@@ -119,8 +118,7 @@ class Round {
       }
       return { bytes, hasEnded };
     } catch (thrown) {
-      // Ending the node would destroy the deleted files that it still has open.
-      if (!(thrown instanceof LostFileError)) fail(thrown);
+      fail(thrown);
       return { bytes: 0, hasEnded: true };
     }
   }

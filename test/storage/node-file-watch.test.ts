@@ -1,11 +1,10 @@
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Scrubber } from "../../src/runtime/scrubber.ts";
+import { LostFileError } from "../../src/storage/disk/file-system.ts";
 import { readWhole, removeIfPresent } from "../../src/storage/disk/files.ts";
 import { bareFileSystem } from "../../src/storage/node-file-system.ts";
 import { FileWatch } from "../../src/storage/node-file-watch.ts";
-import { until } from "../support/until.ts";
 
 const STEM = "0".repeat(20);
 
@@ -75,19 +74,12 @@ it.each(["unlink", "rename", "removeDirectory"] as const)(
   },
 );
 
-it("keeps the scrubber from ending the node over a lost file", async () => {
+it("throws an error of its own for a lost file that is not open", async () => {
   const { path, watch, file } = await watched();
   await file.close();
   rmSync(path);
 
-  const after = vi.fn<(delayMs: number, read: () => void) => void>();
-  const fail = vi.fn<() => void>();
-  const log = { scrub: () => readWhole(watch.fileSystem, path) };
-  new Scrubber({ after } as never, 4096).add({ log, fail } as never);
-  after.mock.calls[0][1]();
-  await until(() => after.mock.calls.length === 2);
-
-  expect(fail).not.toHaveBeenCalled();
+  await expect(readWhole(watch.fileSystem, path)).rejects.toThrow(LostFileError);
   expect(await watch.findLost()).toEqual([path]);
 });
 

@@ -1,5 +1,6 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
+import { LostFileError } from "../disk/file-system.ts";
 import { headFaultOf } from "../compression/inflating-file-system.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import { encodeIndexHeader, INDEX_HEADER_BYTES } from "./index-entry.ts";
@@ -76,7 +77,9 @@ export class SegmentVerifier {
     try {
       return await this.#step(segment, maxBytes);
     } catch (thrown) {
-      if (this.#contents.segments.holds(segment)) throw thrown;
+      // Ending the node over a lost file would destroy the others that it still has open.
+      const isLost = thrown instanceof LostFileError;
+      if (!isLost && this.#contents.segments.holds(segment)) throw thrown;
       this.#next = (segment.lastIndex + 1) as LogIndex;
       return 1;
     }

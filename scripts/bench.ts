@@ -12,6 +12,7 @@ import { CeilingCluster } from "./bench/ceiling-cluster.ts";
 import { runLoad } from "./bench/child.ts";
 import { measureCommands } from "./bench/commands.ts";
 import { measureCrowds } from "./bench/crowds/measure-crowds.ts";
+import { DISKS, rerunOnDisks } from "./bench/emulated-disks.ts";
 import { measureFailover } from "./bench/failover.ts";
 import { compareFigures, median } from "./bench/figure.ts";
 import { growthCharts, measureGrowth } from "./bench/growth.ts";
@@ -92,7 +93,7 @@ async function measureSideBySide(
 
 async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const { names, directory, seconds, rounds, profile } = options;
-  const machine = describeMachine(directory);
+  const machine = describeMachine(DISKS[0] ?? directory);
   if (machine.fileSystem === "tmpfs")
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
   // This comes first, so that a missing system is reported before minutes have passed.
@@ -196,6 +197,8 @@ try {
   if (options.help) console.log(USAGE);
   else if (options.charts !== undefined)
     console.log(growthCharts(readReport(options.charts).growth));
+  else if (options.disk !== undefined && DISKS.length === 0)
+    process.exitCode = rerunOnDisks(options.disk);
   else await bench(options);
 } catch (error) {
   console.error(`bench: ${error instanceof Error ? error.message : String(error)}`);

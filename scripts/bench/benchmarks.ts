@@ -152,6 +152,9 @@ export const BENCHMARKS = [
   { name: "machine-command", id: "P49", sentence: "One command at a time, until it is applied." },
   { name: "machine-read", id: "P50", sentence: "A linearizable read of a state machine." },
   { name: "logs-import", id: "P51", sentence: "Delivery in a quiet log beside a bulk import." },
+  { name: "large-append", id: "P53", sentence: "One append of 64 KiB at a time." },
+  { name: "record-sizes", id: "P54", sentence: "Appends of 1 KiB to 1 MiB, for --against." },
+  { name: "quiet-log", id: "P55", sentence: "An append to a quiet log beside a busy one." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

@@ -2,10 +2,11 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { repositoryPath } from "../support/repository-path.ts";
 import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS, findBenchmark } from "./benchmarks.ts";
+import { DISK_KINDS, type DiskKind } from "./emulated-disks.ts";
 import { columns } from "./figure.ts";
 import { JOB_BENCHMARKS } from "./jobs/measure-jobs.ts";
 import { isPortLoad } from "./kafka-port/loads.ts";
-import { isContest } from "./slices/contests.ts";
+import { comparesLibraries, isContest } from "./slices/contests.ts";
 import { HEADLINES } from "./slices/headlines.ts";
 import { SLICE_SECONDS } from "./slices/turns.ts";
 
@@ -16,10 +17,10 @@ export const USAGE = `usage: npm run bench -- [options]
 Measures a running cluster of three nodes beside the ceiling: a bare pipeline with the same
 transport and the same syncs that decides nothing.
 
-  --headlines       the main figures, beside etcd and NATS, in less than ten minutes
-  --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, growth and
-                    …-growth run only when named, and kafka-…, which need a JDK and Maven, when
-                    named or with --peers
+  --headlines       the main figures, beside etcd and NATS, in about ten minutes
+  --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, record-sizes,
+                    growth and …-growth run only when named, and kafka-…, which need a JDK and
+                    Maven, when named or with --peers
   --peers           etcd, NATS, Kafka and hashicorp/raft beside Balsa, where they are installed;
                     without --only, the benchmarks from cold-append on
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
@@ -31,6 +32,10 @@ transport and the same syncs that decides nothing.
   --slices N        turns of ${SLICE_SECONDS} seconds for each system (default 7); they replace
                     --seconds and --rounds in the benchmarks with a *
   --dir DIR         where the run makes its temporary folder: a real disk (default data/bench)
+  --disk KIND       an emulated disk for each node of each system: slow has flushes of 3 ms,
+                    narrow writes 125 MB/s, and slow-narrow has both; it needs root on Linux
+  --against DIR     the nodes of another built checkout take turns too; this and --disk are for
+                    the benchmarks with a *, except machine-…
   --out FILE        write the figures to FILE as JSON
   --json            print the figures as JSON instead of a table
   --charts FILE     measure nothing: print charts of growth from an --out, as Mermaid in Markdown
@@ -49,6 +54,7 @@ const WHEN_NAMED: readonly BenchmarkName[] = [
   "history-growth",
   "logs-growth",
   "queue-growth",
+  "record-sizes",
   "recovery",
   "waiting-jobs",
 ];
@@ -82,6 +88,9 @@ export interface BenchOptions {
   /** The number of short measurements (slices) per system when systems are compared in turns. */
   readonly slices: number;
   readonly directory: string;
+  readonly disk: DiskKind | undefined;
+  /** Other checkouts of Balsa. */
+  readonly against: readonly string[];
   readonly out: string | undefined;
   readonly json: boolean;
   readonly charts: string | undefined;
@@ -94,6 +103,11 @@ function positive(name: string, text: string): number {
   const value = Number(text);
   if (!Number.isFinite(value) || value <= 0) throw new Error(`--${name} ${text}: not a number`);
   return value;
+}
+
+function diskKind(text: string | undefined): DiskKind | undefined {
+  if (text === undefined || Object.hasOwn(DISK_KINDS, text)) return text as DiskKind | undefined;
+  throw new Error(`--disk ${text}: there is ${Object.keys(DISK_KINDS).join(", ")}`);
 }
 
 function benchmarksIn(list: string): readonly BenchmarkName[] {
@@ -121,6 +135,8 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
       cpus: { type: "string" },
       gigabytes: { type: "string", default: "1" },
       dir: { type: "string", default: repositoryPath("data/bench") },
+      disk: { type: "string" },
+      against: { type: "string", multiple: true, default: [] },
       out: { type: "string" },
       json: { type: "boolean", default: false },
       charts: { type: "string" },
@@ -132,7 +148,15 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
   const { headlines } = values;
   const preset = headlines ? HEADLINES : undefined;
   const named = values.only === undefined ? preset : benchmarksIn(values.only);
-  const usual = BENCHMARK_NAMES.filter((name) => !WHEN_NAMED.includes(name));
+  const needsContests = values.disk !== undefined || values.against.length > 0;
+  const fits = (name: BenchmarkName): boolean =>
+    !needsContests || (isContest(name) && !comparesLibraries(name));
+  const unfit = named?.find((name) => !fits(name));
+  if (unfit !== undefined) {
+    throw new Error(`--only ${unfit}: it runs with neither --disk nor --against; see --help`);
+  }
+
+  const usual = BENCHMARK_NAMES.filter((name) => !WHEN_NAMED.includes(name) && fits(name));
   return {
     names: new Set(named ?? usual.filter(values.peers ? hasPeers : (name) => !isPortLoad(name))),
     headlines,
@@ -144,6 +168,8 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
     rounds: Math.ceil(positive("rounds", values.rounds)),
     slices: Math.ceil(positive("slices", values.slices)),
     directory: resolve(values.dir),
+    disk: diskKind(values.disk),
+    against: values.against.map((checkout) => resolve(checkout)),
     out: values.out,
     json: values.json,
     charts: values.charts,

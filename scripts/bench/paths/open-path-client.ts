@@ -11,10 +11,13 @@ async function openerOf(system: PeerTarget["client"]): Promise<OpenPathClient> {
 }
 
 /** Opens the client of a new cluster. Resolves when the cluster has acknowledged one append. */
-export async function openPathClient({ client, addresses }: PeerTarget): Promise<PathClient> {
+export async function openPathClient(
+  { client, addresses }: PeerTarget,
+  valueBytes = 100,
+): Promise<PathClient> {
   const open = await openerOf(client);
   return whenReady(async () => {
-    const opened = await open(addresses, Buffer.alloc(100, "a"));
+    const opened = await open(addresses, Buffer.alloc(valueBytes, "a"));
     await opened.append();
     const { jobLog, keyedLog } = opened;
     if (client !== "nats" || jobLog === undefined || keyedLog === undefined) return opened;

@@ -1,11 +1,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { repositoryPath } from "../../support/repository-path.ts";
 import { exitOnSignals } from "../child.ts";
+import { linkToDisks } from "../emulated-disks.ts";
 import { findSystems, type FoundSystem, type PeerNode, type PeerTarget } from "./systems.ts";
 
 type NodeFlags = (nodeId: string) => readonly string[];
@@ -21,8 +22,13 @@ export interface Running {
   readonly remove: () => Promise<void>;
 }
 
-async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): Promise<Running> {
-  const cluster = await ProcessCluster.start({ directory, nodeFlags });
+async function startBalsa(
+  directory: string,
+  nodeFlags: NodeFlags = () => [],
+  Cluster: typeof ProcessCluster = ProcessCluster,
+): Promise<Running> {
+  const clearDisks = linkToDisks(directory);
+  const cluster = await Cluster.start({ directory, nodeFlags });
   return {
     target: { client: "balsa", addresses: cluster.endpoints },
     get pids() {
@@ -43,6 +49,7 @@ async function startBalsa(directory: string, nodeFlags: NodeFlags = () => []): P
       // A node that is killed writes no CPU profile.
       await cluster.stop();
       await cluster.remove();
+      clearDisks();
     },
   };
 }
@@ -60,6 +67,7 @@ export async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
 /** Starts the nodes without waiting for them. The load waits until they accept appends. */
 async function startPeer(system: FoundSystem, directory: string): Promise<Running> {
   const nodes = await nodesIn(directory);
+  const clearDisks = linkToDisks(directory);
   const start = (node: PeerNode): { readonly child: ChildProcess; ended: Promise<unknown> } => {
     mkdirSync(node.directory, { recursive: true, mode: 0o700 });
     const config = `${node.directory}.conf`;
@@ -94,6 +102,7 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
       await endAll();
       process.off("exit", killAll);
       rmSync(directory, { recursive: true, force: true });
+      clearDisks();
     },
   };
 }
@@ -118,6 +127,17 @@ export function installedSystems(): readonly Subject[] {
 }
 
 export const BALSA: Subject = { name: "Balsa", start: startBalsa };
+
+/** Returns the nodes of another built checkout. The client stays that of this checkout. */
+export async function balsaIn(checkout: string): Promise<Subject> {
+  const built = (await import(join(checkout, "dist/chaos/process-cluster.js"))) as {
+    ProcessCluster: typeof ProcessCluster;
+  };
+  return {
+    name: basename(checkout),
+    start: (directory, nodeFlags) => startBalsa(directory, nodeFlags, built.ProcessCluster),
+  };
+}
 
 /**
  * Starts and measures one subject after the other, because some need much of a core even when idle.

@@ -2,6 +2,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { scriptPath } from "../child.ts";
 import { cpuTimesUs } from "../cpu-time.ts";
+import { flushCount } from "../emulated-disks.ts";
 import type { Subject } from "../peers/subjects.ts";
 import { memoryOf } from "../scale/process-figures.ts";
 import type { Timing } from "./timing.ts";
@@ -13,6 +14,8 @@ export interface Slice extends Timing {
   readonly cpuUs: number;
   /** The highest memory of a node so far. */
   readonly peakMib: number;
+  /** The flushes of one emulated disk for each operation. */
+  readonly flushes: number;
 }
 
 /** One of the compared systems: a cluster and its client. Both keep running between their turns. */
@@ -32,10 +35,16 @@ export async function measureSlice(
   pids: readonly number[],
   load: () => Promise<Timing>,
 ): Promise<Slice> {
-  const beforeUs = cpuTimesUs(pids);
+  const [beforeUs, flushesBefore] = [cpuTimesUs(pids), flushCount()];
   const timing = await load();
   const cpuUs = (cpuTimesUs(pids) - beforeUs) / timing.operations;
-  return { ...timing, cpuUs, peakMib: Math.max(...pids.map((pid) => memoryOf(pid).peakMib)) };
+  const flushes = (flushCount() - flushesBefore) / timing.operations;
+  return {
+    ...timing,
+    cpuUs,
+    flushes,
+    peakMib: Math.max(...pids.map((pid) => memoryOf(pid).peakMib)),
+  };
 }
 
 /** Starts a cluster and a client in its own process. Resolves when a slice can begin. */

@@ -35,6 +35,7 @@ export const READINGS = {
   p99Ms: { what: "p99", unit: "ms", better: "lower" },
   cpuUs: { what: "nodes' CPU for each", unit: "us", better: "lower" },
   peakMib: { what: "highest memory of a node", unit: "MiB", better: "lower" },
+  flushes: { what: "flushes of a disk for each", unit: "calls", better: "lower" },
 } as const satisfies Partial<Record<keyof Slice, Pick<Figure, "what" | "unit" | "better">>>;
 
 export type Reading = keyof typeof READINGS;
@@ -44,6 +45,17 @@ const LONE_CALLS: Lengths = {
   warmUp: 3000 / LONE_CALLS_PER_SECOND,
   slice: 1000 / LONE_CALLS_PER_SECOND,
 };
+
+/** Longer loads of large records would fill the emulated disks. */
+const LARGE_RECORDS: Lengths = { warmUp: 2, slice: 1 };
+/** Most of these loads make groups near the size at which they bypass the journal. */
+const SIZED_LOADS: readonly { kib: number; inFlight: number; logs?: number }[] = [
+  ...[1, 40, 64, 120, 1023].map((kib) => ({ kib, inFlight: 1 })),
+  { kib: 1, inFlight: 128 },
+  { kib: 16, inFlight: 8 },
+  { kib: 64, inFlight: 3 },
+  { kib: 64, inFlight: 4, logs: 4 },
+];
 
 export const CONTESTS: readonly Contest[] = [
   {
@@ -61,6 +73,35 @@ export const CONTESTS: readonly Contest[] = [
     peers: ["etcd", "NATS"],
     readings: ["p50Ms", "cpuUs"],
     goals: { p50Ms: 0.8 },
+  },
+  {
+    name: "large-append",
+    what: "one append of 64 KiB at a time",
+    workload: { kind: "appends", inFlight: 1, bytes: 64 << 10 },
+    lengths: LARGE_RECORDS,
+    peers: ["etcd", "NATS"],
+    readings: ["p50Ms", "cpuUs"],
+    goals: { p50Ms: 0.8 },
+  },
+  ...SIZED_LOADS.map(
+    ({ kib, inFlight, logs = 1 }): Contest => ({
+      name: "record-sizes",
+      what: `appends of ${kib} KiB, ${inFlight} in flight${logs > 1 ? ` over ${logs} logs` : ""}`,
+      workload: { kind: "sized", bytes: kib << 10, inFlight, logs },
+      lengths: LARGE_RECORDS,
+      peers: [],
+      readings: ["perSecond", "cpuUs"],
+      goals: {},
+    }),
+  ),
+  {
+    name: "quiet-log",
+    what: "an append to a quiet log, beside appends of 64 KiB",
+    workload: { kind: "quiet-log", bytes: 64 << 10 },
+    lengths: LARGE_RECORDS,
+    peers: [],
+    readings: ["p50Ms"],
+    goals: {},
   },
   {
     name: "cold-append",

@@ -6,6 +6,7 @@ import { CONTESTS, type Reading, READINGS } from "./contests.ts";
 export const HEADLINES: readonly BenchmarkName[] = [
   "append-rate",
   "warm-append",
+  "large-append",
   "cold-append",
   "logs-paced",
   "conditional-appends",

@@ -1,25 +1,26 @@
 import { join } from "node:path";
+import { DISKS } from "../emulated-disks.ts";
 import type { Figure } from "../figure.ts";
 import { BALSA_NODE, type Library } from "../machines/libraries.ts";
 import { startMachineContestant } from "../machines/machine-contestant.ts";
 import type { BenchOptions } from "../options.ts";
-import { BALSA, type Subject } from "../peers/subjects.ts";
+import { BALSA, balsaIn, type Subject } from "../peers/subjects.ts";
 import {
   type Contestant,
   type ContestantOptions,
   type Slice,
   startContestant,
 } from "./contestant.ts";
-import { type Contest, CONTESTS, type Peer, READINGS } from "./contests.ts";
+import { type Contest, CONTESTS, READINGS } from "./contests.ts";
 import { takeTurns } from "./turns.ts";
 
-type Options = Pick<BenchOptions, "names" | "slices"> & ContestantOptions;
+type Options = Pick<BenchOptions, "against" | "names" | "slices"> & ContestantOptions;
 
 /** A system or workload that Balsa is compared with, and its measurements. */
 export interface Rival {
   readonly name: string;
   /** The other system. Undefined if the rival is Balsa itself with the baseline workload. */
-  readonly peer?: Peer;
+  readonly peer?: string;
   readonly slices: readonly Slice[];
 }
 
@@ -72,7 +73,13 @@ async function measureContest(
     installed.filter(({ name }) => name.startsWith(peer)).map((side) => ({ ...side, peer })),
   );
   const second = baseline && { ...sidesOf(baseline.workload, others)[0], name: baseline.name };
-  const rivals = [...peers, ...(second === undefined ? [] : [second])];
+  const servers = await Promise.all(options.against.map(balsaIn));
+  const [, ...checkouts] = sidesOf(workload, { servers, libraries: [] });
+  const rivals = [
+    ...peers,
+    ...checkouts.map((side) => ({ ...side, peer: side.name })),
+    ...(second === undefined ? [] : [second]),
+  ];
   const sides = [balsa, ...rivals];
   const starts = sides.map(
     (side, at) => () =>
@@ -98,7 +105,8 @@ export function contestFigures(
   balsa: readonly Slice[],
   rivals: readonly Rival[],
 ): readonly Figure[] {
-  return readings.flatMap((reading) => {
+  const ofDisks = DISKS.length > 0 ? (["flushes"] as const) : [];
+  return [...readings, ...ofDisks].flatMap((reading) => {
     const rounds = balsa.map((slice) => ({ value: slice[reading] }));
     const alone = {
       ...READINGS[reading],

@@ -1,3 +1,4 @@
+import { connect } from "balsa";
 import { Histories } from "../jobs/histories.ts";
 import { emptyJobsPerSecond, startJobDelivery } from "../jobs/job-loads.ts";
 import { fill, type JobLog } from "../jobs/job-log.ts";
@@ -19,7 +20,14 @@ export const COLD_APPENDS = 300;
 export const CONDITIONS_IN_FLIGHT = 256;
 export const STEADY_PER_SECOND = 1000;
 /** These workloads do a fixed number of operations per nominal second, however long that takes. */
-const PER_SECOND = { jobs: 25_000, deliveries: 50, histories: 25, inputs: 400, inBatches: 50_000 };
+const PER_SECOND = {
+  jobs: 25_000,
+  deliveries: 50,
+  histories: 25,
+  inputs: 400,
+  inBatches: 50_000,
+  quiet: 30,
+};
 /** Deliveries are measured at a low rate, which alone would not warm up the JIT compilers. */
 const DELIVERY = { pauseMs: 15, warmUps: 2000 };
 const RECORDS_WITH_HISTORIES = 300_000;
@@ -30,7 +38,16 @@ const OPENED_AT_ONCE = 100;
 export type Workload =
   /** The first appends to a new cluster, one at a time. A fixed number of them is measured. */
   | { readonly kind: "cold" }
-  | { readonly kind: "appends"; readonly inFlight: number }
+  | { readonly kind: "appends"; readonly inFlight: number; readonly bytes?: number }
+  /** Only Balsa takes this and the next load. */
+  | {
+      readonly kind: "sized";
+      readonly bytes: number;
+      readonly inFlight: number;
+      readonly logs: number;
+    }
+  /** Small appends with pauses are timed, while another log gets one append after the other. */
+  | { readonly kind: "quiet-log"; readonly bytes: number }
   /** Workers with an empty handler work off a backlog. */
   | { readonly kind: "jobs" }
   /** Each append has a new key, and the condition that this key has no record. */
@@ -63,9 +80,15 @@ export async function prepare(target: PeerTarget, workload: Workload): Promise<S
       return { run: () => oneAtATime(COLD_APPENDS, timed(append)) };
     }
     case "appends": {
-      const { append } = await openPathClient(target);
+      const { append } = await openPathClient(target, workload.bytes);
       return loadOf([append], { inFlight: workload.inFlight });
     }
+    case "sized": {
+      const sizes = Array.from({ length: workload.logs }, () => workload.bytes);
+      return loadOf(await sizedAppenders(target, sizes), { inFlight: workload.inFlight });
+    }
+    case "quiet-log":
+      return quietLog(target, workload.bytes);
     case "jobs":
       return emptyJobs(target);
     case "conditional": {
@@ -104,6 +127,29 @@ async function inTurn(target: PeerTarget, logs: number, inFlight?: number): Prom
   const pace =
     inFlight === undefined ? { inFlight: 0, perSecond: STEADY_PER_SECOND } : { inFlight };
   return loadOf(await strictAppenders(client, { first: 0, logs }), pace);
+}
+
+/** Creates a log for each size of records, and returns the functions that append one. */
+async function sizedAppenders(
+  { addresses }: PeerTarget,
+  sizes: readonly number[],
+): Promise<readonly (() => Promise<unknown>)[]> {
+  const { logs } = await connect({ endpoints: addresses });
+  const appenders = sizes.map(async (bytes, at) => {
+    const producer = (await logs.create(`log-${at}`)).producer();
+    const value = Buffer.alloc(bytes, "a");
+    return () => producer.append({ value });
+  });
+  return Promise.all(appenders);
+}
+
+async function quietLog(target: PeerTarget, busyBytes: number): Promise<SliceSteps> {
+  const appenders = await sizedAppenders(target, [100, busyBytes]);
+  const quiet = loadOf(appenders.slice(0, 1), { inFlight: 0, perSecond: PER_SECOND.quiet });
+  const busy = loadOf(appenders.slice(1), { inFlight: 1 });
+  return {
+    run: async (seconds) => (await Promise.all([quiet.run(seconds), busy.run(seconds)]))[0],
+  };
 }
 
 async function deliveries(deliver: Timed): Promise<SliceSteps> {

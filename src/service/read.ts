@@ -131,7 +131,7 @@ export async function offsets(
   if (request.needsDeletions === true) {
     await reader.requireDeletions(request.atTimestamp, offsetAtTimestamp);
   }
-  return { ...answer, offsetAtTimestamp };
+  return { ...answer, offsetAtTimestamp, periodIndex: reader.periodIndex };
 }
 
 /** Handles `Entry`: returns the bytes of a committed entry and their location on this node. */

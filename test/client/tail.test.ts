@@ -485,3 +485,19 @@ describe("Tail", () => {
     expect(() => client.tail(options)).toThrow(message);
   });
 });
+
+describe("A tail up to a time", () => {
+  it.each([
+    ["ends there if the node that found its end had compacted more", 0, ["0:a"]],
+    ["passes later times from before the log's clock was set back", 100, ["0:a", "1:b"]],
+  ])("%s", async (_, periodIndex, expected) => {
+    for (const value of ["a", "b", "c"]) await append(value);
+    for (const node of cluster.nodes) {
+      node.offsetAtTime = async () => Offset(2);
+      node.periodIndex = LogIndex(periodIndex);
+    }
+
+    const { timestamp } = await n1.locate(Offset(1));
+    expect(await collect({ to: { timestamp } })).toEqual(expected);
+  });
+});

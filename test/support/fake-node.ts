@@ -293,6 +293,8 @@ export class FakeNode implements NodeApi, LogApi {
 
   async requireDeletions(): Promise<void> {}
 
+  periodIndex = LogIndex(0);
+
   async offsetAtTime(timestamp: number): Promise<Offset> {
     const committed = this.frames.slice(0, this.committed);
     const found = committed.find(

@@ -145,6 +145,8 @@ export class TailIterator<V> implements Tail<V> {
    */
   #startMs: number | undefined;
   readonly #toMs: number | undefined;
+  /** From this entry on, timestamps never decrease. An older node does not say where that is. */
+  #periodIndex = Infinity;
   #highWatermark = 0;
   #skipped = 0;
   /** True once a node has served the position. Records trimmed after that count as missed. */
@@ -521,9 +523,12 @@ export class TailIterator<V> implements Tail<V> {
   #addRecords(records: LogRecord[], { frames, compactedTo }: TailResponse, from: number): void {
     let position = from;
     for (const frame of iterateFrames(frames)) {
-      const { type, baseOffset, recordCount, timestamp } = frame.header;
+      const { type, baseOffset, index, recordCount, timestamp } = frame.header;
       if (type !== "data" || baseOffset + recordCount <= position) continue;
-      if (timestamp >= (this.#endMs ?? Infinity)) this.#end = baseOffset;
+
+      // This node may still have late records that the node which found the end had compacted.
+      const endMs = index >= this.#periodIndex ? this.#toMs : this.#endMs;
+      if (timestamp >= (endMs ?? Infinity)) this.#end = Math.min(this.#end ?? Infinity, baseOffset);
       const to = this.#end ?? Infinity;
       if (baseOffset >= to) return;
       if (baseOffset > position && baseOffset > compactedTo)
@@ -562,6 +567,7 @@ export class TailIterator<V> implements Tail<V> {
   async #endAt(atTimestamp: number, options: CallOptions): Promise<number | undefined> {
     const hasCome = atTimestamp <= this.#context.clock.wallMs();
     const answer = await this.#offsets(options, { atTimestamp });
+    this.#periodIndex = answer.periodIndex ?? Infinity;
     return hasCome || hasRecordAt(answer) ? answer.offsetAtTimestamp : undefined;
   }
 

@@ -901,6 +901,8 @@ export interface OffsetsResponse {
   readonly lastOfKey?: LastOfKeyResponse | null | undefined;
   /** If the request has with_time, this has the same meaning as in DelayLimitResponse. */
   readonly nowMs?: number | undefined;
+  /** With offset_at_timestamp: the index of the entry from which timestamps never decrease. */
+  readonly periodIndex?: number | undefined;
 }
 
 export interface LocateRequest {

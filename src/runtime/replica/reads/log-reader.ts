@@ -79,6 +79,10 @@ export class LogReader {
     return this.#context.state.highWatermark;
   }
 
+  get periodIndex(): LogIndex {
+    return this.#context.state.periods.at(-1)?.index ?? LogIndex(0);
+  }
+
   /**
    * The oldest offset that can be read: the log start offset, or the oldest record that this node
    * holds if that is later.

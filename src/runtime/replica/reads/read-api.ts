@@ -8,6 +8,8 @@ export interface ReadApi {
   readonly logStartOffset: Offset;
   /** The offset after the last record that this node knows to be committed. */
   readonly highWatermark: Offset;
+  /** The index of the entry from which timestamps never decrease. */
+  readonly periodIndex: LogIndex;
   offsets(consistency: Consistency, options?: ReadOptions): Promise<LogOffsets>;
   /**
    * Returns the first offset stamped at or after `timestamp`, or the high watermark if there is

@@ -151,10 +151,18 @@ export class RecordSource {
     if (part === "local") return this.#log.locate(offset, trail);
     const { logStartOffset } = this.#log;
     const found = await this.#intactPrefix(() => this.#compacted.locate(offset, trail));
+    if (found !== undefined) return found;
+
+    if (logStartOffset >= this.#state.highWatermark) {
+      const message = `compaction has removed offset ${offset} and all later records`;
+      const hint = `the next record will get offset ${logStartOffset}`;
+      throw new LogError("OFFSET_BEYOND_END", message, { hint });
+    }
+
     // If the compacted files have no record at or after `offset`, look in the segments. They began
     // at `logStartOffset` when this search started. A compaction may since have moved the records
     // at that offset into the compacted files, so call `this.locate` and not `log.locate`.
-    return found ?? this.locate(logStartOffset, trail);
+    return this.locate(logStartOffset, trail);
   }
 
   /**

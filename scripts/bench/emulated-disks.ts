@@ -16,7 +16,7 @@ const FOLDER = process.env["EMULATED_DISKS"];
 /** The place of the count of flushes in a block device's file `stat`. */
 const FLUSHES_FIELD = 15;
 
-/** The mount points of the disks. There are none unless {@link rerunOnDisks} started this process. */
+/** The mount points of the disks. Only a process that {@link rerunOnDisks} starts has some. */
 export const DISKS: readonly string[] =
   FOLDER === undefined ? [] : ["1", "2", "3"].map((name) => join(FOLDER, name));
 

@@ -39,7 +39,10 @@ export const MAX_DIAGNOSTICS_BYTES = 64 << 20;
 export const MAX_GROUP_BYTES = 8 << 20;
 /** The size of the journal, which all logs of a node share. */
 export const JOURNAL_BYTES = 16 << 20;
-/** A larger group goes straight to its segment, because two copies cost more than two syncs. */
+/**
+ * While logs share the journal, a larger group goes straight to its segment. Such groups would take
+ * one record and one sync each, and the small groups of other logs would wait for them all.
+ */
 export const MAX_JOURNALED_GROUP_BYTES = 32 << 10;
 /** The frames of one log that only the journal has. They move to their segment with one write. */
 export const MAX_JOURNALED_LOG_BYTES = 1 << 20;

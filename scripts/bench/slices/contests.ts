@@ -51,9 +51,9 @@ const LARGE_RECORDS: Lengths = { warmUp: 2, slice: 1 };
 /** Most of these loads make groups near the size at which they bypass the journal. */
 const SIZED_LOADS: readonly { kib: number; inFlight: number; logs?: number }[] = [
   ...[1, 40, 64, 120, 1023].map((kib) => ({ kib, inFlight: 1 })),
-  { kib: 1, inFlight: 128 },
-  { kib: 16, inFlight: 8 },
-  { kib: 64, inFlight: 3 },
+  { kib: 1, inFlight: 100 },
+  { kib: 16, inFlight: 6 },
+  { kib: 40, inFlight: 2 },
   { kib: 64, inFlight: 4, logs: 4 },
 ];
 

@@ -68,6 +68,11 @@ export class JournalWriter {
     return this.#failure !== undefined;
   }
 
+  /** Whether entries of another log wait for the journal, or wait there for their segment. */
+  isUsedByOthers(user: JournalUser): boolean {
+    return this.#waiting.length > 0 || this.pins.hasOthers(user);
+  }
+
   /**
    * Resolves with true when the group is durable, or with false if it must go to its segment. Each
    * log writes one group at a time.

@@ -27,9 +27,10 @@ export class LogJournal implements JournalUser {
 
   /** Whether there is a journal, and a group with this many bytes of frames is small enough. */
   takes(frameBytes: number): boolean {
-    const { maxRecordBytes = 0 } = this.#node.writer?.ring ?? {};
-    const fits = groupBytes(this.logId, frameBytes) <= maxRecordBytes;
-    return fits && frameBytes <= MAX_JOURNALED_GROUP_BYTES;
+    const { writer } = this.#node;
+    if (writer === undefined) return false;
+    if (groupBytes(this.logId, frameBytes) > writer.ring.maxRecordBytes) return false;
+    return frameBytes <= MAX_JOURNALED_GROUP_BYTES || !writer.isUsedByOthers(this);
   }
 
   /** Resolves with true when the group is durable, or with false if it must go to its segment. */

@@ -80,6 +80,10 @@ export class SlotPins {
     this.#planTurn();
   }
 
+  hasOthers(user: JournalUser): boolean {
+    return [...this.#all].some((pin) => pin.user !== user);
+  }
+
   isMoving(user: JournalUser): boolean {
     return [...this.#moving].some((pin) => pin.user === user);
   }

@@ -44,6 +44,8 @@ describe("other systems beside Balsa", () => {
     expect(parseBenchOptions(["--peers"]).names).toEqual(
       new Set([
         "cold-append",
+        "large-append",
+        "quiet-log",
         "delivery",
         "linearizable-get",
         "read-process-append",
@@ -76,5 +78,17 @@ describe("other systems beside Balsa", () => {
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(
       new Set(["single-append"]),
     );
+  });
+});
+
+describe("The option --disk", () => {
+  it("selects only the benchmarks that put each node on an emulated disk", () => {
+    const { names } = parseBenchOptions(["--disk", "slow"]);
+    expect([names.has("warm-append"), names.has("tail")]).toEqual([true, false]);
+    expect(() => parseBenchOptions(["--disk", "slow", "--only", "tail"])).toThrow("--only tail");
+  });
+
+  it("names the kinds of disks if it gets another", () => {
+    expect(() => parseBenchOptions(["--disk", "sloow"])).toThrow("slow, narrow");
   });
 });

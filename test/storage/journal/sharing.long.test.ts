@@ -80,12 +80,31 @@ describe("the groups of many logs", () => {
     await node.settle();
   });
 
-  it("go straight to their segments if they are large", async () => {
+  it("go straight to their segments if no record can hold them", async () => {
     const disk = new SimDisk();
-    const node = await newNode(disk, [], 128);
+    const node = await newNode(disk, [], REAL_SLOTS);
+    const append = (bytes: number) => operationsOf(disk, () => node.append(bytes, DEFAULT));
+    expect(frameWrites(await append(120 << 10))).toEqual([]);
+    expect((await append(128 << 10))[0]).toMatch(/^write .*\.log /);
+  });
+
+  it("bypass the journal if they are large, and another log uses it", async () => {
+    const disk = new SimDisk();
+    const node = await newNode(disk, [A], REAL_SLOTS);
+    await node.append(100, A);
     const append = (bytes: number) => operationsOf(disk, () => node.append(bytes, DEFAULT));
     expect(frameWrites(await append(MAX_JOURNALED_GROUP_BYTES - 100))).toEqual([]);
     expect((await append(MAX_JOURNALED_GROUP_BYTES))[0]).toMatch(/^write .*\.log /);
+  });
+
+  it("do not queue up in the journal if many large ones arrive at once", async () => {
+    const disk = new SimDisk();
+    const node = await newNode(disk, MANY, REAL_SLOTS);
+    await node.append(100, ...MANY);
+    // These groups take the small ones along, and so leave the journal empty.
+    await node.append(128 << 10, ...MANY);
+    const labels = await operationsOf(disk, () => node.append(64 << 10, ...MANY));
+    expect(frameWrites(labels)).toHaveLength(MANY.length - 1);
   });
 });
 

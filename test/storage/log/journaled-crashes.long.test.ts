@@ -26,7 +26,7 @@ const SOME_SEGMENTS = { segmentBytes: 3000, segmentMs: undefined };
 const HUGE_SEGMENTS = { segmentBytes: 64 << 20, segmentMs: undefined };
 
 function someInputs(random: Random) {
-  // The largest entries go straight to their segment, and the middle ones need several slots.
+  // Two of the largest entries go straight to their segment. The middle ones need several slots.
   const large = random.next() < 0.5 ? MAX_JOURNALED_GROUP_BYTES : 6000;
   const bytes = random.next() < 0.3 ? large : randomInteger(random, 10, 400);
   return Array.from({ length: randomInteger(random, 1, 4) }, (_, at) =>

@@ -1,3 +1,5 @@
+import type { Cancel } from "../common/ports.ts";
+import { backgroundScheduler } from "../common/system-ports.ts";
 import { type Problem, problemsOf } from "../runtime/problems.ts";
 import { FileWatch } from "../storage/node-file-watch.ts";
 import type { NodeLogger } from "./node-logger.ts";
@@ -8,21 +10,21 @@ const INTERVAL_MS = 4000;
 export class LostFiles {
   readonly watch: FileWatch = new FileWatch();
   problems: readonly Problem[] = [];
-  #timer: NodeJS.Timeout | undefined;
+  #cancel: Cancel | undefined;
 
   start(logger: NodeLogger): void {
-    this.#timer = setTimeout(() => void this.#look(logger), INTERVAL_MS).unref();
+    this.#cancel = backgroundScheduler.after(INTERVAL_MS, () => void this.#look(logger));
   }
 
   close(): Promise<void> {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    this.#cancel?.();
+    this.#cancel = undefined;
     return this.watch.close();
   }
 
   async #look(logger: NodeLogger): Promise<void> {
     const [first, ...others] = await this.watch.findLost();
-    if (this.#timer === undefined) return;
+    if (this.#cancel === undefined) return;
 
     const files = others.length === 0 ? first : `${first} and ${others.length} more`;
     const cause = `another program has deleted, moved or replaced files of process ${process.pid}`;
@@ -32,6 +34,6 @@ export class LostFiles {
     }
 
     this.problems = problems;
-    this.#timer.refresh();
+    this.start(logger);
   }
 }

@@ -22,7 +22,10 @@ export async function makeDurable(...files: readonly string[]): Promise<void> {
     const folder = dirname(resolve(path));
     paths.add(folder);
     const target = await readlink(path).catch(() => undefined);
-    if (target !== undefined) paths.add(resolve(await realpath(dirname(path)), target));
+    if (target === undefined) continue;
+
+    // A relative path works even where the user may not enter the folders above it.
+    paths.add(resolve(await realpath(dirname(path)).catch(() => folder), target));
   }
 }
 

@@ -1,0 +1,23 @@
+import { mkdtempSync, promises, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { tmpdir } from "node:os";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { makeDurable } from "../../src/common/system-durable-file.ts";
+
+it("accepts a link below a folder that the user may not enter", async () => {
+  const folder = mkdtempSync(`${tmpdir()}/balsa-durable-`);
+  writeFileSync(`${folder}/file`, "");
+  symlinkSync("file", `${folder}/link`);
+
+  // Real permissions would not stop root.
+  const realpath = vi.spyOn(promises, "realpath").mockRejectedValue(new Error("EACCES"));
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    realpath.mockRestore();
+    syncBuiltinESMExports();
+    rmSync(folder, { recursive: true });
+  });
+
+  await makeDurable(`${folder}/link`);
+  expect(realpath).toHaveBeenCalled();
+});

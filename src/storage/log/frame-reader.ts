@@ -93,7 +93,7 @@ export class FrameReader {
       if (cuts === this.#contents.cuts) return run;
     } catch (thrown) {
       const cut = cuts !== this.#contents.cuts;
-      if (!cut && !(thrown instanceof LogError)) this.#halt.fail(thrown);
+      if (!cut && !(thrown instanceof LogError)) this.#halt.failReading(thrown);
       if (!cut || this.#halt.stopped) throw thrown;
     }
     // The log was truncated during the read, which may have returned removed frames. Read again.

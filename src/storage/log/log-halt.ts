@@ -2,6 +2,7 @@ import { FatalError, LogError } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
 import { messageOf } from "../../common/realms.ts";
 import { corruptionIn } from "../disk/corruption.ts";
+import { LostFileError } from "../disk/file-system.ts";
 import type { LogListener } from "../types.ts";
 
 /**
@@ -61,6 +62,11 @@ export class LogHalt {
     this.fail(thrown);
   }
 
+  /** Stops the log, unless a file is lost: the end of the node would destroy the open ones too. */
+  failReading(thrown: unknown): void {
+    if (!(thrown instanceof LostFileError)) this.fail(thrown);
+  }
+
   /** Resolves when `writes` does, or as soon as a writer fails. */
   orWritingFailed(writes: Promise<void>): Promise<void> {
     return Promise.race([writes, this.#writingFailed.promise]);
@@ -70,6 +76,14 @@ export class LogHalt {
   guard<T>(work: Promise<T>): Promise<T> {
     return work.catch((thrown: unknown) => {
       if (thrown instanceof FatalError) this.fail(thrown);
+      throw thrown;
+    });
+  }
+
+  /** Like {@link guard}, but a lost file fails only this read. */
+  guardRead<T>(read: Promise<T>): Promise<T> {
+    return read.catch((thrown: unknown) => {
+      if (thrown instanceof FatalError) this.failReading(thrown);
       throw thrown;
     });
   }

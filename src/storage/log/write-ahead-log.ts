@@ -311,12 +311,12 @@ export class WriteAheadLog {
    * @throws LogError OFFSET_TRIMMED when it lies before `start`.
    */
   locate(offset: Offset, trail?: LookupTrail): Promise<RecordLocation> {
-    return this.#halt.guard(this.#lookup.locate(offset, trail));
+    return this.#halt.guardRead(this.#lookup.locate(offset, trail));
   }
 
   /** Returns the location of the entry at `index`, or undefined if the log does not hold it. */
   locateEntry(index: LogIndex): Promise<RecordLocation | undefined> {
-    return this.#halt.guard(this.#lookup.locateEntry(index));
+    return this.#halt.guardRead(this.#lookup.locateEntry(index));
   }
 
   /**
@@ -336,7 +336,7 @@ export class WriteAheadLog {
     from = 0 as LogIndex,
     trail?: LookupTrail,
   ): Promise<RecordLocation | undefined> {
-    return this.#halt.guard(this.#lookup.locateTime(timestamp, from, trail));
+    return this.#halt.guardRead(this.#lookup.locateTime(timestamp, from, trail));
   }
 
   /** Returns the offset after the records of entry `index`. For 0, that is the log start offset. */

@@ -1,6 +1,7 @@
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { timeText } from "../../../common/event-text.ts";
+import { LostFileError } from "../../../storage/disk/file-system.ts";
 import { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
 import { RunDecrypter } from "../encryption.ts";
@@ -110,7 +111,9 @@ export class LogReader {
     // A client that asks for what was written just now may have a clock that is a little ahead.
     const nowMs = this.#context.clock.wallMs() + MAX_SKEW_MS;
     const { periods } = this.#context.state;
-    const found = await this.#source.offsetAtTime(timestamp, nowMs, periods, trail);
+    const found = await this.#source
+      .offsetAtTime(timestamp, nowMs, periods, trail)
+      .catch(lostAsCorrupt);
     const { highWatermark } = this.#context.state;
     return Offset(Math.min(Math.max(found ?? highWatermark, this.logStartOffset), highWatermark));
   }
@@ -148,7 +151,7 @@ export class LogReader {
       });
     const location = await this.locate(wanted, trail);
     const { index, baseOffset, recordCount } = location;
-    await this.#source.readLocated(index, trail);
+    await this.#source.readLocated(index, trail).catch(lostAsCorrupt);
     const offset = Offset(Math.max(wanted, baseOffset));
     if (offset > wanted) trail.note("record", `compaction removed offset ${wanted}`);
     const place = `record ${offset - baseOffset + 1} of ${recordCount}`;
@@ -170,7 +173,9 @@ export class LogReader {
   async entry(index: LogIndex): Promise<StoredEntry> {
     await this.#pass("local", {});
     const { appliedIndex } = this.#context.state;
-    const found = await this.#source.entry(index, appliedIndex, this.logStartOffset);
+    const found = await this.#source
+      .entry(index, appliedIndex, this.logStartOffset)
+      .catch(lostAsCorrupt);
     if (found !== undefined) return found;
     throw new LogError("INVALID_ARGUMENT", `this node has no committed entry ${index} in its log`);
   }
@@ -278,7 +283,7 @@ export class LogReader {
   async #retried<T>(read: () => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++)
       try {
-        return await read();
+        return await read().catch(lostAsCorrupt);
       } catch (thrown) {
         const gone = thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED";
         if (!gone || thrown.logStartOffset === this.logStartOffset || attempt === MAX_ATTEMPTS)
@@ -321,4 +326,12 @@ export class LogReader {
     if ((options.minHighWatermark ?? 0) > state.highWatermark) this.#reportReaders(true);
     await awaitHighWatermark(this.#waiters, scheduler, options);
   }
+}
+
+/** Reports a lost file as CORRUPT, so that the client asks the other nodes and then gives up. */
+function lostAsCorrupt(thrown: unknown): never {
+  if (!(thrown instanceof LostFileError)) throw thrown;
+  throw new LogError("CORRUPT", thrown.fact, {
+    hint: "do not stop the node; `balsa check` says how to save its other files",
+  });
 }

@@ -13,6 +13,7 @@ import {
 import { ReadGate } from "../../../../src/runtime/replica/reads/read-gate.ts";
 import { RecordSource } from "../../../../src/runtime/replica/reads/record-source.ts";
 import type { CompactedLog } from "../../../../src/storage/compaction/index.ts";
+import { LostFileError } from "../../../../src/storage/disk/file-system.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
 import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
 import type { FrameRun } from "../../../../src/storage/types.ts";
@@ -66,6 +67,13 @@ describe("a reader of the log", () => {
     state.logStartOffset = Offset(logStartOffset);
     read.reject(new LogError("UNAVAILABLE", "the object is lost"));
     await expect(answer).rejects.toMatchObject({ code });
+  });
+
+  it("reports a lost file as corrupt, so that the client asks another node", async () => {
+    const { answer, read } = slowRead();
+    await turns(1);
+    read.reject(new LostFileError("open", "cannot open 0.log", "put it back", undefined));
+    await expect(answer).rejects.toMatchObject({ code: "CORRUPT", message: "cannot open 0.log" });
   });
 
   it("tells the core that readers wait, until a commit finds no waiting reader", async () => {

@@ -30,14 +30,22 @@ export async function makeDurable(...files: readonly string[]): Promise<void> {
 }
 
 /** Replaces a file atomically and durably. It gets `mode`, whatever mode the old file had. */
-export async function replaceFile(path: string, text: string, mode: number): Promise<void> {
-  const next = `${path}.new`;
-  await rm(next, { force: true });
-  await writeFile(next, text, { mode, flag: "wx" });
-  await sync(next);
+export function replaceFile(path: string, text: string, mode: number): Promise<void> {
+  return replaceFiles([{ path, text, mode }]);
+}
 
-  await rename(next, path);
-  await makeDurable(dirname(path));
+/** Replaces files that belong together, such as a key and its certificate, once all are written. */
+export async function replaceFiles(
+  files: readonly { readonly path: string; readonly text: string; readonly mode: number }[],
+): Promise<void> {
+  for (const { path, text, mode } of files) {
+    await rm(`${path}.new`, { force: true });
+    await writeFile(`${path}.new`, text, { mode, flag: "wx" });
+    await sync(`${path}.new`);
+  }
+
+  for (const { path } of files) await rename(`${path}.new`, path);
+  await makeDurable(...files.map(({ path }) => dirname(path)));
 }
 
 async function sync(path: string): Promise<void> {

@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
+import { leaveOut } from "../support/ci-reporters.ts";
 import { BALSA, RunningBalsa } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 
@@ -9,14 +10,13 @@ const WITH_DISKS = join(import.meta.dirname, "../../scripts/disk/with-disks");
 const SCRIPT = join(import.meta.dirname, "written-files.sh");
 const NO_DISKS = 77;
 
-it("keeps a new key and the files of commands through a power cut", () => {
+it("keeps a new key and the files of commands through a power cut", (test) => {
   const { status, stdout, stderr } = spawnSync(WITH_DISKS, [SCRIPT, process.execPath, BALSA], {
     env: { ...process.env, CUTS: "1", MB: "1024" },
     encoding: "utf8",
     timeout: 600_000,
   });
-  // A skipped test would fail a CI machine that has no loop devices.
-  if (status === NO_DISKS) return console.warn(`The power cuts are left out. ${stderr}`);
+  if (status === NO_DISKS) leaveOut(test, stderr.trim());
 
   expect(status, stderr).toBe(0);
   expect(stdout.trim().split("\n")).toEqual([

@@ -1,8 +1,8 @@
-import { mkdtempSync, promises, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdtempSync, promises, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { makeDurable } from "../../src/common/system-durable-file.ts";
+import { makeDurable, replaceFiles } from "../../src/common/system-durable-file.ts";
 
 it("accepts a link below a folder that the user may not enter", async () => {
   const folder = mkdtempSync(`${tmpdir()}/balsa-durable-`);
@@ -20,4 +20,15 @@ it("accepts a link below a folder that the user may not enter", async () => {
 
   await makeDurable(`${folder}/link`);
   expect(realpath).toHaveBeenCalled();
+});
+
+it("keeps an old key if its new certificate cannot be written", async () => {
+  const folder = mkdtempSync(`${tmpdir()}/balsa-durable-`);
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(`${folder}/key`, "old");
+
+  const paths = [`${folder}/key`, `${folder}/missing/crt`];
+  const replacing = replaceFiles(paths.map((path) => ({ path, text: "new", mode: 0o600 })));
+  await expect(replacing).rejects.toThrow("ENOENT");
+  expect(readFileSync(`${folder}/key`, "utf8")).toBe("old");
 });

@@ -2,7 +2,7 @@ import { createPrivateKey, type KeyObject, randomBytes, X509Certificate } from "
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { replaceFile } from "../../common/system-durable-file.ts";
+import { replaceFile, replaceFiles } from "../../common/system-durable-file.ts";
 import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue, parsePath } from "../../runtime/config/quantity.ts";
@@ -220,8 +220,10 @@ async function newAuthority(dir: string, older = ""): Promise<Authority> {
   const name = `balsa ${randomBytes(4).toString("hex")}`;
   const made = await Authority.create(name, validFor(AUTHORITY_DAYS));
   await hideFromGit(dir, ["ca.key"]);
-  await replaceFile(authorityPath(dir), made.pem.key, 0o600);
-  await replaceFile(join(dir, "ca.crt"), made.pem.certificate + older, 0o644);
+  await replaceFiles([
+    { path: authorityPath(dir), text: made.pem.key, mode: 0o600 },
+    { path: join(dir, "ca.crt"), text: made.pem.certificate + older, mode: 0o644 },
+  ]);
   say(`${join(dir, "ca.crt")}: the authority; whoever has ca.key can join the cluster`);
   return made;
 }
@@ -264,8 +266,10 @@ async function issue(
     const made: IssuedCertificate = await authority.issue(subject, validFor(days));
     const path = join(dir, subject.file);
     await hideFromGit(dir, [`${subject.file}.key`]);
-    await replaceFile(`${path}.key`, made.key, 0o600);
-    await replaceFile(`${path}.crt`, made.certificate, 0o644);
+    await replaceFiles([
+      { path: `${path}.key`, text: made.key, mode: 0o600 },
+      { path: `${path}.crt`, text: made.certificate, mode: 0o644 },
+    ]);
     say(`${path}.crt, .key: ${subject.name}, for ${days} days`);
   }
 }

@@ -50,7 +50,7 @@ describe("Endpoints", () => {
     expect(endpoints.leaderOrNext()).toBe("b:1");
   });
 
-  it("does not announce a leader of an older term", () => {
+  it("does not announce a leader of an older term", async () => {
     const endpoints = new Endpoints(["a:1"], 0);
     const seen: number[] = [];
     endpoints.onLeader(
@@ -60,6 +60,8 @@ describe("Endpoints", () => {
     endpoints.leaderFound("a:1", { id: "n1", term: 5 });
     endpoints.leaderFound("b:1", { id: "n2", term: 4 });
     endpoints.leaderFound("a:1", { id: "n1", term: 5 });
+    // Each listener runs in a microtask of its own.
+    await Promise.resolve();
     expect(seen).toEqual([5]);
   });
 });

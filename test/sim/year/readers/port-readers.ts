@@ -65,7 +65,9 @@ async function request({ process, service }: SimHost, log: string, query: URLSea
     refused: { busy: 0 },
   });
 
-  const [near, far] = duplexPair();
+  // Unlike a socket, this pair can finish a write within a tick. Node 24 then misses a `drain`,
+  // unless every write fills the buffer.
+  const [near, far] = duplexPair({ writableHighWaterMark: 1 });
   const socket = Object.assign(far, {
     setNoDelay() {},
     setKeepAlive() {},

@@ -1,8 +1,10 @@
 import type { Happening } from "../happenings.ts";
-import { age, type ToldLog, Violation } from "../model.ts";
+import { age, demand, type ToldLog, Violation } from "../model.ts";
 import type { Operator } from "../operator.ts";
 import { PREFIXES } from "./data.ts";
 import { Oracle, type Seen, type Selection } from "./oracle.ts";
+
+const LIMIT_MS = 60_000;
 
 /** The start of a read, as the reader is to ask for it, and the offset that this means. */
 export interface Start {
@@ -38,7 +40,8 @@ export class Read<Site extends Operator = Operator> {
 
   async run(reader: Reader<Site>): Promise<void> {
     try {
-      await reader(this);
+      const hang = this.site.sleep(LIMIT_MS).then(() => demand(false, "the read never ends"));
+      await Promise.race([reader(this), hang]);
     } catch (thrown) {
       if (isTrimmed(thrown) && this.oracle().mayBeTrimmed(this.#from)) return;
       const what = `${reader.name} in ${this.log.name} (end ${this.end})`;

@@ -57,7 +57,7 @@ function lookupUntil(signal: AbortSignal): LookupFunction {
     );
 }
 
-/** Waits until lookups can run, if `host` needs one. That delay is no fault of a node. */
+/** Waits until lookups can run, if `host` needs one. That delay is not a node's fault. */
 async function lookupsStarted(host: string, signal: AbortSignal): Promise<void> {
   if (isIP(host) !== 0 || isThisMachine(host)) return;
   // An IP address needs no name server, so the answer comes as soon as the process runs.

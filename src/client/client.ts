@@ -74,18 +74,23 @@ export async function connectThrough(
   // Load the service definition here. In the first call, a failure to load it would look like a
   // node that does not answer.
   logService();
-  const ports: ClientPorts = {
+  const network = openNetwork(await accessOf({ tls, token: checkedToken(token) }));
+  return openClient(systemPorts(network), endpoints, given, call ?? {}, isFixed);
+}
+
+/** Returns the ports of a client in a real process. */
+export function systemPorts(network: ClientPorts["network"]): ClientPorts {
+  return {
     clock: systemClock,
     scheduler: systemScheduler,
     background: backgroundScheduler,
     endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
     random: systemRandom,
-    network: openNetwork(await accessOf({ tls, token: checkedToken(token) })),
+    network,
     startSpan: startAppend,
     mistakes: usageWarnings,
     processName: `${hostname()}:${process.pid}`,
   };
-  return openClient(ports, endpoints, given, call ?? {}, isFixed);
 }
 
 /**

@@ -94,6 +94,7 @@ export async function openClient(
     closing.abort(error);
     network.close();
   };
+  network.onLost?.(end);
   const binding = new ClusterBinding({ network, scheduler, endpoints, clusterId, end });
   const shared = {
     endpoints,

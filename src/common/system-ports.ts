@@ -22,9 +22,10 @@ export const systemScheduler: Scheduler = {
 };
 
 /** Timers that do not keep the process alive. */
-export const backgroundScheduler: Pick<Scheduler, "after"> = {
+export const backgroundScheduler: Scheduler = {
+  ...systemScheduler,
   after(delayMs, run) {
-    const timer = setTimeout(run, Math.min(delayMs, MAX_DELAY_MS));
+    const timer = setTimeout(run, Math.min(Math.ceil(delayMs), MAX_DELAY_MS));
     // Under jsdom, a timer is a number and has no `unref`.
     timer.unref?.();
     return () => clearTimeout(timer);

@@ -23,6 +23,7 @@ import { versionOf } from "./state-versions.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
+export { open, type OpenOptions } from "./open.ts";
 export { NotAppliedError } from "./not-applied-error.ts";
 export type {
   Leadership,

@@ -11,13 +11,12 @@ import type {
   RequestOf,
   ResponseOf,
   ServerDuplex,
-  ServerListener,
 } from "../wire/call-network.ts";
 import { ClientConnections } from "../wire/grpc/client-connections.ts";
 import type { Received } from "../wire/method.ts";
 import { logService } from "../wire/protos.ts";
-import { fromStatus, toStatus } from "../wire/status.ts";
 import type { Access } from "../wire/tls/identity.ts";
+import { DirectCall } from "./direct-call.ts";
 
 type Request = RequestOf<"AppendStream">;
 type Response = ResponseOf<"AppendStream">;
@@ -69,7 +68,7 @@ class SwitchingStream implements ClientStream<Request> {
   readonly #atPort: ClientStream<Request>;
   /** The opening request, as long as nothing was sent that a direct append could overtake. */
   #opening: Request | undefined;
-  #direct: DirectCall | undefined;
+  #direct: DirectCall<Request, Response> | undefined;
   #portError: LogError | undefined;
 
   constructor(port: Channel, own: OwnNode, listener: ClientListener<Response>) {
@@ -111,7 +110,14 @@ class SwitchingStream implements ClientStream<Request> {
     this.#opening = undefined;
     if (opening === undefined || response.opened?.leaderId !== this.#own.nodeId)
       return this.#listener.message(response);
-    this.#direct = new DirectCall(this.#own, {
+
+    const target = {
+      method: logService().AppendStream,
+      logId: DEFAULT_LOG.id,
+      admit: this.#own.admit,
+      later: queueMicrotask,
+    };
+    this.#direct = new DirectCall(target, {
       ...this.#listener,
       end: (error) => {
         this.#atPort.end();
@@ -121,97 +127,4 @@ class SwitchingStream implements ClientStream<Request> {
     this.#own.serve(this.#direct);
     this.#direct.send(opening);
   }
-}
-
-/** A call within the process. Each side hears the other in a microtask, so none is re-entered. */
-class DirectCall implements ServerDuplex<Request, Response> {
-  readonly logId: LogId = DEFAULT_LOG.id;
-  cancelled = false;
-  readonly #own: OwnNode;
-  readonly #client: ClientListener<Response>;
-  #server: ServerListener<Request> | undefined;
-  readonly #unread: (Received<Request> | "end")[] = [];
-  readonly #onClose: (() => void)[] = [];
-  #takesRequests = true;
-  #isPaused = false;
-  #owesDrain = false;
-  #isOver = false;
-
-  constructor(own: OwnNode, client: ClientListener<Response>) {
-    this.#own = own;
-    this.#client = client;
-  }
-
-  /** Returns false if the caller should wait for `drain`. */
-  send(request: Request): boolean {
-    if (!this.#takesRequests) return false;
-    // The codec checks the message, and gives the node bytes of its own.
-    const { requestDeserialize, requestSerialize } = logService().AppendStream;
-    this.#unread.push(requestDeserialize(requestSerialize(request)));
-    queueMicrotask(this.#deliver);
-    this.#owesDrain ||= this.#isPaused;
-    return !this.#owesDrain;
-  }
-
-  endRequests(): void {
-    if (!this.#takesRequests) return;
-    this.#takesRequests = false;
-    this.#unread.push("end");
-    queueMicrotask(this.#deliver);
-  }
-
-  cancel(): void {
-    this.cancelled = true;
-    this.end();
-  }
-
-  listen(listener: ServerListener<Request>): void {
-    this.#server = listener;
-  }
-
-  pause(): void {
-    this.#isPaused = true;
-  }
-
-  resume(): void {
-    this.#isPaused = false;
-    queueMicrotask(this.#deliver);
-  }
-
-  write(response: Response, written?: () => void): boolean {
-    if (this.#isOver) return true;
-    queueMicrotask(() => {
-      this.#client.message(response);
-      written?.();
-    });
-    return true;
-  }
-
-  end(thrown?: unknown): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#takesRequests = false;
-    this.#unread.length = 0;
-    queueMicrotask(() => {
-      for (const listener of this.#onClose) listener();
-      // The program gets the same error on a leader as on a follower.
-      this.#client.end(thrown === undefined ? undefined : fromStatus(toStatus(thrown), true));
-    });
-  }
-
-  onClose(listener: () => void): void {
-    this.#onClose.push(listener);
-  }
-
-  readonly #deliver = (): void => {
-    while (!this.#isPaused) {
-      const request = this.#unread.shift();
-      if (request === undefined) break;
-      if (request === "end") this.#server?.end();
-      else this.#server?.message(this.#own.admit(request));
-    }
-    if (this.#isPaused || !this.#owesDrain || !this.#takesRequests) return;
-    this.#owesDrain = false;
-    this.#client.drain?.();
-  };
 }

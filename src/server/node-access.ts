@@ -2,7 +2,7 @@ import { createHash, type X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
 import type { SecureContextOptions } from "node:tls";
 import { LogError, withoutHint } from "../common/errors.ts";
-import { systemClock, systemScheduler } from "../common/system-ports.ts";
+import { backgroundScheduler, systemClock } from "../common/system-ports.ts";
 import { isPipe } from "../common/system-text-file.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
 import type { NodeConfig } from "../runtime/config/config.ts";
@@ -116,13 +116,13 @@ export class NodeAccess {
    */
   watch(
     ports: readonly Pick<GrpcPort, "endRefused">[],
-    transport: { renewConnections(): Promise<void> },
+    transport: { renewConnections(): Promise<void> } | undefined,
     node: { readonly hasPeers: boolean },
   ): () => void {
-    const renewConnections = () => transport.renewConnections();
+    const renewConnections = async () => transport?.renewConnections();
     let reading = false;
     const check = () => {
-      cancel = systemScheduler.after(REFRESH_MS, check);
+      cancel = backgroundScheduler.after(REFRESH_MS, check);
       this.tls?.endInvalid();
       for (const port of ports) port.endRefused();
       this.#warnOfExpiry();
@@ -131,7 +131,7 @@ export class NodeAccess {
       reading = true;
       void this.#readFiles(renewConnections, node.hasPeers).finally(() => (reading = false));
     };
-    let cancel = systemScheduler.after(REFRESH_MS, check);
+    let cancel = backgroundScheduler.after(REFRESH_MS, check);
     return () => cancel();
   }
 

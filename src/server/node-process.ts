@@ -1,6 +1,11 @@
 import { hostOf, portOf } from "../common/address.ts";
 import type { FatalError } from "../common/errors.ts";
-import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
+import {
+  backgroundScheduler,
+  systemClock,
+  systemRandom,
+  systemScheduler,
+} from "../common/system-ports.ts";
 import { MAX_OVERTAKING_JOBS } from "../runtime/cleaning-queue.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
@@ -13,9 +18,10 @@ import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
 import { startHttp } from "../service/http/server.ts";
-import { type Service, startService } from "../service/server.ts";
+import { createHandlers, type Service, startService } from "../service/server.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
+import { NO_PEERS } from "../transport/no-peers.ts";
 import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
 import { hideDataFromGit } from "./git-ignore.ts";
@@ -38,6 +44,8 @@ interface ProcessOptions {
   readonly halt: (error: FatalError) => void;
   /** The program's own state machine. Undefined if the process builds no state from the log. */
   readonly embedded?: EmbeddedState;
+  /** Set for the node of `open()`. It has no peers, and its timers do not keep the process alive. */
+  readonly guest?: { readonly hasClientPort: boolean };
 }
 
 /** A node of this process that serves clients. */
@@ -53,7 +61,7 @@ interface RunningNode {
 /** The composition root: connects a node to the clock, files and network of the machine. */
 export async function runNode(
   { config: configured, notices, settings }: ResolvedConfig,
-  { embedded, halt, limits: shares, logger }: ProcessOptions,
+  { embedded, guest, halt, limits: shares, logger }: ProcessOptions,
 ): Promise<RunningNode> {
   for (const notice of notices.concat(await loopbackWarnings(configured))) logger.warn(notice);
   if (embedded !== undefined) embedded.warn = (aboutState) => logger.warn(aboutState);
@@ -61,30 +69,26 @@ export async function runNode(
   const config = held === undefined ? configured : withClientPort(configured, held.port);
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
   const access = await NodeAccess.open(config, logger);
-  const time = { clock: systemClock, scheduler: systemScheduler, random: systemRandom };
-  const transport = new GrpcPeerTransport({
-    nodeId: config.node.nodeId,
-    listen: config.listenPeer,
-    limits: limits.peer,
-    tls: access.tls,
-    warn: (message) => access.warn(message),
-    route: await supervisedRoute(config.node.nodeId),
-    ...time,
-  });
+  const scheduler = guest ? backgroundScheduler : systemScheduler;
+  const peers = guest ? undefined : await peerTransport(config, limits, access);
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
   const compactionWorkers = new SystemCompactionWorkers(cleaningThreads(config), encryption?.keys);
   const version = packageVersion();
   const metrics = processMetrics(version, access);
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
-  const ports: Record<string, CountedPort> = {};
+  const ports: Record<string, CountedPort & Pick<GrpcPort, "endRefused">> = {};
   const lostFiles = new LostFiles();
   const node = await LogNode.start(nodeOptions, {
-    ...time,
+    clock: systemClock,
+    scheduler,
+    random: systemRandom,
     fileSystem: measuredFileSystem(lostFiles.watch.fileSystem, systemClock, metrics),
-    transport,
+    transport: peers ?? NO_PEERS,
     compactionWorkers,
     encryption,
-    remoteStore: config.remoteStorage ? await openRemoteStore(config.remoteStorage) : undefined,
+    remoteStore: config.remoteStorage
+      ? await openRemoteStore(config.remoteStorage, !guest)
+      : undefined,
     metrics,
     problems: () => [...access.problems, ...lostFiles.problems],
     trace: (event) => logger.trace(event),
@@ -104,8 +108,9 @@ export async function runNode(
   try {
     lostFiles.start(logger);
     held?.release();
-    const service = await startService({
+    const options = {
       node,
+      scheduler,
       listen: config.listenClient,
       version,
       configuration: settings,
@@ -113,13 +118,15 @@ export async function runNode(
       limits: limits.client,
       tls: access.tls,
       access: access.access,
-    });
-    const guarded: Pick<GrpcPort, "endRefused">[] = [service.port, transport.port];
-    open.push(service, { close: access.watch(guarded, transport, node) });
-    Object.assign(ports, { client: service.port, peer: transport.port });
+    };
+    const listening = guest?.hasClientPort === false ? undefined : await startService(options);
+    const service = listening ?? createHandlers(options);
+    Object.assign(ports, listening && { client: listening.port }, peers && { peer: peers.port });
+    const guarded = Object.values(ports);
+    open.push(service, { close: access.watch(guarded, peers, node) });
     addPortMetrics(metrics, ports);
     service.log.context.readers.addMetrics(metrics);
-    logger.say(`serves clients at ${service.address}`);
+    if (listening) logger.say(`serves clients at ${listening.address}`);
     for await (const [name, port] of optionalPorts(config, service, access, { limits, logger })) {
       guarded.push(port);
       ports[name] = port;
@@ -130,6 +137,24 @@ export async function runNode(
     await close();
     throw thrown;
   }
+}
+
+async function peerTransport(
+  config: NodeConfig,
+  limits: PortLimits,
+  access: NodeAccess,
+): Promise<GrpcPeerTransport> {
+  return new GrpcPeerTransport({
+    nodeId: config.node.nodeId,
+    listen: config.listenPeer,
+    limits: limits.peer,
+    tls: access.tls,
+    warn: (message) => access.warn(message),
+    route: await supervisedRoute(config.node.nodeId),
+    clock: systemClock,
+    scheduler: systemScheduler,
+    random: systemRandom,
+  });
 }
 
 /**
@@ -163,7 +188,7 @@ interface OptionalPort extends CountedPort {
 /** Opens the ports that a node has only if they are configured, each with its name for metrics. */
 async function* optionalPorts(
   { kafka, listenHttp, topics }: NodeConfig,
-  { log, nodeService: service }: Service,
+  { log, nodeService: service }: Pick<Service, "log" | "nodeService">,
   { access, tls }: NodeAccess,
   { limits, logger }: Pick<ProcessOptions, "limits" | "logger">,
 ): AsyncGenerator<readonly [string, OptionalPort]> {

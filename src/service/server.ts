@@ -67,11 +67,11 @@ const SERVER_OPTIONS = {
  * @throws FatalError "io" if another program has the port, "config" if the address is unusable
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
-  const { node, version, configuration = [], scheduler = systemScheduler } = options;
+  const { node, scheduler = systemScheduler } = options;
   const { AppendStream, GetStream, JoinGroup, Status, Work } = logService();
   const streaming = [AppendStream.path, GetStream.path, JoinGroup.path, Work.path];
-  if (options.access !== undefined) options.access.node = node;
-  const queue = new CallQueue(systemClock, systemScheduler);
+  const { log, nodeService: service } = createHandlers(options);
+  const { queue } = service.context;
   const port = new GrpcPort({
     listen: options.listen,
     purpose: "clients",
@@ -88,20 +88,6 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     // clients flood the node with status calls.
     queuedPerConnection: [Status.path, namedPath(Status.path) ?? Status.path],
   });
-  const service = new NodeService({
-    node,
-    version,
-    configuration,
-    metrics: options.metrics ?? new NodeMetrics(),
-    clock: systemClock,
-    queue,
-    scheduler,
-    network: new NodeConnections({ tls: options.tls, toNodes: true }),
-    continueSpan: (traceparent, log) =>
-      continueAppend("balsa.append", traceparent, node.nodeId, log),
-  });
-  const { context, logs, pending } = service;
-  const log = { context, logs, pending, access: options.access };
   const server = new Server(SERVER_OPTIONS);
   const endHealth = serveHealth(server, node);
   addHandlers(server, service);
@@ -126,6 +112,29 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       await new Promise<void>((resolve) => server.tryShutdown(() => resolve()));
     },
   };
+}
+
+/** Creates the service of a node, without a port. */
+export function createHandlers(options: ServiceOptions): Omit<Service, "address" | "port"> {
+  const { node, version, configuration = [], scheduler = systemScheduler } = options;
+  if (options.access !== undefined) options.access.node = node;
+
+  const service = new NodeService({
+    node,
+    version,
+    configuration,
+    metrics: options.metrics ?? new NodeMetrics(),
+    clock: systemClock,
+    queue: new CallQueue(systemClock, systemScheduler),
+    scheduler,
+    network: new NodeConnections({ tls: options.tls, toNodes: true }),
+    continueSpan: (traceparent, log) =>
+      continueAppend("balsa.append", traceparent, node.nodeId, log),
+  });
+
+  const { context, logs, pending } = service;
+  const log = { context, logs, pending, access: options.access };
+  return { log, nodeService: service, close: async () => service.close() };
 }
 
 /** Notifies clients at once when member addresses change, as the node they know may soon leave. */

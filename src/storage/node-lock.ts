@@ -58,7 +58,11 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
       // version of Balsa in another container, which has written `LOCK`.
       const elsewhere = claimed && oldName === undefined && (await mayBeElsewhere(holder));
       const verdict = await verdictOn(holder);
-      if (elsewhere || verdict === "running") throw inUse(directory, holder.pid);
+      // A thread of this process has ended without a release, and its claim has gone with it.
+      const isOfEndedThread =
+        claimed && holder.pid === process.pid && holder.inode === (await inodeOf(directory));
+      if (elsewhere || (verdict === "running" && !isOfEndedThread))
+        throw inUse(directory, holder.pid);
       // A holder that had a claim is dead if nothing listens on it, even if its pid has been
       // reused.
       if (verdict === "unknown" && !(claimed && holder.claimed))
@@ -86,7 +90,8 @@ function inUse(
   otherwise = "use another directory",
 ): FatalError {
   const who = pid === undefined ? "another process" : `process ${pid}`;
-  const fix = `stop it first, or ${otherwise}`;
+  const first = pid === process.pid ? "that is this process: close it first" : "stop it first";
+  const fix = `${first}, or ${otherwise}`;
   return new FatalError("io", `${directory} is in use by ${who}; ${fix}`);
 }
 

@@ -16,10 +16,10 @@ const PART_BYTES = 8 << 20;
  * Opens the store at `remote.storage.location`.
  * @throws FatalError("config") if the store cannot be used.
  */
-export async function openRemoteStore(location: string): Promise<RemoteStore> {
+export async function openRemoteStore(location: string, ownsProcess = true): Promise<RemoteStore> {
   if (location.startsWith(S3_LOCATION)) return openS3Store(location);
   const store = new FolderStore(nodeFileSystem, location);
-  process.on("exit", () => endDespite(store));
+  if (ownsProcess) process.on("exit", () => endDespite(store));
   return store;
 }
 

@@ -39,6 +39,8 @@ export interface CallNetwork {
    * say it, and a proxy may not pass it on.
    */
   onMembersChanged?(listener: (address: string) => void): void;
+  /** Calls `listener` when no node can ever answer again, so that retries would be in vain. */
+  onLost?(listener: (error: LogError) => void): void;
   close(): void;
 }
 

@@ -1,6 +1,7 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Options } from "@grpc/proto-loader";
 import protobuf from "protobufjs/light.js";
+import type { CallName, MethodOf } from "./call-network.ts";
 import type { AdminService } from "./messages/admin-messages.ts";
 import {
   decodePlainEntries,
@@ -114,6 +115,12 @@ function withPlainAppends(service: LogService): LogService {
 export function adminService(): AdminService {
   loadedAdmin ??= loadService(ADMIN_PROTO, "balsa.admin.v1.Admin") as unknown as AdminService;
   return loadedAdmin;
+}
+
+/** Looks up a method. The admin schema is parsed only when one of its calls is made. */
+export function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
+  const service = name in logService() ? logService() : adminService();
+  return (service as unknown as Record<Name, MethodOf<Name>>)[name];
 }
 
 /** Returns the `Raft` service, which nodes call. Its schema is parsed on first use. */

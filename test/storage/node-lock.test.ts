@@ -93,7 +93,7 @@ describe("the lock of a data directory", () => {
     await expect(
       lockDirectory(path.join(directory, "..", path.basename(directory))),
     ).rejects.toThrow(
-      `is in use by process ${process.pid}; stop it first, or use another directory`,
+      `is in use by process ${process.pid}; that is this process: close it first, or use`,
     );
     await lock.release();
     const again = await lockDirectory(directory);

@@ -1,9 +1,9 @@
 import { type Client, type ClientReadableStream, Metadata } from "@grpc/grpc-js";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
-import type { CallName, Channel, MethodOf } from "../call-network.ts";
+import type { CallName, Channel } from "../call-network.ts";
 import { LOG_ID_KEY, namedPath } from "../log-routing.ts";
-import { adminService, logService } from "../protos.ts";
+import { methodOf } from "../protos.ts";
 import type { Method } from "../method.ts";
 import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } from "../status.ts";
 
@@ -101,12 +101,6 @@ export async function* callStream<Request, Response>(
     signal.removeEventListener("abort", stop);
     call.cancel();
   }
-}
-
-/** Looks up a method. The admin schema is parsed only when one of its calls is made. */
-function methodOf<Name extends CallName>(name: Name): MethodOf<Name> {
-  const service = name in logService() ? logService() : adminService();
-  return (service as unknown as Record<Name, MethodOf<Name>>)[name];
 }
 
 /**

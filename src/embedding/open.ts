@@ -1,0 +1,169 @@
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { toWireChanges } from "../client/admin/settings.ts";
+import { checkClusterId, systemPorts } from "../client/client.ts";
+import {
+  type Client,
+  CLIENT_SETTINGS,
+  type ClientSettings,
+  openClient,
+} from "../client/log-client.ts";
+import { kindOf, shownOption } from "../client/producer/append-arguments.ts";
+import { type Names, rejectUnknownOptions } from "../client/usage-warnings.ts";
+import { type ErrorCode, FatalError, type FatalKind, invalid, LogError } from "../common/errors.ts";
+import { type LogSettings, SETTINGS } from "../common/log-settings.ts";
+import { classOf } from "../common/realms.ts";
+import { sleep } from "../common/scope.ts";
+import { systemScheduler } from "../common/system-ports.ts";
+import { withHome } from "../common/system-text-file.ts";
+import type { ResolvedConfig } from "../runtime/config/config.ts";
+import type { LogNode } from "../runtime/node.ts";
+import { DirectNetwork } from "../server/direct-network.ts";
+import { quietLogger } from "../server/node-logger.ts";
+import { runNode } from "../server/node-process.ts";
+import { openFileLimit } from "../server/process-metrics.ts";
+import { portLimits } from "../wire/ports/port-limits.ts";
+import {
+  belongsToCluster,
+  type ConfigKeys,
+  configFor,
+  IN_PROCESS,
+  isGiven,
+} from "./open-config.ts";
+
+export interface OpenOptions extends ClientSettings {
+  /** Settings of the default log. They replace the stored ones, as `admin.changeSettings` does. */
+  readonly settings?: Partial<LogSettings> | undefined;
+  /** Keys of a node's configuration file, such as `{ "encryption.key.file": "orders.key" }`. */
+  readonly config?: ConfigKeys | undefined;
+}
+
+const OPTIONS: Names<OpenOptions> = { settings: "opaque", config: "opaque", ...CLIENT_SETTINGS };
+
+const POLL_MS = 2;
+/** If a log is still not ready after so many polls, the calls to that log wait or say why. */
+const MAX_READY_POLLS = 2500;
+
+/**
+ * Opens the logs in a directory, which it creates if necessary. It returns the client of `connect`,
+ * on a node of its own inside this process. Closing the client stops that node.
+ * @throws LogError INVALID_ARGUMENT, CORRUPT, or UNAVAILABLE if the directory is in use or the disk
+ *   fails
+ */
+export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
+  const path = pathOf(directory);
+  checkOptions(options);
+
+  try {
+    return await start(await configFor(path, options.config ?? {}), options);
+  } catch (thrown) {
+    throw thrown instanceof FatalError ? logErrorOf(thrown) : thrown;
+  }
+}
+
+async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Client> {
+  const { dataDirectory, nodeId } = resolved.config.node;
+  const logger = quietLogger(dataDirectory);
+  const halted = new AbortController();
+  const running = await runNode(resolved, {
+    limits: portLimits(openFileLimit()),
+    logger,
+    halt: (error) => halted.abort(error),
+    guest: { hasClientPort: isGiven(resolved, "listen.client") },
+  });
+
+  const network = new DirectNetwork(running.service);
+  halted.signal.addEventListener("abort", () => {
+    const hint = `${dataDirectory} takes no more calls: close it, and open it again`;
+    network.lose(logErrorOf(halted.signal.reason as FatalError, hint));
+  });
+
+  try {
+    await untilReady(running.node, dataDirectory, halted.signal);
+    const address = running.config.node.clientAddresses.get(nodeId) ?? IN_PROCESS;
+    const client = await openClient(systemPorts(network), [address], options);
+
+    const stored = running.node.defaultLog.replica().settings.current();
+    const { settings = {} } = options;
+    if (differ(settings, stored)) await client.admin.changeSettings(settings);
+    for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
+
+    const closeClient = client.close.bind(client);
+    let closed: Promise<void> | undefined;
+    client.close = () => (closed ??= closeClient().finally(() => running.close()));
+    return client;
+  } catch (thrown) {
+    network.close();
+    await running.close();
+    throw halted.signal.reason ?? thrown;
+  }
+}
+
+/** Waits for the recovery, however long it takes, and then for the node to lead its logs. */
+async function untilReady(node: LogNode, directory: string, halted: AbortSignal): Promise<void> {
+  const log = node.defaultLog;
+  while (log.recoveredReplica === undefined) await sleep(systemScheduler, POLL_MS, halted);
+
+  const { raft, voter, waiting } = log.status();
+  const others = raft?.configuration.membership.voters.filter((id) => id !== node.nodeId) ?? [];
+  if (others.length > 0) throw belongsToCluster(directory, others);
+  if (voter === false) throw new LogError("CORRUPT", `${directory}: ${waiting}`);
+
+  for (let polls = 0; polls < MAX_READY_POLLS; polls++) {
+    if (log.replica().settings.current() !== undefined && node.whyNotReady() === undefined) return;
+    await sleep(systemScheduler, POLL_MS, halted);
+  }
+}
+
+type AnySettings = Partial<Record<keyof LogSettings, unknown>>;
+
+function differ(wanted: AnySettings, stored: AnySettings | undefined): boolean {
+  return SETTINGS.some(
+    ({ name }) => wanted[name] !== undefined && wanted[name] !== (stored?.[name] ?? null),
+  );
+}
+
+/** Describes each key of `config` that the default log does not follow, because it is not new. */
+function* ignoredKeys(
+  resolved: ResolvedConfig,
+  wanted: AnySettings,
+  stored: AnySettings | undefined,
+): Generator<string> {
+  for (const { key, name } of SETTINGS) {
+    if (stored === undefined || wanted[name] !== undefined || !isGiven(resolved, key)) continue;
+    if (resolved.config.node.settings[name] === stored[name]) continue;
+
+    yield `${key} in config is only for new logs, and the default log keeps ` +
+      `${String(stored[name] ?? "no limit")}; to change that, give settings: { ${name} }`;
+  }
+}
+
+/** Returns an absolute path, so that the program may change its working directory. */
+function pathOf(directory: string | URL): string {
+  if (directory instanceof URL) return resolve(fileURLToPath(directory));
+  if (typeof directory === "string" && directory !== "") return resolve(withHome(directory));
+  throw invalid(`the directory is ${shownOption(directory)}`, 'write open("./orders")');
+}
+
+/** Refuses what it can before anything is written. */
+function checkOptions(options: OpenOptions): void {
+  rejectUnknownOptions("open()", options, OPTIONS);
+  checkClusterId(options.clusterId);
+
+  const { config = {}, settings = {} } = options;
+  for (const [name, value] of Object.entries({ config, settings })) {
+    if (value === null || classOf(value) !== "Object") {
+      throw invalid(`${name} is ${kindOf(value)}`, "give a plain object, or leave it out");
+    }
+  }
+  toWireChanges(settings);
+}
+
+const CODES: Partial<Record<FatalKind, ErrorCode>> = {
+  config: "INVALID_ARGUMENT",
+  corruption: "CORRUPT",
+};
+
+function logErrorOf(cause: FatalError, hint?: string): LogError {
+  return new LogError(CODES[cause.kind] ?? "UNAVAILABLE", cause.message, { cause, hint });
+}

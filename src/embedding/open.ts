@@ -65,11 +65,12 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
   const { dataDirectory, nodeId } = resolved.config.node;
   const logger = quietLogger(dataDirectory);
   const halted = new AbortController();
+  let isOpening = true;
   const running = await runNode(resolved, {
     limits: portLimits(openFileLimit()),
     logger,
     halt: (error) => halted.abort(error),
-    guest: { hasClientPort: isGiven(resolved, "listen.client") },
+    guest: { hasClientPort: isGiven(resolved, "listen.client"), bringsSettings: () => isOpening },
   });
 
   const network = new DirectNetwork(running.service);
@@ -87,10 +88,18 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     const { settings = {} } = options;
     if (differ(settings, stored)) await client.admin.changeSettings(settings);
     for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
+    isOpening = false;
 
     const closeClient = client.close.bind(client);
+    const closeBoth = async (): Promise<void> => {
+      try {
+        await closeClient();
+      } finally {
+        await running.close();
+      }
+    };
     let closed: Promise<void> | undefined;
-    client.close = () => (closed ??= closeClient().finally(() => running.close()));
+    client.close = () => (closed ??= closeBoth());
     return client;
   } catch (thrown) {
     network.close();

@@ -81,6 +81,8 @@ interface Surroundings {
   readonly remoteStore?: RemoteStore | undefined;
   /** The state that this process builds from the log, if it builds any. */
   readonly embedded?: EmbeddedState | undefined;
+  /** Whether the program is about to change settings. Retention waits, as they may keep more. */
+  readonly bringsSettings?: (() => boolean) | undefined;
   /** The workers that run compactions. If omitted, compactions run on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
   /** A hook for checkers. It sees the entries that this node creates as the leader of a log. */

@@ -44,8 +44,8 @@ interface ProcessOptions {
   readonly halt: (error: FatalError) => void;
   /** The program's own state machine. Undefined if the process builds no state from the log. */
   readonly embedded?: EmbeddedState;
-  /** Set for the node of `open()`. It has no peers, and its timers do not keep the process alive. */
-  readonly guest?: { readonly hasClientPort: boolean };
+  /** Set for the node of `open()`. It has no peers, and does not keep the process alive. */
+  readonly guest?: { readonly hasClientPort: boolean } & Pick<NodePorts, "bringsSettings">;
 }
 
 /** A node of this process that serves clients. */
@@ -94,6 +94,7 @@ export async function runNode(
     trace: (event) => logger.trace(event),
     halt,
     embedded,
+    bringsSettings: guest?.bringsSettings,
     atMoment: failpointHook(ports),
   });
   if (embedded !== undefined)

@@ -36,7 +36,7 @@ export class Settings implements SettingsApi {
 
   /** Whether new settings are on their way into the log. */
   get areChanging(): boolean {
-    return this.#changing !== undefined;
+    return this.#changing !== undefined || this.#context.bringsSettings?.() === true;
   }
 
   async change(changes: Partial<LogSettings>): Promise<LogSettings> {

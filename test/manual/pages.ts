@@ -21,6 +21,9 @@ export const FAULTS = "docs/guide/faults.md";
 /** The numbers in this page's output vary, so its test compares them with each other. */
 export const REPLICATION = "docs/guide/replication.md";
 
+/** This page begins without a cluster, and shows the exact output of one shell. */
+export const ONE_PROCESS = "docs/guide/one-process.md";
+
 export interface Block {
   readonly language: string;
   /**
@@ -42,6 +45,11 @@ export function blocksOf(page: string): readonly Block[] {
     text,
     output,
   }));
+}
+
+/** A whole program begins with a comment that names its file. */
+export function fileNameOf({ text }: Block): string | undefined {
+  return /^(?:\/\/|#) (\S+\.(?:mjs|py))\n/.exec(text)?.[1];
 }
 
 export function markedBlocks(page: string, wanted: string): readonly string[] {

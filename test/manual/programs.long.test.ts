@@ -1,10 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, type Shell, waitForOutput } from "./guide-folder.ts";
-import { adapted, type Block, blocksOf, blockWith, WITH_OUTPUT } from "./pages.ts";
-
-/** A whole program begins with a comment that names its file. */
-const FILE_NAME = /^(?:\/\/|#) (\S+\.(?:mjs|py))\n/;
+import { adapted, type Block, blocksOf, blockWith, fileNameOf, WITH_OUTPUT } from "./pages.ts";
 
 const countLines = (text: string): number => text.split("\n").length;
 
@@ -27,7 +24,7 @@ async function keepRunning(folder: GuideFolder, { text, output = "" }: Block): P
 async function follow(folder: GuideFolder, page: string): Promise<void> {
   const running: Shell[] = [];
   for (const block of blocksOf(page)) {
-    const fileName = FILE_NAME.exec(block.text)?.[1];
+    const fileName = fileNameOf(block);
     if (fileName !== undefined) folder.save(fileName, block.text);
     else if (block.language !== "sh" || block.mark === "template") continue;
     else if (block.mark === "until-ctrl-c") running.push(await keepRunning(folder, block));

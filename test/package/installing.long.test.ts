@@ -1,4 +1,4 @@
-import { execFile, execFileSync, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
   cpSync,
@@ -33,6 +33,9 @@ const QUICKLY = ["--prefer-offline", "--no-audit", "--no-fund"];
 /** CI follows the README with the newest npm, and installs from git with the npm of Node 20. */
 const NPM = process.env["CI"] === "true" ? join(ROOT, ".ci/newest-npm") : "npm";
 const hasEngine = await engineAnswers();
+/** With these flags, `unshare` makes a network that has only a loopback, which is down. */
+const NO_NETWORK = process.getuid?.() === 0 ? ["--net"] : ["--net", "--map-root-user"];
+const canUnshare = spawnSync("unshare", [...NO_NETWORK, "true"]).status === 0;
 
 /** A user's implementation of `Cluster`, with only the members that the type had in 0.6.0. */
 const OWN_CLUSTER = `import type { Cluster, RealCluster, TestCluster } from "balsa/testing";
@@ -240,11 +243,23 @@ describe("a project with the package of a checkout that was not built", () => {
   });
 
   it("runs the README's program that kills a leader", async () => {
-    const { text } = blocksOf("README.md").find(({ language }) => language === "js")!;
+    const { text } = blocksOf("README.md").find((block) => block.text.includes("balsa/testing"))!;
     await writeFile(join(project, "kill.mjs"), text);
     const timeline = await run(project, "env", `TMPDIR=${project}`, "node", "kill.mjs");
     expect(timeline).toMatch(/is killed at append\.committed[^]*Replay it: /);
     expect(timeline).toContain("/project/node_modules/balsa/bin/balsa view --open ");
+  });
+
+  it.runIf(canUnshare)("runs the README's program that opens a folder, offline", async () => {
+    const { text } = blocksOf("README.md").find((block) => block.text.includes("balsa/node"))!;
+    await writeFile(join(project, "open.mjs"), text);
+    const words = [...NO_NETWORK, "node", "open.mjs"];
+
+    for (const offset of [0, 1]) {
+      const { stdout, stderr } = await promisify(execFile)("unshare", words, { cwd: project, env });
+      expect(stripVTControlCharacters(stdout).match(/offset: \d+/g)).toEqual([`offset: ${offset}`]);
+      expect(stderr).toBe("");
+    }
   });
 
   it("says what to install for balsa/testcontainers", async () => {

@@ -28,6 +28,8 @@ export interface BudgetOptions {
   readonly heartbeatIntervalMs: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
+  /** The number of logs that may compact at once. The default is one. */
+  readonly cleanerThreads?: number | undefined;
   /** How fast the scrubber reads sealed segments. If omitted, the scrubber does not run. */
   readonly scrubBytesPerSecond?: number | undefined;
   /** The size of the cache for data from the remote store. If omitted, the default applies. */
@@ -83,7 +85,7 @@ export class NodeBudgets {
   readonly tick: SharedTick;
   /** Undefined if scrubbing is turned off. */
   readonly scrubber: Scrubber | undefined;
-  readonly cleaning = new CleaningQueue();
+  readonly cleaning: CleaningQueue;
   /**
    * Many uploads that share a slow link would all miss their deadlines. But if only one could run,
    * an upload that hangs would hold up all logs.
@@ -99,6 +101,7 @@ export class NodeBudgets {
     const limits = options.limits ?? limitsBelow(options.maxUncommittedBytes);
     this.limits = limits;
     this.elections = new Semaphore(limits.elections);
+    this.cleaning = new CleaningQueue(options.cleanerThreads);
     this.keys = keyBudgets(limits);
     this.jobs = new JobBudget(limits.openJobs);
     this.busyLogs = new BusyLogs(clock);

@@ -4,26 +4,36 @@ export interface CleaningJob {
   readonly bytes: number;
   /** Of the jobs that wait, the one with the earliest time begins first. */
   readonly dueMs: number;
-  /** Given for a job with a deadline: the free space that it and the running jobs must fit in. */
-  readonly overtakesWithin?: (() => number) | undefined;
+  /**
+   * The free space that it and the running jobs must fit in. A job without this, such as a
+   * compression, takes all threads.
+   */
+  readonly room?: () => number;
+  readonly hasDeadline?: boolean;
 }
 
-/** Each job beside the first needs a thread and a table of keys of its own. */
+/** Each job that overtakes needs a thread and a table of keys of its own. */
 export const MAX_OVERTAKING_JOBS = 2;
 /** A job overtakes only those that are this many times larger, so it adds little to their load. */
 const OVERTAKING_RATIO = 4;
 
 /**
- * Lets one log at a time compact or compress. A small job with a deadline runs beside a large one.
- * If it aborted the large one, frequent deadlines would keep that from ever ending.
+ * Lets as many logs compact at once as there are threads, if the disk has room for all. A small job
+ * with a deadline also runs beside large ones that take all threads. If it aborted a large one,
+ * frequent deadlines would keep that from ever ending.
  */
 export class CleaningQueue {
   readonly #running = new Set<CleaningJob>();
   readonly #waiting = new Map<CleaningJob, () => void>();
+  readonly #threads: number;
+
+  constructor(threads = 1) {
+    this.#threads = threads;
+  }
 
   /** Begins the job if it need not wait. */
   tryBegin(job: CleaningJob): boolean {
-    if (this.#running.size > 0 && !this.#mayOvertake(job)) return false;
+    if (this.#running.size > 0 && !this.#mayJoin(job)) return false;
     this.#running.add(job);
     return true;
   }
@@ -36,6 +46,7 @@ export class CleaningQueue {
         signal.removeEventListener("abort", settle);
         this.#waiting.delete(job);
         resolve(this.#running.has(job));
+        if (signal.aborted) this.#beginWaiting();
       };
       signal.addEventListener("abort", settle);
       this.#waiting.set(job, settle);
@@ -44,14 +55,31 @@ export class CleaningQueue {
 
   end(job: CleaningJob): void {
     this.#running.delete(job);
+    this.#beginWaiting();
+  }
+
+  /** Whether the job fits beside the running ones. Alone it may try, as it often writes less. */
+  fits(job: CleaningJob): boolean {
+    const jobs = [...new Set(this.#running).add(job)];
+    const totalBytes = jobs.reduce((sum, { bytes }) => sum + bytes, 0);
+    return jobs.length === 1 || (job.room !== undefined && totalBytes <= job.room());
+  }
+
+  #beginWaiting(): void {
     const waiting = [...this.#waiting].sort(([a], [b]) => a.dueMs - b.dueMs);
     for (const [next, settle] of waiting) if (this.tryBegin(next)) settle();
   }
 
-  #mayOvertake({ bytes, overtakesWithin }: CleaningJob): boolean {
-    if (overtakesWithin === undefined || this.#running.size > MAX_OVERTAKING_JOBS) return false;
-    const sizes = [...this.#running].map((job) => job.bytes);
-    const totalBytes = sizes.reduce((sum, size) => sum + size, bytes);
-    return bytes * OVERTAKING_RATIO < Math.min(...sizes) && totalBytes <= overtakesWithin();
+  #mayJoin(job: CleaningJob): boolean {
+    if (!this.fits(job)) return false;
+
+    const running = [...this.#running];
+    const busy = running.reduce((sum, { room }) => sum + (room ? 1 : this.#threads), 0);
+    // If small jobs could pass one that waits for room, it might never begin.
+    const isNext = () => [...this.#waiting.keys()].every(({ dueMs }) => dueMs >= job.dueMs);
+    if (busy < this.#threads && isNext()) return true;
+
+    const isSmall = running.every(({ bytes }) => job.bytes * OVERTAKING_RATIO < bytes);
+    return job.hasDeadline === true && isSmall && busy < this.#threads + MAX_OVERTAKING_JOBS;
   }
 }

@@ -46,8 +46,6 @@ export interface NodeOptions extends BudgetOptions {
   readonly electionTimeoutMsMax: number;
   readonly maxInflightMessages: number;
   readonly maxAppendEntriesBytes: number;
-  /** The number of worker threads for compaction. The default is one. */
-  readonly cleanerThreads?: number | undefined;
   /** The limit on the bytes that a compaction reads plus writes. If omitted, there is no limit. */
   readonly cleanerBytesPerSecond?: number | undefined;
   /** How this node compresses its cold files. The default is `none`. */

@@ -53,6 +53,7 @@ export interface SimulationOptions {
   readonly journalBytes?: number;
   /** The speed of the scrubbers. If omitted, they do not run. */
   readonly scrubBytesPerSecond?: number;
+  readonly cleanerThreads?: number;
   readonly cleanerBytesPerSecond?: number | undefined;
   /** Settings of the log that differ from the defaults. */
   readonly settings?: Partial<LogSettings>;
@@ -323,6 +324,7 @@ export function nodeOptions(
     maxInflightBytes: options.limits?.inflightBytes ?? options.maxInflightBytes ?? 1 << 20,
     remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
+    cleanerThreads: options.cleanerThreads,
     cleanerBytesPerSecond: options.cleanerBytesPerSecond,
     namedLogFiles: options.namedLogFiles ?? 3,
     journalBytes: journalBytes(options),

@@ -191,13 +191,13 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     flag: "cleaner-threads",
     kind: "count",
     fallback: "1",
-    describe: "Worker threads that compact on this node",
+    describe: "How many logs this node compacts at once, if its disk has room for all",
   },
   "log.cleaner.io.max.bytes.per.second": {
     flag: "cleaner-io-max-bytes-per-second",
     kind: "size",
     fallback: "64MiB",
-    describe: "How fast a compaction on this node reads and writes, both together",
+    describe: "How fast each compaction on this node reads and writes, both together",
   },
   "log.compression.type": {
     flag: "compression-type",

@@ -339,6 +339,7 @@ export class Cleaner {
       if (!isPermitted) return;
       // The free space is measured again, because another log's compaction may have just used some.
       await directory.space.check();
+      if (!cleaning.fits(job)) return this.#task.wake();
       spareBytes = directory.space.spareBytes;
       tracer.trace("compaction.started", { upTo: snapshotMark.index });
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
@@ -368,10 +369,10 @@ export class Cleaner {
   #jobOf({ isPurge }: CompactionRequest, segments: readonly SegmentStatus[]): CleaningJob {
     const { clock, compacted, directory, state } = this.#context;
     const bytes = bytesOf([...compacted.segments(), ...segments]);
-    if (isPurge !== true) return { bytes, dueMs: clock.nowMs() + DUE_AFTER_MS };
+    const room = (): number => directory.space.spareBytes;
+    if (isPurge !== true) return { bytes, room, dueMs: clock.nowMs() + DUE_AFTER_MS };
     const lagMs = Math.min(state.settings?.maxCompactionLagMs ?? DUE_AFTER_MS, DUE_AFTER_MS);
-    const overtakesWithin = (): number => directory.space.spareBytes;
-    return { bytes, dueMs: clock.nowMs() + lagMs / 2, overtakesWithin };
+    return { bytes, room, dueMs: clock.nowMs() + lagMs / 2, hasDeadline: true };
   }
 
   /** Compresses only a few files per pass, so that deletions need not wait long. */

@@ -80,6 +80,15 @@ function stockAppend(address: string, service: string, logId?: string): Promise<
 }
 
 describe("The commands", () => {
+  it("say that a compaction strategy needs a policy that compacts", async () => {
+    const note = "no effect while cleanup.policy is delete";
+    expect((await run("log create plain compaction.strategy=merge")).stderr).toContain(note);
+    const set = "config set --log plain compaction.strategy=key";
+    expect((await run(set)).stderr).toContain(note);
+    expect((await run(`${set} cleanup.policy=compact`)).stderr).toBe("");
+    await run("log delete plain --yes");
+  });
+
   it("create, use, show and delete a log", async () => {
     expect(await run("log create orders retention.ms=1h")).toMatchObject({
       stdout: expect.stringContaining("created"),

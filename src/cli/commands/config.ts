@@ -7,7 +7,7 @@ import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import {
   deletionsBy,
-  retentionNote,
+  notesOn,
   withImpliedLimits,
   withSmallerSegments,
 } from "../settings/deleting-settings.ts";
@@ -137,8 +137,7 @@ export const set = defineCommand({
     });
     const names = [...SETTING_NAMES.values()].filter((name) => name in changes);
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));
-    const note = retentionNote(given, after);
-    if (note !== undefined) say(`balsa: ${note}`);
+    for (const note of notesOn(given, after)) say(`balsa: ${note}`);
   },
 });
 

@@ -1,6 +1,7 @@
 import type { LogSettings } from "../../client/index.ts";
 import { keyHistoryWarning } from "../../common/log-hints.ts";
 import type { DeletingSetting } from "../../common/log-settings.ts";
+import { strategyNote } from "../../runtime/config/log-setting-text.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
 import { compacts, deletes, MIN_FITTED_SEGMENT_BYTES } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";
@@ -55,6 +56,12 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
     maxCompactionLagMs: false,
   };
   return Object.values(found).filter((records) => records !== false);
+}
+
+/** Returns notes on those of the `given` settings that do not do what a user may expect. */
+export function notesOn(given: Partial<LogSettings>, settings: LogSettings): readonly string[] {
+  const strategy = given.compactionStrategy && strategyNote(settings);
+  return [retentionNote(given, settings), strategy].filter((note) => note !== undefined);
 }
 
 /**

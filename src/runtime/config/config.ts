@@ -14,6 +14,7 @@ import type { TlsFiles } from "../../wire/tls/tls.ts";
 import type { NodeOptions } from "../context.ts";
 import type { KeySource } from "./encryption-keys.ts";
 import { CONFIG_KEYS } from "./keys.ts";
+import { isDefaultSetting, strategyNote } from "./log-setting-text.ts";
 import {
   formatDuration,
   formatSize,
@@ -242,11 +243,25 @@ export function resolveConfig(sources: ConfigSources): ResolvedConfig {
   const config = assemble(settings);
   const problems = crossCheck(settings, config, given, sources);
   if (problems.length > 0) throw new ConfigError(problems);
+
+  notices.push(...strategyNotices(given, config.node.settings));
   return {
     config,
     settings: describeSettings(given, config),
     notices: notices.map(({ origin, message }) => `${origin}: ${message}`),
   };
+}
+
+function strategyNotices(
+  given: ReadonlyMap<string, SourcedValue>,
+  settings: LogSettings,
+): readonly ConfigProblem[] {
+  const origin = given.get("log.compaction.strategy")?.origin ?? "default";
+  // A file from `config print` lists the default strategy beside the policy, and is no mistake.
+  const hasPolicy = given.get("log.cleanup.policy")?.origin !== "default";
+  const isListed = hasPolicy && isDefaultSetting(settings, "compactionStrategy");
+  const message = strategyNote(settings);
+  return origin === "default" || isListed || message === undefined ? [] : [{ origin, message }];
 }
 
 /** Expands `~/` in paths. Adds a notice for other shell syntax, which is not expanded. */

@@ -1,6 +1,6 @@
 /** The replicated settings of a log, by the keys and in the text that operators give. */
 import { settingByName, SETTINGS, shortKey, type SettingName } from "../../common/log-settings.ts";
-import type { LogSettings } from "../../statemachine/settings.ts";
+import { compacts, type LogSettings } from "../../statemachine/settings.ts";
 import { definitionOf } from "./keys.ts";
 import {
   InvalidValue,
@@ -32,6 +32,28 @@ export function settingValueOf(name: SettingName, text: string): LogSettings[Set
   if (kind === "ratio") return parseRatio(text);
   if (kind === "switch") return parseSwitch(text);
   return parseChoice(choices, text) as LogSettings[SettingName];
+}
+
+/** Whether two texts are the same value of the setting `key`, as `1KiB` and `1024` are. */
+export function isSameValue(key: string, one: string, other: string): boolean {
+  const name = SETTING_NAMES.get(shortKey(key));
+  if (name === undefined || one === other) return one === other;
+
+  try {
+    return settingValueOf(name, one) === settingValueOf(name, other);
+  } catch (error) {
+    if (error instanceof InvalidValue) return false;
+    throw error;
+  }
+}
+
+/** Returns a note for a user who has chosen a compaction strategy, if the log does not compact. */
+export function strategyNote(settings: Pick<LogSettings, "cleanupPolicy">): string | undefined {
+  if (compacts(settings)) return undefined;
+  return (
+    "compaction.strategy has no effect while cleanup.policy is delete; the policy compact or " +
+    "compact,delete turns on compaction, which deletes all records of a key but the newest"
+  );
 }
 
 /** Whether a setting has its default value. */

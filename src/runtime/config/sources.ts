@@ -1,7 +1,15 @@
 import { CONFIG_KEYS, type ConfigKey } from "./keys.ts";
 import { nearest } from "../../common/nearest.ts";
+import { isSameValue, settingValueOf } from "./log-setting-text.ts";
 import { InvalidValue, parseAddressList, parseSwitch } from "./quantity.ts";
-import { adviceFor, COMPACTION_SWITCH, isSection, meaningOf } from "./spellings.ts";
+import {
+  adviceFor,
+  COMPACTION_SWITCH,
+  isSection,
+  LAYOUT,
+  LAYOUT_STRATEGY,
+  meaningInFile,
+} from "./spellings.ts";
 import { variablesIn } from "./variables.ts";
 import { parseYaml, type YamlEntry, YamlMistake, type YamlNode } from "./yaml-file.ts";
 
@@ -36,6 +44,13 @@ interface Findings {
 /** Reading stops after this many mistakes, because the file is probably not a configuration. */
 const MAX_PROBLEMS = 50;
 const POLICY = "log.cleanup.policy";
+const OTHER_CODECS = /^(lz4|snappy|zstd|gzip)$/i;
+
+/** The keys that turn compaction on or off, each with its parser. */
+const SWITCHES: Readonly<Record<string, (text: string) => boolean>> = {
+  [COMPACTION_SWITCH]: parseSwitch,
+  [LAYOUT_STRATEGY]: (text) => settingValueOf("cleanupPolicy", text) !== "delete",
+};
 
 /**
  * Takes the value of each key from the first source that has one: the flags, the environment, the
@@ -45,8 +60,8 @@ const POLICY = "log.cleanup.policy";
 export function gatherSettings({ flags, environment, file }: ConfigSources): GatheredSettings {
   const findings: Findings = { problems: [], notices: [] };
   const { problems, notices } = findings;
-  const fromVariables = withPolicy(readVariables(environment, findings), problems);
-  const fromFile = file && withPolicy(readFile(file.path, file.text, findings), problems);
+  const fromVariables = withPolicy(readVariables(environment, findings), findings);
+  const fromFile = file && withPolicy(readFile(file.path, file.text, findings), findings);
   const given = new Map<string, SourcedValue>();
   for (const { key, flag, kind, fallback } of CONFIG_KEYS) {
     const found =
@@ -76,23 +91,37 @@ function listed(text: string, origin: Origin, problems: ConfigProblem[]): RawVal
   }
 }
 
-/** Replaces `log.compaction.enabled` by the policy that it means. Retention applies either way. */
-function withPolicy(values: Map<string, SourcedValue>, problems: ConfigProblem[]) {
-  const enabled = values.get(COMPACTION_SWITCH);
-  if (enabled === undefined) return values;
-  const { origin } = enabled;
-  try {
-    const compacts = parseSwitch(String(enabled.value));
-    const policy = values.get(POLICY);
-    if (policy === undefined)
-      values.set(POLICY, { value: compacts ? "compact,delete" : "delete", origin });
-    else if (/compact/i.test(String(policy.value)) !== compacts)
-      throw new InvalidValue(`contradicts ${POLICY} of ${policy.origin}; keep only that`);
-  } catch (error) {
-    if (!(error instanceof InvalidValue)) throw error;
-    problems.push({ origin, message: `${COMPACTION_SWITCH}: ${error.message}` });
+/**
+ * Replaces the switches of compaction by the policy that they mean. Off wins, because compaction
+ * deletes records. Retention applies either way.
+ */
+function withPolicy(values: Map<string, SourcedValue>, { problems, notices }: Findings) {
+  const switches = Object.entries(SWITCHES).flatMap(([key, parse]) => {
+    const { value, origin = "" } = values.get(key) ?? {};
+    try {
+      return typeof value === "string" ? [{ key, origin, isOn: parse(value) }] : [];
+    } catch (error) {
+      if (!(error instanceof InvalidValue)) throw error;
+      problems.push({ origin, message: `${key}: ${error.message}` });
+      return [];
+    }
+  });
+  const winner = switches.find(({ isOn }) => !isOn) ?? switches[0];
+  if (winner === undefined) return values;
+
+  const { key, origin, isOn } = winner;
+  const loser = switches.find((one) => one.isOn !== isOn);
+  if (loser !== undefined) {
+    const message = `"${loser.key}" has no effect: "${key}" turns compaction off`;
+    notices.push({ origin: loser.origin, message });
   }
-  return values;
+
+  const policy = values.get(POLICY) ?? { value: isOn ? "compact,delete" : "delete", origin };
+  if (/compact/i.test(String(policy.value)) !== isOn) {
+    const message = `${key}: contradicts ${POLICY} of ${policy.origin}; keep only that`;
+    problems.push({ origin, message });
+  }
+  return values.set(POLICY, policy);
 }
 
 function readVariables(environment: ConfigSources["environment"], { problems, notices }: Findings) {
@@ -101,7 +130,7 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
     if (meaning.type === "setting") {
       const other = values.get(meaning.key);
       if (other === undefined) values.set(meaning.key, { value, origin });
-      else if (other.value !== value)
+      else if (!agrees(meaning.key, other.value, value))
         problems.push({ origin, message: `${other.origin} sets ${meaning.key} too; keep one` });
     } else if (meaning.type === "noEffect")
       notices.push({ origin, message: `has no effect: ${meaning.reason}` });
@@ -112,6 +141,10 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
     else notices.push({ origin, message: `is ignored: ${meaning.message}` });
   }
   return values;
+}
+
+function agrees(key: string, one: RawValue, other: RawValue): boolean {
+  return typeof one === "string" && typeof other === "string" && isSameValue(key, one, other);
 }
 
 const KINDS = new Map(CONFIG_KEYS.map(({ key, kind }) => [key, kind]));
@@ -126,15 +159,26 @@ function readFile(path: string, text: string, { problems, notices }: Findings) {
     if (problems.length >= MAX_PROBLEMS) return;
     const origin = `${path}:${line}`;
     const problem = (message: string) => void problems.push({ origin, message });
-    const meaning = meaningOf(name);
+    const meaning = meaningInFile(name, node.type === "text" ? node.text : "");
     if (meaning?.type === "noEffect")
       return void notices.push({ origin, message: `"${name}" has no effect: ${meaning.reason}` });
     if (meaning?.type === "setting") {
       const { key } = meaning;
       const other = values.get(key);
-      if (other !== undefined) return problem(`"${key}" is set twice, first at ${other.origin}`);
       try {
-        return void values.set(key, { value: plain(node, KINDS.get(key) ?? "switch"), origin });
+        let value = plain(node, key === LAYOUT_STRATEGY ? "choice" : (KINDS.get(key) ?? "switch"));
+        if (
+          key === "log.compression.type" &&
+          typeof value === "string" &&
+          OTHER_CODECS.test(value)
+        ) {
+          notices.push({ origin, message: `"${name}": Balsa uses deflate in place of ${value}` });
+          value = "deflate";
+        }
+
+        if (other === undefined) return void values.set(key, { value, origin });
+        if (agrees(key, other.value, value)) return;
+        return problem(`"${key}" is set twice, first at ${other.origin}; keep one`);
       } catch (error) {
         if (!(error instanceof InvalidValue)) throw error;
         return problem(`"${key}" ${error.message}`);
@@ -186,7 +230,7 @@ function unknownKey(key: string, node: YamlNode): string {
   const leaf = (name: string) => name.slice(name.lastIndexOf(".") + 1);
   const guess =
     CONFIG_KEYS.find(({ flag }) => flag === key)?.key ??
-    nearest(key, names) ??
+    nearest(key, [...names, ...Object.keys(LAYOUT).flatMap(withSections)]) ??
     names.find((name) => name.endsWith(`.${key}`) || leaf(name) === leaf(key));
   if (guess !== undefined) return `unknown key "${key}", did you mean "${guess}"?`;
   return isSection(key.split(".", 1)[0] ?? "") ? `unknown key "${key}"` : unnamed;

@@ -1,3 +1,4 @@
+import { COMPACTION_STRATEGIES } from "../../common/limits.ts";
 import { SETTINGS } from "../../common/log-settings.ts";
 import { CONFIG_KEYS } from "./keys.ts";
 
@@ -57,6 +58,27 @@ const FOREIGN: Readonly<Record<string, string>> = {
   "broker.id": '"node.id", a name such as n1',
 };
 
+/** With `delete` or `compact`, this key is a second switch for compaction. */
+export const LAYOUT_STRATEGY = "segmented_log.compaction.strategy";
+
+/** A widely copied layout of a file, with the name that each of its keys stands for. */
+export const LAYOUT: Readonly<Record<string, string>> = {
+  "segmented_log.segments.size_bytes": "log.segment.bytes",
+  "segmented_log.segments.time_ms": "log.segment.ms",
+  "segmented_log.segments.index_interval": "log.segment.index.interval",
+  "segmented_log.retention.time_ms": "log.retention.ms",
+  "segmented_log.retention.size_bytes": "log.retention.bytes",
+  "segmented_log.retention.check_interval": "log.retention.check.interval",
+  "segmented_log.compaction.enabled": COMPACTION_SWITCH,
+  [LAYOUT_STRATEGY]: "log.compaction.strategy",
+  "segmented_log.compaction.min_ratio": "log.min.cleanable.dirty.ratio",
+  "segmented_log.compaction.threads": "log.cleaner.threads",
+  "segmented_log.performance.mmap_indices": "log.performance.mmap.indices",
+  "segmented_log.performance.zero_copy": "log.performance.zero.copy",
+  "segmented_log.performance.compression": "log.compression.type",
+};
+const LAYOUT_BY_WORDS = new Map(Object.entries(LAYOUT).map(([name, key]) => [wordsOf(name), key]));
+
 const MEANINGS: ReadonlyMap<string, ResolvedKey> = new Map<string, ResolvedKey>([
   ...CONFIG_KEYS.map(({ key }) => [wordsOf(key), { type: "setting", key }] as const),
   ...Object.entries(SYNONYMS).map(([name, key]) => [name, { type: "setting", key }] as const),
@@ -88,15 +110,23 @@ export function meaningOf(name: string): ResolvedKey | undefined {
   return MEANINGS.get(wordsOf(name));
 }
 
+/** Looks up a key of a file, which may also have the {@link LAYOUT}. */
+export function meaningInFile(name: string, value: string): ResolvedKey | undefined {
+  const key = LAYOUT_BY_WORDS.get(wordsOf(name));
+  const isStrategy = COMPACTION_STRATEGIES.some((one) => one === value.toLowerCase());
+  const isSwitch = key === LAYOUT[LAYOUT_STRATEGY] && !isStrategy;
+  return isSwitch ? { type: "setting", key: LAYOUT_STRATEGY } : meaningOf(key ?? name);
+}
+
 /** Returns whether the name is a section that contains settings of Balsa or another log system. */
 export function isSection(name: string): boolean {
   const prefix = `${wordsOf(name)}.`;
-  return [...MEANINGS.keys()].some((known) => known.startsWith(prefix));
+  return [...MEANINGS.keys(), ...LAYOUT_BY_WORDS.keys()].some((known) => known.startsWith(prefix));
 }
 
 /**
  * Suggests a replacement for a key that is not accepted. It also recognizes keys in sections such
- * as `segmented_log`.
+ * as `commit_log`.
  */
 export function adviceFor(name: string, value: string): string | undefined {
   const words = wordsOf(name)

@@ -39,7 +39,7 @@ describe("a file with the keys of other log systems", () => {
   });
 
   it("gets one error with Balsa's name for every key when its section is unknown", () => {
-    const text = `segmented_log:
+    const text = `commit_log:
   segments: { size_bytes: 1, time_ms: 1, index_interval: 1 }
   retention: { size_bytes: 1, time_ms: 1, check_interval: 1 }
   compaction: { enabled: true, strategy: compact, min_ratio: 1, threads: 1 }
@@ -71,6 +71,79 @@ describe("a file with the keys of other log systems", () => {
     ["log:\n\tsegment.ms: 5", "f:2: is indented with a tab"],
     ["log.segment.ms: 5\n---", "f:3: a second document begins"],
   ])("is refused when it says %j", (text, message) => expect(() => resolve(text)).toThrow(message));
+});
+
+describe("a file with the section segmented_log", () => {
+  it("is loaded, with a notice for all that the node does differently", () => {
+    const { config, notices } = resolve(`segmented_log:
+  segments: { size_bytes: 8192, time_ms: 1000, index_interval: 512 }
+  retention: { size_bytes: 65536, time_ms: 5000, check_interval: 10 }
+  compaction: { enabled: true, strategy: delete, min_ratio: 0.25, threads: 3 }
+  performance: { mmap_indices: true, zero_copy: true, compression: lz4 }`);
+
+    expect(config.node).toMatchObject({ cleanerThreads: 3, compressionType: "deflate" });
+    expect(config.node.settings).toMatchObject({
+      segmentBytes: 8192,
+      segmentMs: 1000,
+      retentionBytes: 65_536,
+      retentionMs: 5000,
+      cleanupPolicy: "delete",
+      minCleanableDirtyRatio: 0.25,
+    });
+    const expected = [
+      /^f:2: .*index_interval" has no effect/,
+      /^f:3: .*check_interval" has no effect/,
+      /^f:5: .*mmap_indices" has no effect/,
+      /^f:5: .*zero_copy" has no effect/,
+      /^f:5: .*deflate in place of lz4/,
+      /^f:4: .*enabled" has no effect: .*strategy" turns compaction off/,
+    ];
+    expect(notices).toEqual(expected.map((line) => expect.stringMatching(line)));
+  });
+
+  it.each([
+    ["strategy: Delete, enabled: true", "delete", "key", 1],
+    ["enabled: false, strategy: compact", "delete", "key", 1],
+    ["enabled: true, strategy: compact", "compact,delete", "key", 0],
+    ["strategy: [delete, compact]", "compact,delete", "key", 0],
+    ["enabled: true, strategy: tiered", "compact,delete", "tiered", 0],
+    ["strategy: tiered", "delete", "tiered", 1],
+    ["", "delete", "key", 0],
+  ])("reads the compaction { %s } as %s", (keys, cleanupPolicy, compactionStrategy, count) => {
+    const { config, notices } = resolve(`segmented_log.compaction: { ${keys} }`);
+    expect(config.node.settings).toMatchObject({ cleanupPolicy, compactionStrategy });
+    expect(notices).toHaveLength(count);
+  });
+
+  it("may repeat a value in another spelling, and yields to a flag", () => {
+    const text = "segmentedLog.segments.sizeBytes: 8192\nlog.segment.bytes: 8KiB";
+    expect(settingsOf(text).segmentBytes).toBe(8192);
+    expect(settingsOf(text, {}, { "segment-bytes": "4096" }).segmentBytes).toBe(4096);
+  });
+
+  it.each([
+    ["segments.time_ms: 5\nlog.segment.ms: 6", 'f:2: "log.segment.ms" is set twice, first at f:1'],
+    ["segments.time_ms: 5\nlog.segment.ms: soon", "is set twice"],
+    ["performance.compression: lz4\nlog.compression.type: none", "is set twice"],
+    ["compaction.strategy: delete\nlog.cleanup.policy: compact", "contradicts log.cleanup.policy"],
+    ["compaction: { enabled: true, strategy: delet }", '"delet" is none of delete | compact'],
+    ["segments.size_byte: 8192", 'did you mean "segmented_log.segments.size_bytes"?'],
+  ])("is refused when it says %j", (text, message) => {
+    expect(() => resolve(`segmented_log.${text}`)).toThrow(message);
+  });
+});
+
+describe("a compaction strategy", () => {
+  it.each(["key", "merge"])("%s gets a notice if the log does not compact", (strategy) => {
+    expect(resolve("", {}, { "compaction-strategy": strategy }).notices).toEqual([
+      expect.stringMatching(/^--compaction-strategy: .* no effect while cleanup.policy is delete/),
+    ]);
+  });
+
+  it.each([
+    "log: { cleanup.policy: compact, compaction.strategy: merge }",
+    "log: { cleanup.policy: delete, compaction.strategy: key }",
+  ])("gets no notice in %j", (text) => expect(resolve(text).notices).toEqual([]));
 });
 
 describe("a value", () => {

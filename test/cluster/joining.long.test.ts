@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import type { ClusterMember } from "../../src/client/admin/members.ts";
+import { connect } from "../../src/index.ts";
 import { balsa, balsaProcess, RunningBalsa } from "../cli/run-balsa.ts";
 import { eventually } from "../support/until.ts";
 
@@ -61,6 +62,13 @@ describe("a node that is started with --join", () => {
     });
     await n2.says("waiting to be added");
     expect(await member("n2")).toBeUndefined();
+
+    // A client chooses its first endpoint at random, and n2 cannot name the leader yet.
+    for (let round = 0; round < 8; round++) {
+      await using client = await connect([`[::1]:${client2}`, env.BALSA_ENDPOINTS]);
+      expect(await client.admin.members()).toMatchObject([{ nodeId: "n1" }]);
+    }
+
     // The printed command is complete, so it needs no environment variable.
     expect(await balsa(commandIn(n2, "members add"))).toMatchObject({ code: 0 });
     await n2.says("joined cluster");

@@ -67,7 +67,9 @@ export async function bestStatus(
   const nodes = await fetch();
   const down = nodes.filter(({ role }) => role === "down").length;
   const seesLeader = nodes.some(({ role }) => role === "leader");
-  const mayBeCutOff = context.policy.enabled && (seesLeader ? 2 * down > nodes.length : down > 0);
-  const asksAgain = mayBeCutOff && (await switchToLeader(context, signal));
+  // A node that waits to be added lists only itself.
+  const mayBeCutOff = seesLeader ? 2 * down > nodes.length : down > 0 || nodes.length === 1;
+  const asksAgain =
+    context.policy.enabled && mayBeCutOff && (await switchToLeader(context, signal));
   return asksAgain ? fetch().catch(() => nodes) : nodes;
 }

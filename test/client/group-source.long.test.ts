@@ -1,6 +1,8 @@
-import { describe, expect, it } from "vitest";
-import { createTestCluster } from "../../src/testing/index.ts";
+import { describe, expect } from "vitest";
 import { codecs, type GroupConsumer, type GroupOptions } from "../../src/index.ts";
+import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
+
+const it = alsoOnOpen();
 
 const ORDERS = ["0", "1", "2", "3", "4", "5"];
 

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect } from "vitest";
 import {
   type Client,
   codecs,
@@ -8,21 +8,27 @@ import {
   type LogRecord,
 } from "../../src/index.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
+import { alsoOnOpen, beforeEachWithOpened } from "../support/also-on-open.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
 import { eventually, turns } from "../support/until.ts";
 
+const it = alsoOnOpen();
+
 let cluster: ProcessCluster;
+let connected: Client;
 let client: Client;
 /** The offset at which the records of the current test begin. */
 let from: number;
 
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
-  client = await connect({ endpoints: cluster.endpoints });
+  connected = await connect({ endpoints: cluster.endpoints });
 });
 
+beforeEachWithOpened((opened) => (client = opened ?? connected));
+
 afterAll(async () => {
-  await client?.close();
+  await connected?.close();
   await cluster?.[Symbol.asyncDispose]();
 });
 

@@ -1,6 +1,10 @@
-import { describe, expect, it, vi } from "vitest";
-import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
+import { describe, expect, vi } from "vitest";
+import type { TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, type Log, type TailOptions } from "../../src/index.ts";
+import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
+
+// The exceptions call `trimmed`, which waits in simulated time.
+const it = alsoOnOpen("says that it may", "ends at once", "says so too", "begins at the start");
 
 const codec = codecs.text;
 

@@ -1,8 +1,12 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect } from "vitest";
 import { MAX_LOGS } from "../../src/common/limits.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
-import { createTestCluster, type LogError } from "../../src/testing/index.ts";
+import type { LogError } from "../../src/testing/index.ts";
 import { codecs, connect } from "../../src/index.ts";
+import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
+
+// So many logs are too costly on a real disk.
+const it = alsoOnOpen("is created once, and only within the limit");
 
 async function started(seed = 1, nodes = 3) {
   const cluster = await createTestCluster(nodes, { seed });

@@ -1,12 +1,12 @@
 import { expect } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
 import { type Client, codecs, type Log, type TailOptions } from "../../src/client/index.ts";
-import type { ClientProcess } from "../../src/sim/calls/client-process.ts";
+import type { Clock, Scheduler } from "../../src/common/ports.ts";
 import type { Caller, FaultRig } from "./fault-rig.ts";
 
 export interface CallSetting {
   readonly client: Client;
-  readonly host: ClientProcess;
+  readonly host: { readonly clock: Clock; readonly process: { readonly scheduler: Scheduler } };
   readonly log: Log;
   /**
    * A unique key, which also serves as a name. The log's last record has this key and the value
@@ -166,13 +166,28 @@ export const PUBLIC_CALLS: Readonly<Record<string, PublicCall>> = {
 export async function tryCall(
   { orders }: FaultRig,
   { connect, host }: Caller,
+  call: PublicCall,
+): Promise<void> {
+  let client: Client | undefined;
+  try {
+    await tryCallOn(orders, host, async () => (client = await connect()), call);
+  } finally {
+    await client?.close();
+  }
+}
+
+/** Does the same, but leaves the client open. */
+export async function tryCallOn(
+  orders: Log,
+  host: CallSetting["host"],
+  connect: () => Promise<Client>,
   { prepare, run, writes = [] }: PublicCall,
 ): Promise<void> {
   const key = `run${(await orders.offsets()).highWatermark}x`;
   await using producer = orders.producer();
   const { offset } = await producer.append({ key, value: "given" });
   await prepare?.(orders, key, offset);
-  await using client = await connect();
+  const client = await connect();
   await run({ client, host, log: client.log("orders"), key, offset });
   expect(await valuesOf(orders, { from: { offset } })).toEqual(["given", ...writes]);
 }

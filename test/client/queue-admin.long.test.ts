@@ -1,7 +1,10 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect } from "vitest";
 import { reasonOf } from "../../src/common/error-reasons.ts";
-import { createTestCluster } from "../../src/testing/index.ts";
 import { nodeTooOld } from "../../src/wire/log-routing.ts";
+import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
+
+// A node serves a deleted log until it has noted the deletion on its disk.
+const it = alsoOnOpen("say that a queue is stopped when its source is deleted");
 
 /** Returns a queue with order by key, whose job 0 is parked and holds back job 2. */
 async function start() {

@@ -1,5 +1,5 @@
 import { onTestFinished } from "vitest";
-import { createTestCluster, type TestClusterOptions } from "../../src/testing/index.ts";
+import type { TestClusterOptions } from "../../src/testing/index.ts";
 import type { Program } from "../../src/testing/simulated/program.ts";
 import {
   type Appendable,
@@ -10,6 +10,7 @@ import {
   type QueueOptions,
   type WorkOptions,
 } from "../../src/index.ts";
+import { createTestCluster } from "../support/also-on-open.ts";
 
 /** One call of a handler. */
 export interface Run {

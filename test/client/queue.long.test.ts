@@ -1,9 +1,13 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, vi } from "vitest";
 import { withoutHint } from "../../src/common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { codecs, type Job } from "../../src/index.ts";
+import { alsoOnOpen } from "../support/also-on-open.ts";
 import { bill, never, numbered, startRig } from "./queue-rig.ts";
+
+// The exceptions need the simulated clock, or a crash.
+const it = alsoOnOpen("repeats a failing job after growing", "warns once about each error");
 
 const billsOf = (count: number) => numbered(count).map((value) => `bill ${value}`);
 

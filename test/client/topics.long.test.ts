@@ -1,8 +1,10 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, vi } from "vitest";
 import { usageWarnings } from "../../src/client/client-warnings.ts";
 import type { Log } from "../../src/client/index.ts";
-import { createTestCluster } from "../../src/testing/index.ts";
 import { codecs } from "../../src/index.ts";
+import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
+
+const it = alsoOnOpen();
 
 const ALL = ["people@0", "people@1", "people@2"];
 

@@ -11,6 +11,7 @@ const EXIT_NO_DISKS = 77;
 const DISKS = { CUTS: "1", MB: "1024", WRITE_US: "100", FLUSH_US: "500" };
 
 interface Cuts {
+  readonly script?: "run.mjs" | "run-open.mjs";
   readonly fileSystem: "ext4" | "xfs";
   readonly count: number;
   /** The position in `MOMENTS` of the first cut. */
@@ -19,10 +20,10 @@ interface Cuts {
   readonly under?: readonly string[];
 }
 
-/** Runs run.mjs on emulated disks, or leaves the test out if this machine has none. */
+/** Runs a script on emulated disks, or leaves the test out if this machine has none. */
 export async function cutPower(test: TestContext, cuts: Cuts) {
-  const { fileSystem, count, first = 0, under = [] } = cuts;
-  const run = [process.execPath, join(import.meta.dirname, "run.mjs"), `${count}`, `${first}`];
+  const { fileSystem, count, first = 0, under = [], script = "run.mjs" } = cuts;
+  const run = [process.execPath, join(import.meta.dirname, script), `${count}`, `${first}`];
   const env = { ...process.env, ...DISKS, FS: fileSystem };
   const child = spawn(WITH_DISKS, [...under, ...run], { env });
 

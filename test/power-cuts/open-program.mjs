@@ -20,8 +20,10 @@ for (const name of names) {
   }
 }
 
-process.on("message", async ({ id, name, record }) => {
+async function append({ id, name, record }) {
   const { offset } = await producers[name].append(record);
   process.send({ id, offset });
-});
+}
+
+process.on("message", (request) => void append(request));
 process.send(held);

@@ -1,4 +1,5 @@
 // Runs the client's tests a second time, with the client of `open` in the place of a cluster.
+/* oxlint-disable vitest/valid-title, vitest/expect-expect -- The callers give both. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -76,6 +77,8 @@ export const createTestCluster: typeof simulate = async (nodes, options) => {
 function standIn(client: Client) {
   return {
     connect: async () => client,
+    // Shared functions sleep so that the followers catch up, and here there are none.
+    sleep: async () => undefined,
     start: (_name: string, program: (own: Client) => unknown) => ({ done: program(client) }),
     until: (condition: () => unknown) => eventually(String(condition), condition),
     append: (record: Appendable, { log = "default" } = {}) =>

@@ -7,7 +7,7 @@ import { join } from "node:path";
 
 process.chdir(join(import.meta.dirname, ".."));
 const STAMP = "dist/.source-hash";
-const BUNDLERS = ["schemas", "program", "testing", "page"].map(
+const BUNDLERS = ["schemas", "program", "entries", "page"].map(
   (name) => `scripts/build-${name}.mjs`,
 );
 const SETTINGS = ["scripts/build.mjs", "tsconfig.json", "package.json", "package-lock.json"];
@@ -16,7 +16,7 @@ const FOLDERS = ["src", "proto", "docs/images"];
 const GUIDES = ["docs/guide/replication.md", "docs/guide/snapshots.md"];
 /** This matches what tsc makes of a module of src/. Other tools fill the folders that it names. */
 const COMPILED =
-  /^dist\/(?!(?:bin|page|scripts|examples)\/|testing\/bundle\.)(.*)\.(?:js|js\.map|d\.ts)$/;
+  /^dist\/(?!(?:bin|page|scripts|examples)\/|(?:embedding|testing)\/bundle\.)(.*)\.(?:js|js\.map|d\.ts)$/;
 
 /** @param {string} folder */
 function filesIn(folder) {

@@ -33,6 +33,7 @@ const BUILD_STEPS = [
   "scripts/build-schemas.mjs",
   "scripts/build-program.mjs",
   "scripts/build-testing.mjs",
+  "scripts/build-entries.mjs",
 ];
 /** Only `UPDATE=1`, which lists what the releases export, reads their declarations. */
 const WITH_TYPES = process.env["UPDATE"] === "1";
@@ -74,7 +75,7 @@ class Build {
 
   /** Loads the release's `balsa/node`. */
   embedding(): Promise<typeof embedding> {
-    const path = join(this.directory, "dist/embedding/create-node.js");
+    const path = createRequire(join(this.directory, "package.json")).resolve("balsa/node");
     return import(pathToFileURL(path).href) as Promise<typeof embedding>;
   }
 

@@ -1,0 +1,76 @@
+// Bundles the entries "balsa/node" and "balsa/testing". Each has hundreds of modules, and Node's
+// module loader costs more than most of them.
+import { readdir, rm } from "node:fs/promises";
+import { dirname, join, relative, resolve, sep } from "node:path";
+import { build } from "esbuild";
+
+const root = resolve(import.meta.dirname, "..");
+/** A class such as `LogError` must be the same in every entry of the package. */
+const SHARED = ["dist/index.js", "dist/embedding/not-applied-error.js"];
+
+/** @satisfies {import("esbuild").BuildOptions} */
+const COMMON = {
+  absWorkingDir: root,
+  bundle: true,
+  platform: "node",
+  format: "esm",
+  target: "node20",
+  packages: "external",
+  metafile: true,
+  logLevel: "warning",
+};
+
+/**
+ * Keeps these modules and all that they import outside a bundle in `folder`.
+ * @param {string[]} entryPoints
+ * @param {string} folder
+ * @returns {Promise<import("esbuild").Plugin>}
+ */
+async function without(entryPoints, folder) {
+  const { metafile } = await build({ ...COMMON, entryPoints, outdir: "unused", write: false });
+  const shared = new Set(Object.keys(metafile.inputs).map((path) => resolve(root, path)));
+
+  return {
+    name: "without shared modules",
+    setup(bundler) {
+      bundler.onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
+        const module = resolve(resolveDir, path);
+        if (!shared.has(module)) return undefined;
+        return { path: `./${relative(folder, module).replaceAll(sep, "/")}`, external: true };
+      });
+    },
+  };
+}
+
+/**
+ * Writes bundle.js beside `entry`. At that depth, the modules still find the package's files.
+ * @param {string} entry
+ * @param {string[]} shared
+ */
+async function buildEntry(entry, shared) {
+  const folder = join(root, dirname(entry));
+  const { metafile } = await build({
+    ...COMMON,
+    entryPoints: { bundle: entry },
+    outdir: folder,
+    // In one file, the packages of a module that is loaded on demand would be loaded at once.
+    splitting: true,
+    chunkNames: "bundle.[name]-[hash]",
+    // This import must stay the first, and esbuild puts those of its chunks before all others.
+    banner: { js: 'import "../common/missing-globals.js";' },
+    // With `node --enable-source-maps`, stack traces then name the files of src/.
+    sourcemap: true,
+    sourcesContent: false,
+    plugins: [await without(shared, folder)],
+  });
+
+  for (const name of await readdir(folder)) {
+    const isCurrent = `${dirname(entry)}/${name}` in metafile.outputs;
+    if (name.startsWith("bundle.") && !isCurrent) await rm(join(folder, name));
+  }
+}
+
+await Promise.all([
+  buildEntry("dist/embedding/create-node.js", SHARED),
+  buildEntry("dist/testing/index.js", [...SHARED, "dist/testing/real/start-cluster.js"]),
+]);

@@ -28,6 +28,7 @@ import { measureLogsGrowth } from "./bench/many-logs/measure-growth.ts";
 import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
 import { measureLogsStart } from "./bench/many-logs/measure-start.ts";
 import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
+import { measureOpen } from "./bench/open/measure-open.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
 import { measureRecovery } from "./bench/recovery/measure-recovery.ts";
@@ -111,6 +112,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const logsInTurn = await measureLogsInTurn(others, profiled);
   const besideImport = await measureBesideImport(others, profiled);
   const jobs = await measureJobs(profiled);
+  const opened = await measureOpen(options);
   const cases = await measureCases(options);
   // Each of these runs on its own cluster, with nothing else beside it.
   const own = { directory: join(directory, "own") };
@@ -153,6 +155,7 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       ...logsGrowth,
       ...recovery,
       ...jobs,
+      ...opened,
       ...commands,
       ...idle,
       ...tls,

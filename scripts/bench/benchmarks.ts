@@ -155,6 +155,9 @@ export const BENCHMARKS = [
   { name: "large-append", id: "P53", sentence: "One append of 64 KiB at a time." },
   { name: "record-sizes", id: "P54", sentence: "Appends of 1 KiB to 1 MiB, for --against." },
   { name: "quiet-log", id: "P55", sentence: "An append to a quiet log beside a busy one." },
+  { name: "open-appends", id: "P56", sentence: "Appends through open(), beside SQLite." },
+  { name: "open-start", id: "P57", sentence: "CPU time until the first append through open()." },
+  { name: "open-memory", id: "P58", sentence: "Memory after 1000 rounds of open() and close()." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

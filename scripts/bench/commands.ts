@@ -116,7 +116,7 @@ function cpuMsOf(words: readonly string[]): number {
 }
 
 /** Returns the CPU time of a node from the start of its process until it accepts appends. */
-async function cpuMsOfStart(directory: string): Promise<number> {
+export async function cpuMsOfStart(directory: string): Promise<number> {
   await using cluster = await ProcessCluster.create({ directory: join(directory, "one"), size: 1 });
   cluster.start("n1");
   await balsaAt(cluster, "wait", "--for", "leader");

@@ -19,8 +19,8 @@ transport and the same syncs that decides nothing.
 
   --headlines       the main figures, beside etcd and NATS, in about ten minutes
   --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, record-sizes,
-                    growth and …-growth run only when named, and kafka-…, which need a JDK and
-                    Maven, when named or with --peers
+                    growth, …-growth and open-… run only when named, and kafka-…, which need a JDK
+                    and Maven, when named or with --peers
   --peers           etcd, NATS, Kafka and hashicorp/raft beside Balsa, where they are installed;
                     without --only, the benchmarks from cold-append on
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
@@ -30,12 +30,12 @@ transport and the same syncs that decides nothing.
   --seconds N       measured seconds of each run, after one of warm-up (default 4)
   --rounds N        runs of each figure; the median counts (default 3)
   --slices N        turns of ${SLICE_SECONDS} seconds for each system (default 7); they replace
-                    --seconds and --rounds in the benchmarks with a *
+                    --seconds and --rounds in the benchmarks with a *; open-… have shorter turns
   --dir DIR         where the run makes its temporary folder: a real disk (default data/bench)
   --disk KIND       an emulated disk for each node of each system: slow has flushes of 3 ms,
                     narrow writes 125 MB/s, and slow-narrow has both; it needs root on Linux
   --against DIR     the nodes of another built checkout take turns too; this and --disk are for
-                    the benchmarks with a *, except machine-…
+                    the benchmarks with a *, except machine-…; --disk is also for open-appends
   --out FILE        write the figures to FILE as JSON
   --json            print the figures as JSON instead of a table
   --charts FILE     measure nothing: print charts of growth from an --out, as Mermaid in Markdown
@@ -46,13 +46,16 @@ transport and the same syncs that decides nothing.
 Benchmarks:
 ${columns(ROWS).join("\n")}`;
 
-/** These benchmarks run only if they are named, because they take minutes. */
+/** These benchmarks run only if they are named, because they take minutes or need SQLite. */
 const WHEN_NAMED: readonly BenchmarkName[] = [
   "crowds",
   "failover",
   "growth",
   "history-growth",
   "logs-growth",
+  "open-appends",
+  "open-memory",
+  "open-start",
   "queue-growth",
   "record-sizes",
   "recovery",
@@ -150,10 +153,13 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
   const named = values.only === undefined ? preset : benchmarksIn(values.only);
   const needsContests = values.disk !== undefined || values.against.length > 0;
   const fits = (name: BenchmarkName): boolean =>
-    !needsContests || (isContest(name) && !comparesLibraries(name));
+    !needsContests ||
+    (isContest(name) && !comparesLibraries(name)) ||
+    (name === "open-appends" && values.against.length === 0);
   const unfit = named?.find((name) => !fits(name));
   if (unfit !== undefined) {
-    throw new Error(`--only ${unfit}: it runs with neither --disk nor --against; see --help`);
+    const flag = values.against.length > 0 ? "--against" : "--disk";
+    throw new Error(`--only ${unfit}: it does not run with ${flag}; see --help`);
   }
 
   const usual = BENCHMARK_NAMES.filter((name) => !WHEN_NAMED.includes(name) && fits(name));

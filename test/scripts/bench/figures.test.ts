@@ -156,7 +156,8 @@ describe("a comparison with an earlier run", () => {
 describe("the options of the bench", () => {
   it("measure everything but failover, growth and Kafka, unless --only gives names or ids", () => {
     const all = BENCHMARK_NAMES.filter(
-      (name) => !/^failover$|^recovery$|^crowds$|growth$|-sizes$|^waiting-|^kafka-/.test(name),
+      (name) =>
+        !/^failover$|^recovery$|^crowds$|growth$|-sizes$|^waiting-|^kafka-|^open-/.test(name),
     );
     expect([...parseBenchOptions([]).names]).toEqual(all);
     expect([...parseBenchOptions(["--only", "p1,Failover"]).names]).toEqual([

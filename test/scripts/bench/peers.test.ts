@@ -88,6 +88,12 @@ describe("The option --disk", () => {
     expect(() => parseBenchOptions(["--disk", "slow", "--only", "tail"])).toThrow("--only tail");
   });
 
+  it("is also for the appends beside SQLite, unlike --against", () => {
+    const only = ["--only", "open-appends"];
+    expect([...parseBenchOptions([...only, "--disk", "slow"]).names]).toEqual(["open-appends"]);
+    expect(() => parseBenchOptions([...only, "--against", "old"])).toThrow("with --against");
+  });
+
   it("names the kinds of disks if it gets another", () => {
     expect(() => parseBenchOptions(["--disk", "sloow"])).toThrow("slow, narrow");
   });

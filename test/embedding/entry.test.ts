@@ -14,7 +14,8 @@ const PROGRAM = `
   const node = await import("balsa/node");
   const { LogError } = await import("balsa");
   const { NotAppliedError } = await import("balsa/testing");
-  console.log(JSON.stringify([node.LogError === LogError, node.NotAppliedError === NotAppliedError]));`;
+  const same = [node.LogError === LogError, node.NotAppliedError === NotAppliedError];
+  console.log(JSON.stringify(same));`;
 
 describe("The bundle of balsa/node", () => {
   it("shares its classes with the other entries, and loads no package of an unused feature", () => {

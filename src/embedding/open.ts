@@ -16,12 +16,16 @@ import { classOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import { withHome } from "../common/system-text-file.ts";
+import { hasCause } from "../raft/index.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
+import { formatSize } from "../runtime/config/quantity.ts";
 import type { LogNode } from "../runtime/node.ts";
 import { DirectNetwork } from "../server/direct-network.ts";
 import { quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
+import { isAbsent } from "../storage/disk/file-system.ts";
+import { DEFAULT_SPACE_MARKS } from "../storage/disk/reserve.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
 import {
   belongsToCluster,
@@ -40,6 +44,10 @@ export interface OpenOptions extends ClientSettings {
 
 const OPTIONS: Names<OpenOptions> = { settings: "opaque", config: "opaque", ...CLIENT_SETTINGS };
 
+const SAVE_FIRST =
+  "its open files may be the last copy, so save them before you close it, as " +
+  "docs/guide/troubleshooting.md#files-were-deleted shows";
+
 const POLL_MS = 2;
 /** If a log is still not ready after so many polls, the calls to that log wait or say why. */
 const MAX_READY_POLLS = 2500;
@@ -47,8 +55,8 @@ const MAX_READY_POLLS = 2500;
 /**
  * Opens the logs in a directory, which it creates if necessary. It returns the client of `connect`,
  * on a node of its own inside this process. Closing the client stops that node.
- * @throws LogError INVALID_ARGUMENT, CORRUPT, or UNAVAILABLE if the directory is in use or the disk
- *   fails
+ * @throws LogError INVALID_ARGUMENT, CORRUPT, STORAGE_FULL, or UNAVAILABLE if the directory is in
+ *   use or the disk fails
  */
 export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
   const path = pathOf(directory);
@@ -75,16 +83,26 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
 
   const network = new DirectNetwork(running.service);
   halted.signal.addEventListener("abort", () => {
-    const hint = `${dataDirectory} takes no more calls: close it, and open it again`;
-    network.lose(logErrorOf(halted.signal.reason as FatalError, hint));
+    const cause = halted.signal.reason as FatalError;
+    const next = isAbsent(cause) ? SAVE_FIRST : "close it, and open it again";
+    network.lose(logErrorOf(cause, `${dataDirectory} takes no more calls: ${next}`));
   });
+
+  const closeNode = (): Promise<void> =>
+    running.close().catch((thrown: unknown) => {
+      if (!(thrown instanceof FatalError)) throw thrown;
+      // After a halt, the calls have reported the first failure, which this one would hide.
+      if (!halted.signal.aborted) throw logErrorOf(thrown);
+    });
 
   try {
     await untilReady(running.node, dataDirectory, halted.signal);
     const address = running.config.node.clientAddresses.get(nodeId) ?? IN_PROCESS;
     const client = await openClient(systemPorts(network), [address], options);
 
-    const stored = running.node.defaultLog.replica().settings.current();
+    // Until the replay has ended, the applied settings may be older than the stored ones.
+    const log = running.node.defaultLog;
+    const stored = log.healthy ? log.replica().settings.current() : undefined;
     const { settings = {} } = options;
     if (differ(settings, stored)) await client.admin.changeSettings(settings);
     for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
@@ -95,7 +113,7 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
       try {
         await closeClient();
       } finally {
-        await running.close();
+        await closeNode();
       }
     };
     let closed: Promise<void> | undefined;
@@ -103,7 +121,7 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     return client;
   } catch (thrown) {
     network.close();
-    await running.close();
+    await closeNode();
     throw halted.signal.reason ?? thrown;
   }
 }
@@ -119,16 +137,30 @@ async function untilReady(node: LogNode, directory: string, halted: AbortSignal)
   if (voter === false) throw new LogError("CORRUPT", `${directory}: ${waiting}`);
 
   for (let polls = 0; polls < MAX_READY_POLLS; polls++) {
-    if (log.replica().settings.current() !== undefined && node.whyNotReady() === undefined) return;
+    if (node.whyNotReady() === undefined || log.status().corruption?.stopsLog) return;
+    requireRoomToBegin(log, directory);
     await sleep(systemScheduler, POLL_MS, halted);
   }
+}
+
+/** A new log cannot store its first settings on a nearly full disk, so it would never be ready. */
+function requireRoomToBegin(log: LogNode["defaultLog"], directory: string): void {
+  const { raft } = log.status();
+  if (!raft?.ready || raft.appliedIndex < raft.lastIndex) return;
+  if (log.replica().settings.current() !== undefined || !hasCause(raft.unfitness, "lowDisk"))
+    return;
+
+  const { lowBytes, reserveBytes } = DEFAULT_SPACE_MARKS;
+  throw new LogError("STORAGE_FULL", `the disk of ${directory} has too little room for a new log`, {
+    hint: `free space or inodes there: appends need over ${formatSize(lowBytes + reserveBytes)}`,
+  });
 }
 
 type AnySettings = Partial<Record<keyof LogSettings, unknown>>;
 
 function differ(wanted: AnySettings, stored: AnySettings | undefined): boolean {
   return SETTINGS.some(
-    ({ name }) => wanted[name] !== undefined && wanted[name] !== (stored?.[name] ?? null),
+    ({ name }) => wanted[name] !== undefined && wanted[name] !== (stored && (stored[name] ?? null)),
   );
 }
 

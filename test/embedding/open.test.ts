@@ -4,10 +4,13 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { FatalError } from "../../src/common/errors.ts";
 import { open } from "../../src/embedding/open.ts";
 import { connect, type Log } from "../../src/index.ts";
 import { LogNode } from "../../src/runtime/node.ts";
 import { LogMaintenance } from "../../src/runtime/replica/maintenance/log-maintenance.ts";
+import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
+import { NodeJournal } from "../../src/storage/journal/node-journal.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { eventually } from "../support/until.ts";
 
@@ -26,6 +29,10 @@ async function valuesOf(log: Log) {
   const values = [];
   for await (const { value } of log.tail({ from: "start", to: "end" })) values.push(String(value));
   return values;
+}
+
+function pretendLowDisk() {
+  vi.spyOn(DirectorySpace.prototype, "check").mockResolvedValue({ freeBytes: 8 << 20, low: true });
 }
 
 describe("open()", () => {
@@ -110,10 +117,65 @@ describe("open()", () => {
     expect(stderr).toHaveBeenCalledExactlyOnceWith(expect.stringContaining("keeps 1048576"));
   });
 
+  it("refuses to begin a log on a nearly full disk, and begins it once there is room", async () => {
+    pretendLowDisk();
+    await expect(open(folder)).rejects.toMatchObject({ code: "STORAGE_FULL" });
+
+    vi.restoreAllMocks();
+    await using log = await open(folder);
+    expect(await log.producer().append({ value: "a" })).toMatchObject({ offset: 0 });
+  });
+
+  it("opens existing logs on a nearly full disk, even if the default log is empty", async () => {
+    {
+      await using client = await open(folder);
+      await (await client.logs.create("named")).producer().append({ value: "a" });
+    }
+
+    pretendLowDisk();
+    await using client = await open(folder, { settings: { retentionMs: 5e8 } });
+    expect(await valuesOf(client.log("named"))).toEqual(["a"]);
+  });
+
+  it("does not take the settings of an unfinished replay for the stored ones", async () => {
+    {
+      await using log = await open(folder);
+      await log.producer().append({ value: "intact" });
+      await log.admin.changeSettings({ retentionMs: 5e8 });
+    }
+    const segment = join(folder, "log", `${"0".repeat(20)}.log`);
+    writeFileSync(segment, readFileSync(segment, "latin1").replace("intact", "broken"), "latin1");
+
+    await expect(open(folder, { settings: { retentionMs: null } })).rejects.toMatchObject({
+      code: "CORRUPT",
+    });
+  });
+
+  it("warns that close() destroys the last copy of a deleted folder", async () => {
+    await using log = await open(folder);
+    await log.producer().append({ value: "a" });
+    rmSync(folder, { recursive: true, maxRetries: 5 });
+
+    await expect(log.admin.roll()).rejects.toThrow("ENOENT");
+    await expect(log.offsets()).rejects.toMatchObject({
+      hint: expect.stringContaining("last copy"),
+    });
+  });
+
+  it("reports a disk that fails during close() as a LogError", async () => {
+    const log = await open(folder);
+    const close = vi.spyOn(NodeJournal.prototype, "close");
+    close.mockImplementationOnce(async function (this: NodeJournal) {
+      await this.close();
+      throw new FatalError("io", "cannot sync");
+    });
+    await expect(log.close()).rejects.toMatchObject({ code: "UNAVAILABLE" });
+  });
+
   it("lets an append finish while the program asks in a loop", async () => {
     await using log = await open(folder);
     const appended = log.producer().append({ value: "a" });
-    while ((await log.offsets({ consistency: "local" })).highWatermark === 0);
+    while ((await log.offsets()).highWatermark === 0);
     expect(await appended).toMatchObject({ offset: 0 });
   });
 

@@ -19,6 +19,7 @@ import { withHome } from "../common/system-text-file.ts";
 import { hasCause } from "../raft/index.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
 import { formatSize } from "../runtime/config/quantity.ts";
+import { strategyNote } from "../runtime/config/log-setting-text.ts";
 import type { LogNode } from "../runtime/node.ts";
 import { DirectNetwork } from "../server/direct-network.ts";
 import { quietLogger } from "../server/node-logger.ts";
@@ -104,7 +105,10 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     const log = running.node.defaultLog;
     const stored = log.healthy ? log.replica().settings.current() : undefined;
     const { settings = {} } = options;
-    if (differ(settings, stored)) await client.admin.changeSettings(settings);
+    if (differ(settings, stored)) {
+      const note = strategyNote(await client.admin.changeSettings(settings));
+      if (note !== undefined && settings.compactionStrategy !== undefined) logger.warn(note);
+    }
     for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
     isOpening = false;
 

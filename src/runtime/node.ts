@@ -364,6 +364,9 @@ export class LogNode implements NodeApi {
     // The recovery may need a file from a member that only the log names.
     const introduced = this.#bootstrap.introduce(cluster).catch(this.#context.fail);
     this.#wait(RECOVERING);
+    // A node that is alone leads and writes at once, before the first regular check of the space.
+    if (!this.hasPeers) await this.#directory.space.releaseIfLow();
+    if (this.#closed) return;
     const replica = await this.#default.start();
     if (replica === undefined) return;
     this.#space.start();

@@ -12,7 +12,7 @@ import {
 } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
-import { Scope } from "../common/scope.ts";
+import { Scope, sleep } from "../common/scope.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type {
   CatalogueConsistency,
@@ -313,11 +313,13 @@ async function waitForLeaders(
   }
 }
 
+const MAX_STOP_WAIT_MS = 3000;
+
 /**
  * Handles `DeleteLog`: deletes the named log with this id, and the other partitions of its topic.
  */
 export async function deleteLog(
-  { node }: ServiceContext,
+  { log: defaultLog, node, scheduler }: ServiceContext,
   { id }: DeleteLogRequest,
   _signal: AbortSignal,
   caller: Caller,
@@ -325,7 +327,14 @@ export async function deleteLog(
   if (id === DEFAULT_LOG.id)
     throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted");
   await administeredLog(node, id, caller);
+  const local = node.logs().find((log) => log.id === id);
   await node.catalogue.delete(id);
+
+  // A replica stops when its disk has noted the deletion. If it is the only one, a short wait keeps
+  // the caller's next append from being acknowledged.
+  if (local !== undefined && defaultLog.status().clientAddresses.size === 1) {
+    await sleep(scheduler, MAX_STOP_WAIT_MS, local.deleted).catch(() => undefined);
+  }
   return {};
 }
 

@@ -51,9 +51,12 @@ export async function openDataDirectory(
       ...opened,
       async close() {
         await opened.space.idle();
-        await opened.close();
-        await opened.identity.close();
-        await lock.release();
+        try {
+          await opened.close();
+        } finally {
+          await opened.identity.close();
+          await lock.release();
+        }
       },
     };
   } catch (error) {

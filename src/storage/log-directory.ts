@@ -130,11 +130,14 @@ export async function openLogDirectory(
     },
     /** Closes the log first, because the log writes to the journal and the hard state. */
     async close() {
-      await log?.close();
-      if (found.journal === undefined) await journal.close();
-      await checkpoints.close();
-      await hardState.close();
-      await disks.close();
+      try {
+        await log?.close();
+        if (found.journal === undefined) await journal.close();
+      } finally {
+        await checkpoints.close();
+        await hardState.close();
+        await disks.close();
+      }
     },
   };
 }

@@ -1,4 +1,5 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import fs from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -7,6 +8,7 @@ import { freePorts } from "../../src/chaos/free-ports.ts";
 import { FatalError } from "../../src/common/errors.ts";
 import { open } from "../../src/embedding/open.ts";
 import { connect, type Log } from "../../src/index.ts";
+import { LocalLog } from "../../src/runtime/local-log.ts";
 import { LogNode } from "../../src/runtime/node.ts";
 import { LogMaintenance } from "../../src/runtime/replica/maintenance/log-maintenance.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
@@ -137,6 +139,20 @@ describe("open()", () => {
     expect(await valuesOf(client.log("named"))).toEqual(["a"]);
   });
 
+  it("frees its reserve on a full disk before the log needs room", async () => {
+    await (await open(folder)).close();
+    expect(readdirSync(folder)).toContain("RESERVE");
+
+    vi.spyOn(fs, "statfs").mockResolvedValue({ ...(await fs.statfs(root)), bavail: 0, bfree: 0 });
+    const start = vi.spyOn(LocalLog.prototype, "start");
+    start.mockImplementationOnce(function (this: LocalLog) {
+      expect(readdirSync(folder)).not.toContain("RESERVE");
+      return this.start();
+    });
+    await (await open(folder)).close();
+    expect(start).toHaveBeenCalled();
+  });
+
   it("does not take the settings of an unfinished replay for the stored ones", async () => {
     {
       await using log = await open(folder);
@@ -162,7 +178,7 @@ describe("open()", () => {
     });
   });
 
-  it("reports a disk that fails during close() as a LogError", async () => {
+  it("reports a disk that fails during close() as a LogError, and releases the folder", async () => {
     const log = await open(folder);
     const close = vi.spyOn(NodeJournal.prototype, "close");
     close.mockImplementationOnce(async function (this: NodeJournal) {
@@ -170,6 +186,25 @@ describe("open()", () => {
       throw new FatalError("io", "cannot sync");
     });
     await expect(log.close()).rejects.toMatchObject({ code: "UNAVAILABLE" });
+    await (await open(folder)).close();
+  });
+
+  it("notes a compaction strategy for a log that does not compact", async () => {
+    const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    await (await open(folder, { settings: { compactionStrategy: "merge" } })).close();
+    expect(stderr).toHaveBeenCalledExactlyOnceWith(expect.stringContaining("cleanup.policy"));
+  });
+
+  it("acknowledges no append to a log that it has just deleted", async () => {
+    await using client = await open(folder);
+    for (const name of ["a", "b", "c"]) {
+      const producer = (await client.logs.create(name)).producer();
+      await producer.append({ value: "early" });
+      await client.logs.delete(name);
+      await expect(producer.append({ value: "late" })).rejects.toMatchObject({
+        code: "LOG_NOT_FOUND",
+      });
+    }
   });
 
   it("lets an append finish while the program asks in a loop", async () => {

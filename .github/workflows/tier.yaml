@@ -47,6 +47,10 @@ jobs:
           # The tests build the earlier releases from the history.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: '"$SCRIPT" "$PART"'
         env:
           PART: ${{ matrix.part }}

@@ -1,16 +1,16 @@
-# Three nodes, each with its own volume, in the namespace "default". Push the image of
-# deploy/Dockerfile to your registry and put its name below. Then make the certificates, and start:
-#   balsa certs create --client admin \
-#     balsa-0=balsa-0.balsa.default.svc balsa-1=balsa-1.balsa.default.svc \
-#     balsa-2=balsa-2.balsa.default.svc
-#   kubectl create secret generic balsa-certs --from-file=certs/ca.crt \
-#     --from-file=certs/balsa-0.crt --from-file=certs/balsa-0.key \
-#     --from-file=certs/balsa-1.crt --from-file=certs/balsa-1.key \
-#     --from-file=certs/balsa-2.crt --from-file=certs/balsa-2.key
-#   kubectl apply -f deploy/kubernetes/balsa.yaml
-#   kubectl exec balsa-0 -- balsa status
-# Programs connect to balsa-0.balsa.default.svc:7101 and so on, with certificates of their own.
-# Kafka clients connect to port 7501 of the same names.
+# Three nodes and an admin pod, for any namespace. docs/guide/kubernetes.md has the steps.
+# scripts/kubernetes-manifest.sh generates this file from the Helm chart.
+---
+# A majority must stay, so Kubernetes may take away one node at a time. A pod with an empty
+# volume is not ready, and so blocks every eviction, until `balsa members replace` lets it vote.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: balsa
+spec:
+  maxUnavailable: 1
+  selector: { matchLabels: { app: balsa } }
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,15 +27,51 @@ spec:
     - { name: http, port: 7301 }
     - { name: kafka, port: 7501 }
 ---
-# Two of three nodes are a majority: the cluster may take away one at a time. A pod with an empty
-# volume is not ready, and so blocks every eviction, until `balsa members replace` lets it vote.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
+# Whoever may run `kubectl exec` in this pod may do everything to the cluster.
+apiVersion: apps/v1
+kind: Deployment
 metadata:
-  name: balsa
+  name: balsa-admin
 spec:
-  maxUnavailable: 1
-  selector: { matchLabels: { app: balsa } }
+  selector: { matchLabels: { app: balsa-admin } }
+  # Only one machine at a time can mount the volume of the backups.
+  strategy: { type: Recreate }
+  template:
+    metadata:
+      labels: { app: balsa-admin }
+    spec:
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      volumes:
+        - name: certs
+          secret: { secretName: balsa-admin, defaultMode: 288 } # 0440
+      containers:
+        - name: balsa
+          image: balsa:latest
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          env:
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: BALSA_ENDPOINTS
+              value: balsa-0.balsa.$(POD_NAMESPACE).svc:7101,balsa-1.balsa.$(POD_NAMESPACE).svc:7101,balsa-2.balsa.$(POD_NAMESPACE).svc:7101
+            - { name: BALSA_TLS_CA, value: /certs/ca.crt }
+            - { name: BALSA_TLS_CERT, value: /certs/admin.crt }
+            - { name: BALSA_TLS_KEY, value: /certs/admin.key }
+          resources:
+            requests: { cpu: 10m, memory: 128Mi }
+            limits: {"memory":"512Mi"}
+          volumeMounts:
+            - { name: certs, mountPath: /certs, readOnly: true }
+          command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -49,7 +85,7 @@ spec:
   # No node is ready before a majority runs.
   podManagementPolicy: Parallel
   # With Parallel, a rolling update would replace a pod while another is not ready. So a change of
-  # the template restarts nothing: run deploy/kubernetes/rollout.sh after `kubectl apply`.
+  # the template restarts nothing: run deploy/kubernetes/rollout.sh afterwards.
   # The null removes the defaults that Kubernetes has added to the manifest of an earlier release.
   updateStrategy: { type: OnDelete, rollingUpdate: null }
   template:
@@ -74,26 +110,39 @@ spec:
         - name: balsa
           image: balsa:latest
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          # Later pods join the founders. So the number of pods can change without a restart.
+          command:
+            - sh
+            - -c
+            - |
+              [ "${BALSA_NODE_ID##*-}" -ge 3 ] || exec balsa start
+              exec balsa start --join balsa-0.balsa.$(POD_NAMESPACE).svc:7201,balsa-1.balsa.$(POD_NAMESPACE).svc:7201,balsa-2.balsa.$(POD_NAMESPACE).svc:7201
           env:
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: BALSA_NODE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: BALSA_DATA_DIR
               value: /data/log
             - name: BALSA_VOTERS
-              value: >-
-                balsa-0=balsa-0.balsa.default.svc:7201,balsa-1=balsa-1.balsa.default.svc:7201,balsa-2=balsa-2.balsa.default.svc:7201
+              value: balsa-0=balsa-0.balsa.$(POD_NAMESPACE).svc:7201,balsa-1=balsa-1.balsa.$(POD_NAMESPACE).svc:7201,balsa-2=balsa-2.balsa.$(POD_NAMESPACE).svc:7201
             - name: BALSA_CLIENTS
-              value: >-
-                balsa-0=balsa-0.balsa.default.svc:7101,balsa-1=balsa-1.balsa.default.svc:7101,balsa-2=balsa-2.balsa.default.svc:7101
+              value: balsa-0=balsa-0.balsa.$(POD_NAMESPACE).svc:7101,balsa-1=balsa-1.balsa.$(POD_NAMESPACE).svc:7101,balsa-2=balsa-2.balsa.$(POD_NAMESPACE).svc:7101
+            - { name: BALSA_ADVERTISE_CLIENT, value: "$(BALSA_NODE_ID).balsa.$(POD_NAMESPACE).svc:7101" }
+            - { name: BALSA_ADVERTISE_PEER, value: "$(BALSA_NODE_ID).balsa.$(POD_NAMESPACE).svc:7201" }
             - { name: BALSA_LISTEN_CLIENT, value: "0.0.0.0:7101" }
             - { name: BALSA_LISTEN_PEER, value: "0.0.0.0:7201" }
             - { name: BALSA_LISTEN_HTTP, value: "0.0.0.0:7301" }
             - { name: BALSA_LISTEN_KAFKA, value: "0.0.0.0:7501" }
-            # Commands in the pods use these files, too. They may read, and nothing else.
+            # Commands in the pods use these files, too. They may only read, and change settings.
             - { name: BALSA_TLS_CA, value: /certs/ca.crt }
             - { name: BALSA_TLS_CERT, value: /certs/$(BALSA_NODE_ID).crt }
             - { name: BALSA_TLS_KEY, value: /certs/$(BALSA_NODE_ID).key }
-            - { name: BALSA_ENDPOINTS, value: "$(BALSA_NODE_ID).balsa.default.svc:7101" }
+            - { name: BALSA_ENDPOINTS, value: "$(BALSA_NODE_ID).balsa.$(POD_NAMESPACE).svc:7101" }
           ports:
             - { name: client, containerPort: 7101 }
             - { name: peer, containerPort: 7201 }
@@ -117,12 +166,11 @@ spec:
             # An election in one log may fail one probe.
             failureThreshold: 2
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
-            limits: { memory: 512Mi }
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 500m
+              memory: 512Mi
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: certs, mountPath: /certs, readOnly: true }

@@ -1,9 +1,11 @@
 #!/bin/sh
-# Replaces the pods that do not run the newest template of balsa.yaml, one at a time. It deletes a
+# Replaces the pods that do not run the newest template, one at a time. It deletes a member's
 # pod only when `balsa check --stop` agrees. After an interruption, run it again.
 # usage: deploy/kubernetes/rollout.sh [OPTIONS OF KUBECTL, such as --context NAME]
 # ROLLOUT_TIMEOUT is the number of seconds that each step may take (default: 600).
+# STATEFULSET is the name of the cluster (default: balsa).
 set -eu
+name=${STATEFULSET:-balsa}
 timeout=${ROLLOUT_TIMEOUT:-600}
 
 # Repeats a command until it succeeds. The functions below take the options of kubectl.
@@ -24,7 +26,7 @@ wait_until() {
 set_field() {
   field=$1
   shift
-  kubectl "$@" get statefulset balsa -o "jsonpath={$field}"
+  kubectl "$@" get statefulset "$name" -o "jsonpath={$field}"
 }
 
 has_seen_template() {
@@ -38,20 +40,39 @@ pod_state() {
   kubectl "$@" get pod "$pod" --ignore-not-found -o "jsonpath=$hash $ready"
 }
 
-is_updated() {
-  [ "$(pod_state "$@")" = "$revision True" ] && return
-  echo "see: kubectl describe pod $pod, and: kubectl logs $pod"
+# Runs a command of balsa in the first other pod that can answer. Founders come first, because a
+# later pod may not have joined. Exit code 5 is a no, and 3 is an invalid value.
+ask() {
+  words=$1
+  shift
+  for asked in $all; do
+    [ "$asked" != "$pod" ] || continue
+    code=0
+    # shellcheck disable=SC2086 # The command is a list of words.
+    kubectl "$@" exec "$asked" -c balsa -- balsa $words || code=$?
+    case $code in 0 | 3 | 5) return "$code" ;; esac
+  done
   return 1
 }
 
-# Asks in the first pod that can answer. Exit code 5 is a no.
+# A pod that was never added, or was removed, does not become ready, and no log needs it.
+# The list alone may be outdated, but `check` refuses a name only while there is a leader.
+is_no_member() {
+  members=$(ask "members list" "$@") || return 1
+  if echo "$members" | grep -q "^$pod "; then return 1; fi
+  ! ask "check --stop $pod" "$@" && [ "$code" = 3 ]
+}
+
 may_stop() {
-  for asked in $pods; do
-    [ "$asked" != "$pod" ] || continue
-    code=0
-    kubectl "$@" exec "$asked" -c balsa -- balsa check --stop "$pod" || code=$?
-    case $code in 0 | 5) return "$code" ;; esac
-  done
+  ask "check --stop $pod" "$@" || is_no_member "$@"
+}
+
+is_updated() {
+  case $(pod_state "$@") in
+    "$revision True") return ;;
+    "$revision "*) is_no_member "$@" && return ;;
+  esac
+  echo "see: kubectl describe pod $pod, and: kubectl logs $pod"
   return 1
 }
 
@@ -59,11 +80,11 @@ generation=$(set_field .metadata.generation "$@")
 wait_until "Kubernetes has seen the template" has_seen_template "$@"
 revision=$(set_field .status.updateRevision "$@")
 replicas=$(set_field .spec.replicas "$@")
+all=$(seq -f "$name-%g" 0 $((replicas - 1)))
 
 # Pods that are not ready go first: no other may stop, and the new template may be their repair.
 pods=
-for number in $(seq 0 $((replicas - 1))); do
-  pod=balsa-$number
+for pod in $all; do
   state=$(pod_state "$@")
   case $state in
     *" True") pods="$pods $pod" ;;
@@ -77,6 +98,6 @@ for pod in $pods; do
     wait_until "the others can go on without $pod" may_stop "$@"
     kubectl "$@" delete pod "$pod"
   fi
-  wait_until "$pod is updated and ready" is_updated "$@"
+  wait_until "$pod is updated, and ready if it is a member" is_updated "$@"
 done
 echo "all pods run $revision"

@@ -25,28 +25,34 @@ interface StatefulSet {
 interface Variable {
   readonly name: string;
   readonly value?: string;
-  readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
+  readonly valueFrom?: { readonly fieldRef?: { readonly fieldPath: string } };
 }
 
 /** The environment of each node that the Kubernetes manifest starts, by the name of its pod. */
-export function kubernetesEnvironments(): ReadonlyMap<string, Environment> {
+export function kubernetesEnvironments(namespace = "default"): ReadonlyMap<string, Environment> {
   const documents = parseAllDocuments(readFileSync("deploy/kubernetes/balsa.yaml", "utf8"));
   const resources = documents.map((one) => one.toJS() as StatefulSet | { readonly kind: "other" });
   const set = resources.find((one) => one.kind === "StatefulSet");
   const variables = set?.spec.template.spec.containers[0]?.env ?? [];
   const pods = Array.from({ length: set?.spec.replicas ?? 0 }, (_, at) => `balsa-${at}`);
-  return new Map(pods.map((pod) => [pod, environmentOf(variables, pod)]));
+  return new Map(pods.map((pod) => [pod, environmentOf(variables, pod, namespace)]));
 }
 
 /**
  * Builds the environment as Kubernetes does, with fields of the pod and `$(NAME)` in later values.
  */
-function environmentOf(variables: readonly Variable[], pod: string): Environment {
-  const fields: Environment = { "metadata.name": pod };
+export function environmentOf(
+  variables: readonly Variable[],
+  pod: string,
+  namespace: string,
+): Environment {
+  const fields: Environment = { "metadata.name": pod, "metadata.namespace": namespace };
   const made: Record<string, string> = {};
   for (const { name, value = "", valueFrom } of variables)
-    made[name] =
-      fields[valueFrom?.fieldRef.fieldPath ?? ""] ??
-      value.replaceAll(/\$\((\w+)\)/g, (_, other: string) => made[other] ?? "");
+    made[name] = fields[valueFrom?.fieldRef?.fieldPath ?? ""] ?? expand(value, made);
   return made;
+}
+
+export function expand(text: string, environment: Environment): string {
+  return text.replaceAll(/\$\((\w+)\)/g, (whole, name: string) => environment[name] ?? whole);
 }

@@ -1,14 +1,12 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { StatefulSet } from "kubernetes-models/apps/v1/StatefulSet";
-import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBudget";
-import { Service } from "kubernetes-models/v1/Service";
 import { describe, expect, it } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { EXIT } from "../../src/cli/failure.ts";
 import { type NodeConfig, resolveConfig } from "../../src/runtime/config/config.ts";
 import { COURSE } from "../../src/view/lessons/course.ts";
 import { composeEnvironments, type Environment, kubernetesEnvironments } from "./environments.ts";
+import { validated } from "./schemas.ts";
 
 /** Returns the configuration that a node makes from its environment. @throws ConfigError */
 function configOf(environment: Environment): NodeConfig {
@@ -74,40 +72,17 @@ describe("the ignore files", () => {
   });
 });
 
-const KINDS = { PodDisruptionBudget, Service, StatefulSet };
-
-/** Validates a resource, and returns the unknown fields, which the schema's validator ignores. */
-function validated<Resource extends object>(resource: Resource): readonly string[] {
-  const { kind } = resource as { readonly kind: keyof typeof KINDS };
-  const unknown = new Set<string>();
-  const watched = (value: unknown, path: string): unknown => {
-    if (typeof value !== "object" || value === null) return value;
-    const children = Object.entries(value).map(([key, child]) => {
-      unknown.add(`${path}.${key}`);
-      return [key, watched(child, `${path}.${key}`)] as const;
-    });
-    const copy = Array.isArray(value)
-      ? children.map(([, child]) => child)
-      : Object.fromEntries(children);
-    return new Proxy(copy, {
-      get(target, key) {
-        unknown.delete(`${path}.${String(key)}`);
-        return Reflect.get(target, key) as unknown;
-      },
-    });
-  };
-  KINDS[kind].prototype.validate.call(watched(resource, kind));
-  return [...unknown];
-}
-
 describe("the Kubernetes manifest", () => {
   const text = readFileSync("deploy/kubernetes/balsa.yaml", "utf8");
   const resources = parseAllDocuments(text).map((one) => one.toJS() as object);
 
   it("has only fields that the schema knows, with values that it allows", () => {
-    expect(resources.map((one) => (one as { kind: string }).kind).toSorted()).toEqual(
-      Object.keys(KINDS),
-    );
+    expect(resources.map((one) => (one as { kind: string }).kind).toSorted()).toEqual([
+      "Deployment",
+      "PodDisruptionBudget",
+      "Service",
+      "StatefulSet",
+    ]);
     expect(resources.flatMap(validated)).toEqual([]);
   });
 
@@ -124,6 +99,11 @@ describe("the Kubernetes manifest", () => {
     expect(resources.at(-1)).toMatchObject({
       spec: { updateStrategy: { type: "OnDelete", rollingUpdate: null } },
     });
+  });
+
+  it("names only the namespace in which it is installed", () => {
+    const all = JSON.stringify([...kubernetesEnvironments("shop")]);
+    expect(new Set(all.match(/[^.]+\.svc/g))).toEqual(new Set(["shop.svc"]));
   });
 
   it("starts as many nodes as there are voters, which find each other by name", () => {

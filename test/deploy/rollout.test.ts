@@ -58,6 +58,15 @@ describe("a rollout on Kubernetes", () => {
     expect(rollOut({ "balsa-1": "bad " })).toMatchObject({ status: 0, calls: replaced(1, 0, 2) });
   });
 
+  it("replaces a pod that is not a member, and does not wait until it is ready", () => {
+    const calls = ["delete balsa-3", ...replaced(0, 1, 2)];
+    expect(rollOut({ "balsa-3": "old False" })).toMatchObject({ status: 0, calls });
+  });
+
+  it("deletes no member when the check fails with an invalid value", () => {
+    expect(rollOut({ invalid: "" })).toMatchObject({ status: 1, calls: [] });
+  });
+
   it("continues after an interruption", () => {
     expect(rollOut({ "balsa-0": "new True" })).toMatchObject({ status: 0, calls: replaced(1, 2) });
   });

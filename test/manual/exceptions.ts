@@ -2,6 +2,7 @@
 type Exceptions = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
 const FAULTS = "test/manual/faults.long.test.ts";
+const KUBERNETES = "test/kubernetes/tasks";
 const LAB_RUN = "test/labs/run/commands.long.test.ts";
 const PYTHON = "test/examples/python.test.ts";
 const README = "test/manual/readme.long.test.ts";
@@ -19,6 +20,21 @@ export const RUN_ELSEWHERE: Exceptions = {
   "docs/guide/grpc.md": { "pip install": PYTHON, "4-worker.py": PYTHON },
   "docs/guide/kafka.md": { "pip install": PYTHON },
   "docs/guide/http.md": { "text/event-stream": TERMINALS },
+  "docs/guide/kubernetes.md": {
+    "create namespace": KUBERNETES,
+    "balsa:next": KUBERNETES,
+    "members replace": KUBERNETES,
+    "members add": KUBERNETES,
+    "members remove": KUBERNETES,
+    "--cascade=orphan": KUBERNETES,
+    "backup.schedule": KUBERNETES,
+    "balsa restore": KUBERNETES,
+    "maintenance=true": KUBERNETES,
+    "maintenance=false": KUBERNETES,
+    "monitoring.podMonitor": KUBERNETES,
+    "kubectl apply": KUBERNETES,
+    "--take-ownership": KUBERNETES,
+  },
   "docs/guide/rescue.md": { "--dry-run": FAULTS, "rescue data/n1\n": FAULTS },
   "docs/guide/shipping-logs.md": { "pip install": PYTHON, "-F app.log": TERMINALS },
   "docs/guide/troubleshooting.md": { "balsa repair": FAULTS },
@@ -38,7 +54,6 @@ export const NOT_RUN: Exceptions = {
   "docs/guide/containers.md": {
     "docker run": "It pulls from Docker Hub, and writes to the user's image and volume `balsa`.",
     "docker compose": "It needs Compose and Docker Hub. test/containers uses the file's settings.",
-    "kubectl apply": "It needs Kubernetes. test/deploy runs the script with a mock of kubectl.",
   },
   "docs/guide/deploy.md": { useradd: ROOT, "systemctl enable": ROOT },
   "docs/guide/kafka.md": { mvn: "It needs a JDK and Maven, which CI does not install." },

@@ -1,0 +1,45 @@
+#!/bin/sh
+# Makes the missing certificates for a number of pods and for the admin pod, in the folder
+# certs/NAMESPACE/NAME. Then it stores them in the cluster's two secrets, without ca.key.
+# usage: deploy/kubernetes/certs.sh PODS [OPTIONS OF KUBECTL, such as --context NAME]
+# STATEFULSET is the name of the cluster (default: balsa).
+set -eu
+case ${1:-} in '' | 0* | *[!0-9]*)
+  echo "usage: $0 PODS [OPTIONS OF KUBECTL]" >&2
+  exit 1
+  ;;
+esac
+name=${STATEFULSET:-balsa}
+pods=$(seq -f "$name-%g" 0 $(($1 - 1)))
+shift
+
+# A dry run tells which namespace the options and the context select.
+namespace=$(kubectl "$@" create secret generic "$name-probe" --dry-run=server -o 'jsonpath={.metadata.namespace}')
+folder=certs/$namespace/$name
+stored=$(kubectl "$@" get secret "$name-certs" --ignore-not-found -o name)
+if [ -n "$stored" ] && [ ! -e "$folder/ca.crt" ]; then
+  echo "$folder has no ca.crt, but $stored exists, and a new authority would lock out its clients" >&2
+  echo "copy the cluster's certificates and ca.key into that folder, and run this again" >&2
+  exit 1
+fi
+
+service=$name.$namespace.svc
+missing=
+[ -e "$folder/admin.crt" ] || missing=--client=admin
+for pod in $pods; do
+  hosts=$pod.$service,$pod.$service.cluster.local,$service,$service.cluster.local
+  [ -e "$folder/$pod.crt" ] || missing="$missing $pod=$hosts"
+done
+# shellcheck disable=SC2086 # These are lists of words.
+[ -z "$missing" ] || "$(dirname "$0")/../../bin/balsa" certs create $missing --dir "$folder"
+
+# shellcheck disable=SC2086
+store() {
+  secret=$1
+  files=$(printf ' --from-file=%s' "$folder/ca.crt" $2.crt $2.key)
+  shift 2
+  kubectl "$@" create secret generic "$secret" $files --dry-run=client -o yaml |
+    kubectl "$@" apply --server-side --force-conflicts -f -
+}
+store "$name-certs" "$folder/$name-[0-9]*" "$@"
+store "$name-admin" "$folder/admin" "$@"

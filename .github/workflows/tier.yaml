@@ -40,7 +40,7 @@ jobs:
       image: node:20-bookworm
       options: --privileged --init
       volumes:
-        - /var/lib/docker
+        - /var/lib/balsa-docker
     steps:
       - uses: actions/checkout@v7
         with:

@@ -1,3 +1,4 @@
+import { randomInt } from "node:crypto";
 import { createServer, type Server } from "node:net";
 import { Sequencer } from "../common/promises.ts";
 
@@ -27,15 +28,21 @@ export async function freePorts(count: number): Promise<readonly number[]> {
   return ports;
 }
 
-/** Works like {@link freePorts}, but no other call gets the ports until they are released. */
-export function reservePorts(count: number): Promise<readonly number[]> {
+/**
+ * Works like {@link freePorts}, but no other call gets the ports until they are released.
+ * @param taken ports that are in use, although they may look free here
+ */
+export function reservePorts(
+  count: number,
+  taken: readonly number[] = [],
+): Promise<readonly number[]> {
   return searches.run(async () => {
     const free: number[] = [];
     const busy: number[] = [];
     while (free.length < count) {
       const port = unused.shift();
       if (port === undefined) unused.push(...(await takeSlice()));
-      else if (await isFree(port)) free.push(port);
+      else if (!taken.includes(port) && (await isFree(port))) free.push(port);
       else busy.push(port);
     }
     releasePorts(busy);
@@ -52,8 +59,10 @@ export function releasePorts(ports: readonly number[]): void {
  * range's other ports.
  */
 async function takeSlice(): Promise<readonly number[]> {
+  // CI jobs that share a container engine cannot see each other's claims, and have equal pids.
+  const first = randomInt(SLICES);
   for (let tried = 0; tried < SLICES; tried++) {
-    const start = FIRST_PORT + ((process.pid + tried) % SLICES) * SLICE_PORTS;
+    const start = FIRST_PORT + ((first + tried) % SLICES) * SLICE_PORTS;
     const server = await listen(start);
     if (server === undefined) continue;
     server.unref();

@@ -29,9 +29,22 @@ export function isLoopback(address: string): boolean {
  * alias of its node. On the host it means loopback, as do all names below `localhost` (RFC 6761).
  */
 export const TEST_CONTAINERS_DOMAIN = "testcontainers.localhost";
+/** The domain of their second aliases. curl and gRPC's C library never ask DNS for the first. */
+export const TEST_NETWORK_DOMAIN = "testcontainers.internal";
 
 export function isTestContainer(host: string): boolean {
   return host.endsWith(`.${TEST_CONTAINERS_DOMAIN}`);
+}
+
+/** Testcontainers has a name of its own in this domain, which is not that of a node. */
+export function isTestNetworkAlias(host: string): boolean {
+  return host.endsWith(`.${TEST_NETWORK_DOMAIN}`) && host !== `host.${TEST_NETWORK_DOMAIN}`;
+}
+
+/** Returns a node's address or URL for a caller who has reached another node at `dialed`. */
+export function addressFor(dialed: string, address: string): string {
+  if (!isTestNetworkAlias(hostOf(dialed))) return address;
+  return address.replace(`.${TEST_CONTAINERS_DOMAIN}:`, `.${TEST_NETWORK_DOMAIN}:`);
 }
 
 /**

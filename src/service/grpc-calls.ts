@@ -102,7 +102,11 @@ function adapt(
   const handle = handler as (request: object, call: ServerCall) => Promise<object>;
   return (call: ServerUnaryCall<object, object>, reply: sendUnaryData<object>) => {
     const headers = read(call.metadata);
-    respond(reply, () => handle(headers.admit(call.request), new GrpcCall(call, headers)));
+    respond(
+      reply,
+      () => handle(headers.admit(call.request), new GrpcCall(call, headers)),
+      call.getHost(),
+    );
   };
 }
 

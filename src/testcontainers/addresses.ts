@@ -1,5 +1,6 @@
+import type { LookupAddress } from "node:dns";
 import { isIP } from "node:net";
-import { isThisMachine, TEST_CONTAINERS_DOMAIN } from "../common/address.ts";
+import { isThisMachine, TEST_CONTAINERS_DOMAIN, TEST_NETWORK_DOMAIN } from "../common/address.ts";
 
 const PEER_PORT = 7201;
 
@@ -8,6 +9,12 @@ export interface Ports {
   readonly grpc: number;
   readonly http: number;
   readonly kafka: number;
+}
+
+/** Where the engine publishes ports: a name or an address, and what it resolves to. */
+interface EngineHost {
+  readonly host: string;
+  readonly hostIps: readonly LookupAddress[];
 }
 
 /**
@@ -19,17 +26,24 @@ export class Addresses {
   readonly nodes: readonly string[];
   /** The host at which this process reaches the published ports. */
   readonly host: string;
+  /** The interface on which the ports are published, or "" for all. The nodes have no TLS. */
+  readonly publishedOn: string;
   readonly #cluster: string;
   readonly #ports: readonly number[];
   readonly #isLocal: boolean;
 
   /** `ports` has three ports for each node. */
-  constructor(cluster: string, engineHost: string, ports: readonly number[]) {
+  constructor(cluster: string, engine: EngineHost, ports: readonly number[], isBehindNat = false) {
     this.nodes = Array.from({ length: ports.length / 3 }, (_, at) => `n${at + 1}`);
     this.#cluster = cluster;
     this.#ports = ports;
-    this.#isLocal = isThisMachine(engineHost);
-    this.host = this.#isLocal ? "127.0.0.1" : engineHost;
+
+    // Containers cannot resolve the engine's name, and by default they have no IPv6.
+    const ip = engine.hostIps.find(({ family }) => family === 4)?.address ?? engine.host;
+    this.#isLocal = isThisMachine(ip);
+    this.host = this.#isLocal ? "127.0.0.1" : ip;
+    const hasAddress = this.#isLocal || (isIP(engine.host) !== 0 && !isBehindNat);
+    this.publishedOn = hasAddress ? this.host : "";
   }
 
   ports(node: string): Ports {
@@ -37,12 +51,12 @@ export class Addresses {
     return { grpc, http, kafka };
   }
 
-  /** The interface on which the ports are published. The nodes have no TLS, so it is narrow. */
-  get publishedOn(): string {
-    return isIP(this.host) === 0 ? "" : this.host;
+  /** The name that the user's containers are given for the node. */
+  networkAlias(node: string): string {
+    return `${node}.${this.#cluster}.${TEST_NETWORK_DOMAIN}`;
   }
 
-  /** The node's name in the network of clients. */
+  /** The name that leads to the node both in the network of clients and on the host. */
   alias(node: string): string {
     return `${node}.${this.#cluster}.${TEST_CONTAINERS_DOMAIN}`;
   }

@@ -1,3 +1,5 @@
+import { Readable } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import type { StartedNetwork } from "testcontainers";
 import { shownOption } from "../client/producer/append-arguments.ts";
 import { invalid } from "../common/errors.ts";
@@ -7,13 +9,24 @@ import { checkConfig, checkTimers } from "../testing/real/start-cluster.ts";
 import { Addresses } from "./addresses.ts";
 import { ContainerNode } from "./container-node.ts";
 import { DEFAULT_BASE_IMAGE, installedImage, pulled } from "./image.ts";
-import { findEngine, library } from "./library.ts";
+import { dnsSettings, findEngine, library } from "./library.ts";
 import { PeerNetworks } from "./peer-networks.ts";
 import { Resources } from "./resources.ts";
 import { StartedBalsaContainer } from "./started-balsa-container.ts";
 
 const STARTUP_TIMEOUT_MS = 120_000;
 const CONFIG_FILE = "/etc/balsa-test.yaml";
+/** How many sets of ports are tried before the engine's address is doubted. */
+const PORT_ATTEMPTS = 3;
+
+/** A stream can be read only once, but every node of every start needs its bytes. */
+const streamed = new WeakMap<Readable, Promise<Buffer>>();
+
+function bytesOf(stream: Readable): Promise<Buffer> {
+  const bytes = streamed.get(stream) ?? buffer(stream);
+  streamed.set(stream, bytes);
+  return bytes;
+}
 
 type Config = Readonly<Record<string, string | number | boolean>>;
 
@@ -27,6 +40,7 @@ interface Plan {
   readonly clients: string;
   readonly isShared: boolean;
   readonly config: Config;
+  readonly dns: { readonly Dns?: string[] };
 }
 
 /** Testcontainers would remove a node that fails, and with it the output that says why. */
@@ -42,17 +56,17 @@ class NodeContainer extends library.GenericContainer {
 
   constructor(template: BalsaContainer, node: string, plan: Plan) {
     super(plan.image);
-    const { imageName } = this;
+    // The template's pull policy is already applied, and no registry has an image built here.
+    const { imageName, pullPolicy } = this;
     const { addresses, clients, config, isShared, peers, resources } = plan;
-    Object.assign(this, template, { imageName });
+    Object.assign(this, template, { imageName, pullPolicy });
     const { name } = this.createOpts;
     this.createOpts = { ...this.createOpts, Image: imageName.string };
-    // The engine resolves the aliases itself. It must not ask the internet for an absent node.
-    this.hostConfig = { ...this.hostConfig, Dns: ["127.0.0.1"] };
+    this.hostConfig = { ...this.hostConfig, ...plan.dns };
     if (name !== undefined) this.withName(`${name}-${node}`);
     this.withLabels(resources.labels)
       .withNetworkMode(clients)
-      .withNetworkAliases(addresses.alias(node))
+      .withNetworkAliases(addresses.alias(node), addresses.networkAlias(node))
       .withEnvironment(addresses.environment(node, isShared))
       .withCopyContentToContainer([{ content: JSON.stringify(config), target: CONFIG_FILE }])
       .withCommand([...(this.createOpts.Cmd ?? []), "--config", CONFIG_FILE]);
@@ -65,6 +79,22 @@ class NodeContainer extends library.GenericContainer {
       this.exposedPorts = [...this.exposedPorts, port];
     }
     this.#join = (containerId) => peers.add(node, containerId);
+  }
+
+  protected override async beforeContainerCreated(): Promise<void> {
+    const archives = this.archivesToCopy?.map(async ({ tar, ...rest }) => ({
+      ...rest,
+      tar: isStream(tar) ? Readable.from(await bytesOf(tar)) : tar,
+    }));
+    const contents = this.contentsToCopy.map(async ({ content, ...rest }) => ({
+      ...rest,
+      content: isStream(content) ? await bytesOf(content) : content,
+    }));
+    // Older versions of Testcontainers have no archives.
+    [this.archivesToCopy, this.contentsToCopy] = await Promise.all([
+      Promise.all(archives ?? []),
+      Promise.all(contents),
+    ]);
   }
 
   protected override containerCreated(containerId: string): Promise<void> {
@@ -130,6 +160,16 @@ export class BalsaContainer extends library.GenericContainer {
     return super.withNetwork(network);
   }
 
+  override withNetworkMode(mode: string): this {
+    if (/^(host|none|bridge|default|container:.*)$/.test(mode)) {
+      throw invalid(
+        `the nodes need aliases, which the network mode "${mode}" does not have`,
+        "leave it out, or call withNetwork(await new Network().start())",
+      );
+    }
+    return super.withNetworkMode(mode);
+  }
+
   override withReuse(): never {
     throw invalid(
       "a cluster cannot be reused",
@@ -143,15 +183,37 @@ export class BalsaContainer extends library.GenericContainer {
    */
   override async start(): Promise<StartedBalsaContainer> {
     await checkTimers("BalsaContainer");
-    const resources = new Resources(await findEngine());
+    const fixed = this.exposedPorts.find((port) => typeof port === "object");
+    if (fixed?.host && this.#nodes > 1) {
+      throw invalid(
+        `${this.#nodes} nodes cannot share the host's port ${fixed.host}`,
+        "leave it out of withExposedPorts(); cluster.addresses(node) returns the addresses",
+      );
+    }
+
+    // Another job may take a port first, and an engine behind NAT cannot bind the address at which
+    // it is reached. The engine has only one status for both, so the last attempt assumes NAT.
+    for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
+      try {
+        return await this.#start({ isBehindNat: false });
+      } catch (thrown) {
+        if ((thrown as { readonly statusCode?: number }).statusCode !== 500) throw thrown;
+      }
+    }
+    return this.#start({ isBehindNat: true });
+  }
+
+  async #start({ isBehindNat }: { readonly isBehindNat: boolean }): Promise<StartedBalsaContainer> {
+    // Older versions of Testcontainers leave `autoRemove` undefined.
+    const resources = new Resources(await findEngine(), !(this.autoRemove ?? true));
     let cluster: StartedBalsaContainer | undefined;
     try {
-      const plan = await this.#plan(resources);
+      const plan = await this.#plan(resources, isBehindNat);
       const timeoutMs = this.startupTimeoutMs ?? STARTUP_TIMEOUT_MS;
       const starts = plan.addresses.nodes.map((node) => this.#startNode(node, plan, timeoutMs));
       // The cleanup would miss a container that is still being created.
       await Promise.allSettled(starts);
-      cluster = new StartedBalsaContainer({ ...plan, nodes: await Promise.all(starts), timeoutMs });
+      cluster = new StartedBalsaContainer({ ...plan, nodes: await Promise.all(starts) });
       await cluster.leader({ timeoutMs });
       if (this.#settings !== undefined) {
         await using client = await cluster.connect();
@@ -160,32 +222,39 @@ export class BalsaContainer extends library.GenericContainer {
       return cluster;
     } catch (thrown) {
       // An error of the cleanup must not hide the cause.
-      await Promise.allSettled([cluster?.close() ?? resources.remove()]);
+      await Promise.allSettled([cluster?.close() ?? resources.remove(false)]);
       throw thrown;
     }
   }
 
-  async #plan(resources: Resources): Promise<Plan> {
+  async #plan(resources: Resources, isBehindNat: boolean): Promise<Plan> {
     const { engine, name } = resources;
-    if (this.#image !== undefined) await pulled(engine, this.#image);
-    const image = this.#image ?? (await installedImage(engine, this.#baseImage));
+    const pull = { force: this.pullPolicy.shouldPull(), platform: this.createOpts.platform };
+    if (this.#image !== undefined) await pulled(engine, this.#image, pull);
+    const image = this.#image ?? (await installedImage(engine, this.#baseImage, pull));
+
     const ports = await resources.reservePorts(3 * this.#nodes);
-    const addresses = new Addresses(name, engine.info.containerRuntime.host, ports);
+    const addresses = new Addresses(name, engine.info.containerRuntime, ports, isBehindNat);
     const peers = new PeerNetworks(resources, addresses);
     await peers.network();
     const isShared = this.networkMode !== undefined;
     const clients = this.networkMode ?? (await resources.network("clients"));
-    return { image, resources, addresses, peers, clients, isShared, config: this.#config };
+    const dns = await dnsSettings(engine);
+    return { dns, image, resources, addresses, peers, clients, isShared, config: this.#config };
   }
 
   async #startNode(name: string, plan: Plan, timeoutMs: number): Promise<ContainerNode> {
     const { addresses, resources } = plan;
     const started = await new NodeContainer(this, name, plan).start();
-    const client = `${addresses.host}:${addresses.ports(name).grpc}`;
-    const node = new ContainerNode(resources.engine, name, client, started);
-    await node.listening(timeoutMs);
+    const node = new ContainerNode(resources.engine, name, addresses, started, timeoutMs);
+    await node.listening();
+    if (plan.isShared && this.#image !== undefined) await node.chooseAlias();
     return node;
   }
+}
+
+function isStream(source: unknown): source is Readable {
+  return Symbol.asyncIterator in Object(source);
 }
 
 function checkImage(image: string): string {

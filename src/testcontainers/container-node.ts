@@ -1,23 +1,44 @@
+import { once } from "node:events";
+import { get, type IncomingMessage } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { StartedTestContainer } from "testcontainers";
-import { LogError } from "../common/errors.ts";
+import type {
+  RestartOptions,
+  StartedTestContainer,
+  StopOptions,
+  StoppedTestContainer,
+} from "testcontainers";
+import { invalid, LogError } from "../common/errors.ts";
 import { NodeConnections } from "../wire/grpc/calls.ts";
 import { accessOf } from "../wire/tls/identity.ts";
-import type { Engine } from "./library.ts";
+import type { Addresses } from "./addresses.ts";
+import { type Engine, library } from "./library.ts";
 
 const POLL_MS = 200;
 const CALL_TIMEOUT_MS = 5000;
 /** An error about a node that has ended shows this many lines of its output. */
 const LAST_LINES = 5;
 
-type Container = ReturnType<Engine["container"]["getById"]>;
+/** The ports at which a node listens elsewhere, and which users therefore ask for. */
+const USUAL_PORTS: Readonly<Record<string, "grpc" | "http">> = {
+  "7101/tcp": "grpc",
+  "7301/tcp": "http",
+};
 
-/** One node's container, through all its restarts. */
-export class ContainerNode {
+type Container = ReturnType<Engine["container"]["getById"]>;
+type Inspection = Awaited<ReturnType<Engine["container"]["inspect"]>>;
+
+/**
+ * One node's container, through all its restarts. `getContainer` hands it out, so it overrides the
+ * methods that would act without the cluster's knowledge, or answer as at the first start.
+ */
+export class ContainerNode extends library.AbstractStartedContainer {
   readonly nodeId: string;
   /** The address at which this process reaches the node. */
   readonly client: string;
-  readonly started: StartedTestContainer;
+  /** The name at which the user's containers reach the node. */
+  alias: string;
+  readonly #addresses: Addresses;
+  readonly #timeoutMs: number;
   readonly #engine: Engine;
   readonly #container: Container;
   /** What the node has printed after each of its starts. */
@@ -25,11 +46,21 @@ export class ContainerNode {
   #isPaused = false;
   /** Whether the test has ended the node. */
   #isEnded = false;
+  #network: Inspection["NetworkSettings"] | undefined;
 
-  constructor(engine: Engine, nodeId: string, client: string, started: StartedTestContainer) {
+  constructor(
+    engine: Engine,
+    nodeId: string,
+    addresses: Addresses,
+    started: StartedTestContainer,
+    timeoutMs: number,
+  ) {
+    super(started);
     this.nodeId = nodeId;
-    this.client = client;
-    this.started = started;
+    this.client = `${addresses.host}:${addresses.ports(nodeId).grpc}`;
+    this.alias = addresses.networkAlias(nodeId);
+    this.#addresses = addresses;
+    this.#timeoutMs = timeoutMs;
     this.#engine = engine;
     this.#container = engine.container.getById(started.getId());
   }
@@ -63,8 +94,9 @@ export class ContainerNode {
    * Follows the output of a container that has just started, and waits until its node answers.
    * @throws LogError UNAVAILABLE if the node ends, or TIMEOUT
    */
-  async listening(timeoutMs: number): Promise<void> {
-    const { State } = await this.#container.inspect();
+  async listening(): Promise<void> {
+    const timeoutMs = this.#timeoutMs;
+    const { State } = await this.refresh();
     const run = { output: "", isOver: false };
     this.#runs.push(run);
     this.#isEnded = false;
@@ -91,22 +123,105 @@ export class ContainerNode {
   async end(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     // A frozen process could not act on SIGTERM.
     if (signal === "SIGTERM") await this.setPaused(false);
-    this.#isEnded = true;
-    await this.#container.kill({ signal });
-    await this.#container.wait();
-    this.#isPaused = false;
-    for (const run of this.#runs) run.isOver = true;
+    await this.#ending(async () => {
+      await this.#container.kill({ signal });
+      await this.#container.wait();
+    });
   }
 
-  async restart(timeoutMs: number): Promise<void> {
+  async startAgain(): Promise<void> {
+    await this.refresh();
     await this.#container.start();
-    await this.listening(timeoutMs);
+    await this.listening();
+  }
+
+  override async restart(options?: Partial<RestartOptions>): Promise<void> {
+    await this.refresh();
+    await this.#ending(() => super.restart(options));
+    await this.listening();
+  }
+
+  override stop(options?: Partial<StopOptions>): Promise<StoppedTestContainer> {
+    return this.#ending(() => super.stop(options));
+  }
+
+  /** The HTTP port would refuse the name of an engine on another host. */
+  override getHost(): string {
+    return super.getHost() === "localhost" ? "localhost" : this.#addresses.host;
+  }
+
+  override getFirstMappedPort(): number {
+    return this.#addresses.ports(this.nodeId).grpc;
+  }
+
+  override getMappedPort(port: number | string, protocol = "tcp"): number {
+    const key = (`${port}`.includes("/") ? `${port}` : `${port}/${protocol}`).toLowerCase();
+    const usual = USUAL_PORTS[key];
+    if (usual !== undefined) return this.#addresses.ports(this.nodeId)[usual];
+
+    const published = this.#network?.Ports[key]?.[0]?.HostPort;
+    if (published !== undefined) return Number(published);
+    throw invalid(
+      `${this.nodeId} does not publish the port ${key}`,
+      "cluster.addresses(node) returns its addresses",
+    );
+  }
+
+  override getIpAddress(network: string): string {
+    return this.#network?.Networks[network]?.IPAddress ?? super.getIpAddress(network);
+  }
+
+  /** Reads the container's addresses, which a restart or a partition may have changed. */
+  async refresh(): Promise<Inspection> {
+    try {
+      const found = await this.#container.inspect();
+      if (found.State.Running) this.#network = found.NetworkSettings;
+      return found;
+    } catch (thrown) {
+      if ((thrown as { readonly statusCode?: number }).statusCode !== 404) throw thrown;
+      throw invalid(
+        `the container of ${this.nodeId} is removed`,
+        "cluster.stop(node) stops a node and keeps its container",
+      );
+    }
+  }
+
+  /** The HTTP port of an image of 0.7 refuses every name but the one that it advertises. */
+  async chooseAlias(): Promise<void> {
+    const { host } = this.#addresses;
+    const port = this.#addresses.ports(this.nodeId).http;
+    const headers = { host: this.alias };
+    const signal = AbortSignal.timeout(this.#timeoutMs);
+    // The wrong parameter makes the node answer without a leader.
+    const request = get({
+      host,
+      port,
+      path: "/records?from=nowhere",
+      headers,
+      signal,
+      agent: false,
+    });
+    const [response] = (await once(
+      request.on("error", () => undefined),
+      "response",
+    )) as [IncomingMessage];
+
+    response.resume();
+    if (response.statusCode === 403) this.alias = this.#addresses.alias(this.nodeId);
   }
 
   async setPaused(isPaused: boolean): Promise<void> {
     if (isPaused === this.#isPaused) return;
     await (isPaused ? this.#container.pause() : this.#container.unpause());
     this.#isPaused = isPaused;
+  }
+
+  async #ending<Result>(end: () => Promise<Result>): Promise<Result> {
+    this.#isEnded = true;
+    const result = await end();
+    this.#isPaused = false;
+    for (const run of this.#runs) run.isOver = true;
+    return result;
   }
 
   /** A published port accepts connections before the node listens, so this makes a call. */

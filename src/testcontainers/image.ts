@@ -13,6 +13,8 @@ export const DEFAULT_BASE_IMAGE = "node:24-slim";
 /** With the registry `localhost`, no engine asks the internet for this name. */
 const REPOSITORY = "localhost/balsa-testcontainers";
 
+type PullOptions = Parameters<Engine["image"]["pull"]>[1];
+
 /** A cluster that starts during a build waits for that image. */
 const builds = new Sequencer();
 
@@ -29,9 +31,9 @@ ENTRYPOINT ["node", "/balsa/dist/bin/balsa.js"]
  * later runs find the image again.
  * @throws LogError UNAVAILABLE
  */
-export function installedImage(engine: Engine, base: string): Promise<string> {
+export function installedImage(engine: Engine, base: string, pull: PullOptions): Promise<string> {
   return builds.run(async () => {
-    const { Id } = await pulled(engine, base);
+    const { Id } = await pulled(engine, base, pull);
     const dockerfile = dockerfileOf(Id);
     const files = new InstalledFiles(packagePath("."));
     const digest = createHash("sha256").update(dockerfile).update(files.digest()).digest("hex");
@@ -50,10 +52,14 @@ export function installedImage(engine: Engine, base: string): Promise<string> {
  * Pulls an image unless the engine has it, and returns its id.
  * @throws LogError UNAVAILABLE
  */
-export async function pulled(engine: Engine, image: string): Promise<{ readonly Id: string }> {
+export async function pulled(
+  engine: Engine,
+  image: string,
+  pull: PullOptions,
+): Promise<{ readonly Id: string }> {
   const name = library.ImageName.fromString(image);
   try {
-    await engine.image.pull(name);
+    await engine.image.pull(name, pull);
     return await engine.image.inspect(name);
   } catch (cause) {
     throw new LogError("UNAVAILABLE", `cannot pull the image ${name.string}: ${reasonOf(cause)}`, {

@@ -30,3 +30,12 @@ export async function findEngine(): Promise<Engine> {
     });
   }
 }
+
+/**
+ * Returns the settings that keep the engine from asking the internet for the alias of an absent
+ * node. With them, an older Podman would resolve no alias at all.
+ */
+export async function dnsSettings(engine: Engine): Promise<{ readonly Dns?: string[] }> {
+  const { Components } = await engine.container.dockerode.version();
+  return Components?.some(({ Name }) => Name === "Podman Engine") ? {} : { Dns: ["127.0.0.1"] };
+}

@@ -3,6 +3,7 @@ import { releasePorts, reservePorts } from "../chaos/free-ports.ts";
 import { type Engine, library } from "./library.ts";
 
 const LABEL = "balsa.cluster";
+const PORTS_LABEL = "balsa.ports";
 
 /**
  * The containers, networks and ports of one cluster. The engine finds the first two by a label, so
@@ -11,16 +12,26 @@ const LABEL = "balsa.cluster";
 export class Resources {
   readonly engine: Engine;
   readonly name = `balsa-${randomBytes(4).toString("hex")}`;
-  readonly labels: Readonly<Record<string, string>> = { [LABEL]: this.name };
   readonly #networks = new Set<string>();
   readonly #ports: number[] = [];
+  readonly keepsContainers: boolean;
 
-  constructor(engine: Engine) {
+  constructor(engine: Engine, keepsContainers: boolean) {
     this.engine = engine;
+    this.keepsContainers = keepsContainers;
   }
 
+  get labels(): Record<string, string> {
+    return { [LABEL]: this.name, [PORTS_LABEL]: this.#ports.join() };
+  }
+
+  /** Avoids the ports of the engine's other clusters, also of their nodes that are down. */
   async reservePorts(count: number): Promise<readonly number[]> {
-    const ports = await reservePorts(count);
+    const filters = { label: [PORTS_LABEL] };
+    const others = await this.engine.container.dockerode.listNetworks({ filters });
+    const taken = others.flatMap(({ Labels }) => Labels?.[PORTS_LABEL]?.split(",") ?? []);
+
+    const ports = await reservePorts(count, taken.map(Number));
     this.#ports.push(...ports);
     return ports;
   }
@@ -38,13 +49,17 @@ export class Resources {
     return name;
   }
 
-  async remove(): Promise<void> {
+  async remove(keepsContainers = this.keepsContainers): Promise<void> {
     const { dockerode } = this.engine.container;
     const filters = { label: [`${LABEL}=${this.name}`] };
-    const containers = await dockerode.listContainers({ all: true, filters });
+    const found = await dockerode.listContainers({ all: !keepsContainers, filters });
     await Promise.all(
-      containers.map(({ Id }) => dockerode.getContainer(Id).remove({ force: true, v: true })),
+      found.map(async ({ Id }) => {
+        const container = dockerode.getContainer(Id);
+        await (keepsContainers ? container.kill() : container.remove({ force: true, v: true }));
+      }),
     );
+
     const networks = await dockerode.listNetworks({ filters });
     await Promise.all(networks.map(({ Id }) => dockerode.getNetwork(Id).remove()));
     releasePorts(this.#ports.splice(0));

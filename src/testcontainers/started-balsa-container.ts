@@ -58,8 +58,6 @@ interface Parts {
   readonly peers: PeerNetworks;
   readonly nodes: readonly ContainerNode[];
   readonly isShared: boolean;
-  /** The time that a node may take to start. */
-  readonly timeoutMs: number;
 }
 
 /**
@@ -87,7 +85,7 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
   }
 
   constructor(parts: Parts) {
-    super((parts.nodes[0] as ContainerNode).started);
+    super(parts.nodes[0] as ContainerNode);
     this.#parts = parts;
   }
 
@@ -121,12 +119,12 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
         "no other container can reach this cluster",
         "give the same network to withNetwork() of the cluster and of your container",
       );
-    return this.#addressesAt(this.#parts.addresses.alias(node), node);
+    return this.#addressesAt(this.#node(node).alias, node);
   }
 
   /** Returns the container of a node, for example to run `balsa` in it with `exec`. */
   getContainer(node: string): StartedTestContainer {
-    return this.#node(node).started;
+    return this.#node(node);
   }
 
   /** Returns what the node has printed since its first start, also after `close`. */
@@ -213,16 +211,16 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
    * all nodes. Resolves when they answer.
    */
   override async restart(node: string | Partial<RestartOptions> = {}): Promise<void> {
-    const { nodes, timeoutMs } = this.#parts;
+    const { nodes } = this.#parts;
     if (isOptions(node)) rejectUnknownOptions("cluster.restart()", node, {});
     await this.#inTurn(async () => {
       if (isOptions(node)) {
         for (const one of nodes) if (one.isRunning) await one.end("SIGKILL");
-        for (const one of nodes) await one.restart(timeoutMs);
+        for (const one of nodes) await one.startAgain();
         return;
       }
       checkDown(node, this.isRunning(node));
-      await this.#node(node).restart(timeoutMs);
+      await this.#node(node).startAgain();
     });
   }
 
@@ -245,6 +243,7 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
       const leader = groups.flat().includes("leader") ? await this.#leader() : "leader";
       const named = (name: string): string => (name === "leader" ? leader : name);
       await this.#parts.peers.arrange(groupNumbers(groups, this.nodes, named));
+      for (const node of this.#parts.nodes) if (node.isRunning) await node.refresh();
     });
   }
 
@@ -269,7 +268,10 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
     const id = this.getId();
     return {
       getId: () => id,
-      copyArchiveFromContainer: () => Promise.reject(this.#closed.signal.reason as LogError),
+      copyArchiveFromContainer: (path) =>
+        this.#parts.resources.keepsContainers
+          ? this.copyArchiveFromContainer(path)
+          : Promise.reject(this.#closed.signal.reason as LogError),
     };
   }
 

@@ -1,6 +1,6 @@
 import { BlockList, isIP } from "node:net";
 import { unescape } from "node:querystring";
-import { hostOf, isLoopback, isTestContainer } from "../common/address.ts";
+import { hostOf, isLoopback, isTestContainer, isTestNetworkAlias } from "../common/address.ts";
 
 export interface HttpProxy {
   /** The proxy's `host:port`. */
@@ -15,8 +15,9 @@ export interface HttpProxy {
  */
 export function proxyOf(address: string, env = process.env): HttpProxy | undefined {
   const named = env["grpc_proxy"] || env["https_proxy"] || env["http_proxy"] || "";
-  const isLocal = isLoopback(address) || isTestContainer(hostOf(address));
-  if (!URL.canParse(named) || isLocal || isExcepted(hostOf(address), env)) return undefined;
+  const host = hostOf(address);
+  const isLocal = isLoopback(address) || isTestContainer(host) || isTestNetworkAlias(host);
+  if (!URL.canParse(named) || isLocal || isExcepted(host, env)) return undefined;
   const { protocol, hostname, port, username, password } = new URL(named);
   if (protocol !== "http:") return undefined;
   const credentials = unescape(password === "" ? username : `${username}:${password}`);

@@ -1,4 +1,5 @@
 import { Metadata, status as grpcStatus } from "@grpc/grpc-js";
+import { addressFor } from "../common/address.ts";
 import { isFailure } from "../common/connection-failures.ts";
 import { type ErrorReason, withReason } from "../common/error-reasons.ts";
 import {
@@ -54,15 +55,19 @@ const MAX_TEXT_CHARACTERS = 1024;
 export function respond<Response>(
   reply: (failure: CallStatus | null, response?: Response) => void,
   answer: () => Promise<Response>,
+  dialed?: string,
 ): void {
   answer().then(
     (response) => reply(null, response),
-    (thrown: unknown) => reply(toStatus(thrown)),
+    (thrown: unknown) => reply(toStatus(thrown, dialed)),
   );
 }
 
-/** The status of a call that failed with `thrown`. Only a LogError keeps its message. */
-export function toStatus(thrown: unknown): CallStatus {
+/**
+ * The status of a call that failed with `thrown`. Only a LogError keeps its message.
+ * @param dialed the address at which the caller has reached this node
+ */
+export function toStatus(thrown: unknown, dialed = ""): CallStatus {
   const metadata = new Metadata();
   if (!isOwnError(thrown)) {
     metadata.set("balsa-code", "UNAVAILABLE");
@@ -71,7 +76,8 @@ export function toStatus(thrown: unknown): CallStatus {
   }
   metadata.set("balsa-code", thrown.code);
   metadata.set("balsa-outcome", thrown.outcome);
-  if (thrown.leader !== undefined) metadata.set("balsa-leader", encodeText(thrown.leader));
+  const leader = thrown.leader && addressFor(dialed, thrown.leader);
+  if (leader !== undefined) metadata.set("balsa-leader", encodeText(leader));
   if (thrown.term !== undefined) metadata.set("balsa-term", String(thrown.term));
   if (thrown.logStartOffset !== undefined)
     metadata.set("balsa-log-start-offset", String(thrown.logStartOffset));
@@ -82,7 +88,7 @@ export function toStatus(thrown: unknown): CallStatus {
   if (thrown.hint !== undefined) metadata.set("balsa-hint", encodeText(thrown.hint));
   const code = STATUS_OF_CODE[thrown.code];
   const message = clean(withoutHint(thrown));
-  const { outcome, leader, term, logStartOffset } = thrown;
+  const { outcome, term, logStartOffset } = thrown;
   const facts = { outcome, leader, term, logStartOffset, actualOffset };
   metadata.set(DETAILS_KEY, encodeErrorInfo({ code, message, retryAfterMs }, thrown.code, facts));
   return { code, details: message, metadata };
@@ -105,13 +111,14 @@ export function requestErrorInTrailers(metadata = new Metadata()): Metadata {
 /** The part of a grpc-js server stream that ends it. */
 interface EndingStream {
   readonly metadata: Metadata;
+  getHost(): string;
   end(trailers: Metadata): unknown;
   emit(event: "error", status: CallStatus): unknown;
 }
 
 /** Ends a stream with the error `thrown`, after all its messages. */
 export function endStream(call: EndingStream, thrown: unknown): void {
-  const status = toStatus(thrown);
+  const status = toStatus(thrown, call.getHost());
   if (call.metadata.get(ERROR_IN_TRAILERS).length === 0) {
     call.emit("error", status);
     return;

@@ -27,6 +27,7 @@ describe("The exceptions from a proxy", () => {
   });
 
   it("include the names of test containers", () => {
+    expect(isDirect("n1.a.testcontainers.internal", {})).toBe(true);
     expect(isDirect("n1.a.testcontainers.localhost", {})).toBe(true);
     expect(isDirect("n1.localhost", {})).toBe(false);
   });

@@ -1,6 +1,13 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
-import { crossSiteRefusal, hostOf, isLoopback, isTestContainer } from "../../common/address.ts";
+import {
+  addressFor,
+  crossSiteRefusal,
+  hostOf,
+  isLoopback,
+  isTestContainer,
+  isTestNetworkAlias,
+} from "../../common/address.ts";
 import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
@@ -267,6 +274,8 @@ export class HttpRecords {
   #isOwnName(name: string): boolean {
     const { context, scheme } = this.#options;
     if (scheme === "https" || name === "localhost" || isIP(name) > 0) return true;
+    // Nobody can register a name below `internal`.
+    if (isTestNetworkAlias(name)) return true;
     const own = context.log.status().clientAddresses.get(context.log.nodeId);
     return own !== undefined && hostOf(own).toLowerCase() === name;
   }
@@ -413,8 +422,10 @@ export class HttpRecords {
   }
 }
 
-/** A caller on the host of test containers may be unable to resolve their names. */
+/** A caller of test containers may be unable to resolve the names that they advertise. */
 function asSeenBy({ headers: { host = "" } }: IncomingMessage, url: string): string {
   const name = URL.canParse(url) ? new URL(url).hostname : "";
-  return isTestContainer(name) && isLoopback(host) ? url.replace(name, "127.0.0.1") : url;
+  return isTestContainer(name) && isLoopback(host)
+    ? url.replace(name, "127.0.0.1")
+    : addressFor(host, url);
 }

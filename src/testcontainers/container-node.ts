@@ -10,7 +10,7 @@ import type {
 import { invalid, LogError } from "../common/errors.ts";
 import { NodeConnections } from "../wire/grpc/calls.ts";
 import { accessOf } from "../wire/tls/identity.ts";
-import type { Addresses } from "./addresses.ts";
+import type { Addresses, Ports } from "./addresses.ts";
 import { type Engine, library } from "./library.ts";
 
 const POLL_MS = 200;
@@ -19,9 +19,10 @@ const CALL_TIMEOUT_MS = 5000;
 const LAST_LINES = 5;
 
 /** The ports at which a node listens elsewhere, and which users therefore ask for. */
-const USUAL_PORTS: Readonly<Record<string, "grpc" | "http">> = {
+const USUAL_PORTS: Readonly<Record<string, keyof Ports>> = {
   "7101/tcp": "grpc",
   "7301/tcp": "http",
+  "7501/tcp": "kafka",
 };
 
 type Container = ReturnType<Engine["container"]["getById"]>;

@@ -178,7 +178,7 @@ describe("open()", () => {
     });
   });
 
-  it("reports a disk that fails during close() as a LogError, and releases the folder", async () => {
+  it("reports a disk that fails during close() as a LogError, and frees the folder", async () => {
     const log = await open(folder);
     const close = vi.spyOn(NodeJournal.prototype, "close");
     close.mockImplementationOnce(async function (this: NodeJournal) {

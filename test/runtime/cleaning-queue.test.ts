@@ -120,9 +120,12 @@ describe("A node with three cleaner threads and four logs", () => {
     const snapshot = async (id: string) =>
       cluster.result((await cluster.leaderOf(id)).replica().maintenance.triggerSnapshot());
     host.disk.capacityBytes = 1e9;
-    host.disk.capacityBytes -= host.disk.freeBytes - spareBytes - lowBytes(simulation.options) / 2;
-    for (const id of ids) await snapshot(id);
-    await simulation.runFor(1000);
+    for (const id of ids) {
+      await snapshot(id);
+      await simulation.runFor(250);
+      host.disk.capacityBytes -=
+        host.disk.freeBytes - spareBytes - lowBytes(simulation.options) / 2;
+    }
 
     const logsWith = (name: string) =>
       simulation.events.filter(({ event }) => event === name).map(({ log }) => log);
@@ -144,16 +147,15 @@ describe("A node with three cleaner threads and four logs", () => {
     await expectCompacted();
   });
 
-  // The snapshots take some space, so with 65 kB the second log fits only by an outdated measure.
+  // The disk shrinks after the first has begun, so all would fit by an outdated measure.
   it.each([
-    [85_000, ["a", "b"]],
-    [65_000, ["a"]],
+    [70_000, ["a", "b"]],
+    [45_000, ["a"]],
   ])("compacts only as many at once as fit in %d bytes", async (spareBytes, started) => {
     const { host, logsWith, expectCompacted } = await compacting(spareBytes);
     expect(logsWith("compaction.started")).toEqual(started);
 
-    // After all four snapshots, the smaller disk has no room even for one compaction.
-    host.disk.capacityBytes += 85_000 - spareBytes;
+    host.disk.capacityBytes = 1e9;
     await expectCompacted();
   });
 

@@ -51,8 +51,10 @@ interface Chart {
   readonly queries: readonly Query[];
 }
 
-const OF_NODES = '{job="$job", instance=~"$instance"}';
-const OF_JOB = '{job="$job"}';
+/** A variable is empty if the targets lack its label, and then it matches just these targets. */
+const CLUSTER = 'job="$job", namespace="$namespace", cluster="$cluster"';
+const OF_NODES = `{${CLUSTER}, instance=~"$instance"}`;
+const OF_CLUSTER = `{${CLUSTER}}`;
 const RATE = "[$__rate_interval]";
 
 /** The metrics that concern a node as a whole. All others concern one log. */
@@ -70,7 +72,8 @@ function named(series: string): string {
 function ofLogs(series: string): string {
   const name = 'label_replace(vector(1), "name", "default", "", "")';
   const ifDefaultIsChosen = `label_replace(${name}, "log", "default", "name", "$log")`;
-  return `${named(series)} and on(log) (balsa_raft_voter{log=~"$log"} or ${ifDefaultIsChosen})`;
+  const chosen = `balsa_raft_voter{${CLUSTER}, log=~"$log"}`;
+  return `${named(series)} and on(log) (${chosen} or ${ifDefaultIsChosen})`;
 }
 
 /** The charts that an operator looks at first. */
@@ -80,7 +83,7 @@ const OVERVIEW: readonly Chart[] = [
     "Acknowledged records",
     "Of all nodes: only the leader takes appends.",
     "cps",
-    ofLogs(`sum by (log) (rate(balsa_append_records_total${OF_JOB}${RATE}))`),
+    ofLogs(`sum by (log) (rate(balsa_append_records_total${OF_CLUSTER}${RATE}))`),
   ),
   chart(
     "Time to a majority",
@@ -89,7 +92,7 @@ const OVERVIEW: readonly Chart[] = [
     ofLogs(
       quantile(
         0.99,
-        `sum by (le, log) (rate(balsa_commit_latency_seconds_bucket${OF_JOB}${RATE}))`,
+        `sum by (le, log) (rate(balsa_commit_latency_seconds_bucket${OF_CLUSTER}${RATE}))`,
       ),
     ),
   ),
@@ -97,7 +100,7 @@ const OVERVIEW: readonly Chart[] = [
     "Lag",
     "Entries that each follower lacks.",
     "short",
-    ofLogs(`balsa_peer_lag_entries${OF_JOB}`),
+    ofLogs(`balsa_peer_lag_entries${OF_CLUSTER}`),
   ),
   chart(
     "Free disk space",
@@ -105,7 +108,7 @@ const OVERVIEW: readonly Chart[] = [
     "percentunit",
     `balsa_disk_free_bytes${OF_NODES} / balsa_disk_total_bytes${OF_NODES}`,
   ),
-  chart("Nodes that answer", "Targets of the job.", "short", 'sum(up{job="$job"})'),
+  chart("Nodes that answer", "Targets of the cluster.", "short", `sum(up${OF_CLUSTER})`),
 ];
 
 function chart(title: string, description: string, unit: string, expr: string): Chart {
@@ -195,7 +198,7 @@ export function dashboardOf(page: string): object {
     return { name, label, type: "query", datasource: DATA_SOURCE, query, refresh: 2, ...more };
   };
   const several = { multi: true, includeAll: true, current: { text: "All", value: "$__all" } };
-  const logs = `query_result(count by (log) (${named(`balsa_raft_voter${OF_JOB}`)}))`;
+  const logs = `query_result(count by (log) (${named(`balsa_raft_voter${OF_CLUSTER}`)}))`;
   return {
     uid: "balsa",
     title: "Balsa",
@@ -209,9 +212,21 @@ export function dashboardOf(page: string): object {
         { name: "datasource", label: "Data source", type: "datasource", query: "prometheus" },
         variable("job", "Job", "label_values(balsa_uptime_seconds, job)", {}),
         variable(
+          "namespace",
+          "Namespace",
+          'label_values(balsa_uptime_seconds{job="$job"}, namespace)',
+          {},
+        ),
+        variable(
+          "cluster",
+          "Cluster",
+          'label_values(balsa_uptime_seconds{job="$job", namespace="$namespace"}, cluster)',
+          {},
+        ),
+        variable(
           "instance",
           "Node",
-          'label_values(balsa_uptime_seconds{job="$job"}, instance)',
+          `label_values(balsa_uptime_seconds${OF_CLUSTER}, instance)`,
           several,
         ),
         variable("log", "Log", logs, {

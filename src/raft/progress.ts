@@ -22,6 +22,8 @@ export interface PeerProgressStatus {
   readonly admitted: boolean;
   readonly diskLow: boolean;
   readonly unfitness: number;
+  /** How long the follower has had entries to store, without storing one. */
+  readonly writeWaitedMs?: number;
 }
 
 /** An AppendEntries whose frames were sent. It is removed when the follower has stored `last`. */

@@ -74,6 +74,7 @@ function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgre
       admitted: countsForQuorum(state, peer),
       diskLow: follower.diskLow,
       unfitness: follower.unfitness,
+      writeWaitedMs: follower.writes.waitedMs(state.nowMs),
     });
   return peers;
 }

@@ -115,7 +115,7 @@ export class LocalLog implements LogApi {
       ...this.#unexpectedErrors.problems(),
     ];
     addProblemGauge(registry, this.problems);
-    addStatusGauges(registry, () => this.status());
+    addStatusGauges(registry, () => this.status(), this.context.clock);
     addClosedGauge(registry, false);
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
     addReplicaGauges(registry, () => this.#replica?.statistics(host));

@@ -1,7 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { joinNames } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
-import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
+import { whyNoStandIn } from "../../runtime/spare-voters.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { invalidValue } from "../failure.ts";
 import { critical, type Finding, unknown, warning } from "./finding.ts";
@@ -37,14 +37,18 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
       page === undefined || page instanceof LogError ? undefined : valueIn(page, of, log);
     if (status === undefined || isDown(status)) problems.set(other, "is down");
     else if (status.leaderId !== leader) problems.set(other, `does not follow ${leader}`);
-    else if (status.role === "nonVoter") problems.set(other, "does not vote");
-    else if ((lags.get(other) ?? 0) > MAX_LAG_ENTRIES) problems.set(other, "is far behind");
-    else if (needsSnapshot(other) === true) problems.set(other, "needs a snapshot");
-    else if (metric("balsa_disk_low") === 1) problems.set(other, "has a full disk");
-    else if (status.problems?.some(({ kind }) => kind === "diskStalled") === true)
-      problems.set(other, "has a disk that hangs");
-    else if (metric("balsa_raft_damaged", name) === 1)
-      problems.set(other, `may need ${nodeId} to repair an entry`);
+    else {
+      const state = {
+        votes: status.role !== "nonVoter",
+        lagEntries: lags.get(other) ?? 0,
+        needsSnapshot: needsSnapshot(other) === true,
+        isDiskLow: metric("balsa_disk_low") === 1,
+        isDiskStalled: status.problems?.some(({ kind }) => kind === "diskStalled") === true,
+        isCorrupt: metric("balsa_raft_damaged", name) === 1,
+      };
+      const problem = whyNoStandIn(state, nodeId);
+      if (problem !== undefined) problems.set(other, problem);
+    }
   }
   const ready = others.filter((one) => !problems.has(one));
   const needed = majorityOf(voters);

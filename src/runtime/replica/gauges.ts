@@ -1,5 +1,6 @@
 import type { LogIndex, NodeId } from "../../common/brand.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import type { Clock } from "../../common/ports.ts";
 import type { GroupActivity } from "../../common/scene/scene.ts";
 import { FIT, type RaftStatus } from "../../raft/index.ts";
 import { type Cursor, isGroup } from "../../statemachine/cursors.ts";
@@ -8,15 +9,18 @@ import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { backlogOf, liveCount, type ReadRange } from "../../wire/answers/group-position.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
 import type { NodeMetrics } from "../metrics/metrics.ts";
+import { spareVoters } from "../spare-voters.ts";
 import type { CursorsApi } from "./cursors/cursors-api.ts";
 import { PositionQuota } from "./cursors/position-quota.ts";
 import type { KeyIndexStatistics } from "./key-index/key-index.ts";
 import type { LogStatus } from "./replica-api.ts";
 
 /** Adds gauges for the replica's role, its positions in the log and its followers' progress. */
-export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): void {
+export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus, clock: Clock): void {
   const { gauge } = readersOf(metrics, status);
-  gauge("raft_voter", "1 where its vote counts.", ({ voter }) => (voter ? 1 : 0));
+  gauge("raft_voter", "1 if the cluster knows this disk, also on a learner.", ({ voter }) =>
+    voter ? 1 : 0,
+  );
   gauge("raft_log_start_offset", "First offset that may be read.", (now) => now.logStartOffset);
   gauge("raft_log_end_offset", "Offset after the last record, committed or not.", (now) => {
     return now.nextOffset;
@@ -30,6 +34,10 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus): 
   raft("raft_role", "Always 1; the role is a label.", ({ role }) => [
     { labels: { role }, value: 1 },
   ]);
+  raft("raft_voters", "Members that vote.", (now) => now.configuration.membership.voters.length);
+  raft("raft_spare_voters", "Voters that may still fail; reported by the leader.", (now) =>
+    spareVoters(now, clock.nowMs()),
+  );
   raft("raft_term", "Current term.", ({ currentTerm }) => currentTerm);
   raft("raft_last_index", "Index of the last entry.", ({ lastIndex }) => lastIndex);
   raft("raft_commit_index", "Last entry known to be committed.", (now) => now.commitIndex);

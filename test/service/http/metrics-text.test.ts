@@ -64,7 +64,7 @@ describe("the metrics of a node", () => {
   const metrics = new NodeMetrics();
   const clock = { nowMs: () => 0, wallMs: () => 0 };
   const { trace, proposals, peers } = new RuntimeMetrics(metrics, clock);
-  addStatusGauges(metrics, () => node.status());
+  addStatusGauges(metrics, () => node.status(), clock);
   addLogGauges(metrics, () => undefined);
   trace.checkpointed(12);
   trace.traced({ event: "disk.low" } as TraceEvent);
@@ -115,7 +115,7 @@ describe("the metrics of a node", () => {
       () => waiting,
       () => undefined,
     );
-    addStatusGauges(more, () => waiting);
+    addStatusGauges(more, () => waiting, { nowMs: () => 0, wallMs: () => 0 });
     const early = metricsText(more.collect());
     expect(early).toContain("balsa_node_waiting 1\n");
     expect(faultsOf(early)).toEqual([]);

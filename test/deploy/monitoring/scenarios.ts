@@ -1,0 +1,538 @@
+import { Offset } from "../../../src/common/brand.ts";
+import { DEFAULT_LOG } from "../../../src/common/log-id.ts";
+import { withoutMember } from "../../../src/common/membership.ts";
+import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
+import type { NodePorts } from "../../../src/runtime/context.ts";
+import { measuredFileSystem } from "../../../src/runtime/metrics/measured-file-system.ts";
+import { NodeMetrics } from "../../../src/runtime/metrics/metrics.ts";
+import { addSystemMetrics } from "../../../src/server/system-metrics.ts";
+import type { SimulationOptions } from "../../../src/sim/options.ts";
+import { MAX_NAME_BYTES } from "../../../src/statemachine/cursors.ts";
+import { withOverrides } from "../../../src/storage/disk/file-system.ts";
+import { filesOf } from "../../runtime/logs/logs-cluster.ts";
+import { RawWorker } from "../../runtime/replica/queues/raw-worker.ts";
+import type { ScrapedCluster } from "./scraped-cluster.ts";
+
+export interface Scenario {
+  readonly title: string;
+  readonly options?: Partial<SimulationOptions>;
+  /** All alerts that fire at any time, without "Balsa". With none, `check` must be green. */
+  readonly alerts: readonly string[];
+  /** How many voters may still fail at the end, in the log that has the fewest. */
+  readonly spare?: number;
+  readonly play?: (cluster: ScrapedCluster) => unknown;
+}
+
+const HOUR_MS = 3_600_000;
+const QUIET = { onFailure: () => undefined, onNotice: () => undefined };
+
+function fail(): never {
+  throw new Error("broken");
+}
+
+/** Lets the node measure the event loop of this process, which the simulator keeps busy. */
+function withBusyEventLoop(_: string, ports: NodePorts): NodePorts {
+  const metrics = new NodeMetrics();
+  addSystemMetrics(metrics, "test");
+  return { ...ports, metrics };
+}
+
+function withMeasuredDisk(_: string, ports: NodePorts): NodePorts {
+  const metrics = new NodeMetrics();
+  return {
+    ...ports,
+    metrics,
+    fileSystem: measuredFileSystem(ports.fileSystem, ports.clock, metrics),
+  };
+}
+
+function withFewInodes(_: string, ports: NodePorts): NodePorts {
+  const freeSpace = () => Promise.resolve({ freeBytes: 1e12, inodes: { free: 5e4, total: 1e6 } });
+  return { ...ports, fileSystem: withOverrides(ports.fileSystem, { freeSpace }) };
+}
+
+const WELL: readonly Scenario[] = [
+  {
+    title: "one node",
+    options: { nodes: 1 },
+    alerts: [],
+    spare: 0,
+    async play(cluster) {
+      await cluster.watch(13, () => cluster.fill(3));
+    },
+  },
+  {
+    title: "two nodes",
+    options: { nodes: 2 },
+    alerts: [],
+    spare: 0,
+    async play(cluster) {
+      await cluster.watch(13, () => cluster.fill(3));
+    },
+  },
+  {
+    title: "three idle nodes",
+    alerts: [],
+    spare: 1,
+    async play(cluster) {
+      await cluster.create("orders");
+      await cluster.watch(1);
+    },
+  },
+  {
+    title: "five nodes",
+    options: { nodes: 5 },
+    alerts: [],
+    spare: 2,
+    async play(cluster) {
+      await cluster.watch(13, () => cluster.fill(3));
+    },
+  },
+  {
+    title: "two voters and a learner",
+    alerts: [],
+    spare: 0,
+    play: (cluster) => cluster.demote("n3"),
+  },
+  {
+    title: "many logs, of which one is deleted",
+    alerts: [],
+    spare: 1,
+    async play(cluster) {
+      for (const name of "abcdefghij") await cluster.create(name);
+      const id = await cluster.create("old");
+      await cluster.watch(1);
+      await cluster.delete(id);
+    },
+  },
+  {
+    title: "compaction and encryption",
+    options: { encryption: true, settings: { cleanupPolicy: "compact" } },
+    alerts: [],
+    play: (cluster) => cluster.watch(13, () => cluster.fill(12)),
+  },
+  {
+    title: "a retention of one segment",
+    options: { nodes: 1, settings: { retentionBytes: 2048 } },
+    alerts: [],
+    async play(cluster) {
+      await cluster.fill(40);
+      const log = await cluster.leadingLog();
+      while ((log.status().segments.at(-1)?.bytes ?? 0) < 1500) await cluster.fill(1);
+    },
+  },
+  {
+    title: "a rolling restart",
+    options: { nodes: 5 },
+    alerts: [],
+    async play(cluster) {
+      for (const host of cluster.simulation.hosts) {
+        await cluster.lead(host.nodeId);
+        cluster.stop(host.nodeId);
+        await cluster.watch(1);
+        await cluster.restarted(host);
+        await cluster.watch(1);
+      }
+    },
+  },
+  {
+    title: "one change of the leader under load",
+    alerts: [],
+    async play(cluster) {
+      cluster.cut("n1", "n2", "n3");
+      await cluster.burst(20);
+      cluster.simulation.network.restoreAll();
+    },
+  },
+  {
+    title: "a cluster that has shrunk",
+    options: { nodes: 4 },
+    alerts: [],
+    spare: 1,
+    async play(cluster) {
+      await cluster.create("orders");
+      await cluster.watch(1);
+      cluster.deletePods("n4");
+      await cluster.changeMembers((present) => withoutMember(present, "n4"));
+    },
+  },
+  {
+    title: "a queue with a busy worker",
+    options: { nodes: 1 },
+    alerts: [],
+    async play(cluster) {
+      await RawWorker.join(cluster, { places: 2 });
+      await cluster.burst(20);
+    },
+  },
+  {
+    title: "a queue without a worker whose jobs are for later",
+    options: { nodes: 1 },
+    alerts: [],
+    async play(cluster) {
+      const { stream } = await RawWorker.join(cluster);
+      stream.write({ join: null, outcomes: [], stop: true });
+      await cluster.watch(1);
+      await cluster.burst(3, HOUR_MS);
+    },
+  },
+];
+
+const OF_NODES: readonly Scenario[] = [
+  {
+    title: "a voter is stopped",
+    alerts: ["NodeDown", "OneFailureLeft"],
+    spare: 0,
+    async play(cluster) {
+      await cluster.create("orders");
+      await cluster.watch(1);
+      cluster.stop("n3");
+    },
+  },
+  {
+    title: "a voter is cut off",
+    alerts: ["PeerUnreachable", "OneFailureLeft"],
+    spare: 0,
+    async play(cluster) {
+      await cluster.create("orders");
+      await cluster.watch(1);
+      cluster.cut("n3", "n1", "n2");
+    },
+  },
+  {
+    title: "a learner is stopped",
+    options: { nodes: 4 },
+    alerts: ["NodeDown"],
+    spare: 1,
+    async play(cluster) {
+      await cluster.demote("n4");
+      cluster.stop("n4");
+    },
+  },
+  {
+    title: "two voters are stopped",
+    alerts: ["NodeDown", "NodeDown", "NoLeader"],
+    async play(cluster) {
+      await cluster.create("orders");
+      await cluster.watch(1);
+      cluster.stop("n2", "n3");
+    },
+  },
+  {
+    title: "all pods are gone",
+    options: { nodes: 1 },
+    alerts: ["NoLeader"],
+    play: (cluster) => cluster.deletePods("n1"),
+  },
+  {
+    title: "two of five pods are gone, but still vote",
+    options: { nodes: 5 },
+    alerts: ["MemberGone", "MemberGone", "OneFailureLeft"],
+    spare: 0,
+    play: (cluster) => cluster.deletePods("n4", "n5"),
+  },
+  {
+    title: "a new pod was never added",
+    alerts: ["NodeNotAdded"],
+    spare: 1,
+    play: (cluster) => cluster.simulation.start(cluster.simulation.addHost("n4")),
+  },
+  {
+    title: "two followers do not reach each other",
+    alerts: ["LinkDown"],
+    async play(cluster) {
+      await cluster.watch(1, () => cluster.cut("n2", "n3"));
+      await cluster.simulation.runFor(30_000);
+    },
+  },
+  {
+    title: "a voter has lost its disk",
+    alerts: ["NodeNotReady", "OneFailureLeft"],
+    spare: 0,
+    async play(cluster) {
+      cluster.stop("n3");
+      cluster.host("n3").disk.wipe();
+      await cluster.restarted(cluster.host("n3"));
+    },
+  },
+  {
+    title: "a disk hangs",
+    alerts: ["Problem", "OneFailureLeft"],
+    spare: 0,
+    async play(cluster) {
+      cluster.host("n3").disk.hold();
+      await cluster.fill(1);
+    },
+  },
+  {
+    title: "a follower is far behind",
+    options: { segmentBytes: 1 << 20 },
+    alerts: ["FollowerNotCatchingUp", "OneFailureLeft"],
+    spare: 0,
+    async play(cluster) {
+      cluster.simulation.network.drops = ({ message, to }) =>
+        to === "n3" && message.frames.length > 0;
+      await cluster.burst(1100);
+    },
+  },
+  {
+    title: "the leader changes again and again",
+    alerts: ["LeaderChanges"],
+    play: (cluster) =>
+      cluster.watch(13, async () => {
+        for (const nodeId of ["n2", "n1"]) await cluster.lead(nodeId);
+      }),
+  },
+  {
+    title: "a follower needs one snapshot after the other",
+    alerts: ["SnapshotInstallLoop"],
+    async play(cluster) {
+      await cluster.watch(7, async () => {
+        cluster.cut("n3", "n1", "n2");
+        await cluster.fill(30);
+        const { offset } = await cluster.append("last", "value");
+        await cluster.result((await cluster.replica()).maintenance.trim(offset));
+        await cluster.simulation.runFor(15_000);
+        cluster.simulation.network.restoreAll();
+      });
+    },
+  },
+  {
+    title: "the network is slow",
+    alerts: ["CommitsSlow"],
+    async play(cluster) {
+      const { network } = cluster.simulation;
+      network.conditions = { ...network.conditions, delayMsMin: 300, delayMsMax: 300 };
+      await cluster.watch(13, () => cluster.fill(1));
+    },
+  },
+  {
+    title: "a clock is wrong",
+    alerts: ["Problem"],
+    play: (cluster) => cluster.simulation.shiftClocks([cluster.host("n3")], HOUR_MS),
+  },
+  {
+    title: "a node is short of CPU time",
+    alerts: ["ProcessorShort"],
+    async play(cluster) {
+      cluster.simulation.throttle(cluster.host("n3"), 0.005);
+      await cluster.simulation.runFor(40_000);
+    },
+  },
+  {
+    title: "the event loop is never idle",
+    options: { nodes: 1, ports: withBusyEventLoop },
+    alerts: ["EventLoopBusy"],
+  },
+];
+
+const OF_DISKS: readonly Scenario[] = [
+  {
+    title: "a disk is full",
+    options: { spareBytes: 100_000 },
+    alerts: ["DiskLow", "OneFailureLeft"],
+    spare: 0,
+    play: (cluster) => cluster.leaveFree("n3", 50_000),
+  },
+  {
+    title: "appends meet a full disk",
+    options: { nodes: 1, spareBytes: 100_000 },
+    alerts: ["DiskLow", "ProposalsFail"],
+    async play(cluster) {
+      cluster.leaveFree("n1", 50_000);
+      await cluster.watch(15, () => cluster.burst(6));
+    },
+  },
+  {
+    title: "a disk fills",
+    options: { nodes: 1 },
+    alerts: ["DiskFills"],
+    play: (cluster) => cluster.watch(40, (minute) => cluster.leaveFree("n1", (100 - minute) * 1e9)),
+  },
+  {
+    title: "few inodes are left",
+    options: { nodes: 1, ports: withFewInodes },
+    alerts: ["InodesRunOut"],
+  },
+  {
+    title: "some syncs are slow",
+    options: { nodes: 1, ports: withMeasuredDisk },
+    alerts: ["SyncsSlow"],
+    async play(cluster) {
+      await cluster.watch(14, () => {
+        cluster
+          .host("n1")
+          .disk.fault({ operation: "sync", effect: "slow", delayMs: 900, times: 1 });
+        return cluster.fill(3);
+      });
+    },
+  },
+  {
+    title: "a compaction has no room",
+    options: { nodes: 1, settings: { cleanupPolicy: "compact", snapshotMaxRecordBytes: 1e9 } },
+    alerts: ["DiskLow", "UpkeepDelayed"],
+    async play(cluster) {
+      for (let at = 0; at < 100; at++) await cluster.append(`k${at}`, "x".repeat(1000));
+      cluster.leaveFree("n1", 30_000);
+      await cluster.watch(1);
+      await cluster.result((await cluster.replica()).maintenance.snapshotAndClean(5000));
+    },
+  },
+  {
+    title: "one copy of a record is corrupt",
+    alerts: ["CorruptionRepaired"],
+    play: (cluster) => cluster.corruptRecord("n2"),
+  },
+  {
+    title: "the only copy of a record is corrupt",
+    options: { nodes: 1 },
+    alerts: ["Corruption", "CorruptionRepaired"],
+    play: (cluster) => cluster.corruptRecord("n1"),
+  },
+  {
+    title: "a node has closed a log",
+    alerts: ["LogClosed", "OneFailureLeft", "Problem"],
+    spare: 0,
+    async play(cluster) {
+      const id = await cluster.create("orders");
+      await cluster.watch(1);
+      const host = cluster.host("n3");
+      cluster.stop("n3");
+      for (const path of filesOf(host, id).filter((one) => one.includes("hard-state"))) {
+        host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
+      }
+      await cluster.restarted(host);
+    },
+  },
+];
+
+const OF_CONSUMERS: readonly Scenario[] = [
+  {
+    title: "a group without a member holds segments",
+    options: { nodes: 1, settings: { retentionBytes: 2048, retentionKeepUnprocessed: true } },
+    alerts: ["GroupWithoutMember", "Problem", "SegmentsNotReclaimed"],
+    async play(cluster) {
+      const { cursors } = await cluster.replica();
+      await cluster.result(cursors.seek("billing", Offset(0)));
+      await cluster.fill(60);
+      await cluster.simulation.runFor(70_000);
+    },
+  },
+  {
+    title: "a group has lost records",
+    options: { nodes: 1 },
+    alerts: ["GroupLostRecords"],
+    async play(cluster) {
+      const { cursors, maintenance } = await cluster.replica();
+      await cluster.result(cursors.seek("billing", Offset(0)));
+      await cluster.fill(3);
+      await cluster.result(maintenance.trim(Offset(3)));
+    },
+  },
+  {
+    title: "the source of a group is deleted",
+    options: { nodes: 1 },
+    alerts: ["GroupStopped"],
+    async play(cluster) {
+      const id = await cluster.create("orders");
+      await cluster.watch(1);
+      await cluster.result((await cluster.replica()).cursors.seek("billing", Offset(0), id));
+      await cluster.delete(id);
+    },
+  },
+  {
+    title: "Kafka groups have used up their room",
+    options: { nodes: 1, segmentBytes: 1 << 24, maxUncommittedBytes: 1 << 24 },
+    alerts: ["KafkaPositionsNearlyFull"],
+    async play(cluster) {
+      const { kafkaGroups } = (await cluster.replica()).cursors;
+      const offsets = new Map([[DEFAULT_LOG.id, 0]]);
+      const names = Array.from({ length: 1.7e6 / MAX_NAME_BYTES }, (_, at) =>
+        String(at).padEnd(MAX_NAME_BYTES, "x"),
+      );
+      await cluster.result(Promise.all(names.map((name) => kafkaGroups.commit(name, offsets))));
+
+      // Thousands of groups would make promtool slow.
+      cluster.prefixes = ["balsa_kafka_", "balsa_node_", "balsa_raft_"];
+    },
+  },
+  {
+    title: "jobs wait without a worker",
+    options: { nodes: 1 },
+    alerts: ["QueueWithoutWorker"],
+    async play(cluster) {
+      const { stream } = await RawWorker.join(cluster);
+      stream.write({ join: null, outcomes: [], stop: true });
+      await cluster.watch(1);
+      await cluster.burst(7);
+    },
+  },
+  {
+    title: "a trim has stopped a queue",
+    options: { nodes: 1 },
+    alerts: ["QueueStopped"],
+    async play(cluster) {
+      const { stream } = await RawWorker.join(cluster);
+      stream.write({ join: null, outcomes: [], stop: true });
+      await cluster.watch(1);
+      await cluster.burst(7);
+      await cluster.result((await cluster.replica()).maintenance.trim(Offset(5)));
+    },
+  },
+  {
+    title: "a queue is paused for an hour",
+    options: { nodes: 1 },
+    alerts: ["QueuePaused"],
+    async play(cluster) {
+      const { stream } = await RawWorker.join(cluster);
+      stream.write({ join: null, outcomes: [], stop: true });
+      await cluster.watch(1);
+      const { queues } = await cluster.replica();
+      await cluster.result(queues.command("jobs", { kind: "change", settings: { paused: true } }));
+      await cluster.burst(1);
+      await cluster.watch(61);
+    },
+  },
+  {
+    title: "a job has no attempt left",
+    options: { nodes: 1 },
+    alerts: ["QueueParkedJobs"],
+    async play(cluster) {
+      void (await cluster.client()).queue("jobs").work(fail, { maxAttempts: 1, ...QUIET });
+      await cluster.burst(1);
+    },
+  },
+  {
+    title: "one worker fails every job",
+    options: { nodes: 1 },
+    alerts: ["QueueFailingWorker"],
+    async play(cluster) {
+      for (const handler of [fail, () => undefined]) {
+        void (await cluster.client()).queue("jobs").work(handler, { maxAttempts: 100, ...QUIET });
+      }
+      await cluster.watch(13, () => cluster.burst(10));
+    },
+  },
+  {
+    title: "delayed jobs fill the window, and will expire",
+    options: { nodes: 1, settings: { retentionMs: HOUR_MS } },
+    alerts: ["QueueBlocked", "QueueExpiringJobs"],
+    async play(cluster) {
+      await RawWorker.join(cluster, { window: 3, places: 4 });
+      await cluster.burst(4, 2 * HOUR_MS);
+      await cluster.burst(1);
+    },
+  },
+  {
+    title: "too many jobs are open",
+    options: { nodes: 1, segmentBytes: 1 << 20, limits: { ...NODE_LIMITS, openJobs: 1 } },
+    alerts: ["QueueOverBudget"],
+    async play(cluster) {
+      await RawWorker.join(cluster, { window: 5000, places: 4 });
+      await cluster.burst(1024, HOUR_MS);
+      await cluster.burst(1);
+    },
+  },
+];
+
+export const SCENARIOS = [...WELL, ...OF_NODES, ...OF_DISKS, ...OF_CONSUMERS];

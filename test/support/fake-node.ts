@@ -81,6 +81,7 @@ export class FakeNode implements NodeApi, LogApi {
   families: readonly MetricFamily[] = [];
   /** The client address of each node. The map is filled when the services have their ports. */
   readonly addresses = new Map<NodeId, string>();
+  readonly peerAddresses = new Map<NodeId, string>();
   membersChanged = (): void => undefined;
   /** All frames of the log, committed or not. */
   frames: Frame[] = [];

@@ -46,6 +46,6 @@ export function fakeStatus(node: FakeNode): NodeStatus {
     },
     uptimeMs: 1234.5,
     clientAddresses: node.addresses,
-    peerAddresses: new Map(),
+    peerAddresses: node.peerAddresses,
   };
 }

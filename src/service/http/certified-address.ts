@@ -23,13 +23,17 @@ export function advertiseCertifiedAddress(
   const stopped = new AbortController();
   let cancel: Cancel | undefined;
   const choose = async (): Promise<string> => {
-    const client = log.status().clientAddresses.get(log.nodeId) ?? ":";
-    const name = hostOf(client);
-    if (name === "" || tls.certificate?.checkIP(ip) || !tls.certificate?.checkHost(name))
-      return listening;
-    const found = await lookUp(name, stopped.signal);
-    const leadsHere = found.some(({ address }) => address === ip);
-    return leadsHere ? withPort(client, portOf(listening)) : listening;
+    if (tls.certificate?.checkIP(ip)) return listening;
+
+    const { clientAddresses, peerAddresses } = log.status();
+    for (const addresses of [clientAddresses, peerAddresses]) {
+      const own = addresses.get(log.nodeId) ?? ":";
+      const name = hostOf(own);
+      if (name === "" || !tls.certificate?.checkHost(name)) continue;
+      const found = await lookUp(name, stopped.signal);
+      if (found.some(({ address }) => address === ip)) return withPort(own, portOf(listening));
+    }
+    return listening;
   };
   const check = async (): Promise<void> => {
     http.address = await choose().catch(() => http.address ?? listening);

@@ -1,13 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
-import {
-  addressFor,
-  crossSiteRefusal,
-  hostOf,
-  isLoopback,
-  isTestContainer,
-  isTestNetworkAlias,
-} from "../../common/address.ts";
+import { crossSiteRefusal, hostOf, isTestNetworkAlias } from "../../common/address.ts";
 import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
@@ -30,6 +23,7 @@ import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import type { AccessControl } from "../access.ts";
 import type { ServiceContext } from "../context.ts";
 import { bodyDecoder } from "./body.ts";
+import { leaderRoutes } from "./leader-routes.ts";
 import {
   ALLOW,
   awaitsContinue,
@@ -79,7 +73,8 @@ interface Exchange {
   readonly log: string;
   readonly context?: ServiceContext;
   readonly upload?: Upload | undefined;
-  /** Whether a follower passes the append on to the leader, instead of redirecting it. */
+  routes?: ReturnType<typeof leaderRoutes>;
+  /** Whether a follower can pass the append on to the leader with the caller's rights. */
   readonly isRelayable?: boolean;
 }
 
@@ -178,7 +173,7 @@ export class HttpRecords {
       const upload = query && new Upload({ context, pending, rights }, headers, query);
       // A follower can pass a token on, but not a certificate.
       const isByCertificate = connection.caller?.name !== undefined && !headers.authorization;
-      const isRelayable = upload?.isOfShipper === true && !isByCertificate;
+      const isRelayable = !isByCertificate;
       exchange = { ...exchange, context, upload, isRelayable };
       if (upload === undefined)
         await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
@@ -276,8 +271,10 @@ export class HttpRecords {
     if (scheme === "https" || name === "localhost" || isIP(name) > 0) return true;
     // Nobody can register a name below `internal`.
     if (isTestNetworkAlias(name)) return true;
-    const own = context.log.status().clientAddresses.get(context.log.nodeId);
-    return own !== undefined && hostOf(own).toLowerCase() === name;
+    const { clientAddresses, peerAddresses } = context.log.status();
+    return [clientAddresses, peerAddresses]
+      .map((addresses) => addresses.get(context.log.nodeId))
+      .some((own) => own !== undefined && hostOf(own).toLowerCase() === name);
   }
 
   async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
@@ -286,9 +283,8 @@ export class HttpRecords {
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
     const leaderId = leaderIn(context.log.status());
     if (leaderId !== undefined && leaderId !== context.log.nodeId) {
-      const mayRelay = exchange.isRelayable === true && !(RELAYED in request.headers);
-      const leader = mayRelay ? await this.#leaderUrl(exchange) : undefined;
-      if (leader !== undefined) return this.#relay(exchange, context, leader, leaderId);
+      using relay = await this.#connectToLeader(exchange, context, leaderId);
+      if (relay !== undefined) return await this.#relay(exchange, relay);
       // A follower refuses early, before the client sends megabytes to the wrong node.
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     }
@@ -301,18 +297,41 @@ export class HttpRecords {
     this.#answer(request, response, 200, upload.written);
   }
 
-  /** Passes the request on to the leader, and the leader's answer back. */
-  async #relay(
+  /** Returns undefined if the append is not to be passed on. */
+  async #connectToLeader(
     exchange: Exchange,
-    { log }: ServiceContext,
-    leader: string,
+    context: ServiceContext,
     leaderId: string,
-  ): Promise<void> {
-    const { request, response } = exchange;
+  ): Promise<Relay | undefined> {
+    const { isRelayable, request, upload } = exchange;
+    if (isRelayable !== true || RELAYED in request.headers) return undefined;
+
+    const { log } = context;
     const headers = { ...request.headers, [CLUSTER_ID_KEY]: log.status().clusterId ?? "" };
     if (log.id !== DEFAULT_LOG.id) Object.assign(headers, { [LOG_ID_KEY]: log.id });
-    using relay = new Relay(leader, leaderId, headers, this.#options);
-    await relay.connect();
+
+    const routes = await (exchange.routes ??= leaderRoutes(context, request));
+    let failure: LogError | undefined;
+    for (const address of routes?.[upload?.isOfShipper ? "forShippers" : "forOthers"] ?? []) {
+      let relay: Relay | undefined;
+      try {
+        relay = new Relay(this.#urlAt(address, request), leaderId, headers, this.#options);
+        await relay.connect();
+        return relay;
+      } catch (thrown) {
+        relay?.[Symbol.dispose]();
+        failure ??= LogError.from(thrown);
+      }
+    }
+
+    // Any other caller can still try a redirect.
+    if (failure !== undefined && upload?.isOfShipper) throw failure;
+    return undefined;
+  }
+
+  /** Passes the request on to the leader, and the leader's answer back. */
+  async #relay(exchange: Exchange, relay: Relay): Promise<void> {
+    const { request, response } = exchange;
     if (awaitsContinue(request)) response.writeContinue();
     const { status, retryAfter, body } = await relay.send(this.#chunksOf(exchange, "unknown"));
     if (retryAfter !== undefined) response.setHeader("retry-after", retryAfter);
@@ -374,10 +393,12 @@ export class HttpRecords {
       code === "UNAVAILABLE" &&
       exchange.request.method !== "POST" &&
       exchange.context?.log.status().closed !== undefined;
-    const redirects = (code === "NOT_LEADER" || isClosed) && exchange.isRelayable !== true;
-    const leader = redirects ? await this.#leaderUrl(exchange) : undefined;
-    if (leader !== undefined) {
-      const location = asSeenBy(request, leader);
+    const { context, isRelayable } = exchange;
+    const redirects = (code === "NOT_LEADER" || isClosed) && !(isRelayable && upload?.isOfShipper);
+    const routes =
+      redirects && context && (await (exchange.routes ?? leaderRoutes(context, request)));
+    if (routes && !(RELAYED in request.headers)) {
+      const location = this.#urlAt(routes.redirect, request);
       response.setHeader("location", location);
       const follow = `send it to ${location}; curl -L does so`;
       return this.#answer(request, response, 307, { ...answer, hint: follow });
@@ -391,19 +412,9 @@ export class HttpRecords {
     this.#answer(request, response, status, answer);
   }
 
-  /**
-   * Returns the URL of the same request on the leader, or undefined if this node does not know it.
-   */
-  async #leaderUrl({ context, request }: Exchange): Promise<string | undefined> {
-    if (context === undefined) return undefined;
-    const { scheme } = this.#options;
-    const status = context.log.status();
-    const { clientAddresses, clusterId } = status;
-    const leaderId = leaderIn(status);
-    if (leaderId === undefined || leaderId === context.log.nodeId) return undefined;
-    const address = clientAddresses.get(leaderId);
-    const { httpAddress } = await context.members.ask(leaderId, address, clusterId);
-    return httpAddress === "" ? undefined : `${scheme}://${httpAddress}${request.url}`;
+  /** Returns the URL of the same request at another node. */
+  #urlAt(address: string, { url }: IncomingMessage): string {
+    return `${this.#options.scheme}://${address}${url}`;
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {
@@ -420,12 +431,4 @@ export class HttpRecords {
     const cancel = this.#options.scheduler.after(REFUSED_GRACE_MS, () => response.destroy());
     response.once("close", cancel);
   }
-}
-
-/** A caller of test containers may be unable to resolve the names that they advertise. */
-function asSeenBy({ headers: { host = "" } }: IncomingMessage, url: string): string {
-  const name = URL.canParse(url) ? new URL(url).hostname : "";
-  return isTestContainer(name) && isLoopback(host)
-    ? url.replace(name, "127.0.0.1")
-    : addressFor(host, url);
 }

@@ -19,7 +19,12 @@ afterEach(() => void vi.restoreAllMocks());
  * @param hosts the hosts in the certificates
  * @param nameLeadsTo the address of `localhost` when the HTTP ports open
  */
-async function startPair(hosts: string[], nameLeadsTo = "127.0.0.1", leaderOwner = "n1") {
+async function startPair(
+  hosts: string[],
+  nameLeadsTo = "127.0.0.1",
+  leaderOwner = "n1",
+  named: "addresses" | "peerAddresses" = "addresses",
+) {
   const leadTo = (address: string) =>
     vi.spyOn(dns, "lookup").mockResolvedValue([{ address, family: 4 }] as never);
   leadTo(nameLeadsTo);
@@ -27,7 +32,7 @@ async function startPair(hosts: string[], nameLeadsTo = "127.0.0.1", leaderOwner
   const ca = readFileSync(authority.ca);
   const cluster = await startFakeCluster(2);
   onTestFinished(async () => await cluster[Symbol.asyncDispose]());
-  cluster.node("n1").addresses.set("n1", `localhost:${portOf(cluster.addressOf("n1"))}`);
+  cluster.node("n1")[named].set("n1", `localhost:${portOf(cluster.addressOf("n1"))}`);
   const scheduler = new ManualScheduler();
   const open = async (at: number, owner: string) => {
     const tls = await TlsCredentials.load(await authority.files(`balsa:node:${owner}`, { hosts }));
@@ -73,6 +78,16 @@ describe("A follower, if the leader's HTTPS port listens on one IP address,", ()
     const { leader, follower, post } = await startPair(hosts, nameLeadsTo);
     const { headers } = await post(follower);
     expect(headers.location).toBe(`https://${host}:${leader}/records`);
+  });
+
+  it("redirects to the peer name if the certificate has only that", async () => {
+    const { leader, follower, post } = await startPair(
+      ["localhost"],
+      "127.0.0.1",
+      "n1",
+      "peerAddresses",
+    );
+    expect((await post(follower)).headers.location).toBe(`https://localhost:${leader}/records`);
   });
 
   it("passes a shipper's append on, although the certificate lacks that address", async () => {

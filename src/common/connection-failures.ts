@@ -11,7 +11,6 @@ const PATTERNS = {
   closed: /^Failed to connect/,
   reset: /^read ECONNRESET/,
   otherProtocol: /Protocol error|does not implement|Parse Error/i,
-  httpStatus: /Received HTTP status/i,
 } as const;
 
 /** Whether the text of an error reports one of these failures. */
@@ -22,6 +21,15 @@ export function isFailure(text: string, ...kinds: readonly (keyof typeof PATTERN
 /** Shortens gRPC's long message about a refused connection, and leaves other texts as they are. */
 export function shortFailure(text: string): string {
   return isFailure(text, "refused") ? REFUSED : text;
+}
+
+/** Says why a member did not answer, and at which address. */
+export function whyDown(member: {
+  readonly clientAddress: string;
+  readonly error: string;
+}): string {
+  const why = shortFailure(member.error);
+  return why.includes(member.clientAddress) ? why : `${why} at ${member.clientAddress}`;
 }
 
 export function noAnswerWithin(timeoutMs: number): string {

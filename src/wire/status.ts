@@ -217,6 +217,19 @@ interface Bare {
   readonly reason?: ErrorReason;
 }
 
+/** Four bytes of text, read as the length of a message, give at least this. No message does. */
+const MIN_LENGTH_OF_TEXT = 0x09_00_00_00;
+
+/**
+ * Describes what a proxy answers in place of a node. The call may have reached the node, because a
+ * proxy may give the same answer when the node dies during the call.
+ */
+function notFromNode(answer: string): Bare {
+  const message = `a proxy or another server answers instead of a node: ${answer}`;
+  const hint = "start the node behind the proxy, or correct the address or the proxy's route";
+  return { code: "UNAVAILABLE", message, reached: true, hint };
+}
+
 /** Interprets a status that comes from grpc-js, a proxy, or a server other than Balsa. */
 function bareStatus(code: unknown, details: string): Bare {
   const message = details === "" ? "the call failed without a reason" : details;
@@ -227,6 +240,9 @@ function bareStatus(code: unknown, details: string): Bare {
     case grpcStatus.DEADLINE_EXCEEDED:
       return { code: "TIMEOUT", message: "the time allowed for the call ran out", reached: true };
     case grpcStatus.RESOURCE_EXHAUSTED:
+      if (Number(STATUS_WORDING.announcedLength.exec(details)?.[1]) >= MIN_LENGTH_OF_TEXT) {
+        return notFromNode("a page of text");
+      }
       if (STATUS_WORDING.tooLarge.test(details))
         return { code: "RECORD_TOO_LARGE", message, reached: true };
       return { code: "BACKPRESSURE", message, reached: true };
@@ -236,6 +252,7 @@ function bareStatus(code: unknown, details: string): Bare {
       return { code: "OFFSET_BEYOND_END", message, reached: false };
     case grpcStatus.UNIMPLEMENTED:
     case grpcStatus.NOT_FOUND: {
+      if (!STATUS_WORDING.unknownMethod.test(details)) return notFromNode(details || "no route");
       const hint = "is this the client address of a Balsa node of the same version?";
       return { code: "INVALID_ARGUMENT", message, reached: false, hint };
     }

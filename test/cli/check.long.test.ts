@@ -40,6 +40,7 @@ function cluster({
     const isDown = down.includes(nodeId);
     return {
       nodeId,
+      clientAddress: `${nodeId}:7101`,
       role: isDown ? "down" : nodeId === "n1" ? "leader" : "follower",
       error: isDown ? "14 UNAVAILABLE: connect ECONNREFUSED" : "",
       leaderId: isDown ? "" : "n1",
@@ -214,7 +215,7 @@ describe("a check finds", () => {
       "a node that is down",
       "members",
       cluster({ down: ["n3"] }),
-      "warning: n3 does not answer: connection refused",
+      "warning: n3 does not answer: connection refused at n3:7101",
     ],
     [
       "a node that waits",
@@ -269,7 +270,7 @@ describe("a check finds", () => {
       "a node that is down only once, although no other one reaches it",
       "members",
       cluster({ down: ["n3"], metrics: { n2: 'balsa_peer_reachable{peer="n3"} 0' } }),
-      "warning: n3 does not answer: connection refused",
+      "warning: n3 does not answer: connection refused at n3:7101",
     ],
     ["a slow follower", "lag", cluster({ lacks: { n3: 4200 } }), "warning: n3 lacks 4 200 entries"],
     [
@@ -490,7 +491,7 @@ describe("the checks with named logs", () => {
     const astray = cluster({ down: ["n3"], status: { n2: { leaderId: "" } } });
     const seen = withLogs(down, { a: astray, b: astray, c: astray, d: astray, e: down });
     expect(inEveryLog(CHECKS["members"]!)(seen)).toMatchObject([
-      { what: "n3 does not answer: connection refused" },
+      { what: "n3 does not answer: connection refused at n3:7101" },
       {
         what: "logs a, b, c and 1 more: n2 does not follow n1",
         fix: expect.stringContaining("--log a"),

@@ -22,6 +22,8 @@ function cluster({ status = {}, down, metrics = "" }: Differences = {}): Cluster
   const observed = (name: string) => ({
     nodes: ids.map((nodeId) => ({
       nodeId,
+      clientAddress: `${nodeId}:7101`,
+      error: nodeId === down ? "connection refused" : "",
       role: nodeId === down ? "down" : nodeId === "n1" ? "leader" : "follower",
       leaderId: "n1",
       commitIndex: 9,

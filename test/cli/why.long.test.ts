@@ -69,6 +69,8 @@ it("balsa why says what then happens on real nodes", async () => {
   cluster.pause("n3");
   await forLogs(async (log) => {
     await says(log, "leader n3", /^n3 is unreachable from here, so its state is not known/);
+    const { stderr } = await run(log, ["why", "leader", "n3"]);
+    expect(stderr).toMatch(/n3 does not answer at \S+:\d+/);
     await says(log, "read n1", /^It would not wait/);
     await eventually("a read", () => reads(log, "n1"));
   });

@@ -209,6 +209,7 @@ describe("a status without Balsa's metadata", () => {
     [status.RESOURCE_EXHAUSTED, "Received message larger than max", "RECORD_TOO_LARGE", "unknown"],
     [status.RESOURCE_EXHAUSTED, "quota", "BACKPRESSURE", "unknown"],
     [status.UNIMPLEMENTED, "The server does not implement", "INVALID_ARGUMENT", "failed"],
+    [status.UNIMPLEMENTED, "Received HTTP status code 404", "UNAVAILABLE", "unknown"],
     [status.UNAUTHENTICATED, "who?", "PERMISSION_DENIED", "failed"],
     [status.DATA_LOSS, "lost", "CORRUPT", "unknown"],
   ])("%i (%s) is %s, %s", (code, details, expected, outcome) => {

@@ -4,7 +4,7 @@ import { type ClusterArguments, clusterFlags, withClient } from "../connection/c
 import { defineCommand, type OutputArguments } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { noteOn } from "../members/member-text.ts";
-import { untilLeft, untilVoter } from "../members/until-changed.ts";
+import { membersAfterChange, untilLeft, untilVoter } from "../members/until-changed.ts";
 import { asTable, printObject, printRows } from "../output/output.ts";
 import { say, sayWhileWaiting } from "../output/terminal.ts";
 import { onCtrlC } from "../stop-signals.ts";
@@ -70,7 +70,7 @@ async function change(
     if (promotes) await untilVoter(client, nodeId, args.timeout);
     const members =
       replaces === undefined
-        ? await admin.members()
+        ? await membersAfterChange(admin)
         : await untilLeft(admin, replaces, args.timeout);
     await printMembers(args, members);
   });

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterMember } from "../../client/admin/members.ts";
+import { whyDown } from "../../common/connection-failures.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";
@@ -237,9 +238,9 @@ function whyUnhealthy(
   nodes: readonly WireNodeStatus[],
   leader: WireNodeStatus,
 ): string | undefined {
-  for (const { nodeId, role, leaderId, error } of nodes) {
+  for (const { nodeId, role, leaderId, clientAddress, error } of nodes) {
     if (!["leader", "follower", "learner"].includes(role))
-      return `${nodeId} is ${role}${error === "" ? "" : ` (${error})`}`;
+      return `${nodeId} is ${role}${error === "" ? "" : ` (${whyDown({ clientAddress, error })})`}`;
     if (leaderId !== leader.nodeId) return `${nodeId} does not follow ${leader.nodeId} yet`;
   }
   return undefined;

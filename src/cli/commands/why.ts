@@ -99,6 +99,12 @@ async function historyOf(
   while (!isSettled(new Contacts(history, history.endMs), beginMs) && performance.now() < limitMs)
     await sleep(LOOK_EVERY_MS);
   cluster.close();
+
+  const { running } = new Contacts(history, history.endMs);
+  for (const { nodeId, address } of nodes) {
+    if (!running.includes(nodeId))
+      say(`warning: ${nodeId} does not answer at ${address || "any known address"}`);
+  }
   return history;
 }
 

@@ -10,7 +10,7 @@ import type { Access } from "../../wire/tls/identity.ts";
 import { invalidValue } from "../failure.ts";
 import { say } from "../output/terminal.ts";
 import { bestAnswer, type StatusAnswer } from "./best-answer.ts";
-import { connectErrorText } from "./reachability.ts";
+import { connectErrorText, namingAddress } from "./reachability.ts";
 import { TokenFiles } from "./token-file.ts";
 
 /** The flags that name the files with the caller's credentials. */
@@ -125,7 +125,7 @@ export class ClusterConnection {
   /** Names the advertised address as the cause when a node is up but cannot be reached there. */
   explainAdvertised(address: string, error: LogError): LogError {
     const nodeId = this.#advertisers.get(address);
-    if (nodeId === undefined || error.code !== "UNAVAILABLE") return error;
+    if (nodeId === undefined || error.code !== "UNAVAILABLE") return namingAddress(address, error);
     const { message, hint } = notReachable(nodeId, address, error.message);
     return copyError(error, { message, hint: error.hint ?? hint });
   }
@@ -157,7 +157,7 @@ export class ClusterConnection {
   ): Promise<StatusAnswer> {
     const { callNode } = await import("../../wire/grpc/calls.ts");
     const { logService } = await import("../../wire/protos.ts");
-    const caller = { ...(await this.access(logId)), clusterId: undefined };
+    const { explain: _, clusterId: __, ...caller } = await this.access(logId);
     const calls = endpoints.map(async (endpoint) => {
       try {
         const { nodes } = await callNode(endpoint, logService().Status, request, timeoutMs, caller);

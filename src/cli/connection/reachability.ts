@@ -3,7 +3,7 @@ import { createConnection, isIP, type LookupFunction } from "node:net";
 import { isFailure, REFUSED } from "../../common/connection-failures.ts";
 import { hostOf, isThisMachine, portOf } from "../../common/address.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
-import { LogError } from "../../common/errors.ts";
+import { copyError, LogError } from "../../common/errors.ts";
 import { lookUp } from "../../wire/name-lookup.ts";
 import { proxyOf } from "../../wire/proxy-choice.ts";
 import { EXIT, Failure } from "../failure.ts";
@@ -96,6 +96,12 @@ function describeSocketError({ code, message }: NodeJS.ErrnoException): string {
   return code ?? message;
 }
 
+/** Adds the address to the error of a node that is unavailable, unless the message has it. */
+export function namingAddress(address: string, error: LogError): LogError {
+  if (error.code !== "UNAVAILABLE" || error.message.includes(address)) return error;
+  return copyError(error, { message: `${address}: ${error.message}` });
+}
+
 /** Rewrites a connection error of grpc-js in plain words, and adds the address. */
 export async function connectErrorText(
   endpoint: string,
@@ -121,7 +127,7 @@ export async function connectErrorText(
       hint: "a forwarded port or a balancer does that when the node behind it is down",
       cause,
     });
-  if (!isFailure(message, "otherProtocol", "httpStatus")) return error;
+  if (!isFailure(message, "otherProtocol")) return namingAddress(endpoint, error);
   return new LogError("UNAVAILABLE", `${endpoint} is not the client port of a Balsa node`, {
     hint: "the client ports of a local cluster are 7101 to 7103: `balsa cluster status`",
     cause,

@@ -1,4 +1,4 @@
-import { isFailure, shortFailure } from "../../common/connection-failures.ts";
+import { isFailure, whyDown } from "../../common/connection-failures.ts";
 import { joinNames } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
@@ -236,9 +236,9 @@ function leadsBeside(
 
 /** Returns why a node does not take part in a log as it should, or undefined if it does. */
 function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | undefined {
-  const { error, leaderId, nodeId, role, waiting } = node;
+  const { leaderId, nodeId, role, waiting } = node;
   if (isDown(node))
-    return warning(`${nodeId} does not answer: ${shortFailure(error)}`, fixForDown(node, leader));
+    return warning(`${nodeId} does not answer: ${whyDown(node)}`, fixForDown(node, leader));
   if (role === "waiting")
     return warning(
       `${nodeId} does not take part: ${waiting}`,

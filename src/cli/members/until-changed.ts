@@ -2,7 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Admin } from "../../client/admin/admin.ts";
 import type { ClusterMember } from "../../client/admin/members.ts";
 import type { Client } from "../../client/index.ts";
-import { LogError } from "../../common/errors.ts";
+import type { CallOptions } from "../../client/connection/calls.ts";
+import { copyError, LogError, withoutHint } from "../../common/errors.ts";
 import { printable } from "../../common/printable.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { EXIT, Failure } from "../failure.ts";
@@ -28,14 +29,29 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
   let isSilent = false;
   let address = "its peer address";
   let logsLeft = Number.POSITIVE_INFINITY;
+  let failure: LogError | undefined;
+  // A failure does not end the wait, because the next leader continues the change.
+  const memberNow = async (admin: Admin): Promise<ClusterMember | undefined> => {
+    failure = undefined;
+    try {
+      return (await admin.members()).find((one) => one.nodeId === nodeId);
+    } catch (thrown) {
+      if (!(thrown instanceof LogError)) throw thrown;
+      failure = thrown;
+      return undefined;
+    }
+  };
+
   while (Date.now() - progressMs < timeoutMs) {
-    const found = await memberNow(client.admin, nodeId);
-    if (found?.role === "voter") break;
+    const found = await memberNow(client.admin);
+    if (found?.role === "voter") {
+      progressMs = Date.now();
+      break;
+    }
     address = found?.peerAddress || address;
     // The node becomes a voter in the default log first, and then copies the other logs.
     const [log, ...more] = found?.awaitedBy ?? [];
-    const copying =
-      log === undefined ? found : await memberNow(client.log(exactName(log)).admin, nodeId);
+    const copying = log === undefined ? found : await memberNow(client.log(exactName(log)).admin);
     const catchUp = copying?.catchUp;
     const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
     if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;
@@ -52,6 +68,10 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
   }
   if (isTerminal) process.stderr.write("\r\u001B[K");
   if (Date.now() - progressMs < timeoutMs) return;
+  if (failure !== undefined) {
+    const { message, hint } = unobserved(failure);
+    throw new Failure(EXIT.timeout, "TIMEOUT", message, hint);
+  }
   throw new Failure(
     EXIT.timeout,
     "TIMEOUT",
@@ -77,7 +97,7 @@ export async function untilLeft(
   let progressMs = Date.now();
   let logsLeft = Number.POSITIVE_INFINITY;
   for (; ; await sleep(LOOK_EVERY_MS)) {
-    const members = await admin.members({ timeoutMs });
+    const members = await membersAfterChange(admin, { timeoutMs });
     const found = members.find((one) => one.nodeId === nodeId);
     if (found?.role !== "is being removed") return members;
     const { awaitedBy } = found;
@@ -95,14 +115,19 @@ export async function untilLeft(
   }
 }
 
-/**
- * Returns the member, or undefined while no leader answers. The next leader continues the change.
- */
-async function memberNow(admin: Admin, nodeId: string): Promise<ClusterMember | undefined> {
-  try {
-    return (await admin.members()).find((one) => one.nodeId === nodeId);
-  } catch (thrown) {
-    if (thrown instanceof LogError) return undefined;
-    throw thrown;
-  }
+/** Returns the members. If that fails, the error says that the change itself has not failed. */
+export function membersAfterChange(
+  admin: Admin,
+  options?: CallOptions,
+): Promise<readonly ClusterMember[]> {
+  return admin.members(options).catch((thrown: unknown) => {
+    throw thrown instanceof LogError ? unobserved(thrown) : thrown;
+  });
+}
+
+function unobserved(cause: LogError): LogError {
+  return copyError(cause, {
+    message: `the change is accepted, but its result cannot be seen: ${withoutHint(cause)}`,
+    hint: "the leader completes it; run `balsa members list` where the leader can be reached",
+  });
 }

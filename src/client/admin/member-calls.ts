@@ -1,3 +1,4 @@
+import { whyDown } from "../../common/connection-failures.ts";
 import { LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import type { Channel, RequestOf, ResponseOf, UnaryName } from "../../wire/call-network.ts";
@@ -10,6 +11,7 @@ import {
   type CallOptions,
   type ClientContext,
   openScope,
+  READ_TIMEOUT_MS,
 } from "../connection/calls.ts";
 import { isTransient } from "../connection/retries.ts";
 import { bestStatus, clusterStatus, type MemberStatus } from "./status.ts";
@@ -25,18 +27,24 @@ export function callMember<Name extends UnaryName>(
   request: RequestOf<Name>,
   options: MemberOptions,
 ): Promise<ResponseOf<Name>> {
-  return atMember(context, options, (channel, signal) => channel.unary(name, request, signal));
+  // An endpoint may be a balancer, which sends the next call to another node. That does no harm to
+  // the list of members, which all nodes have, but it would falsify an answer about one node.
+  const mayUseEndpoint = name === "Members" && options.member === undefined;
+  const ask = (channel: Channel, signal: AbortSignal) => channel.unary(name, request, signal);
+  return atMember(context, options, ask, mayUseEndpoint);
 }
 
 /**
  * Calls one member, by default the leader. Only a call to the leader is retried, because another
  * member may take its place.
+ * @param mayUseEndpoint whether a forwarded port may stand in for the leader's advertised address
  * @throws LogError INVALID_ARGUMENT if there is no such member, NO_QUORUM if there is no leader
  */
 export async function atMember<Answer>(
   context: ClientContext,
   { member, ...options }: MemberOptions,
   ask: (channel: Channel, signal: AbortSignal) => Promise<Answer>,
+  mayUseEndpoint = false,
 ): Promise<Answer> {
   using scope = openScope(context, options);
   const { signal } = scope;
@@ -60,7 +68,12 @@ export async function atMember<Answer>(
         throw new LogError("UNAVAILABLE", `the address of the leader ${leader} is not known`);
       }
       address = addressOf(members, member, leader);
-      const answer = await ask(await context.binding.channel(address, signal), signal);
+      const channel = await context.binding.channel(address, signal).catch(async (thrown) => {
+        const forwarded = mayUseEndpoint && (await forwardedTo(context, leader, members, signal));
+        if (!forwarded) throw thrown;
+        return forwarded;
+      });
+      const answer = await ask(channel, signal);
       retries.accepted();
       return answer;
     } catch (thrown) {
@@ -91,6 +104,27 @@ export function atConfirmedLeader<Answer>(
   });
 }
 
+/** Returns a channel to an endpoint that no member advertises, but at which `nodeId` answers. */
+async function forwardedTo(
+  context: ClientContext,
+  nodeId: string | null,
+  members: readonly MemberStatus[],
+  signal: AbortSignal,
+): Promise<Channel | undefined> {
+  using scope = openScope(context, { signal, timeoutMs: READ_TIMEOUT_MS });
+  const attempts = context.endpoints.given
+    .filter((endpoint) => !members.some(({ clientAddress }) => clientAddress === endpoint))
+    .map(async (endpoint) => {
+      const channel = await context.binding.channel(endpoint, scope.signal);
+      const request = { cluster: false, brief: true };
+      const { nodes } = await channel.unary("Status", request, scope.signal);
+      if (nodes[0]?.nodeId !== nodeId) throw new Error("another node answers");
+      return channel;
+    });
+
+  return await Promise.any(attempts).catch(() => undefined);
+}
+
 function addressOf(
   members: readonly MemberStatus[],
   wanted: string | undefined,
@@ -109,6 +143,8 @@ function addressOf(
       hint: `members: ${names}`,
     });
   }
-  if (found.role === "down") throw new LogError("UNAVAILABLE", `${id} is down: ${found.error}`);
+  if (found.role === "down") {
+    throw new LogError("UNAVAILABLE", `${id} is down: ${whyDown(found)}`);
+  }
   return found.clientAddress;
 }

@@ -97,7 +97,7 @@ export function timeLimitOf({ policy }: ClientContext, options?: CallOptions): T
 }
 
 /** The client gives up on a member that does not answer a read in this time: it may be paused. */
-const READ_TIMEOUT_MS = 3000;
+export const READ_TIMEOUT_MS = 3000;
 /** After a linearizable read that took this long, the next one goes to another member. */
 const SLOW_READ_MS = 1500;
 

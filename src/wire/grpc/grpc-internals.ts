@@ -235,6 +235,10 @@ export const STATUS_WORDING = {
   resolutionNote: /\. Resolution note: (.+)$/,
   /** Matches the RESOURCE_EXHAUSTED status that means that one message is too large. */
   tooLarge: /larger than|size limit/i,
+  /** Captures the length that the first bytes of a message have announced. */
+  announcedLength: /^Received message larger than max \((\d+)/,
+  /** Matches the UNIMPLEMENTED status of a node that lacks a call. */
+  unknownMethod: /^The server does not implement/,
   /** Matches the PERMISSION_DENIED status of a stream that was reset with INADEQUATE_SECURITY. */
   rightEnded: /^Protocol not secure enough$/,
 } as const;

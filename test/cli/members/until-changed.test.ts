@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { EXIT } from "../../../src/cli/failure.ts";
-import { untilLeft } from "../../../src/cli/members/until-changed.ts";
+import { untilLeft, untilVoter } from "../../../src/cli/members/until-changed.ts";
+import { LogError } from "../../../src/common/errors.ts";
 
 const N4 = { nodeId: "n4", role: "voter", awaitedBy: [] };
 const leaving = (...awaitedBy) => [{ nodeId: "n3", role: "is being removed", awaitedBy }, N4];
@@ -14,6 +15,20 @@ function answering(...answers) {
     },
   };
 }
+
+describe("a wait that cannot reach the leader", () => {
+  const admin = { members: () => Promise.reject(new LogError("UNAVAILABLE", "a:1: no route")) };
+
+  it.each([
+    ["a new voter", () => untilVoter({ admin }, "n4", 200)],
+    ["a replaced node", () => untilLeft(admin, "n3", 200)],
+  ])("names the address, and advises no removal of %s", async (_, wait) => {
+    await expect(wait()).rejects.toMatchObject({
+      message: expect.stringMatching(/^the change is accepted.*a:1: no route/),
+      hint: expect.not.stringContaining("remove"),
+    });
+  });
+});
 
 describe("the wait for a replaced node", () => {
   it("lasts until the node has left the named logs and the cluster", async () => {

@@ -96,7 +96,8 @@ for pod in $pods; do
   state=$(pod_state "$@")
   if [ -n "$state" ] && [ "${state%% *}" != "$revision" ]; then
     wait_until "the others can go on without $pod" may_stop "$@"
-    kubectl "$@" delete pod "$pod"
+    # kubectl can wait for ever if the new pod takes the name at once.
+    kubectl "$@" delete pod "$pod" --wait=false
   fi
   wait_until "$pod is updated, and ready if it is a member" is_updated "$@"
 done

@@ -315,7 +315,8 @@ export class HttpRecords {
     for (const address of routes?.[upload?.isOfShipper ? "forShippers" : "forOthers"] ?? []) {
       let relay: Relay | undefined;
       try {
-        relay = new Relay(this.#urlAt(address, request), leaderId, headers, this.#options);
+        const url = this.#urlAt(address, request);
+        relay = new Relay(url, leaderId, headers, this.#options, routes?.advertised);
         await relay.connect();
         return relay;
       } catch (thrown) {

@@ -54,7 +54,14 @@ export class Relay implements Disposable {
   readonly #scope = new Scope();
   readonly #answer: Promise<IncomingMessage>;
 
-  constructor(url: string, leaderId: string, headers: IncomingHttpHeaders, options: RelayOptions) {
+  /** @param advertised the address under which the leader knows its HTTP port */
+  constructor(
+    url: string,
+    leaderId: string,
+    headers: IncomingHttpHeaders,
+    options: RelayOptions,
+    advertised?: string,
+  ) {
     const { tls } = options;
     const { host, hostname } = new URL(url);
     const isLocal = isLoopback(`${hostname}:0`);
@@ -63,6 +70,9 @@ export class Relay implements Disposable {
         hint: "give the nodes certificates",
       });
     const passed = Object.entries(headers).filter(([name]) => !OWN_HEADERS.test(name));
+    // Without TLS, a leader of release 0.7 refuses the name of its peer host.
+    if (tls === undefined) passed.push(["host", advertised ?? host]);
+
     this.#url = url;
     this.#options = options;
     this.#outgoing = (tls === undefined ? plainRequest : secureRequest)(url, {
@@ -113,7 +123,8 @@ export class Relay implements Disposable {
     const answer = await wait(this.#answer);
     const body = (await wait(json(answer))) as object;
     const status = answer.statusCode ?? 0;
-    if (NOT_ADMITTED.has(status)) return { status: 503, retryAfter: "1", body };
+    // A node of release 0.7 that no longer leads redirects, but its location is not passed back.
+    if (NOT_ADMITTED.has(status) || status === 307) return { status: 503, retryAfter: "1", body };
     return { status, retryAfter: answer.headers["retry-after"], body };
   }
 

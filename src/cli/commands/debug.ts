@@ -153,7 +153,16 @@ async function addLog(
   const nodes = await connection.askFullStatus(await resolveEndpoints(endpoints), timeout, log.id);
   files.add(`${folder}status.json`, nodes);
   const access = await connection.access(log.id);
-  const up = nodes.filter(({ role }) => role !== "down");
+
+  // Each call to an address that drops packets would take the whole timeout.
+  const running = nodes.filter(({ role }) => role !== "down");
+  const failures = await Promise.all(
+    running.map(({ clientAddress, nodeId }) =>
+      files.collect(`the files of ${folder}${nodeId}`, () => requireReachable([clientAddress])),
+    ),
+  );
+  const up = running.filter((_, at) => failures[at] === undefined);
+
   for (const { clientAddress, nodeId } of up) {
     const ask = <Answer>(method: Method<object, Answer>) =>
       callNode(clientAddress, method, {}, timeout, access);

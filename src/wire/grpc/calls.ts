@@ -7,7 +7,7 @@ import { afterCongestion } from "../../common/ports.ts";
 import { backgroundScheduler } from "../../common/system-ports.ts";
 import type { CallName, CallNetwork, Channel } from "../call-network.ts";
 import { callUnary, grpcChannel } from "./grpc-channel.ts";
-import { credentialsOf, onPing, sessionOf } from "./grpc-internals.ts";
+import { credentialsOf, onPing, sessionOf, trackConnecting } from "./grpc-internals.ts";
 import type { Access } from "../tls/identity.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { MEMBERS_PING } from "./members-ping.ts";
@@ -136,6 +136,7 @@ export class NodeConnections implements CallNetwork {
       { ...OPTIONS, interceptors },
       proxy?.address,
     );
+    trackConnecting(client);
     return client;
   }
 }

@@ -40,21 +40,59 @@ export function credentialsOf(open: (socket: Socket) => Promise<Socket>): Channe
   return made;
 }
 
+const connecting = new WeakMap<Client, ReadonlySet<AbortController>>();
+
+/**
+ * Lets {@link closeClient} end the client's attempts to connect. The library never does, so an
+ * address that drops packets would keep the process alive for two minutes.
+ * @param client a new client with its own pool of subchannels
+ */
+export function trackConnecting(client: Client): void {
+  const attempts = new Set<AbortController>();
+  connecting.set(client, attempts);
+
+  const pool = (client.getChannel() as unknown as ChannelInternals).internalChannel.subchannelPool;
+  const find = pool.getOrCreateSubchannel.bind(pool);
+  pool.getOrCreateSubchannel = (...args) => {
+    const subchannel = find(...args);
+    const { connector } = subchannel;
+    const { tcpConnect } = Object.getPrototypeOf(connector) as Connector;
+    connector.tcpConnect = (address, options) => {
+      const attempt = new AbortController();
+      attempts.add(attempt);
+      return tcpConnect
+        .call(connector, { ...address, signal: attempt.signal }, options)
+        .finally(() => attempts.delete(attempt));
+    };
+    return subchannel;
+  };
+}
+
 /**
  * Closes a client for good. The library delivers the address for a first call one turn later, even
  * to a closed client, which then connects again and again. A close after that turn ends it.
  */
 export function closeClient(client: Client): void {
-  client.close();
-  systemScheduler.defer(() => systemScheduler.defer(() => client.close()));
+  const close = (): void => {
+    client.close();
+    for (const attempt of connecting.get(client) ?? []) attempt.abort();
+  };
+
+  close();
+  systemScheduler.defer(() => systemScheduler.defer(close));
 }
 
 interface ChannelInternals {
   readonly internalChannel: {
     readonly subchannelPool: {
       readonly pool: Record<string, { subchannel: { transport: Transport | null } }[]>;
+      getOrCreateSubchannel(...args: readonly unknown[]): { readonly connector: Connector };
     };
   };
+}
+
+interface Connector {
+  tcpConnect: (address: object, options: object) => Promise<Socket>;
 }
 
 interface Transport {

@@ -85,14 +85,21 @@ groups:
           group by (job, cluster, namespace) (balsa:up
           or last_over_time(balsa_node_info{cluster!=""}[1h])
           or (last_over_time(balsa_node_info[1h]) unless on(namespace, instance) balsa_node_info))
+      # A job is only a part of a cluster if all its nodes are members that a leader's job lacks.
+      - record: balsa:led_by_other_job
+        expr: >-
+          balsa:node unless on(job, cluster, namespace) (balsa:node
+          unless on(cluster, namespace, peer) (balsa_peer_lag_entries{log=""}
+          unless on(job, cluster, namespace, peer) balsa:node))
       # Without a majority no log has a leader. Then the alert of the default log stands for all.
       - record: balsa:no_leader
         expr: max by (job, cluster, namespace, log) (balsa_raft_has_leader) == 0
       - alert: BalsaNoLeader
         expr: >-
-          balsa:no_leader{log=""}
+          (balsa:no_leader{log=""} unless on(job, cluster, namespace) balsa:led_by_other_job)
           or (balsa:no_leader unless on(job, cluster, namespace) balsa:no_leader{log=""})
-          or (balsa:cluster unless on(job, cluster, namespace) balsa_raft_has_leader)
+          or (balsa:cluster unless on(job, cluster, namespace) balsa_raft_has_leader
+          unless on(job, cluster, namespace) balsa:led_by_other_job)
           or absent(balsa:cluster)
         for: 15s
         labels: { severity: critical }

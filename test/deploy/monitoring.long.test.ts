@@ -176,6 +176,29 @@ describe("the rules for Prometheus", () => {
     expectAlerts(await recordAll(IDLE, "one node", STOPPED, NO_MAJORITY), label);
   });
 
+  it.each([STOPPED, "a voter is cut off", NO_MAJORITY])(
+    "know whether a cluster with a job for each node has a leader: %s",
+    async (title) => {
+      const { scrapes } = await record(title);
+      const spread = ["n1", "n2", "n3"].flatMap((job) => {
+        const own = scrapes.map((scrape) => new Map([[job, scrape.get(job)]]));
+        return seriesOf(own, { job }, RULES_TEXT);
+      });
+      const other = seriesOf((await record(NO_MAJORITY)).scrapes, { job: "other" }, RULES_TEXT);
+
+      const jobs = title === NO_MAJORITY ? ["n1", "n2", "n3", "other"] : ["other"];
+      const test = {
+        expr: 'group by (job) (ALERTS{alertname="BalsaNoLeader"})',
+        eval_time: `${MINUTES - 1}m`,
+        exp_samples: jobs.map((job) => ({ labels: `{job="${job}"}`, value: 1 })),
+      };
+      expectPromtoolPasses(RULES_TEXT, {
+        input_series: [...spread, ...other],
+        promql_expr_test: [test],
+      });
+    },
+  );
+
   it("miss a cluster although another namespace has pods of the same names", async () => {
     expectAlerts(await recordAll("one node", "all pods are gone"), "namespace");
   });

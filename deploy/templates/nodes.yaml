@@ -76,8 +76,9 @@ spec:
             - sh
             - -c
             - |
-              [ "${BALSA_NODE_ID##*-}" -ge {{ $founders }} ] || exec balsa start
-              exec balsa start --join {{ include "balsa.founders" (dict "root" . "port" 7201) }}
+              [ "${BALSA_NODE_ID##*-}" -ge {{ $founders }} ] || exec balsa "${@:-start}"
+              exec balsa "${@:-start}" --join {{ include "balsa.founders" (dict "root" . "port" 7201) }}
+            - sh
           {{- end }}
           env:
             - name: POD_NAMESPACE

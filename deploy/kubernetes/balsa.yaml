@@ -119,8 +119,9 @@ spec:
             - sh
             - -c
             - |
-              [ "${BALSA_NODE_ID##*-}" -ge 3 ] || exec balsa start
-              exec balsa start --join balsa-0.balsa.$(POD_NAMESPACE).svc:7201,balsa-1.balsa.$(POD_NAMESPACE).svc:7201,balsa-2.balsa.$(POD_NAMESPACE).svc:7201
+              [ "${BALSA_NODE_ID##*-}" -ge 3 ] || exec balsa "${@:-start}"
+              exec balsa "${@:-start}" --join balsa-0.balsa.$(POD_NAMESPACE).svc:7201,balsa-1.balsa.$(POD_NAMESPACE).svc:7201,balsa-2.balsa.$(POD_NAMESPACE).svc:7201
+            - sh
           env:
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }

@@ -95,8 +95,9 @@ async function measureSideBySide(
 async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const { names, directory, seconds, rounds, profile } = options;
   const machine = describeMachine(DISKS[0] ?? directory);
-  if (machine.fileSystem === "tmpfs")
+  if (machine.fileSystem === "tmpfs") {
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
+  }
   // This comes first, so that a missing system is reported before minutes have passed.
   const compared = options.peers ? [...names] : [];
   const others = compared.every(comparesLibraries) ? [] : installedSystems();
@@ -198,11 +199,11 @@ function readReport(path: string): BenchReport {
 try {
   const options = parseBenchOptions(process.argv.slice(2));
   if (options.help) console.log(USAGE);
-  else if (options.charts !== undefined)
+  else if (options.charts !== undefined) {
     console.log(growthCharts(readReport(options.charts).growth));
-  else if (options.disk !== undefined && DISKS.length === 0)
+  } else if (options.disk !== undefined && DISKS.length === 0) {
     process.exitCode = rerunOnDisks(options.disk);
-  else await bench(options);
+  } else await bench(options);
 } catch (error) {
   console.error(`bench: ${error instanceof Error ? error.message : String(error)}`);
   process.exitCode = 1;

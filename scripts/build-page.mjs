@@ -20,8 +20,9 @@ const compiledModules = {
   setup(bundler) {
     bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
       const module = relative(join(root, "src"), path);
-      if (module.startsWith("..") || BROWSER_ONLY.some((folder) => path.startsWith(folder)))
+      if (module.startsWith("..") || BROWSER_ONLY.some((folder) => path.startsWith(folder))) {
         return undefined;
+      }
       const compiled = join(root, "dist", module.replace(/\.ts$/, ".js"));
       return { contents: await readFile(compiled), loader: "js" };
     });

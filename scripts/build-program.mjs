@@ -48,8 +48,9 @@ const onlyCommands = (commands) => ({
       return isWanted || !importer.endsWith("command-list.js") ? undefined : { external: true };
     });
     // Other commands import `start` for its flags, but never run a node.
-    if (!commands.includes("start"))
+    if (!commands.includes("start")) {
       bundler.onResolve({ filter: /\/server\/node-process\.js$/ }, () => ({ external: true }));
+    }
   },
 });
 
@@ -134,9 +135,11 @@ const results = await Promise.all([
   buildBundle("all"),
   ...Object.entries(SMALL_BUNDLES).map(([name, commands]) => buildBundle(name, commands)),
 ]);
-for (const name of await readdir(folder))
-  if (!results.some(({ metafile }) => `dist/bin/${name}` in metafile.outputs))
+for (const name of await readdir(folder)) {
+  if (!results.some(({ metafile }) => `dist/bin/${name}` in metafile.outputs)) {
     await rm(join(folder, name));
+  }
+}
 
 const bundledPackages = results
   .flatMap(({ metafile }) => Object.keys(metafile.inputs))

@@ -34,8 +34,9 @@ function node(...words) {
 }
 
 const hash = createHash("sha256");
-for (const path of [...FOLDERS.flatMap(filesIn), ...GUIDES, ...BUNDLERS, ...SETTINGS])
+for (const path of [...FOLDERS.flatMap(filesIn), ...GUIDES, ...BUNDLERS, ...SETTINGS]) {
   hash.update(`\0${path}\0`).update(fs.readFileSync(path));
+}
 const digest = hash.digest("hex");
 if (fs.existsSync(STAMP) && fs.readFileSync(STAMP, "utf8") === digest) process.exit(0);
 

@@ -45,8 +45,9 @@ function printSums(title, costs, limit = Infinity) {
   const sorted = [...sums].toSorted(([, a], [, b]) => b - a);
   const total = costs.reduce((sum, [, seconds]) => sum + seconds, 0);
   console.log(`\n== ${title}`);
-  for (const [name, seconds] of [...sorted.slice(0, limit), ["in all", total]])
+  for (const [name, seconds] of [...sorted.slice(0, limit), ["in all", total]]) {
     console.log(`${seconds.toFixed(0).padStart(6)}  ${name}`);
+  }
 }
 
 const [partsFile = "", timesFile = ""] = process.argv.slice(2);

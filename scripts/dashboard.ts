@@ -143,8 +143,9 @@ function chartOf({ name, help, kind }: ServedMetric): Chart {
   if (kind === "gauge") return chart(title, help, unit, chosen(`${name}${OF_NODES}`));
   // A second of CPU time in a second of time is one whole CPU.
   const perSecond: Readonly<Record<string, string>> = { bytes: "Bps", s: "percentunit" };
-  if (unit in perSecond || FREQUENT.test(name))
+  if (unit in perSecond || FREQUENT.test(name)) {
     return chart(title, help, perSecond[unit] ?? "cps", chosen(`rate(${name}${OF_NODES}${RATE})`));
+  }
   return chart(title, help, "short", chosen(`increase(${name}${OF_NODES}${RATE})`));
 }
 
@@ -245,5 +246,6 @@ export function dashboardText(page: string): string {
   return `${JSON.stringify(dashboardOf(page), undefined, 2)}\n`;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href)
+if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   writeFileSync(repositoryPath(DASHBOARD), dashboardText(await metricsPage()));
+}

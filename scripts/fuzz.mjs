@@ -20,8 +20,9 @@ function takesSeed(test) {
     if (!path.startsWith("test/") || !existsSync(join(root, path))) continue;
     const text = readFileSync(join(root, path), "utf8");
     if (path === SEED_MODULE || text.includes('from "fast-check"')) return true;
-    for (const [, specifier = ""] of text.matchAll(/from "(\.[^"]+)"/g))
+    for (const [, specifier = ""] of text.matchAll(/from "(\.[^"]+)"/g)) {
       files.add(join(dirname(path), specifier));
+    }
   }
   return false;
 }

@@ -79,8 +79,9 @@ function commentOf({ name, comment }) {
 
 function typeOf(field) {
   const { type, resolvedType, repeated } = field;
-  if (field.map || (resolvedType === null && !(type in SCALARS)))
+  if (field.map || (resolvedType === null && !(type in SCALARS))) {
     throw new Error(`${field.fullName}: this script has no TypeScript type for it yet`);
+  }
   const item = SCALARS[type] ?? nameOf(resolvedType);
   if (repeated) return `readonly ${item}[]`;
   return resolvedType instanceof protobuf.Type && !(type in SCALARS) ? `${item} | null` : item;
@@ -103,8 +104,9 @@ function declarationOf(item) {
     const names = Object.keys(service.methods).filter((name) => !(name in item.methods));
     return `type NotIn${item.name} = "${names.join('" | "')}";`;
   }
-  if (item instanceof protobuf.Service)
+  if (item instanceof protobuf.Service) {
     return `interface ${item.name}Service {\n${item.methodsArray.map(methodText).join("\n")}\n}`;
+  }
   if (item instanceof protobuf.Enum) {
     const values = Object.keys(item.values).map((value) => `"${value}"`);
     return `type ${nameOf(item)} = ${values.join(" | ")};`;

@@ -60,8 +60,9 @@ interface Plan {
 function choose<T>(all: Readonly<Record<string, T>>, flag: string, list?: string): [string, T][] {
   const names = list?.split(",") ?? Object.keys(all);
   const unknown = names.find((name) => !Object.hasOwn(all, name));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     throw new Error(`${flag} ${unknown}: choose among ${Object.keys(all).join(", ")}`);
+  }
   return Object.entries(all).filter(([name]) => names.includes(name));
 }
 

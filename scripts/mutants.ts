@@ -13,8 +13,9 @@ async function patrolled(options: MutantsOptions, seedRun: string): Promise<Cont
   const simulations = new Map(
     options.mutants.map(({ simulation }) => [JSON.stringify(simulation), simulation]),
   );
-  for (const simulation of simulations.values())
+  for (const simulation of simulations.values()) {
     await control.patrol(simulation, options.controlSeconds);
+  }
   return control;
 }
 
@@ -38,11 +39,12 @@ async function huntAll(options: MutantsOptions, how: Hunt): Promise<readonly Out
 async function main(options: MutantsOptions): Promise<void> {
   const { format, firstSeed, budgetSeconds } = options;
   const builder = new MutantBuilder();
-  for (const signal of ["SIGINT", "SIGTERM"] as const)
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.once(signal, () => {
       builder.close();
       process.exit(130);
     });
+  }
   try {
     const unchanged = await builder.build();
     if (unchanged.kind === "stale") throw new Error("the source does not compile");

@@ -106,11 +106,12 @@ function report(
   const missed = results.filter(([, finding]) => finding === undefined).map(([change]) => change);
   const surprising = missed.filter((change) => !isEquivalent(change));
   const disproved = results.filter(([change, finding]) => finding && isEquivalent(change));
-  if (asJson)
+  if (asJson) {
     for (const [change, finding] of results) console.log(JSON.stringify({ ...change, ...finding }));
-  else for (const change of surprising) console.log(describe(change));
-  for (const [change, finding] of disproved)
+  } else for (const change of surprising) console.log(describe(change));
+  for (const [change, finding] of disproved) {
     console.error(`not equivalent, ${finding?.by} finds it: ${describe(change)}`);
+  }
   const summary = {
     changes: results.length,
     found: results.length - missed.length,

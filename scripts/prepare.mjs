@@ -26,7 +26,8 @@ function npm(...words) {
 
 if (process.argv.includes("--always") || !has("dist/bin/balsa.js")) {
   // A fresh clone has no compiler, and npm installs none for a global install from git.
-  if (!has("node_modules/typescript"))
+  if (!has("node_modules/typescript")) {
     npm("ci", "--include=dev", "--include=optional", "--ignore-scripts", "--no-audit", "--no-fund");
+  }
   npm("run", "build");
 }

@@ -64,6 +64,8 @@ export function pageWith(path: string, tables: string): string {
   return page.replace(MARKED, (_, begin: string, end: string) => `${begin}\n${tables}\n${end}`);
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href)
-  for (const [path, tables] of Object.entries(GENERATED))
+if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+  for (const [path, tables] of Object.entries(GENERATED)) {
     writeFileSync(repositoryPath(path), pageWith(path, await tables()));
+  }
+}

@@ -236,8 +236,9 @@ async function main(): Promise<void> {
   const server = await Server.create(join(folder, "bucket"));
   process.on("exit", () => server.kill());
   // This process, the server and the nodes use none of the user's accounts or settings.
-  for (const name of Object.keys(process.env))
+  for (const name of Object.keys(process.env)) {
     if (name.startsWith("AWS_")) delete process.env[name];
+  }
   Object.assign(process.env, {
     AWS_CONFIG_FILE: join(folder, "no-aws-config"),
     AWS_SHARED_CREDENTIALS_FILE: join(folder, "no-aws-credentials"),

@@ -118,8 +118,9 @@ for (const { name, share, flags } of SETTINGS) {
 const strikes = results.map((result) => result.strikes).reduce(addFaultCounts);
 const [heading = [], ...rows] = faultCountTable(strikes);
 console.log();
-for (const cells of [heading, heading.map(() => "---"), ...rows])
+for (const cells of [heading, heading.map(() => "---"), ...rows]) {
   console.log(`| ${cells.join(" | ")} |`);
+}
 const untried = FAULT_KINDS.map(({ name }) => name).filter((name) => !(name in strikes));
 console.log(`\nfaults in none of these settings: ${untried.join(", ") || "none"}`);
 
@@ -130,6 +131,7 @@ const reached = new Set(results.flatMap(({ rareStates }) => Object.keys(rareStat
 console.log(`\nrare states reached: ${reached.size}; never: ${never.join(", ") || "none"}`);
 const unknown = results.reduce((sum, result) => sum + result.unknown, 0);
 if (unknown > 0) console.log(`seeds with nothing to check: ${unknown}`);
-for (const { name, replay } of results.flatMap(({ failures }) => failures))
+for (const { name, replay } of results.flatMap(({ failures }) => failures)) {
   console.log(`${name}: ${replay}`);
+}
 if (results.some(({ violations }) => violations > 0)) process.exitCode = 10;

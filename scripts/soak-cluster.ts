@@ -29,9 +29,11 @@ async function watch(cluster: RealCluster, signal: AbortSignal): Promise<Map<str
   let faults = 0;
   for (let count = 1; !signal.aborted; count++) {
     await cluster.sleep(SAMPLE_EVERY_MS);
-    for (const node of cluster.nodes)
-      for (const [name, value] of await usageOf(cluster, node))
+    for (const node of cluster.nodes) {
+      for (const [name, value] of await usageOf(cluster, node)) {
         samples.set(name, [...(samples.get(name) ?? []), value]);
+      }
+    }
     if (count % SAMPLES_PER_FAULT === 0) await injectFault(cluster, `n${(++faults % 3) + 1}`);
   }
   const pauses = Math.floor(faults / 3);

@@ -10,8 +10,9 @@ async function main(): Promise<number> {
   const options = { rounds: { type: "string", default: "200000" } } as const;
   const { positionals, values } = parseArgs({ options, allowPositionals: true });
   const rounds = Number(values.rounds);
-  if (!Number.isSafeInteger(rounds) || rounds < 4)
+  if (!Number.isSafeInteger(rounds) || rounds < 4) {
     return refuse(`--rounds is ${values.rounds}: give a whole number, 4 or more`);
+  }
   const names = LOOPS.map(({ name }) => name);
   const unknown = positionals.find((name) => !names.includes(name));
   if (unknown !== undefined) return refuse(`there is no loop ${unknown}: ${names.join(", ")}`);
@@ -26,8 +27,9 @@ async function main(): Promise<number> {
     console.log(`${loop.name.padEnd(12)}${heaps}${growth}  ${isFlat ? "flat" : "GROWS"}`);
     if (!isFlat) failed++;
   }
-  if (failed > 0)
+  if (failed > 0) {
     console.error(`loops that grew by more than ${MAX_GROWTH_BYTES} bytes: ${failed}`);
+  }
   return failed > 0 ? 1 : 0;
 }
 

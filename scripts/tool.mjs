@@ -105,8 +105,9 @@ if (tool === undefined) {
   const wantsHelp = ["", "-h", "--help"].includes(name);
   if (!wantsHelp) console.error(`There is no tool ${JSON.stringify(name)}.`);
   console.error("usage: npm run tool -- NAME [ARGUMENT...]\n");
-  for (const [one, { summary }] of Object.entries(TOOLS))
+  for (const [one, { summary }] of Object.entries(TOOLS)) {
     console.error(`  ${one.padEnd(16)}${summary}`);
+  }
   process.exit(wantsHelp ? 0 : 1);
 }
 run("npm", ["run", "--silent", "build"]);

@@ -35,12 +35,14 @@ describe("the versions of Node in package.json", () => {
     const required = Object.values(dependencies).filter(({ optional }) => optional !== true);
     const ranges = [...new Set(required.flatMap(({ engines }) => engines?.node ?? []))];
     const wrong: string[] = [];
-    for (let major = 16; major <= 40; major++)
+    for (let major = 16; major <= 40; major++) {
       for (let minor = 0; minor <= 40; minor++) {
         const against = ranges.find((range) => !admits(range, major, minor));
-        if (admits(OURS, major, minor) !== (against === undefined))
+        if (admits(OURS, major, minor) !== (against === undefined)) {
           wrong.push(`${major}.${minor}: ${against ?? "all admit it"}`);
+        }
       }
+    }
     expect(wrong).toEqual([]);
     expect(root?.engines?.node).toBe(OURS);
   });

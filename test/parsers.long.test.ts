@@ -130,8 +130,9 @@ describe.each(PARSERS)("The parser of %s", (name, text, parse) => {
     const random = seededRandom(SEED);
     for (let round = 0; round < rounds(200); round++) {
       let input: Buffer = sample;
-      for (let left = randomInteger(random, 1, 4); left > 0; left--)
+      for (let left = randomInteger(random, 1, 4); left > 0; left--) {
         input = mutateBytes(random, input);
+      }
       expectNoSlip(parse, input);
     }
   });

@@ -39,8 +39,9 @@ describe("the environment of a test", () => {
   it("finds this Node and no balsa, but the other commands of balsa's folder", () => {
     const bin = join(newFolder(), "bin");
     mkdirSync(bin);
-    for (const name of ["balsa", "node", "npm"])
+    for (const name of ["balsa", "node", "npm"]) {
       writeFileSync(join(bin, name), `#!/bin/sh\necho the user has ${name}`, { mode: 0o755 });
+    }
     const env = { PATH: [bin, bin].join(delimiter) };
     isolate(env, newFolder());
     const script = "command -v balsa; npm; node --version";

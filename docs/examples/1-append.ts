@@ -14,7 +14,7 @@ try {
   );
   console.log({ offset, term, duplicate });
 } catch (err) {
-  if (err instanceof LogError && err.outcome === "unknown")
+  if (err instanceof LogError && err.outcome === "unknown") {
     console.error("may have been written:", err.hint);
-  else throw err;
+  } else throw err;
 }

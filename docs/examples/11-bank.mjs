@@ -46,7 +46,8 @@ await deposit("alice", 100);
 // Five transfers race for the same money, which is enough for three.
 const done = await Promise.all([1, 2, 3, 4, 5].map(() => transfer("alice", "bob", 30)));
 console.log(`${done.filter(Boolean).length} of 5 transfers were made`);
-for (const account of ["alice", "bob", "carol"])
+for (const account of ["alice", "bob", "carol"]) {
   console.log(account, (await load(account)).balance);
+}
 
 await client.close();

@@ -128,13 +128,15 @@ const node = await createNode({ config, stateMachine });
 
 async function answer(line) {
   const [command, key, ...words] = line.split(" ");
-  if (command.toLowerCase() !== "select")
+  if (command.toLowerCase() !== "select") {
     return node.append({ key, value: [command, ...words].join(" ") });
+  }
   await node.readable();
   return JSON.stringify(db.prepare(line).all());
 }
 
-for await (const line of createInterface({ input: process.stdin }))
+for await (const line of createInterface({ input: process.stdin })) {
   console.log(await answer(line).catch((error) => `failed: ${error.message}`));
+}
 await node.close();
 db.close();

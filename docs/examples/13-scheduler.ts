@@ -53,9 +53,11 @@ async function runJobsWhileLeader(): Promise<never> {
   for (;;) {
     const { term, signal } = await node.leadership();
     while (!signal.aborted) {
-      for (const [key, { status, dueMs }] of schedule.jobs)
-        if (status !== "done" && dueMs <= Date.now() && !signal.aborted)
+      for (const [key, { status, dueMs }] of schedule.jobs) {
+        if (status !== "done" && dueMs <= Date.now() && !signal.aborted) {
           await run(key, term).catch((error: unknown) => console.error(key, error));
+        }
+      }
       await sleep(100);
     }
   }

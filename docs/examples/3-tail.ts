@@ -16,5 +16,6 @@ for await (const r of log) {
   if (r.value === "quit") break; // break cancels the stream
 }
 // Bounded read, one await per batch.
-for await (const batch of client.tail({ from: "start", to: "end", codec: codecs.text }).batches())
+for await (const batch of client.tail({ from: "start", to: "end", codec: codecs.text }).batches()) {
   console.log(batch.length);
+}

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTestCluster } from "balsa/testing";
 
-for (const seed of [1, 2, 3])
+for (const seed of [1, 2, 3]) {
   void test(`orders survive a lost leader and a partition, seed ${seed}`, async () => {
     const cluster = await createTestCluster(3, { seed });
     await cluster.append({ key: "o-1", value: "42" });
@@ -27,3 +27,4 @@ for (const seed of [1, 2, 3])
       );
     }
   });
+}

@@ -21,8 +21,9 @@ async function commitFirst(client: Client, ship: Ship): Promise<void> {
 
 // Right: the group commits what the loop has finished. After a crash an order may come twice.
 async function workFirst(client: Client, ship: Ship): Promise<void> {
-  for await (const record of client.group("shipping", { codec: codecs.text }))
+  for await (const record of client.group("shipping", { codec: codecs.text })) {
     await ship(String(record.value));
+  }
 }
 
 /** Runs the consumer under random faults, and returns the orders that it never shipped. */
@@ -48,10 +49,11 @@ async function lostOrders(consumer: typeof workFirst, seed: number): Promise<str
 // SEED=3 repeats one run.
 const seeds = process.env["SEED"] === undefined ? [1, 2, 3, 4] : [Number(process.env["SEED"])];
 
-for (const seed of seeds)
+for (const seed of seeds) {
   void test(`no order is lost, seed ${seed}`, async () => {
     assert.deepEqual(await lostOrders(workFirst, seed), []);
   });
+}
 
 void test("a consumer that commits too early loses orders", async (t) => {
   for (let seed = 1; seed <= 20; seed++) {

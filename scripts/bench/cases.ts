@@ -80,7 +80,7 @@ export async function measureCase(
   measure: (subject: Subject) => Promise<Run>,
 ): Promise<Measured> {
   const rounds: Record<Subject, Run>[] = [];
-  for (let at = 0; at < count; at++)
+  for (let at = 0; at < count; at++) {
     if (at % 2 === 0) {
       const ceiling = await measure("ceiling");
       rounds.push({ ceiling, balsa: await measure("balsa") });
@@ -88,6 +88,7 @@ export async function measureCase(
       const balsa = await measure("balsa");
       rounds.push({ balsa, ceiling: await measure("ceiling") });
     }
+  }
   return { name, load, rounds };
 }
 

@@ -44,8 +44,9 @@ export async function measureCommands(
     goal?: number,
   ): Promise<Figure> => {
     const measured: Figure["rounds"][number][] = [];
-    for (let round = 0; round < rounds; round++)
+    for (let round = 0; round < rounds; round++) {
       measured.push({ value: await ours(), against: await other() });
+    }
     const what = `${command}, CPU`;
     return {
       name: "commands",
@@ -103,8 +104,9 @@ async function cpuMsOfRestart(cluster: ProcessCluster): Promise<number> {
   cluster.start("n3");
   const node = cluster.process("n3");
   while (node.isUp && !cluster.output("n3").includes('"node.ready"', earlier)) await sleep(POLL_MS);
-  if (!node.isUp || node.pid === undefined)
+  if (!node.isUp || node.pid === undefined) {
     throw new Error(`n3 did not start: ${node.ownExit?.how}`);
+  }
   return cpuTimesUs([node.pid]) / 1000;
 }
 

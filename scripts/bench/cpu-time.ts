@@ -20,9 +20,11 @@ export function cpuTimesUs(pids: readonly number[]): number {
 /** Like {@link cpuTimesUs}, but finer than a tick, and without the threads that have ended. */
 export function threadTimesUs(pids: readonly number[]): number {
   let ns = 0;
-  for (const pid of pids)
-    for (const thread of readdirSync(`/proc/${pid}/task`))
+  for (const pid of pids) {
+    for (const thread of readdirSync(`/proc/${pid}/task`)) {
       ns += Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
+    }
+  }
   return ns / 1000;
 }
 

@@ -73,8 +73,9 @@ export class LoadMeter {
   /** @param dueMs when the append was sent; in an open loop, when it should have been. */
   acknowledged(dueMs: number): void {
     this.#allAppends++;
-    if (dueMs >= this.#warmMs && dueMs < this.#endMs)
+    if (dueMs >= this.#warmMs && dueMs < this.#endMs) {
       this.#latencies.push(performance.now() - dueMs);
+    }
   }
 
   /**

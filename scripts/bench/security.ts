@@ -95,13 +95,14 @@ async function measure(
   const runs = new Map<Compared, { readonly secured: Run; readonly plain: Run }[]>();
   try {
     for (const cluster of clusters) await cluster.startAll();
-    for (let round = 0; round < rounds; round++)
+    for (let round = 0; round < rounds; round++) {
       for (const one of compared) {
         const common = { recordsPerAppend: 1, recordBytes: 100, seconds, ...one.load };
         const without = await runLoad("balsa-load", plain, common);
         const run = await runLoad("balsa-load", secured, { ...common, ...load });
         runs.set(one, [...(runs.get(one) ?? []), { secured: run, plain: without }]);
       }
+    }
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.remove()));
   }

@@ -13,8 +13,9 @@ export interface Commit {
 const lineOf = (number: number): string => String(number).padStart(104, "0");
 
 function checkAcks(log: readonly Seen[], acks: Program["acks"]): void {
-  for (const [value, offset] of acks)
+  for (const [value, offset] of acks) {
     check(log[offset]?.value === value, `record ${value} is not at its offset ${offset}`);
+  }
 }
 
 /** The value of each record is its number in the producer's input. */

@@ -95,8 +95,9 @@ async function settingsOf(brokers: Brokers, name: string, configNames: string[])
 }
 
 async function move(from: Trial, to: Trial, topics: Topics, text: string): Promise<Finding[]> {
-  for (const [kind, { foreign, shared }] of Object.entries(topics))
+  for (const [kind, { foreign, shared }] of Object.entries(topics)) {
     await fill(from, await from.topic(`-${kind}`, { ...shared, ...foreign }));
+  }
   from.start(connectWorker("mirror.MirrorMaker", writeProperties(text, from, to)));
   const findings: Finding[] = [];
   for (const [kind, { shared }] of Object.entries(topics)) {

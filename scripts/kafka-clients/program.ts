@@ -57,8 +57,9 @@ export class Program {
     });
     // A program that has failed closes its input, and its own error says why.
     this.#child.stdin.on("error", () => {});
-    for (const input of [this.#child.stdout, this.#child.stderr])
+    for (const input of [this.#child.stdout, this.#child.stderr]) {
       createInterface({ input }).on("line", (line) => this.#read(line));
+    }
   }
 
   get hasEnded(): boolean {
@@ -110,9 +111,9 @@ export class Program {
 
   #read(line: string): void {
     const [kind, first = "", second = "", third = ""] = line.split(" ");
-    if (kind === "record")
+    if (kind === "record") {
       this.records.push({ topic: first, offset: Number(second), value: third });
-    else if (kind === "ack") this.acks.set(second, Number(first));
+    } else if (kind === "ack") this.acks.set(second, Number(first));
     else if (kind === "error") this.errors.push(line.slice("error ".length));
     else this.lines.push(line);
   }

@@ -42,8 +42,9 @@ export class MutantBuilder {
     plant(join(copy, "src"), mutant?.edits ?? []);
     const dist = join(copy, "dist");
     if (!this.#checksTypes) copyCompiledSource(join(dist, "src"));
-    else if (mutant !== undefined && this.#unchangedDist !== undefined)
+    else if (mutant !== undefined && this.#unchangedDist !== undefined) {
       cpSync(this.#unchangedDist, dist, { recursive: true });
+    }
     const touched = mutant?.edits.map(({ file }) => `src/${file}`) ?? [];
     const output = await compile(copy, this.#checksTypes ? TSCONFIG : withoutTypes(touched));
     if (mutant === undefined) this.#unchangedDist = dist;

@@ -31,8 +31,9 @@ function applyEdit(text: string, { find, replace }: Edit): string | { readonly p
   const parts = text.split(find);
   const [before, after] = parts;
   if (find === replace) return { problem: "the edit changes nothing" };
-  if (before === undefined || after === undefined || parts.length > 2)
+  if (before === undefined || after === undefined || parts.length > 2) {
     return { problem: `${parts.length - 1} places instead of one look like ${quoted(find)}` };
+  }
   return before + replace + after;
 }
 

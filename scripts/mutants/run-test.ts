@@ -13,8 +13,9 @@ interface TestReport {
 
 /** Runs a test file on a copy of the source. Returns the titles of the tests that fail. */
 export async function runTest(copy: string, file: string): Promise<readonly string[]> {
-  for (const path of ["test", "scripts", "proto", "tsconfig.test.json", "vitest.config.ts"])
+  for (const path of ["test", "scripts", "proto", "tsconfig.test.json", "vitest.config.ts"]) {
     cpSync(repositoryPath(path), join(copy, path), { recursive: true, force: false });
+  }
   const output = join(copy, `${crypto.randomUUID()}.json`);
   const vitest = repositoryPath("node_modules/vitest/vitest.mjs");
   const args = [vitest, "run", file, "--reporter=json", `--outputFile=${output}`];

@@ -285,8 +285,9 @@ function literals(node: Node, parent: Node | undefined): readonly string[] {
   if (typeof node.value === "boolean") return [String(!node.value)];
   if (!isText(node) || node.value === "" || /\s/.test(node.raw ?? "")) return [];
   if (parent.type === "BinaryExpression" || parent.type === "SwitchCase") return [];
-  if (parent.type === "Property" && parent.key.type === "Identifier")
+  if (parent.type === "Property" && parent.key.type === "Identifier") {
     if (node.start === parent.key.start || /^(type|event)$/.test(parent.key.name)) return [];
+  }
   return ['""'];
 }
 

@@ -47,8 +47,9 @@ async function runTests(plan: Plan): Promise<readonly (readonly [number, Finding
     stdio: ["ignore", "pipe", "pipe"],
   });
   let output = "";
-  for (const stream of [child.stdout, child.stderr])
+  for (const stream of [child.stdout, child.stderr]) {
     stream.on("data", (chunk: Buffer) => (output = (output + String(chunk)).slice(-5000)));
+  }
   const code = await new Promise((resolve) => child.once("close", resolve));
   if (code !== 0) throw new Error(`the tests fail without any change:\n${output}`);
   const text = existsSync(plan.findings) ? readFileSync(plan.findings, "utf8") : "";

@@ -100,8 +100,9 @@ shared.isChanged = changes.isOn;
 /** The suites that a test belongs to, the file first. */
 function suitesOf({ suite, file }: RunnerTestCase): readonly RunnerTestSuite[] {
   const suites: RunnerTestSuite[] = [];
-  for (let outer = suite; outer !== undefined && outer !== file; outer = outer.suite)
+  for (let outer = suite; outer !== undefined && outer !== file; outer = outer.suite) {
     suites.unshift(outer);
+  }
   return [file, ...suites];
 }
 
@@ -118,9 +119,11 @@ export default class MutationRunner extends TestRunner {
         }
       }
 
-      for (const suite of suitesOf(test))
-        for (const prepare of TestRunner.getSuiteHooks(suite).beforeEach)
+      for (const suite of suitesOf(test)) {
+        for (const prepare of TestRunner.getSuiteHooks(suite).beforeEach) {
           await prepare(test.context, suite);
+        }
+      }
       await run();
     });
   }

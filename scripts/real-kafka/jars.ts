@@ -22,8 +22,9 @@ const CACHE = repositoryPath("node_modules/.cache/balsa-kafka");
  * @throws Error that says what to install
  */
 export function kafkaHome(env: NodeJS.ProcessEnv = process.env, pom = POM): string {
-  if (spawnSync("java", ["-version"], { env }).status !== 0)
+  if (spawnSync("java", ["-version"], { env }).status !== 0) {
     throw new Error("java is not on the PATH: get Java 17 or later, which Kafka needs");
+  }
   if (env["KAFKA_HOME"] !== undefined) return env["KAFKA_HOME"];
   const home = join(
     CACHE,
@@ -42,8 +43,9 @@ function fetchJars(pom: string, home: string, env: NodeJS.ProcessEnv): void {
     const copy = ["dependency:copy-dependencies", `-DoutputDirectory=${join(partial, "libs")}`];
     const words = ["--batch-mode", "--quiet", "--strict-checksums", "--file", pom, ...copy];
     const { status, error, stdout } = spawnSync("mvn", words, { env, encoding: "utf8" });
-    if (error !== undefined)
+    if (error !== undefined) {
       throw new Error("mvn is not on the PATH: get Maven, or set KAFKA_HOME to a release of Kafka");
+    }
     if (status !== 0) throw new Error(`Maven could not fetch Kafka's jars:\n${stdout.trimEnd()}`);
     // Another process may have filled the cache meanwhile.
     if (!existsSync(home)) renameSync(partial, home);

@@ -36,8 +36,9 @@ export async function runLoad(client: Client, signal: AbortSignal): Promise<numb
     const isConsumed = (): boolean => undone.size === 0 && copied === appended;
     const patience = AbortSignal.timeout(120_000);
     while (!isConsumed() && !patience.aborted) await sleep(ROUND_MS);
-    if (!isConsumed())
+    if (!isConsumed()) {
       throw new Error(`${undone.size} jobs never ran, and the group lacks ${appended - copied}`);
+    }
     consumers.abort();
   }
 
@@ -47,8 +48,9 @@ export async function runLoad(client: Client, signal: AbortSignal): Promise<numb
     for await (const batch of group.batches()) {
       await producer.appendBatch(batch.map(({ key, value }) => ({ key, value })));
       for (const { offset, value } of batch) {
-        if (Number(value) !== offset || offset > copied)
+        if (Number(value) !== offset || offset > copied) {
           throw new Error(`after ${copied} records, offset ${offset} has record ${Number(value)}`);
+        }
         copied = Math.max(copied, offset + 1);
       }
     }

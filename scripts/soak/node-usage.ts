@@ -18,7 +18,8 @@ export async function usageOf(cluster: RealCluster, node: string): Promise<Map<s
 
 function bytesIn(directory: string): number {
   let bytes = 0;
-  for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" }))
+  for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" })) {
     bytes += statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
+  }
   return bytes;
 }

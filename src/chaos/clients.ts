@@ -234,13 +234,14 @@ async function connected(
   maxElapsedMs: number,
   pace: ClientPacing,
 ): Promise<Client | undefined> {
-  while (!pace.stopped)
+  while (!pace.stopped) {
     try {
       return await connect({ endpoints, retry: { maxElapsedMs } });
     } catch (thrown) {
       if (!(thrown instanceof LogError)) throw thrown;
       await pace.pause(200);
     }
+  }
   return undefined;
 }
 

@@ -119,9 +119,9 @@ export class FailpointJournal extends ArmedFailpoints {
     // Applying a line may run a callback that calls this method again. The queue of lines is a
     // field, so that the inner call continues with the next line.
     for (let line; (line = this.#unapplied.shift()); ) this.#apply(line);
-    if (this.#own.size > 0 && this.#file !== undefined)
+    if (this.#own.size > 0 && this.#file !== undefined) {
       this.#polling ??= setInterval(() => this.update(), POLL_MS).unref();
-    else this.#stopPolling();
+    } else this.#stopPolling();
   }
 
   close(): void {
@@ -186,12 +186,13 @@ export class FailpointJournal extends ArmedFailpoints {
     const length = readSync(this.#file, this.#buffer, 0, this.#buffer.length, this.#readTo);
     const whole = this.#buffer.subarray(0, length).lastIndexOf("\n") + 1;
     this.#readTo += whole;
-    for (const text of this.#buffer.toString("utf8", 0, whole).split("\n"))
+    for (const text of this.#buffer.toString("utf8", 0, whole).split("\n")) {
       try {
         if (text !== "") this.#unapplied.push(JSON.parse(text) as Line);
       } catch {
         // The line is incomplete, because its writer was killed. Every process skips it.
       }
+    }
     return whole > 0;
   }
 

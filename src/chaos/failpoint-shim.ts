@@ -16,7 +16,7 @@ const moments = momentsPath === undefined ? undefined : new MomentLog(momentsPat
  */
 let journal: FailpointJournal | undefined;
 
-if (path !== undefined)
+if (path !== undefined) {
   setMomentHook((moment, disconnect) => {
     journal ??= new FailpointJournal(path);
     moments?.add(moment);
@@ -25,3 +25,4 @@ if (path !== undefined)
     if (action === "kill") process.kill(process.pid, "SIGKILL");
     if (action === "disconnect") disconnect();
   });
+}

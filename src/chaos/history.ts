@@ -161,8 +161,9 @@ export class RunHistory {
    * one has the same key.
    */
   noteKey(name: string, key: Uint8Array | undefined, deletes: boolean): void {
-    if (key !== undefined && this.isForeign(name))
+    if (key !== undefined && this.isForeign(name)) {
       this.#keys.set(name, { key: Buffer.from(key).toString("base64"), deletes });
+    }
   }
 
   keyOf(name: string): KeyOfRecord | undefined {
@@ -182,8 +183,9 @@ export async function keepHistory(
 ): Promise<void> {
   const history = join(directory, "history.ndjson");
   const stream = createWriteStream(history);
-  for (const line of writeHistory(record))
+  for (const line of writeHistory(record)) {
     if (!stream.write(`${line}\n`)) await once(stream, "drain");
+  }
   await new Promise<void>((resolve, reject) => {
     stream.once("error", reject).end(() => resolve());
   });

@@ -23,7 +23,8 @@ export function restartLateHalts(cluster: ChaosCluster, faults: readonly Fault[]
 /** Returns the nodes that an earlier fault may have halted and that no active fault keeps down. */
 export function nodesToRestart(faults: readonly Fault[]): ReadonlySet<NodeId> {
   const due = new Set(faults.flatMap(({ mayHalt = [] }) => mayHalt));
-  for (const { mayHalt = [], stopped = [], untilMs } of faults)
+  for (const { mayHalt = [], stopped = [], untilMs } of faults) {
     if (untilMs === undefined) for (const nodeId of [...mayHalt, ...stopped]) due.delete(nodeId);
+  }
   return due;
 }

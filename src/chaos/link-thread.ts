@@ -50,8 +50,9 @@ export class LinkThread implements Links {
       env,
     });
     // In watch mode, Node sends messages of its own, which are objects.
-    for await (const [message] of on(worker, "message", { close: ["exit"] }))
+    for await (const [message] of on(worker, "message", { close: ["exit"] })) {
       if (Array.isArray(message)) return new LinkThread(worker, data.done, message);
+    }
     throw new Error("the proxies between the nodes ended at their start");
   }
 
@@ -82,9 +83,11 @@ export class LinkThread implements Links {
     this.#worker.postMessage(command, []);
     // A late `Atomics.notify` for the previous command can end the wait too early, so the loop
     // repeats until the count of finished commands has changed.
-    while (Atomics.load(this.#done, 0) === before)
-      if (Atomics.wait(this.#done, 0, before, ANSWER_TIMEOUT_MS) === "timed-out")
+    while (Atomics.load(this.#done, 0) === before) {
+      if (Atomics.wait(this.#done, 0, before, ANSWER_TIMEOUT_MS) === "timed-out") {
         throw new Error("the proxies between the nodes do not answer", { cause: this.#failure });
+      }
+    }
   }
 }
 

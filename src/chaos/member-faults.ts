@@ -33,8 +33,9 @@ export function removeFault(cluster: ChaosCluster, node: NodeId): PreparedFault 
     end: () =>
       untilVoter(cluster, node, async (admin, member) => {
         // A removal may outlast its call: the node stays a member until it has left every log.
-        if (member === undefined)
+        if (member === undefined) {
           await admin.addMember({ nodeId: node, peerAddress }, { autoPromote: true });
+        }
       }),
   };
 }

@@ -82,15 +82,18 @@ export class NamedLogs implements Disposable {
     // Delete existing logs with these names first. A reused data directory may still have them from
     // an earlier run, with jobs that this run's checks do not expect.
     await this.#insist(async ({ logs }) => {
-      for (const { id, name } of await logs.list())
-        if (id !== null && plans.some((plan) => plan.name === name))
+      for (const { id, name } of await logs.list()) {
+        if (id !== null && plans.some((plan) => plan.name === name)) {
           await logs.delete(name, { id });
+        }
+      }
     }, deadlineMs);
     for (const plan of plans) {
       const log = await this.#create(plan, deadlineMs);
       this.#options.signal.throwIfAborted();
-      if (log === undefined)
+      if (log === undefined) {
         throw new LogError("NO_QUORUM", `the log ${plan.name} cannot be created before the faults`);
+      }
     }
   }
 
@@ -234,7 +237,7 @@ export class NamedLogs implements Disposable {
     deadlineMs = Infinity,
   ): Promise<T | undefined> {
     const endpoints = this.#options.cluster.nodes.map(({ client }) => client);
-    while (!this.#isGivingUp && !this.#options.signal.aborted && driverNowMs() < deadlineMs)
+    while (!this.#isGivingUp && !this.#options.signal.aborted && driverNowMs() < deadlineMs) {
       try {
         await using client = await connect({ endpoints, retry: { maxElapsedMs: CALL_LIMIT_MS } });
         return await request(client);
@@ -242,6 +245,7 @@ export class NamedLogs implements Disposable {
         if (!(thrown instanceof LogError)) throw thrown;
         await sleep(RETRY_MS);
       }
+    }
     return undefined;
   }
 
@@ -269,9 +273,11 @@ export class NamedLogs implements Disposable {
       listed.some((log) => log.id === id && !this.#changes.some(({ name }) => name === log.name));
     const own = (ids: readonly LogId[]): readonly LogId[] => ids.filter((id) => !isForeign(id));
     const open = [];
-    for (const { id, load } of this.#logs)
-      if (listed.some((log) => log.id === id && log.status !== null))
+    for (const { id, load } of this.#logs) {
+      if (listed.some((log) => log.id === id && log.status !== null)) {
         open.push({ id, members: await load.calls.members(node) });
+      }
+    }
     const [, data] = this.#options.dataDirectories?.find(([one]) => one === nodeId) ?? [];
     const folder = data === undefined ? undefined : join(data, LOGS_DIRECTORY);
     return {

@@ -171,9 +171,11 @@ export function readLogOf(
  */
 export function foreignAppends(logs: readonly ReadLog[], history: RunHistory): AppendOperation[] {
   const names = new Set<string>();
-  for (const { entries } of logs)
-    for (const { values } of entries)
+  for (const { entries } of logs) {
+    for (const { values } of entries) {
       for (const name of values) if (history.isForeign(name)) names.add(name);
+    }
+  }
   return [...names].map((name) => {
     const { key, deletes = false } = history.keyOf(name) ?? {};
     return {
@@ -198,14 +200,19 @@ export function countDeletedUnread({ appends, reads, logs }: Omit<RunRecord, "no
   const start = starts.length === 0 ? 0 : Math.min(...starts);
   if (start === 0) return 0;
   const seen = new Set<string>();
-  for (const read of reads)
-    for (const [i, value] of (read.answer?.values ?? []).entries())
+  for (const read of reads) {
+    for (const [i, value] of (read.answer?.values ?? []).entries()) {
       if (offsetAt(read, i) < start) seen.add(`${offsetAt(read, i)} ${value}`);
+    }
+  }
   let unseen = 0;
-  for (const { outcome, offset, values } of appends)
-    if (outcome === "acknowledged" && offset !== undefined)
-      for (const [i, value] of values.entries())
+  for (const { outcome, offset, values } of appends) {
+    if (outcome === "acknowledged" && offset !== undefined) {
+      for (const [i, value] of values.entries()) {
         if (offset + i < start && !seen.has(`${offset + i} ${value}`)) unseen++;
+      }
+    }
+  }
   return unseen;
 }
 
@@ -228,11 +235,12 @@ export function sealedFilesOf(
 }
 
 async function retrying<T>(call: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++)
+  for (let attempt = 1; ; attempt++) {
     try {
       return await call();
     } catch (thrown) {
       if (!(thrown instanceof LogError) || attempt >= MAX_ATTEMPTS) throw thrown;
       await sleep(RETRY_AFTER_MS);
     }
+  }
 }

@@ -78,11 +78,13 @@ function traceEventOf(node: NodeId, line: string): TraceEvent | undefined {
   const fields = parseObject(line) ?? {};
   const { event, log, logId, seq, time, term } = fields;
   if (typeof event !== "string" || !NAMES.has(event)) return undefined;
-  if (typeof seq !== "number" || typeof time !== "number" || typeof term !== "number")
+  if (typeof seq !== "number" || typeof time !== "number" || typeof term !== "number") {
     return undefined;
+  }
   const facts: Record<string, string | number | boolean | undefined> = {};
-  for (const [name, value] of Object.entries(fields))
+  for (const [name, value] of Object.entries(fields)) {
     if (!COMMON_FIELDS.has(name) && isPlain(value)) facts[name] = value;
+  }
   return {
     seq,
     node,

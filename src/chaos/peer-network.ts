@@ -54,9 +54,11 @@ export class PeerNetwork {
   /** The proxies, one for each direction between each pair of nodes. */
   get proxies(): readonly PeerProxy[] {
     const proxies: PeerProxy[] = [];
-    for (const from of this.#peers.keys())
-      for (const [to, peer] of this.#peers)
+    for (const from of this.#peers.keys()) {
+      for (const [to, peer] of this.#peers) {
         if (from !== to) proxies.push({ from, to, peer, proxy: this.addressOf(from, to) });
+      }
+    }
     return proxies;
   }
 
@@ -77,9 +79,11 @@ export class PeerNetwork {
 
   /** Resets every connection between the two nodes. */
   reset(one: NodeId, other: NodeId): void {
-    for (const { ends, between } of this.#connections)
-      if (between.includes(one) && between.includes(other))
+    for (const { ends, between } of this.#connections) {
+      if (between.includes(one) && between.includes(other)) {
         for (const end of ends) end.resetAndDestroy();
+      }
+    }
   }
 
   close(): void {

@@ -67,21 +67,27 @@ export function jobHistories(record: RunRecord, client: string): readonly JobHis
 type Rule = (jobs: readonly JobHistory[]) => Iterable<readonly [JobHistory, string]>;
 
 const unfinished: Rule = function* (jobs) {
-  for (const job of jobs)
+  for (const job of jobs) {
     if (job.isDue && job.results.length === 0) yield [job, "has no result after the faults"];
+  }
 };
 
 const misread: Rule = function* (jobs) {
-  for (const job of jobs)
-    for (const run of job.runs)
-      if (run.job?.value !== job.value)
+  for (const job of jobs) {
+    for (const run of job.runs) {
+      if (run.job?.value !== job.value) {
         yield [job, `arrived as ${run.job?.value}, and the log has ${job.value ?? "no such job"}`];
+      }
+    }
+  }
 };
 
 const repeatedAttempts: Rule = function* (jobs) {
-  for (const job of jobs)
-    if (new Set(job.runs.map(attemptOf)).size < job.runs.length)
+  for (const job of jobs) {
+    if (new Set(job.runs.map(attemptOf)).size < job.runs.length) {
       yield [job, `ran with the attempts ${job.runs.map(attemptOf).join(", ")}`];
+    }
+  }
 };
 
 const wrongResults: Rule = function* (jobs) {
@@ -100,8 +106,9 @@ const overtaking: Rule = function* (jobs) {
     if (key === undefined) continue;
     const earlier = latest.get(key);
     latest.set(key, job);
-    if (earlier !== undefined && hasOvertaken(job, earlier))
+    if (earlier !== undefined && hasOvertaken(job, earlier)) {
       yield [job, `ran while job ${earlier.offset} of the key ${key} was open`];
+    }
   }
 };
 

@@ -239,12 +239,14 @@ export class ProcessCluster implements ChaosCluster, AsyncDisposable {
     const timeout = AbortSignal.timeout(START_TIMEOUT_MS);
     while (started.isUp && !opened.every((address) => !address || started.serves(address))) {
       if (signal?.aborted) return;
-      if (timeout.aborted)
+      if (timeout.aborted) {
         throw new LogError("TIMEOUT", `${nodeId} does not listen after ${START_TIMEOUT_MS} ms`);
+      }
       await sleep(POLL_MS);
     }
-    if (started.ownExit)
+    if (started.ownExit) {
       throw new LogError("UNAVAILABLE", `${nodeId} did not start: ${started.ownExit.how}`);
+    }
   }
 
   /**

@@ -264,12 +264,14 @@ export async function corruptionIn(
   dataDirectories: readonly (readonly [NodeId, string])[],
 ): Promise<readonly Violation[]> {
   const violations: Violation[] = [];
-  for (const [nodeId, directory] of dataDirectories)
-    for await (const finding of verifyDataDirectory(nodeFileSystem, directory, noCounts()))
+  for (const [nodeId, directory] of dataDirectories) {
+    for await (const finding of verifyDataDirectory(nodeFileSystem, directory, noCounts())) {
       if (isCorruption(finding)) {
         const at = finding.byte === undefined ? "" : ` at byte ${finding.byte}`;
         const message = `${finding.file}${at}: ${finding.kind}: ${finding.what}`;
         violations.push({ check: "verify", name: "verify", message, nodes: [nodeId] });
       }
+    }
+  }
   return violations;
 }

@@ -154,11 +154,12 @@ async function firstLeader(cluster: ChaosCluster, signal: AbortSignal): Promise<
   while ((await cluster.leader()) === undefined) {
     signal.throwIfAborted();
     const exits = cluster.unexpectedExits().map(({ nodeId, how }) => `${nodeId} ended: ${how}`);
-    if (driverNowMs() > deadlineMs || exits.length === cluster.nodes.length)
+    if (driverNowMs() > deadlineMs || exits.length === cluster.nodes.length) {
       throw new LogError(
         "NO_QUORUM",
         ["no node leads: there is nothing to break", ...exits].join("; "),
       );
+    }
     await sleep(CHECK_EVERY_MS);
   }
 }

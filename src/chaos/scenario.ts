@@ -146,8 +146,9 @@ export function parseScenario(name: string, text: string, path: string): Scenari
 function parseRange(text: string): RangeMs {
   const [low = "", high = low, ...rest] = text.split("-");
   const range = { minMs: parseDurationMs(low), maxMs: parseDurationMs(high) };
-  if (rest.length > 0 || range.maxMs < range.minMs)
+  if (rest.length > 0 || range.maxMs < range.minMs) {
     throw new InvalidValue(`${quoted(text)} is not a range such as 500ms-3s`);
+  }
   return range;
 }
 

@@ -48,8 +48,9 @@ export class Throttle {
 
   /** Stops sending signals. The process may be left stopped, so the caller must send it SIGCONT. */
   end(): void {
-    while (Atomics.compareExchange(this.#state, 0, WAITING, ENDED) === SIGNALLING)
+    while (Atomics.compareExchange(this.#state, 0, WAITING, ENDED) === SIGNALLING) {
       Atomics.wait(this.#state, 0, SIGNALLING, 1);
+    }
     Atomics.notify(this.#state, 0);
   }
 }

@@ -64,8 +64,9 @@ export async function logsToCopy(
   const isStopped = await isDefaultLogStopped(client);
   const clusterTime = isStopped ? undefined : await askClusterTime(access);
   const logs = await askEveryLog(args, isStopped ? "local" : "linearizable");
-  if (isStopped)
+  if (isStopped) {
     notes.push("the default log is corrupt, so one node lists the logs: it may not know them all");
+  }
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
     const logRef = { id, name };

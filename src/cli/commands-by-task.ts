@@ -19,8 +19,9 @@ export function groupedByTask(help: string): string {
       !Object.values(TASKS)
         .flat()
         .every((name) => byName.has(name))
-    )
+    ) {
       return whole;
+    }
     const sections = Object.entries(TASKS).map(([task, names]) =>
       [`${task}:`, ...names.map((name) => byName.get(name))].join("\n"),
     );

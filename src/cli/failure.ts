@@ -86,8 +86,9 @@ export function reportOf(thrown: unknown): FailureReport {
     const { exitCode, message } = thrown;
     return { exitCode, code, message, hint: undefined, retryable: false, outcome: "failed" };
   }
-  if (isError(thrown) && thrown.name === "ConfigError")
+  if (isError(thrown) && thrown.name === "ConfigError") {
     return plain(EXIT.invalidValue, "INVALID_ARGUMENT", thrown.message);
+  }
   if (isSystemError(thrown)) return plain(EXIT.io, "IO", thrown.message);
   const message = messageOf(thrown);
   return plain(EXIT.error, "INTERNAL", message);
@@ -122,15 +123,19 @@ function plain(exitCode: number, code: FailureCode, message: string): FailureRep
 function hintOf(error: LogError): string | undefined {
   if (error.hint !== undefined) return error.hint;
   if (error.outcome === "unknown") return "it may have been written: read the log before retrying";
-  if (error.leader !== undefined)
+  if (error.leader !== undefined) {
     return error.message.includes(error.leader) ? undefined : `the leader is at ${error.leader}`;
-  if (error.code === "PERMISSION_DENIED")
+  }
+  if (error.code === "PERMISSION_DENIED") {
     return "--tls-cert or --token-file says who you are, the nodes' access file what you may do";
-  if (error.code === "UNAVAILABLE" && isFailure(error.message, "refused"))
+  }
+  if (error.code === "UNAVAILABLE" && isFailure(error.message, "refused")) {
     return "is the cluster up? `balsa cluster status`, or name it with --endpoints";
+  }
   if (error.code === "UNAVAILABLE") return "`balsa status` shows which nodes answer";
-  if (error.code === "NO_QUORUM" || error.code === "NOT_LEADER")
+  if (error.code === "NO_QUORUM" || error.code === "NOT_LEADER") {
     return "a majority of the nodes must be up: `balsa status`";
+  }
   return undefined;
 }
 

@@ -12,8 +12,9 @@ const usesTerminal = REDIRECTED.some((descriptor) => isatty(descriptor));
  */
 export function ignoreHangupWithoutTerminal(): void {
   // A supervised node must end at `cluster kill --signal HUP`.
-  if (!usesTerminal && process.env["BALSA_SUPERVISED"] === undefined)
+  if (!usesTerminal && process.env["BALSA_SUPERVISED"] === undefined) {
     process.on("SIGHUP", () => {});
+  }
 }
 
 /** Calls `stop` when the terminal that this process uses is closed, until it is disposed. */

@@ -89,12 +89,14 @@ async function runAgain(line: Line, words: readonly string[]): Promise<void> {
 function addCommands(parser: Argv, line: Line, path: readonly string[], group: CommandGroup): Argv {
   Object.assign(line, { path, reached: group });
   const usage = ["balsa", ...path, "<command>"].join(" ");
-  for (const [name, entry] of Object.entries(group.commands))
+  for (const [name, entry] of Object.entries(group.commands)) {
     if ("load" in entry) parser.command(commandModule(line, path, name, entry));
-    else
+    else {
       parser.command(name, entry.summary, (inner) =>
         addCommands(inner.version(false), line, [...path, name], entry),
       );
+    }
+  }
   return parser
     .usage(`${usage}\n\n${group.summary}`)
     .epilogue(`\`${usage} --help\` shows the flags of a command.\n\n${group.details}`)
@@ -140,8 +142,9 @@ function commandModule(
     async handler() {
       if (reordered !== undefined) return runAgain(line, reordered);
       const command = await load();
-      if ("endpoints" in command.flags)
+      if ("endpoints" in command.flags) {
         args = { ...args, connection: ClusterConnection.forCommand(args ?? {}) };
+      }
       // Other commands go through all logs, and their --log only narrows that.
       if (command.flags["log"] === logFlag.log) line.log = commandLogOf(args ?? {});
       await command.run(args as never);

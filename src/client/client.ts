@@ -56,11 +56,12 @@ export async function connectThrough(
 ): Promise<Client> {
   const isAddresses = typeof options === "string" || Array.isArray(options);
   const given = (isAddresses ? { endpoints: options } : options) as ClientOptions;
-  if (typeof given !== "object" || given === null)
+  if (typeof given !== "object" || given === null) {
     throw invalid(
       `the first argument of connect() is ${kindOf(given)}`,
       'give the addresses of members, as "127.0.0.1:7101" or ["127.0.0.1:7101"]',
     );
+  }
   usageWarnings.checkOptions("connect()", given, CLIENT_OPTIONS);
   usageWarnings.checkOptions("connect(…, options)", call, { ...CALL_OPTIONS, ...IDENTITY });
   // `connect(address, { tls })` clearly asks for TLS, and must not connect without it.
@@ -113,13 +114,15 @@ function checkedToken(token: Identity["token"]): Identity["token"] {
 
 /** @throws LogError INVALID_ARGUMENT if `tls` or `token` has the wrong type */
 export function checkIdentity({ tls, token }: Identity): void {
-  if (tls && !tls.ca)
+  if (tls && !tls.ca) {
     throw invalid(
       typeof tls === "object" ? "tls has no ca" : `tls is ${kindOf(tls)}, not an object`,
       'give the path of the authority\'s certificate: tls: { ca: "ca.crt" }',
     );
-  if (token && typeof token !== "string" && typeof token !== "function")
+  }
+  if (token && typeof token !== "string" && typeof token !== "function") {
     throw invalid(`the token is ${kindOf(token)}, not a string`, "give the text of the token");
+  }
 }
 
 /** @throws LogError INVALID_ARGUMENT if `clusterId` is given and is not a valid id */
@@ -137,13 +140,14 @@ const ADDRESS = /^(\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+):(\d{1,5})$/;
 export function readEndpoints(given: unknown): readonly string[] {
   const listed: unknown[] = typeof given === "string" ? given.split(",") : [given ?? []].flat();
   const endpoints = listed.map(endpointText).filter((endpoint) => endpoint !== "");
-  if (endpoints.length === 0)
+  if (endpoints.length === 0) {
     throw new LogError("INVALID_ARGUMENT", "no endpoint was given", {
       hint: "name at least one member, as in 127.0.0.1:7101",
     });
+  }
   for (const endpoint of endpoints) {
     const port = Number(ADDRESS.exec(endpoint)?.[2]);
-    if (!(port >= 1 && port <= 65_535))
+    if (!(port >= 1 && port <= 65_535)) {
       throw new LogError(
         "INVALID_ARGUMENT",
         `${JSON.stringify(endpoint)} is not a valid endpoint`,
@@ -151,6 +155,7 @@ export function readEndpoints(given: unknown): readonly string[] {
           hint: "write host:port, as in 127.0.0.1:7101",
         },
       );
+    }
   }
   return [...new Set(endpoints)];
 }

@@ -10,10 +10,11 @@ import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 export function refuseOtherLog(options: object | undefined, own: string = DEFAULT_LOG_NAME): void {
   const given: { readonly log?: unknown; readonly 0?: unknown } | undefined = options;
   // The index 0 also reveals a string that was spread into other options.
-  if (typeof given?.[0] === "string" || isHandle(given))
+  if (typeof given?.[0] === "string" || isHandle(given)) {
     throw new LogError("INVALID_ARGUMENT", "the options are a string or a log, not an object", {
       hint: 'write them as { name: value }; client.log("orders") is the handle for another log',
     });
+  }
   const log = isHandle(given?.log) ? given.log.name : given?.log;
   if (typeof log !== "string" || log === own) return;
   throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {

@@ -135,8 +135,9 @@ export class LogHandle implements Log {
   tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V> {
     options ??= {};
     this.#check("tail()", options, TAIL_OPTIONS);
-    if (lacksItsKey(options))
+    if (lacksItsKey(options)) {
       this.#context.mistakes?.report("tail()", "empty key", () => WITHOUT_KEY);
+    }
     warnOfFurtherPartitions(this.#context, "reads");
     return new TailIterator<V>(this.#context, options);
   }
@@ -158,12 +159,13 @@ export class LogHandle implements Log {
   }
 
   on(event: "leader", listener: (leader: LeaderInfo) => void): this {
-    if (event !== "leader")
+    if (event !== "leader") {
       this.#context.mistakes?.report(
         "on()",
         String(event),
         () => `knows only the event "leader", and takes ${JSON.stringify(event)} for it.`,
       );
+    }
     this.#context.endpoints.onLeader(listener, (thrown) => {
       const { message } = LogError.from(thrown);
       const text = () => `has a listener that failed: ${message}. Catch errors in the listener.`;

@@ -100,12 +100,14 @@ export function encodeInputs<V>(
   mistakes?: UsageWarnings,
   runAtMs?: number,
 ): Uint8Array {
-  if (!Array.isArray(inputs))
+  if (!Array.isArray(inputs)) {
     throw invalid(`the batch is ${kindOf(inputs)}, not an array`, "give [{ value }, { value }]");
-  if (inputs.length === 0 || inputs.length > MAX_BATCH_RECORDS)
+  }
+  if (inputs.length === 0 || inputs.length > MAX_BATCH_RECORDS) {
     throw new LogError("INVALID_ARGUMENT", `a batch of ${inputs.length} records`, {
       hint: `a batch has 1 to ${MAX_BATCH_RECORDS} records`,
     });
+  }
   // A program's codec may write every value into the same buffer.
   const copies = inputs.length > 1 && codec !== (plainValues as unknown);
   const records: BatchRecord[] = [];
@@ -159,12 +161,15 @@ export function toBatchRecord<V>(
   codec: Codec<V>,
   mistakes?: UsageWarnings,
 ): BatchRecord {
-  if (typeof input === "string" || isBytes(input))
+  if (typeof input === "string" || isBytes(input)) {
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
-  if (Array.isArray(input))
+  }
+  if (Array.isArray(input)) {
     throw invalid("the record is an array", "appendBatch(records) appends several records");
-  if (typeof input !== "object" || input === null || isOtherBytes(input))
+  }
+  if (typeof input !== "object" || input === null || isOtherBytes(input)) {
     throw invalid(`the record is ${kindOf(input)}`, isOtherBytes(input) ? BYTES_HINT : RECORD_HINT);
+  }
   const { key, value, headers, createTime } = input;
   const hasValidTime = createTime === undefined || isCreateTime(createTime);
   if (value === undefined) throw noValue(input);
@@ -172,12 +177,14 @@ export function toBatchRecord<V>(
   for (const name in input) {
     if (name === "value" || name === "key" || name === "headers") continue;
     if (name === "createTime" && hasValidTime) continue;
-    if (MISPLACED.test(name))
+    if (MISPLACED.test(name)) {
       throw invalid(`a record has no "${name}"`, `${RECORD_HINT}; options are the second argument`);
+    }
     hasOthers = true;
   }
-  if (typeof (input as { readonly log?: unknown }).log === "string")
+  if (typeof (input as { readonly log?: unknown }).log === "string") {
     throw invalid('a record has no "log"', `${RECORD_HINT}; client.log(name) chooses the log`);
+  }
   if (hasOthers) {
     const known = "offset" in input && "term" in input ? READ_FIELDS : INPUT_FIELDS;
     const hasTime = hasValidTime && "createTime" in input;
@@ -192,10 +199,12 @@ export function toBatchRecord<V>(
 }
 
 function noValue(input: object): LogError {
-  if (isPromise(input))
+  if (isPromise(input)) {
     return invalid("the record is a Promise", "await it, or several with Promise.all(records)");
-  if ("value" in input)
+  }
+  if ("value" in input) {
     return invalid("the value is undefined", "give a value; null deletes the key");
+  }
   const names = Object.keys(input).slice(0, 5).join(", ");
   const found = names === "" ? `it is ${kindOf(input)} without properties` : `it has ${names}`;
   return invalid(`the record has no value: ${found}`, RECORD_HINT);
@@ -255,8 +264,12 @@ function wellFormed(string: string, what: string): string {
 function wireHeaders(headers: unknown): readonly RecordHeader[] {
   if (headers === undefined || headers === null) return NO_WIRE_HEADERS;
   const hint = 'headers are an object or a Map: { source: "shop" }';
-  if (typeof headers !== "object" || !(Symbol.iterator in headers || classOf(headers) === "Object"))
+  if (
+    typeof headers !== "object" ||
+    !(Symbol.iterator in headers || classOf(headers) === "Object")
+  ) {
     throw invalid(`the headers are ${kindOf(headers)}`, hint);
+  }
   const pairs: unknown[] =
     Symbol.iterator in headers ? [...(headers as Iterable<unknown>)] : Object.entries(headers);
   return pairs.map((pair) => {

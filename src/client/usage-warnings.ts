@@ -157,8 +157,9 @@ export class UsageWarnings {
     if (rule !== "boolean" && choices === undefined) {
       // An option with nested names may also be a string or a boolean: `from: "end"`, `retry:
       // false`.
-      if (typeof value !== "string" && typeof value !== "boolean")
+      if (typeof value !== "string" && typeof value !== "boolean") {
         this.checkOptions(call, value, rule, `${name}.`);
+      }
       return;
     }
     const isText = typeof value === "string";
@@ -243,20 +244,22 @@ export function rejectUnknownOptions(
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;
     const rule = Object.hasOwn(names, name) ? names[name] : undefined;
-    if (rule === undefined)
+    if (rule === undefined) {
       throw invalid(
         `${call} has no option ${quoted([path + name])}`,
         adviceFor(name, names) ?? `The names are ${listOf(names)}.`,
       );
+    }
     if (typeof rule !== "object") continue;
     const choices = rule["oneOf"] as AnyNames | undefined;
     if (choices === undefined) {
       if (typeof value === "object") rejectUnknownOptions(call, value, rule, `${name}.`);
-    } else if (typeof value !== "string" || !Object.hasOwn(choices, value))
+    } else if (typeof value !== "string" || !Object.hasOwn(choices, value)) {
       throw invalid(
         `${name} is ${typeof value === "string" ? quoted([value]) : kindOf(value)}`,
         `give ${quoted(Object.keys(choices), " or ")}, or leave it out`,
       );
+    }
   }
 }
 

@@ -13,8 +13,9 @@ export function brokerCollision(nodeIds: Iterable<string>): string | undefined {
   const names = new Map<number, string>();
   for (const nodeId of nodeIds) {
     const other = names.get(brokerIdOf(nodeId)) ?? nodeId;
-    if (other !== nodeId)
+    if (other !== nodeId) {
       return `the names ${other} and ${nodeId} give the same broker number on the Kafka port`;
+    }
     names.set(brokerIdOf(nodeId), nodeId);
   }
   return undefined;

@@ -105,10 +105,12 @@ export class LogError extends Error {
   /** Converts anything that was thrown to a LogError. A LogError is returned unchanged. */
   static from(thrown: unknown): LogError {
     if (thrown instanceof LogError) return thrown;
-    if (isError(thrown) && thrown.name === "TimeoutError")
+    if (isError(thrown) && thrown.name === "TimeoutError") {
       return new LogError("TIMEOUT", "the time allowed for the call ran out", { cause: thrown });
-    if (isError(thrown) && thrown.name === "AbortError")
+    }
+    if (isError(thrown) && thrown.name === "AbortError") {
       return new LogError("ABORTED", "the call was aborted", { cause: thrown });
+    }
     const message = messageOf(thrown);
     const error = new LogError("UNAVAILABLE", message, { cause: thrown });
     return withReason(reasonOf(thrown) ?? "unexpected", error);
@@ -161,8 +163,9 @@ const OPTIONAL_FIELDS = [
  * not work, because Node.js ignores it for an uncaught error.
  */
 function printBriefly(error: LogError): void {
-  for (const name of OPTIONAL_FIELDS)
+  for (const name of OPTIONAL_FIELDS) {
     if (error[name] === undefined) Object.defineProperty(error, name, { enumerable: false });
+  }
   let { cause } = error;
   // The cause is hidden only if it is a LogError or a gRPC status, because those just repeat the
   // message.
@@ -237,8 +240,9 @@ export class FatalError extends Error {
 
 /** Returns the original error if a bug has halted a node, and undefined for an expected halt. */
 export function bugIn(thrown: unknown): Error | undefined {
-  if (!isError(thrown) || (thrown instanceof FatalError && thrown.kind !== "invariant"))
+  if (!isError(thrown) || (thrown instanceof FatalError && thrown.kind !== "invariant")) {
     return undefined;
+  }
   return bugIn(thrown.cause) ?? thrown;
 }
 

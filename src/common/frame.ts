@@ -247,8 +247,9 @@ function hasSafeIntegers(view: DataView, at: number): boolean {
 
 function headerFault(view: DataView, at: number): FrameFault | undefined {
   if (view.byteLength - at < FRAME_HEADER_BYTES) return "cut";
-  if (view.getUint32(at + HEADER_CRC_AT, true) !== crc32Short(view, at, HEADER_CRC_AT, 0))
+  if (view.getUint32(at + HEADER_CRC_AT, true) !== crc32Short(view, at, HEADER_CRC_AT, 0)) {
     return "header";
+  }
   if (view.getUint8(at) !== FRAME_VERSION) return "version";
   const type = view.getUint8(at + 1);
   if (type < 1 || type > ENTRY_TYPES.length) return "header";
@@ -312,8 +313,9 @@ export function checkFrame(
   if (
     previousChain !== undefined &&
     chainOf(view, at, previousChain) !== view.getUint32(at + CHAIN_AT, true)
-  )
+  ) {
     return "chain";
+  }
   return length;
 }
 
@@ -367,8 +369,9 @@ export function frameLengthAt(view: DataView, at: number): number {
 /** Returns the position of the last frame in `view`, which holds whole frames. */
 export function lastFrameIn(view: DataView): number {
   let last = 0;
-  for (let at = 0; at + FRAME_HEADER_BYTES <= view.byteLength; at += frameLengthAt(view, at))
+  for (let at = 0; at + FRAME_HEADER_BYTES <= view.byteLength; at += frameLengthAt(view, at)) {
     last = at;
+  }
   return last;
 }
 

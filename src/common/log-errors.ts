@@ -6,8 +6,9 @@ import { partitionOf } from "./partition-name.ts";
 /** Returns the error for a caller that knew the log by its id before the log was deleted. */
 export function deletedLog(name?: string): LogError {
   const hint = "a new log of the same name is another log: ask for it by its name again";
-  if (name !== undefined)
+  if (name !== undefined) {
     return new LogError("LOG_NOT_FOUND", `the log ${name} was deleted`, { hint });
+  }
   return withReason("deletedLogId", new LogError("LOG_NOT_FOUND", DELETED_LOG_ID, { hint }));
 }
 

@@ -83,7 +83,7 @@ export function isEarlyLogName(name: string): boolean {
 export function checkLogName(name: unknown): string {
   const stored = typeof name === "string" ? storedName(name) : name;
   if (isLogName(stored)) return stored;
-  if (typeof name !== "string")
+  if (typeof name !== "string") {
     throw new LogError(
       "INVALID_ARGUMENT",
       `a value of type ${typeof name} is not a valid log name`,
@@ -91,6 +91,7 @@ export function checkLogName(name: unknown): string {
         hint: 'give a string, such as "orders" or the `name` of a handle',
       },
     );
+  }
   const shown = JSON.stringify(name.slice(0, MAX_LOG_NAME_LENGTH + 1));
   throw new LogError("INVALID_ARGUMENT", `${shown} is not a valid log name`, {
     hint: `a name has up to ${MAX_LOG_NAME_LENGTH} letters, digits and . _ -, and is not . or ..`,

@@ -29,8 +29,9 @@ export function editDistance(a: string, b: string): number {
         (previous[column - 1] ?? 0) + (same ? 0 : 1),
       );
       const swapped = a[row - 1] === b[column - 2] && a[row - 2] === b[column - 1];
-      if (row > 1 && column > 1 && swapped)
+      if (row > 1 && column > 1 && swapped) {
         cost = Math.min(cost, (beforePrevious[column - 2] ?? 0) + 1);
+      }
       current.push(cost);
     }
     [beforePrevious, previous] = [previous, current];

@@ -67,8 +67,9 @@ export function randomInteger(random: Random, min: number, max: number): number 
 /** Returns `bytes` random bytes in lower-case hex, for ids such as those of disks and clusters. */
 export function randomHex(random: Random, bytes: number): string {
   let hex = "";
-  for (let i = 0; i < bytes; i++)
+  for (let i = 0; i < bytes; i++) {
     hex += randomInteger(random, 0, 255).toString(16).padStart(2, "0");
+  }
   return hex;
 }
 

@@ -84,8 +84,9 @@ export function isObjectName(value: unknown): value is string {
 /** The fields of a remote segment, with sorted keys. */
 export function remoteSegmentFields(segment: RemoteSegment): Readonly<Record<string, unknown>> {
   const fields: Record<string, unknown> = {};
-  for (const key of [...COUNTS, "nonDataBytes", "object", "sha256"] as const)
+  for (const key of [...COUNTS, "nonDataBytes", "object", "sha256"] as const) {
     if (segment[key] !== undefined) fields[key] = segment[key];
+  }
   return fields;
 }
 
@@ -94,8 +95,9 @@ export function remoteSegmentOf(value: unknown): RemoteSegment | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   const fields = value as Readonly<Record<string, unknown>>;
   const { nonDataBytes = 0, object, sha256 } = fields;
-  if (!isObjectName(object) || typeof sha256 !== "string" || !/^[0-9a-f]{64}$/.test(sha256))
+  if (!isObjectName(object) || typeof sha256 !== "string" || !/^[0-9a-f]{64}$/.test(sha256)) {
     return undefined;
+  }
   if (!isCount(nonDataBytes) || !COUNTS.every((key) => isCount(fields[key]))) return undefined;
   const segment = remoteSegmentFields(fields as unknown as RemoteSegment);
   const { firstIndex, lastIndex, baseOffset, nextOffset } = fields as unknown as RemoteSegment;

@@ -28,10 +28,12 @@ export function runAtOf(
 ): number | string {
   if (!/^\d+$/.test(text)) return `${what} is not a whole number of milliseconds since 1970`;
   const timeMs = Number(text);
-  if (timeMs > nowMs + MAX_JOB_DELAY_MS + CLOCK_TOLERANCE_MS)
+  if (timeMs > nowMs + MAX_JOB_DELAY_MS + CLOCK_TOLERANCE_MS) {
     return `${what} is more than a year ahead; it counts milliseconds since 1970`;
-  if (timeMs >= SECONDS.from && timeMs < SECONDS.to && nowMs >= 1000 * SECONDS.from)
+  }
+  if (timeMs >= SECONDS.from && timeMs < SECONDS.to && nowMs >= 1000 * SECONDS.from) {
     return `${what} seems to count seconds; it must count milliseconds since 1970`;
+  }
   return timeMs;
 }
 

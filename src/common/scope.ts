@@ -28,10 +28,11 @@ export class Scope {
   /** Ends the scope when `signal` aborts, with the error that {@link abortError} returns. */
   follow(signal: AbortSignal | undefined): this {
     if (signal === undefined || signal === null) return this;
-    if (typeof signal.addEventListener !== "function")
+    if (typeof signal.addEventListener !== "function") {
       throw new LogError("INVALID_ARGUMENT", "the signal is not an AbortSignal", {
         hint: "give controller.signal, or AbortSignal.timeout(ms)",
       });
+    }
     const stop = () => this.end(abortError(signal.reason));
     if (signal.aborted) stop();
     else {
@@ -69,8 +70,9 @@ export class Scope {
  */
 export function abortError(reason: unknown): LogError {
   const error = LogError.from(reason);
-  if (reason instanceof LogError || error.code === "TIMEOUT" || error.code === "ABORTED")
+  if (reason instanceof LogError || error.code === "TIMEOUT" || error.code === "ABORTED") {
     return error;
+  }
   return new LogError("ABORTED", "the call was aborted", { cause: reason });
 }
 

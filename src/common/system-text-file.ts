@@ -100,14 +100,16 @@ class Content {
 
   /** Returns the text without a byte order mark, and with `\n` at the ends of lines. */
   text(): string {
-    if (this.#bytes > this.#maxBytes)
+    if (this.#bytes > this.#maxBytes) {
       throw this.#refusal(`${this.#path}: is larger than ${this.#maxBytes / 2 ** 20} MiB`, WRONG);
+    }
     const bytes = Buffer.concat(this.#parts);
     // Windows PowerShell writes UTF-16.
     if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) bytes.swap16();
     const text = bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
-    if (text.includes("\0"))
+    if (text.includes("\0")) {
       throw this.#refusal(`${this.#path}: is not UTF-8 text: it has zero bytes`, WRONG);
+    }
     return text.replace(/^\uFEFF/, "").replaceAll(/\r\n?/g, "\n");
   }
 
@@ -116,11 +118,12 @@ class Content {
     const isAbsent = code === "ENOENT" || code === "ENAMETOOLONG";
     const asUrl = isAbsent ? urlProblem(this.#path) : undefined;
     if (asUrl !== undefined) return this.#refusal(asUrl, "copy the file to this machine first");
-    if (isAbsent && looksLikeSecret(this.#path))
+    if (isAbsent && looksLikeSecret(this.#path)) {
       return this.#refusal(
         "there is no such file; its name is not shown, because it looks like a secret",
         "give the path of the file, not its content",
       );
+    }
     if (isAbsent) return this.#refusal(`${this.#path}: there is no such file`, this.#options.hint);
     if (code === "EISDIR") return this.#refusal(`${this.#path}: is a directory, not a file`, WRONG);
     const hint = code === "EACCES" ? "it must belong to the user who runs this" : undefined;

@@ -113,13 +113,14 @@ export class AppendAdmission {
 
   #refusal(timeoutMs: number): LogError {
     const { calls, log, node, progress } = this.#context;
-    if (progress.hasReached(log.highWatermark) || !node.defaultLog.healthy)
+    if (progress.hasReached(log.highWatermark) || !node.defaultLog.healthy) {
       return new LogError(
         "TIMEOUT",
         `the record is not written, because the earlier appends of ${node.nodeId} are still ` +
           "waiting to be committed to the default log",
         { hint: "a majority of the nodes must be up; run `balsa check`" },
       );
+    }
     const busy = calls.whyBusy === undefined ? "" : `, and ${calls.whyBusy}`;
     return new LogError(
       "BACKPRESSURE",

@@ -99,20 +99,23 @@ export async function createNode<Result>(
   checkArgument(options);
   const { config: file, settings = {}, stateMachine } = options;
   const onFatal = typeof options.onFatal === "function" ? options.onFatal : throwUncaught;
-  for (const name of Object.keys(settings))
-    if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name))
+  for (const name of Object.keys(settings)) {
+    if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name)) {
       throw new LogError("INVALID_ARGUMENT", `there is no setting ${JSON.stringify(name)}`, {
         hint: "the names are the flags of `balsa start --help`, without dashes",
       });
+    }
+  }
   const resolved = await loadConfig(file === undefined ? settings : { config: file, ...settings });
   const { nodeId } = resolved.config.node;
   const { tls } = resolved.config;
   const refusal = settingsRefusal(resolved.config.node.settings);
   if (refusal !== undefined) throw refusal;
-  if (tls !== undefined && options.client === undefined)
+  if (tls !== undefined && options.client === undefined) {
     throw new LogError("INVALID_ARGUMENT", "the cluster uses TLS, and nodes may not append", {
       hint: "the option client names the files of a client: `balsa certs create --client NAME`",
     });
+  }
   checkMachine(stateMachine);
   const embedded: EmbeddedState = { savedTo: 0, isLost: false, version: versionOf(stateMachine) };
   const running = await runNode(resolved, {
@@ -170,26 +173,34 @@ export async function createNode<Result>(
 /** Describes the values that do not have the effect that their author expects. */
 function* ignoredValuesIn(options: NodeOptions<unknown, Saved>): Generator<string> {
   const { client, config, log, onFatal, settings, snapshotEveryBytes } = options;
-  for (const [name, value] of Object.entries({ client, settings }))
-    if (value && classOf(value) !== "Object")
+  for (const [name, value] of Object.entries({ client, settings })) {
+    if (value && classOf(value) !== "Object") {
       yield `ignores ${kindOf(value)} as "${name}". Give a plain object.`;
-  if (config !== undefined && (settings?.["config"] ?? config) !== config)
+    }
+  }
+  if (config !== undefined && (settings?.["config"] ?? config) !== config) {
     yield 'ignores "config", because "settings.config" is given. Give only one.';
-  if (log !== undefined && typeof log !== "string")
+  }
+  if (log !== undefined && typeof log !== "string") {
     yield `reads ${kindOf(log)} as log: "json". Give ${LOG_FORMATS.join(", ")}, or leave it out.`;
-  if (onFatal !== undefined && typeof onFatal !== "function")
+  }
+  if (onFatal !== undefined && typeof onFatal !== "function") {
     yield `ignores ${kindOf(onFatal)} as "onFatal". Give a function.`;
+  }
   const bytes: unknown = snapshotEveryBytes ?? 0;
-  if (Number.isNaN(Number(bytes)))
+  if (Number.isNaN(Number(bytes))) {
     yield 'cannot read "snapshotEveryBytes", so the log keeps growing. Give a number of bytes.';
+  }
 }
 
 /** Warns of options only, because an event passes its own arguments to a listener. */
 function withoutOptions<T>(call: string, method: () => T): () => T {
   return (given?: object) => {
-    if (isObjectLiteral(given))
-      for (const name of Object.keys(given))
+    if (isObjectLiteral(given)) {
+      for (const name of Object.keys(given)) {
         usageWarnings.report(call, name, () => `has no options, and ignores "${name}".`);
+      }
+    }
     return method();
   };
 }
@@ -204,15 +215,18 @@ function throwUncaught(error: Error): void {
 function checkArgument(options: NodeOptions<unknown, Saved>): void {
   const hint = 'write createNode({ stateMachine, config: "n1.yaml" })';
   checkIsGiven("the argument of createNode()", options, hint);
-  if (options.config !== undefined && typeof options.config !== "string")
+  if (options.config !== undefined && typeof options.config !== "string") {
     throw invalid(`config is ${kindOf(options.config)}, not the path of a file`, hint);
+  }
   usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
-  for (const mistake of ignoredValuesIn(options))
+  for (const mistake of ignoredValuesIn(options)) {
     usageWarnings.report("createNode()", mistake, () => mistake);
-  if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log))
+  }
+  if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log)) {
     throw new LogError("INVALID_ARGUMENT", `log is ${JSON.stringify(options.log)}`, {
       hint:
         `it is the format of the node's messages: ${LOG_FORMATS.join(", ")}; ` +
         "a state machine follows the default log",
     });
+  }
 }

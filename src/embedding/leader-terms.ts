@@ -48,8 +48,9 @@ export class LeaderTerms {
     }
     const { highWatermark, raft } = node.defaultLog.status();
     const term = raft?.role === "leader" ? raft.currentTerm : undefined;
-    if (this.#current !== undefined && this.#current.term !== term)
+    if (this.#current !== undefined && this.#current.term !== term) {
       this.#end(new LogError("NOT_LEADER", `${node.nodeId} no longer leads the default log`));
+    }
     // Only a ready leader knows that the records of earlier terms are committed.
     if (this.#current === undefined && term !== undefined && raft?.ready === true) {
       const ending = new AbortController();

@@ -132,12 +132,13 @@ export class MachineCalls<Result> {
     ]);
     if (readErrors.length > 0) throw readErrors[0];
     if (outcome.status === "rejected") throw outcome.reason;
-    if (readBytes < bytes)
+    if (readBytes < bytes) {
       throw failure(
         what,
         `restoreChunks() returned after ${readBytes} of ${bytes} bytes: ` +
           "read all chunks with `for await`",
       );
+    }
   }
 
   storedPosition(): Promise<string | undefined> {
@@ -169,8 +170,9 @@ export class MachineCalls<Result> {
     const step = await this.#timed("snapshot()", () => iterator.next());
     if (step.done === true) return undefined;
     const chunk = step.value;
-    if (!ArrayBuffer.isView(chunk))
+    if (!ArrayBuffer.isView(chunk)) {
       throw new Error(`a chunk is ${kindOf(chunk)}: yield ${BYTES_HINT}`);
+    }
     return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength);
   }
 
@@ -210,8 +212,9 @@ type AnyIterator = Iterator<unknown> | AsyncIterator<unknown>;
 function iteratorOf(saved: unknown): AnyIterator {
   if (ArrayBuffer.isView(saved)) return [saved].values();
   if (typeof saved === "object" && saved !== null) {
-    if (Symbol.asyncIterator in saved)
+    if (Symbol.asyncIterator in saved) {
       return (saved as AsyncIterable<unknown>)[Symbol.asyncIterator]();
+    }
     if (Symbol.iterator in saved) return (saved as Iterable<unknown>)[Symbol.iterator]();
   }
   throw new Error(`it returned no bytes: return ${BYTES_HINT}`);

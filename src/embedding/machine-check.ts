@@ -15,11 +15,12 @@ const MEMBERS = [...METHODS, "stateVersion"];
  */
 export function checkMachine(given: unknown): void {
   const isClass = typeof given === "function" && !Object.hasOwn(given, "apply");
-  if (Object(given) !== given || isClass)
+  if (Object(given) !== given || isClass) {
     throw invalid(
       `stateMachine is ${kindOf(given)}`,
       "give an object with the methods apply, snapshot and restore",
     );
+  }
   const machine = given as Record<string, unknown>;
   for (const name of MEMBERS) {
     const mistake = mistakeIn(machine, name);
@@ -30,8 +31,9 @@ export function checkMachine(given: unknown): void {
 function mistakeIn(machine: Record<string, unknown>, name: string): string | undefined {
   const member = machine[name];
   if (member !== undefined) {
-    if (name === "stateVersion" && !isStateVersion(member))
+    if (name === "stateVersion" && !isStateVersion(member)) {
       return 'has a "stateVersion" that is ignored. Give a whole number, such as 2.';
+    }
     if (typeof member === "function" || !METHODS.includes(name)) return undefined;
     return `has ${kindOf(member)} as "${name}". Make it a method.`;
   }

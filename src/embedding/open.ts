@@ -151,8 +151,9 @@ async function untilReady(node: LogNode, directory: string, halted: AbortSignal)
 function requireRoomToBegin(log: LogNode["defaultLog"], directory: string): void {
   const { raft } = log.status();
   if (!raft?.ready || raft.appliedIndex < raft.lastIndex) return;
-  if (log.replica().settings.current() !== undefined || !hasCause(raft.unfitness, "lowDisk"))
+  if (log.replica().settings.current() !== undefined || !hasCause(raft.unfitness, "lowDisk")) {
     return;
+  }
 
   const { lowBytes, reserveBytes } = DEFAULT_SPACE_MARKS;
   throw new LogError("STORAGE_FULL", `the disk of ${directory} has too little room for a new log`, {

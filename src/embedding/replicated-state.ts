@@ -144,16 +144,20 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const { clock, node, scheduler, stopping, triggerSnapshot } = this.#context;
     const endMs = clock.nowMs() + timeoutMs;
     const end = await this.#committedEnd(timeoutMs);
-    if (end === Number.POSITIVE_INFINITY)
+    if (end === Number.POSITIVE_INFINITY) {
       throw new LogError("TIMEOUT", "the state is not saved: the default log has no leader");
-    if (this.#terms.current !== undefined || triggerSnapshot === undefined)
+    }
+    if (this.#terms.current !== undefined || triggerSnapshot === undefined) {
       return this.#saver.request();
+    }
     const { cleanup } = await triggerSnapshot({ timeoutMs, signal: stopping });
     const logStart = (): number => node.defaultLog.status().logStartOffset;
     // The leader answers early if its state is large.
-    if (cleanup?.reason === STILL_SAVING.reason)
-      while (logStart() < end && clock.nowMs() <= endMs)
+    if (cleanup?.reason === STILL_SAVING.reason) {
+      while (logStart() < end && clock.nowMs() <= endMs) {
         await sleep(scheduler, TRIM_POLL_MS, stopping);
+      }
+    }
     await this.readable({ timeoutMs });
     const { newest } = this.#saver;
     if (newest.offset >= end) return { ...newest };

@@ -107,8 +107,9 @@ export class StateAppends<Result> {
         this.#unacknowledged--;
         throw thrown;
       }
-      if (!this.#results.has(offset))
+      if (!this.#results.has(offset)) {
         throw new NotAppliedError("notAppliedYet", offset, LogError.from(thrown));
+      }
     } finally {
       this.#pending.delete(append);
       if (this.#pending.size === 0) log.setAwaitsCommit(false);

@@ -66,7 +66,7 @@ export class StateApplier<Result> {
   async run(): Promise<void> {
     const { embedded, fail, scheduler, stopping } = this.#context;
     embedded.appliedTo = 0;
-    while (!stopping.aborted && embedded.whyPaused === undefined)
+    while (!stopping.aborted && embedded.whyPaused === undefined) {
       try {
         if (this.#phase === "applying") await this.#follow();
         else if (this.#phase === "restoring") await this.#restore();
@@ -76,6 +76,7 @@ export class StateApplier<Result> {
         else if (thrown instanceof OutdatedMachine) this.#pause(thrown);
         else await sleep(scheduler, PAUSE_MS, stopping).catch(() => undefined);
       }
+    }
     embedded.pinnedFrom = undefined;
   }
 

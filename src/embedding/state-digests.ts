@@ -65,9 +65,9 @@ export class StateDigests {
   ): Promise<void> {
     const { divergenceFile, embedded, node } = this.#context;
     const known = { offset, savedDigest, savedBy, isRestored: false };
-    if ((await divergenceFile?.exists()) === true)
+    if ((await divergenceFile?.exists()) === true) {
       embedded.comparison = { ...known, digest: undefined };
-    else if (savedBy === node.nodeId) embedded.comparison = { ...known, digest: savedDigest };
+    } else if (savedBy === node.nodeId) embedded.comparison = { ...known, digest: savedDigest };
   }
 
   /** The file only serves a report, so a failed write does not stop the state. */

@@ -64,9 +64,11 @@ export class StateLog {
     if (from < this.#compactedTo) return undefined;
     const records: LogRecord[] = [];
     const range = { from, to: Number.POSITIVE_INFINITY };
-    for (const chunk of answer.run.chunks)
-      for (const frame of iterateFrames(chunk))
+    for (const chunk of answer.run.chunks) {
+      for (const frame of iterateFrames(chunk)) {
         if (frame.header.type === "data") addRecords(records, frame, range, codecs.bytes);
+      }
+    }
     return { records, bytes: answer.run.byteLength };
   }
 

@@ -53,21 +53,25 @@ export class StatePositions {
     if (this.#atStart === undefined) return undefined;
     const [, clusterId, place, ...numbers] = POSITION.exec(this.#atStart) ?? [];
     const [next = 0, offset = 0] = numbers.map(Number);
-    if (place === undefined)
+    if (place === undefined) {
       throw new MachineError(
         `storedPosition() returned ${JSON.stringify(this.#atStart)}, which is no position: ` +
           "store the second argument of apply() and restore() unchanged",
       );
-    if (clusterId !== this.#clusterId)
+    }
+    if (clusterId !== this.#clusterId) {
       throw this.#foreign(`it is from cluster ${clusterId}, and this is ${this.#clusterId}`);
+    }
     const end = await log.endUnlessStopped(offset < log.highWatermark ? "local" : "linearizable");
-    if (offset >= end)
+    if (offset >= end) {
       throw this.#foreign(`it includes offset ${offset}, and the log ends before offset ${end}`);
+    }
     const batch = await log.read(offset);
     if (batch === undefined) return { place, next: undefined };
     const [record] = batch.records;
-    if (record === undefined || placeOf(record, next) !== place)
+    if (record === undefined || placeOf(record, next) !== place) {
       throw this.#foreign(`it was built from another record at offset ${offset}`);
+    }
     return { place, next };
   }
 

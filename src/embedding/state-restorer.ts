@@ -68,8 +68,9 @@ export class StateRestorer {
     for (let next = firstOffset; next <= last.offset; ) {
       if (this.#slice.isOver) await this.#slice.next();
       const batch = await log.read(next);
-      if (batch === undefined)
+      if (batch === undefined) {
         throw new LogError("OFFSET_TRIMMED", "the snapshot was deleted while it was restored");
+      }
       for (const record of batch.records) {
         next = record.offset + 1;
         const found = pieceIn(record);

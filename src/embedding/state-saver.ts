@@ -71,8 +71,9 @@ export class StateSaver {
   }
 
   noteApplied({ key, value }: LogRecord): void {
-    if (this.#bytesUntilRetry > 0)
+    if (this.#bytesUntilRetry > 0) {
       this.#bytesUntilRetry -= RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
+    }
   }
 
   noteSnapshot({ bytes, covered }: StateSnapshot): void {
@@ -222,8 +223,9 @@ export class StateSaver {
       for (;;) {
         const before = awaited;
         await sleep(scheduler, STALL_MS, signal);
-        if (before !== undefined && before === awaited)
+        if (before !== undefined && before === awaited) {
           throw new Error(`the next one has not come for ${STALL_MS / 1000} s`);
+        }
       }
     };
     await Promise.race([copy(), watch()]);
@@ -254,8 +256,9 @@ export class StateSaver {
     if (code === "NOT_LEADER" || (!isLeading && code !== "STORAGE_FULL")) return;
     this.#bytesUntilRetry = incompleteBytes;
     this.#pauseMs = Math.min(2 * this.#pauseMs, SAVE_AGAIN_MS.longest);
-    if (embedded.saveFailure !== message)
+    if (embedded.saveFailure !== message) {
       warn(`${node.nodeId} could not save its state, so the default log keeps growing: ${message}`);
+    }
     embedded.saveFailure = message;
   }
 

@@ -100,8 +100,9 @@ export function lastPieceHeaders(facts: SnapshotFacts, id: string, piece: number
   const headers = [header(STATE_HEADER, `${covered} ${id} ${piece}/${piece + 1}`)];
   if (needs > 0) headers.push(header(NEEDS_HEADER, String(needs)));
   if (place !== undefined) headers.push(header(PLACE_HEADER, place));
-  if (digest !== undefined)
+  if (digest !== undefined) {
     headers.push(header(DIGEST_HEADER, `${digest.version} ${digest.nodeId} ${digest.text}`));
+  }
   return headers;
 }
 

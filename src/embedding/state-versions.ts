@@ -28,11 +28,12 @@ export function needingVersion(input: AppendInput, needed: number, own: number):
     const shown = typeof needed === "number" ? String(needed) : kindOf(needed);
     throw invalid(`needsState is ${shown}`, "give a whole number, such as 2");
   }
-  if (needed > own)
+  if (needed > own) {
     throw invalid(
       `needsState is ${needed}, but the stateVersion of this state machine is ${own}`,
       `give it stateVersion = ${needed} if it understands the record`,
     );
+  }
   const isValue = typeof input === "string" || isBytes(input);
   const record: AppendInput = isValue ? { value: input } : { ...input };
   const given = record.headers ?? {};

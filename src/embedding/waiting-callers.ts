@@ -52,12 +52,13 @@ export class WaitingCallers<Waiting extends Caller> {
     this.#timer = undefined;
     const nowMs = this.#ports.clock.nowMs();
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const caller of this.#callers)
+    for (const caller of this.#callers) {
       if (caller.endMs > nowMs) nextMs = Math.min(nextMs, caller.endMs);
       else {
         this.#callers.delete(caller);
         caller.reject(caller.late());
       }
+    }
     this.#wakeAt(nextMs);
   }
 }

@@ -84,16 +84,20 @@ function refusalOf(
   all: readonly Resource[],
 ): Outcome | undefined {
   const invalid = (message: string): Outcome => ({ error: "INVALID_REQUEST", message });
-  if (type !== RESOURCE.topic)
+  if (type !== RESOURCE.topic) {
     return invalid(
       "only the settings of topics can be changed; a node reads its own from its configuration",
     );
-  if (all.filter((one) => one.type === type && one.name === name).length > 1)
+  }
+  if (all.filter((one) => one.type === type && one.name === name).length > 1) {
     return invalid("the request names this topic twice");
-  if (new Set(settings.map((one) => one.name)).size < settings.length)
+  }
+  if (new Set(settings.map((one) => one.name)).size < settings.length) {
     return invalid("the request names a setting twice");
-  if (settings.some(({ operation = 0 }) => operation < 0 || operation > OPERATION.subtract))
+  }
+  if (settings.some(({ operation = 0 }) => operation < 0 || operation > OPERATION.subtract)) {
     return invalid("the request has an unknown operation");
+  }
   return undefined;
 }
 
@@ -152,8 +156,9 @@ async function changeAtLeader(
   scope: RequestScope,
 ): Promise<unknown> {
   const leaderId = leaderIn(log.status());
-  if (leaderId === log.nodeId)
+  if (leaderId === log.nodeId) {
     return changeTopicSettings(context.service.logs.contextOf(log.id), changes);
+  }
   try {
     return await askLeader(context, log, scope, (channel, signal) =>
       channel.unary("ChangeSettings", requestOf(changes), signal, true),

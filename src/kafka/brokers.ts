@@ -51,8 +51,9 @@ export class Brokers {
   async list(): Promise<ReadonlyMap<NodeId, Broker>> {
     const { kafka, log, scheduler } = this.#context;
     const { clientAddresses, clusterId } = log.status();
-    for (const nodeId of this.#known.keys())
+    for (const nodeId of this.#known.keys()) {
       if (!clientAddresses.has(nodeId)) this.#known.delete(nodeId);
+    }
     const asked = [...clientAddresses].flatMap(([nodeId, address]) =>
       nodeId === log.nodeId ? [] : (this.#refresh(nodeId, address, clusterId) ?? []),
     );
@@ -99,8 +100,9 @@ export class Brokers {
       asking: undefined,
     };
     this.#known.set(nodeId, known);
-    if (known.address !== undefined && clock.nowMs() < known.answeredMs + FRESH_MS)
+    if (known.address !== undefined && clock.nowMs() < known.answeredMs + FRESH_MS) {
       return undefined;
+    }
     return (known.asking ??= members.ask(nodeId, clientAddress, clusterId).then((status) => {
       known.isUp = status.role !== "down";
       known.leadsDefaultLog = status.role === "leader";

@@ -49,8 +49,9 @@ async function describe(
   call: KafkaCall,
 ): Promise<readonly DescribedSetting[]> {
   if (type === RESOURCE.broker) return brokerSettings(context, name, call);
-  if (type !== RESOURCE.topic)
+  if (type !== RESOURCE.topic) {
     throw new KafkaError("INVALID_REQUEST", "only topics and brokers have settings in Balsa");
+  }
   // This loop waits for a new log to open. Clients often describe a topic right after creating it,
   // and do not retry after an error.
   for (;;) {
@@ -69,8 +70,9 @@ async function describe(
 
 function brokerSettings(context: KafkaContext, name: string, call: KafkaCall): DescribedSetting[] {
   const { node } = context;
-  if (call.rights.length === 0)
+  if (call.rights.length === 0) {
     throw new KafkaError("CLUSTER_AUTHORIZATION_FAILED", "this call needs a right");
+  }
   // An empty name asks for the cluster-wide settings that were changed at run time. Balsa has none.
   if (name === "") return [];
   const members = [node.nodeId, ...node.defaultLog.status().clientAddresses.keys()];

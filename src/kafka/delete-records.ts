@@ -33,12 +33,14 @@ async function trim(
   const { maintenance, reader } = log.replica();
   const { highWatermark } = await reader.offsets("linearizable");
   const settings = log.replica().settings.current();
-  if (settings === undefined || !deletes(settings))
+  if (settings === undefined || !deletes(settings)) {
     throw new KafkaError("POLICY_VIOLATION", "a topic with cleanup.policy=compact keeps every key");
-  if (offset < UP_TO_END || offset > highWatermark)
+  }
+  if (offset < UP_TO_END || offset > highWatermark) {
     throw new KafkaError(
       "OFFSET_OUT_OF_RANGE",
       `partition ${index} ends at ${highWatermark}, and has no offset ${offset}`,
     );
+  }
   return maintenance.trim(Offset(offset === UP_TO_END ? highWatermark : offset));
 }

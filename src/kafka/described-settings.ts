@@ -64,11 +64,12 @@ const ALWAYS_OVERRIDES: ReadonlySet<SettingName> = new Set([
 export function describeLog({ node }: KafkaContext, settings: LogSettings): DescribedSetting[] {
   const defaults = node.catalogue.defaultSettings();
   const stored = [...SETTING_NAMES].map(([key, name]) => {
-    if (!isValidInKafka(settings, name))
+    if (!isValidInKafka(settings, name)) {
       return {
         ...described(key, textOf(settings, name)),
         documentation: settingByName(name).describe,
       };
+    }
     const inherited = {
       ...describeDefault(defaults, name, BROKER_KEYS.get(name) ?? key),
       isReadOnly: false,

@@ -23,8 +23,9 @@ export async function checkDuplicate(
     const [first] = iterateFrames(frameBytes(await log.replica().reader.read(offset, 1, "local")));
     if (first?.header.baseOffset !== offset) return { offset, timestamp: NO_TIME };
     const { flags, timestamp } = first.header;
-    if (flags & COMPACTED_FLAG || haveSameRecords(payloadOf(first), payload))
+    if (flags & COMPACTED_FLAG || haveSameRecords(payloadOf(first), payload)) {
       return { offset, timestamp };
+    }
   } catch (thrown) {
     log.unexpected(thrown);
     const error = LogError.from(thrown);

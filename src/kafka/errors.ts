@@ -103,8 +103,9 @@ const CODE_OF: Readonly<Record<ErrorCode, KafkaCode>> = {
  */
 export function kafkaCodeOf(thrown: unknown, log: LogApi): KafkaCode {
   if (thrown instanceof KafkaError) return thrown.code;
-  if (isOwnError(thrown))
+  if (isOwnError(thrown)) {
     return thrown.outcome === "unknown" ? "REQUEST_TIMED_OUT" : CODE_OF[thrown.code];
+  }
   log.unexpected(thrown);
   // Clients retry after KAFKA_STORAGE_ERROR. By then the disk may work again, or another node may
   // lead.

@@ -189,13 +189,14 @@ class PartitionFetch {
     const { lastReads } = this.#call.session;
     const timesLeftOut = this.#bytes === 0 && this.isBehind ? this.timesLeftOut + 1 : 0;
     if (error === "OFFSET_OUT_OF_RANGE") lastReads.delete(this.#name);
-    else if (this.#served !== undefined)
+    else if (this.#served !== undefined) {
       lastReads.set(this.#name, {
         logId: this.#served.log.id,
         from: offset,
         to: this.#next,
         timesLeftOut,
       });
+    }
     const records = error === "NONE" ? this.#records() : new Uint8Array(0);
     return {
       index,
@@ -246,8 +247,9 @@ class PartitionFetch {
     const { id } = (this.#served ?? served).log;
     const last = call.session.lastReads.get(this.#name);
     const continues = last !== undefined && last.from <= offset && offset <= last.to;
-    if (id !== served.log.id || (continues && last.logId !== id && offset !== 0))
+    if (id !== served.log.id || (continues && last.logId !== id && offset !== 0)) {
       throw new KafkaError("OFFSET_OUT_OF_RANGE", "the offset is of a deleted log with this name");
+    }
     return (this.#served = served);
   }
 }
@@ -255,7 +257,7 @@ class PartitionFetch {
 /** Returns one batch for each frame that was read, without the records before `from`. */
 function batchesOf({ run }: ReadAnswer, from: Offset, withCreateTime: boolean): StoredBatch[] {
   const batches: StoredBatch[] = [];
-  for (const chunk of run.chunks)
+  for (const chunk of run.chunks) {
     for (const frame of iterateFrames(chunk)) {
       const { baseOffset, recordCount, timestamp } = frame.header;
       const skip = Math.max(0, from - baseOffset);
@@ -271,5 +273,6 @@ function batchesOf({ run }: ReadAnswer, from: Offset, withCreateTime: boolean): 
         skip,
       });
     }
+  }
   return batches;
 }

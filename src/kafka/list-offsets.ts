@@ -95,7 +95,7 @@ class Lookup implements TimedLog {
   #timesIn({ run, nextOffset, highWatermark }: ReadAnswer, from: number): TimesRead {
     const peaks: TimedOffset[] = [];
     let highest = -Infinity;
-    for (const chunk of run.chunks)
+    for (const chunk of run.chunks) {
       for (const frame of iterateFrames(chunk)) {
         const { baseOffset, recordCount, timestamp: entryTime } = frame.header;
         if (recordCount === 0) continue;
@@ -107,6 +107,7 @@ class Lookup implements TimedLog {
           peaks.push({ offset: baseOffset + at, timestamp });
         }
       }
+    }
     return { peaks, next: nextOffset ?? highWatermark, bytes: run.byteLength };
   }
 

@@ -20,9 +20,9 @@ export class MessageSplitter {
 
   push(piece: Uint8Array): void {
     const last = this.#pieces.at(-1);
-    if (last !== undefined && last.length < MIN_PIECE_BYTES && piece.length < MIN_PIECE_BYTES)
+    if (last !== undefined && last.length < MIN_PIECE_BYTES && piece.length < MIN_PIECE_BYTES) {
       this.#pieces[this.#pieces.length - 1] = Buffer.concat([last, piece]);
-    else this.#pieces.push(Buffer.from(piece.buffer, piece.byteOffset, piece.length));
+    } else this.#pieces.push(Buffer.from(piece.buffer, piece.byteOffset, piece.length));
     this.#bytes += piece.length;
   }
 

@@ -12,11 +12,12 @@ import { KafkaError } from "./errors.ts";
 
 /** @throws unless `topic` is a valid name, and the caller has the permission `need` for it */
 export function checkTopic(topic: string, need: RightKind | "any", call: KafkaCall): void {
-  if (!isTopicName(topic))
+  if (!isTopicName(topic)) {
     throw new KafkaError(
       "INVALID_TOPIC_EXCEPTION",
       `the name of a topic has up to ${MAX_LOG_NAME_LENGTH} letters, digits and . _ -`,
     );
+  }
   if (!grants(call.rights, need, topic)) throw denied(need, topic);
 }
 
@@ -72,8 +73,9 @@ export async function ledPartition(
   call: KafkaCall,
 ): Promise<ServiceContext> {
   const log = await logOfPartition(context, topic, index, need, call);
-  if (!log.replica().proposals.open)
+  if (!log.replica().proposals.open) {
     throw new LogError("NOT_LEADER", `${log.nodeId} does not lead the log ${log.name}`);
+  }
   return context.service.logs.contextOf(log.id);
 }
 

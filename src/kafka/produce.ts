@@ -36,13 +36,14 @@ const NO_TRANSACTIONS = "Balsa has no transactions; remove the setting transacti
 
 /** Handles InitProducerId. It writes nothing: a log learns of a producer with its first batch. */
 export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = async (context, request) => {
-  if (request.transactionalId !== null)
+  if (request.transactionalId !== null) {
     return {
       error: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
       message: NO_TRANSACTIONS,
       producerId: -1,
       producerEpoch: -1,
     };
+  }
   return { error: "NONE", producerId: await newProducerId(context), producerEpoch: 0 };
 };
 
@@ -151,10 +152,12 @@ class PartitionAppend {
 
   #checkRequest(): void {
     const { acks, transactionalId } = this.#request;
-    if (this.#call.version < FIRST_SERVED_VERSION)
+    if (this.#call.version < FIRST_SERVED_VERSION) {
       throw new KafkaError("UNSUPPORTED_VERSION", "the records have a format of Kafka before 0.11");
-    if (transactionalId !== null)
+    }
+    if (transactionalId !== null) {
       throw new KafkaError("TRANSACTIONAL_ID_AUTHORIZATION_FAILED", NO_TRANSACTIONS);
+    }
     if (acks < -1 || acks > 1) throw new KafkaError("INVALID_REQUIRED_ACKS", `acks is ${acks}`);
   }
 
@@ -163,8 +166,9 @@ class PartitionAppend {
     this.#checkCaller();
     const batch = openBatch(records ?? new Uint8Array(0));
     const { body, bytes, codec, recordCount } = batch;
-    if (bytes !== records?.length || recordCount < 1)
+    if (bytes !== records?.length || recordCount < 1) {
       throw new KafkaError("INVALID_RECORD", "a partition needs exactly one batch with records");
+    }
     const replica = log.replica();
     checkSize(batch, replica.settings.current()?.maxMessageBytes);
     if (usesCreateTime(replica)) this.#baseTime = batch.baseTime;
@@ -230,8 +234,9 @@ class PartitionAppend {
         : !(thrown instanceof KafkaError);
     const { session } = this.#call;
     if (isRepeated) session.refusedPartitions.add(partitionName(this.#topic, this.#index));
-    if (this.#request.acks === 0 || session.refusedPartitions.size > MAX_REQUEST_ELEMENTS)
+    if (this.#request.acks === 0 || session.refusedPartitions.size > MAX_REQUEST_ELEMENTS) {
       session.end();
+    }
   }
 }
 
@@ -239,11 +244,13 @@ class PartitionAppend {
 function checkSize({ bytes, recordCount }: SealedBatch, maxMessageBytes = Infinity): void {
   const tooLarge = (what: string): KafkaError =>
     new KafkaError("MESSAGE_TOO_LARGE", `the batch has ${what}`);
-  if (bytes > maxMessageBytes)
+  if (bytes > maxMessageBytes) {
     throw tooLarge(`${bytes} bytes; the topic's max.message.bytes is ${maxMessageBytes}`);
+  }
   if (bytes > MAX_MESSAGE_BYTES) throw tooLarge(`${bytes} bytes; the limit is ${MAX_BATCH_BYTES}`);
-  if (recordCount > MAX_BATCH_RECORDS)
+  if (recordCount > MAX_BATCH_RECORDS) {
     throw tooLarge(`${recordCount} records; the limit is ${MAX_BATCH_RECORDS}`);
+  }
 }
 
 interface Translated {
@@ -273,8 +280,9 @@ async function stampOf(
     // A leader that was replaced without noticing it may just not have heard of the producer.
     await reader.offsets("linearizable");
     known = cursors.find("kafkaProducer", name);
-    if (known === undefined && !(await mayBeForgotten(context, topic, log, producer.id)))
+    if (known === undefined && !(await mayBeForgotten(context, topic, log, producer.id))) {
       throw new KafkaError("UNKNOWN_PRODUCER_ID", "the log does not know the producer");
+    }
   }
   const sequence = kafkaSequence(producer.epoch, producer.sequence);
   const opening = producer.sequence === 0 ? {} : { first: sequence };

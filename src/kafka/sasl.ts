@@ -17,8 +17,9 @@ export const saslHandshake: Handler<typeof SASL_HANDSHAKE> = (_context, { mechan
 
 /** Handles SaslAuthenticate. */
 export const saslAuthenticate: Handler<typeof SASL_AUTHENTICATE> = (_context, request, call) => {
-  if (call.session.sasl !== "authenticate")
+  if (call.session.sasl !== "authenticate") {
     return { error: "ILLEGAL_SASL_STATE", message: "the handshake must come first, and once" };
+  }
   const fault = logIn(call.session, request.credentials);
   if (fault === undefined) return { error: "NONE", message: null };
   return { error: "SASL_AUTHENTICATION_FAILED", message: fault };

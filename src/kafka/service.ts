@@ -151,8 +151,9 @@ export class KafkaService {
   };
 
   readonly #answer: Serve = async (message, session, control) => {
-    if (session.sasl === "bareToken")
+    if (session.sasl === "bareToken") {
       return logIn(session, message) === undefined ? framed(() => undefined) : undefined;
+    }
     const reader = new Reader(message);
     const { key, version, correlationId, clientId } = requestHeader.read(reader, 0);
     session.clientId = clientId ?? "";

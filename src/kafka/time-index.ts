@@ -63,20 +63,22 @@ export class TimeIndex {
     let time = NO_TIME;
     // A range's `highest` is only an upper bound, because the record with that time may have been
     // deleted. So the records are read again, beginning with the range that has the highest bound.
-    for (const range of this.#ranges.toSorted((one, other) => other.highest - one.highest))
+    for (const range of this.#ranges.toSorted((one, other) => other.highest - one.highest)) {
       for (let from = Math.max(range.from, log.start); from < range.to && time < range.highest; ) {
         const { peaks, next } = await log.read(from);
         time = Math.max(time, peaks.at(-1)?.timestamp ?? NO_TIME);
         from = next;
       }
+    }
     return time === NO_TIME ? undefined : this.firstAt(log, time);
   }
 
   /** Returns the first offset at or after `offset` whose record may have a timestamp >= `time`. */
   #skip(offset: number, time: number): number {
     let next = offset;
-    for (const { from, to, highest } of this.#ranges)
+    for (const { from, to, highest } of this.#ranges) {
       if (from <= next && next < to && highest < time) next = to;
+    }
     return next;
   }
 

@@ -106,8 +106,9 @@ class TopicLookup {
     const topics = open.length > 0 ? await this.#confirmed() : undefined;
     if (topics === undefined) return found;
     const creates = allowsCreation && this.#context.topics.autoCreate;
-    for (const name of open)
+    for (const name of open) {
       found.set(name, topics.get(name) ?? (creates ? await this.#create(name) : UNKNOWN));
+    }
     return found;
   }
 
@@ -130,12 +131,13 @@ class TopicLookup {
 
   /** Waits for new logs to commit their first entry, so that a client can use them at once. */
   async waitForFirstCommits(logs: readonly LogRef[]): Promise<void> {
-    for (const { id } of logs)
+    for (const { id } of logs) {
       while (!this.#scope.signal.aborted) {
         const { closed, raft } = this.#context.node.find(id)?.status() ?? {};
         if (closed !== undefined || (raft?.commitIndex ?? 0) > 0) break;
         await this.#pause();
       }
+    }
   }
 
   async #create(name: string): Promise<FoundTopic> {

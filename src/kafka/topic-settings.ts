@@ -74,11 +74,13 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
   // setting its default value, the setting is dropped and causes no error, because clients that
   // copy another topic's settings send the defaults too.
   const isOld = version < SINCE_VERSION.topicSettings;
-  if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES)
+  if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES) {
     changes.maxMessageBytes = undefined;
+  }
   // Without a remote store, the copy of a tiered topic keeps all its records on the nodes.
-  if (changes.remoteStorageEnable === true && !node.catalogue.hasRemoteStore())
+  if (changes.remoteStorageEnable === true && !node.catalogue.hasRemoteStore()) {
     changes.remoteStorageEnable = false;
+  }
   return { ...(compacts({ ...defaults, ...changes }) && COMPACTED_DEFAULTS), ...changes };
 }
 
@@ -119,9 +121,9 @@ export function changesOf(
     // MirrorMaker resets every setting that its source leaves at the default, also unknown ones.
     if (isReset && name === undefined) continue;
     try {
-      if (name !== undefined)
+      if (name !== undefined) {
         changes[name] = isReset ? defaults[name] : valueOf(name, textAfter(setting, current));
-      else if (fixed.has(key)) fixed.get(key)?.check(textAfter(setting, current));
+      } else if (fixed.has(key)) fixed.get(key)?.check(textAfter(setting, current));
       else throw unknownSetting(key, [...fixed.keys()]);
     } catch (thrown) {
       if (!(thrown instanceof InvalidValue)) throw thrown;
@@ -183,8 +185,9 @@ function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   } else if (retentionBytes < settings.segmentBytes) {
     const bytes = Math.max(retentionBytes, MIN_FITTED_SEGMENT_BYTES);
     implied.retentionBytes = Math.min(bytes, settings.segmentBytes);
-    if (clusterVersion < SINCE_VERSION.fittedSegments)
+    if (clusterVersion < SINCE_VERSION.fittedSegments) {
       implied.segmentBytes = implied.retentionBytes;
+    }
   }
   // Kafka compares the local limits with the others only if the topic has remote storage.
   if (!settings.remoteStorageEnable) {
@@ -195,7 +198,8 @@ function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   if (maxCompactionLagMs === undefined) return implied;
   const leastLagMs = minCompactionLagMs + MIN_PURGE_MS;
   if (!compacts(settings)) implied.maxCompactionLagMs = undefined;
-  else if (maxCompactionLagMs >= minCompactionLagMs && maxCompactionLagMs < leastLagMs)
+  else if (maxCompactionLagMs >= minCompactionLagMs && maxCompactionLagMs < leastLagMs) {
     implied.maxCompactionLagMs = leastLagMs;
+  }
   return implied;
 }

@@ -177,28 +177,32 @@ function partitionsAskedFor(
   voters: readonly string[],
 ): number | undefined {
   if (assignments.length > 0) {
-    if (partitions !== ANY || replicationFactor !== ANY)
+    if (partitions !== ANY || replicationFactor !== ANY) {
       throw new KafkaError(
         "INVALID_REQUEST",
         "with an assignment, give -1 as the number of partitions and as the replication factor",
       );
+    }
     const indexes = new Set(assignments.map(({ partition }) => partition));
-    if (!assignments.every((_, at) => indexes.has(at)))
+    if (!assignments.every((_, at) => indexes.has(at))) {
       throw badAssignment("number the partitions from 0, without gaps");
+    }
     checkBrokers(assignments, voters);
     return assignments.length;
   }
-  if (partitions !== ANY && partitions < 1)
+  if (partitions !== ANY && partitions < 1) {
     throw new KafkaError(
       "INVALID_PARTITIONS",
       `a topic has at least 1 partition, not ${partitions}`,
     );
+  }
   const { length } = voters;
-  if (replicationFactor !== ANY && (replicationFactor < 1 || replicationFactor > length))
+  if (replicationFactor !== ANY && (replicationFactor < 1 || replicationFactor > length)) {
     throw new KafkaError(
       "INVALID_REPLICATION_FACTOR",
       `a topic is on all voters, and this cluster has ${length}; ask for ${length} or -1`,
     );
+  }
   return partitions === ANY ? undefined : partitions;
 }
 
@@ -213,12 +217,14 @@ function checkBrokers(
   const known = voters.map(brokerIdOf);
   for (const { brokers } of assignments) {
     const named = known.filter((id) => brokers.includes(id));
-    if (named.length === 0 || named.length < brokers.length)
+    if (named.length === 0 || named.length < brokers.length) {
       throw badAssignment(
         `give each partition some of the brokers ${known.join(", ")}, none twice`,
       );
-    if (brokers.length !== assignments[0]?.brokers.length)
+    }
+    if (brokers.length !== assignments[0]?.brokers.length) {
       throw badAssignment("give each partition the same number of brokers");
+    }
   }
 }
 
@@ -258,17 +264,19 @@ async function extend(
   const logs = await confirmedPartitions(context, name);
   const added = partitions - logs.length;
   // Some clients send an empty list where they mean null.
-  if (added > 0 && assignments?.length && assignments.length !== added)
+  if (added > 0 && assignments?.length && assignments.length !== added) {
     throw badAssignment(`give ${added} lists of brokers, one for each new partition`);
+  }
   checkBrokers(assignments ?? [], voters);
   const { id } = logs[0];
   try {
-    if (isForwarded)
+    if (isForwarded) {
       await askController(context, scope, (channel, signal) =>
         channel.unary("AddPartitions", { id, partitions, token: "" }, signal, true),
       );
-    else
+    } else {
       await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
+    }
   } catch (thrown) {
     // The error code depends on whether another request has meanwhile added the partitions. If this
     // request was forwarded and the leader refused it, this node may not have applied that addition
@@ -300,11 +308,11 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
   const remove = async (name: string, known?: LogId) => {
     const change = async () => {
       const id = known ?? (await confirmedPartitions(context, name))[0].id;
-      if (forwardsToController(context))
+      if (forwardsToController(context)) {
         await askController(context, scope, (channel, signal) =>
           channel.unary("DeleteLog", { id }, signal, true),
         );
-      else await deleteLog(context.service.context, { id }, scope.signal, call);
+      } else await deleteLog(context.service.context, { id }, scope.signal, call);
     };
     return { name, ...(await administer(context, name, "DeleteLog", call, scope, change)) };
   };
@@ -331,8 +339,9 @@ async function logWithTopicId(
   { id, name }: DeletedTopic,
   { rights }: KafkaCall,
 ): Promise<LogRef> {
-  if (name !== null || id === NO_TOPIC_ID)
+  if (name !== null || id === NO_TOPIC_ID) {
     throw new KafkaError("INVALID_REQUEST", "give either the name of a topic or its id");
+  }
   const log = (await node.catalogue.list("linearizable")).find((one) => topicIdOf(one.id) === id);
   if (log !== undefined && isTopicName(log.name) && grants(rights, "any", log.name)) return log;
   throw new KafkaError("UNKNOWN_TOPIC_ID", "no topic has this id");

@@ -86,8 +86,9 @@ async function grade(
     if (clusters.isDecided) break;
   }
   const { stage, notes, finding } = clusters;
-  if (examples?.status === "failed" && stage.status === "passed")
+  if (examples?.status === "failed" && stage.status === "passed") {
     notes.push("These clusters never met the inputs that fail, so there is no run to watch.");
+  }
   return { stages: [examples ?? skipped("examples"), stage], notes, finding };
 }
 
@@ -143,11 +144,12 @@ class ClusterResults {
     }
     this.#passed++;
     const { message } = harm.damage ?? harm.broken ?? {};
-    if (message !== undefined)
+    if (message !== undefined) {
       this.notes.push(
         `With ${nameOf(run)} the cluster fails although all your results were right. ` +
           `Please report this bug of Balsa: ${message}`,
       );
+    }
   }
 
   died(reason: string): void {

@@ -105,8 +105,9 @@ export class ClusterRun {
     } catch (thrown) {
       if (this.#failedMs !== undefined) return undefined;
       const story = thrown instanceof Stalled ? undefined : scenario.story;
-      if (thrown instanceof DamageFound)
+      if (thrown instanceof DamageFound) {
         return { ...thrown.focus, timeMs: this.#nowMs, message: thrown.message, story };
+      }
       // A wrong result may leave the nodes in a state that the script cannot go on from.
       if (this.#wrong === undefined) throw thrown;
       return undefined;

@@ -53,10 +53,12 @@ function integerOf(flag: string, text: string, max: number, min = 0): number {
 
 export function runOf(lab: Lab, flags: Flags): Run | undefined {
   const { scenario, seed } = flags;
-  for (const flag of ["part", "seeds", "first-seed"] as const)
+  for (const flag of ["part", "seeds", "first-seed"] as const) {
     if (flags[flag] !== undefined) throw badUsage(`only the labs raft and log take --${flag}`);
-  if (scenario === undefined)
+  }
+  if (scenario === undefined) {
     return seed === undefined ? undefined : integerOf("seed", seed, MAX_SEED);
+  }
   if (seed !== undefined) throw badUsage("give --scenario or --seed, not both");
   const names = lab.scenarios.map(({ name }) => name);
   if (!names.includes(scenario)) throw unknown("scenario", scenario, names);
@@ -80,9 +82,11 @@ export function parse(args: string[]) {
 
 /** `run` shares only --dir with the other commands. */
 export function refuseForeignFlags(verb: string, flags: Flags): void {
-  for (const [flag, value] of Object.entries(flags))
-    if (value !== false && flag !== "dir" && RUN_FLAGS.includes(flag) !== (verb === "run"))
+  for (const [flag, value] of Object.entries(flags)) {
+    if (value !== false && flag !== "dir" && RUN_FLAGS.includes(flag) !== (verb === "run")) {
       throw badUsage(`${verb} does not take --${flag}`);
+    }
+  }
 }
 
 export function clusterOptionsOf({ kills, unchecked = [], fresh }: Flags): ClusterOptions {
@@ -108,8 +112,9 @@ export function choiceOf(lab: LabInParts, flags: Flags): Choice {
   const firstSeed = integerOf("first-seed", flags["first-seed"] ?? "1", MAX_SEED);
   const seeds = integerOf("seeds", flags.seeds ?? `${lab.seeds}`, MAX_SEEDS);
   if ((scenario ?? flags.seed) === undefined) return { parts, firstSeed, seeds };
-  if ((flags.seeds ?? flags["first-seed"]) !== undefined)
+  if ((flags.seeds ?? flags["first-seed"]) !== undefined) {
     throw badUsage("--scenario and --seed choose one run", "leave out --seeds and --first-seed");
+  }
   const seed = integerOf("seed", flags.seed ?? "1", MAX_SEED + MAX_SEEDS);
   if (scenario === undefined) return { parts, firstSeed, seeds, only: { seed } };
   const owners = parts.filter((name) => lab.scenarios[name]?.includes(scenario));

@@ -43,8 +43,9 @@ function list(copyOf: (lab: Assignment) => WorkingCopy, json: boolean): void {
     return { name: lab.name, title: lab.title, started: copyOf(lab).read() !== undefined };
   });
   if (json) return console.log(JSON.stringify(labs));
-  for (const { name, title, started } of labs)
+  for (const { name, title, started } of labs) {
     console.log(`${name.padEnd(12)}${(started ? "started" : "").padEnd(9)}${title}`);
+  }
 }
 
 async function start(copy: WorkingCopy, functions: string): Promise<boolean> {
@@ -77,8 +78,9 @@ async function wholeLab(
 ): Promise<boolean> {
   if (verb === "start") return start(copy, copy.lab.entry);
   const choice = choiceOf(copy.lab, flags);
-  if (verb === "check")
+  if (verb === "check") {
     return print(await checkParts(copy, choice), flags, isWhole(copy.lab, choice));
+  }
   return watchParts(copy, choice, pageOf(flags));
 }
 
@@ -93,8 +95,9 @@ async function main(args: string[]): Promise<boolean> {
   if (!VERBS.includes(verb)) throw unknown("command", verb, VERBS);
   refuseForeignFlags(verb, values);
   const extra = positionals[verb === "list" || verb === "run" ? 1 : 2];
-  if (extra !== undefined)
+  if (extra !== undefined) {
     throw badUsage(`"${extra}" is one word too many`, "flags need the -- after `npm run lab`");
+  }
   // npm changes to the repository's root, and tells where the user is.
   const folder = values.dir && resolve(process.env["INIT_CWD"] ?? ".", values.dir);
   if (folder === "") throw badUsage("--dir names no folder");

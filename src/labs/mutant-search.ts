@@ -46,9 +46,11 @@ export async function searchMutants(
         if (seen.has(call)) return;
         seen.add(call);
       }
-      for (const { code, verdict } of judged)
-        if (verdict.run === undefined && judgeCall(code, named, args, expected).mistake)
+      for (const { code, verdict } of judged) {
+        if (verdict.run === undefined && judgeCall(code, named, args, expected).mistake) {
           verdict.run = scenario.name;
+        }
+      }
     };
     const cluster = new ClusterRun(lab, loaded(solution), { called, wrong: () => undefined });
     const harm = await cluster.play(scenario);

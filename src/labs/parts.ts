@@ -53,10 +53,11 @@ export async function watchParts(copy: Copy, choice: Choice, page: PageOptions):
 async function* verdictsOf(copy: Copy, { parts, ...selection }: Choice): AsyncGenerator<Verdict> {
   const { stage, compiled } = await compileCopy(copy);
   yield { stage, records: [] };
-  for (const part of parts)
+  for (const part of parts) {
     yield compiled
       ? grade(copy.lab, { compiled, part, selection })
       : { stage: skipped(part), records: [] };
+  }
 }
 
 export async function grade({ grader }: LabInParts, job: GradingJob): Promise<Verdict> {

@@ -16,10 +16,12 @@ export function shrinkSteps<Step>(
   };
   for (let before: readonly Step[] | undefined; before !== best; ) {
     before = best;
-    for (let count = best.length >> 1; count > 0; count >>= 1)
+    for (let count = best.length >> 1; count > 0; count >>= 1) {
       for (let at = best.length - count; at >= 0; at -= count) adopts(best.toSpliced(at, count));
-    for (let at = 0; at < best.length; at++)
+    }
+    for (let at = 0; at < best.length; at++) {
       simpler(best[at] as Step).some((step) => adopts(best.with(at, step)));
+    }
   }
   return best;
 }

@@ -57,8 +57,9 @@ export async function* runGrader<Message extends { readonly type: string }>(
       if (message !== undefined) yield message;
     }
     await closed;
-    if (child.exitCode !== 0 && !isGraded)
+    if (child.exitCode !== 0 && !isGraded) {
       yield { type: "died", reason: reasonOf(await errors, child.signalCode) };
+    }
   } finally {
     process.off("exit", end);
     end();
@@ -76,8 +77,9 @@ function parsed(line: string): unknown {
 
 function reasonOf(errors: string, signal: string | null): string {
   if (errors.includes(ENDLESS_RUN)) return ENDLESS_RUN;
-  if (/out of memory|invalid (array|table|size)/i.test(errors))
+  if (/out of memory|invalid (array|table|size)/i.test(errors)) {
     return "the code ran out of memory: does a loop add to an array without end?";
+  }
   const error = /^\w*Error\b.*/m.exec(errors)?.[0];
   return `the program that runs the code has ended: ${error ?? signal ?? errors.slice(-500)}`;
 }

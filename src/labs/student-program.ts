@@ -26,8 +26,9 @@ function forbidden(name: string, advice: string): unknown {
 function replacedGlobals(advice: Advice): Record<string, unknown> {
   const random = { value: forbidden("Math.random", advice.random) };
   const replaced: Record<string, unknown> = { Math: Object.create(Math, { random }) };
-  for (const [wish, names] of Object.entries(FORBIDDEN))
+  for (const [wish, names] of Object.entries(FORBIDDEN)) {
     for (const name of names) replaced[name] = forbidden(name, advice[wish as keyof Advice]);
+  }
   return replaced;
 }
 
@@ -59,8 +60,9 @@ export class StudentProgram {
     const globals: unknown = Object.create(this.#sharedGlobals);
     this.#load(module, consoleOf(print), globals, globals, ...this.#replaced);
     const exported = module.exports[name];
-    if (typeof exported !== "function")
+    if (typeof exported !== "function") {
       throw new Misuse(`The file has no \`export function ${name}\``);
+    }
     return exported(argument);
   }
 }

@@ -158,8 +158,9 @@ export class StateWaiter {
   /** Resolves when the node is healthy, or after `limitMs`. */
   async untilHealthy(limitMs: number): Promise<void> {
     const endMs = this.#clock.nowMs() + limitMs;
-    while (!this.#log.healthy && this.#clock.nowMs() < endMs)
+    while (!this.#log.healthy && this.#clock.nowMs() < endMs) {
       await this.#change(endMs - this.#clock.nowMs());
+    }
   }
 
   /** Settles as `waited` does, or rejects with `late` at `endMs`. */

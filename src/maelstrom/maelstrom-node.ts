@@ -155,8 +155,9 @@ export class MaelstromNode {
   ): Promise<void> {
     try {
       this.#checkAddressed(message);
-      if (kind === undefined)
+      if (kind === undefined) {
         throw new WorkbenchError(CODES.notSupported, `"${message.type}" is not supported`);
+      }
       const running = this.#running;
       if (running === undefined) throw unavailable("not initialised: init comes first");
       const fields = await kind.answer(running.contextUntil(endMs), message.body);
@@ -169,8 +170,9 @@ export class MaelstromNode {
   async #init(message: WorkbenchMessage): Promise<void> {
     const membership = readMembership(message.body);
     const known = this.#membership;
-    if (known !== undefined && JSON.stringify(membership) !== JSON.stringify(known))
+    if (known !== undefined && JSON.stringify(membership) !== JSON.stringify(known)) {
       throw malformed(`this is ${known.nodeId} already, of another init`);
+    }
     this.#membership = membership;
     this.#ports.named(membership.nodeId);
     if (this.#started !== undefined) {
@@ -193,8 +195,9 @@ export class MaelstromNode {
     const running = await RunningNode.start(membership, this.#ports, send);
     this.#running = running;
     this.#reply(init, "init_ok", {});
-    for (const early of this.#early.splice(0))
+    for (const early of this.#early.splice(0)) {
       if (!this.#takeFromNode(early)) this.#takeRequest(early);
+    }
     return running;
   }
 
@@ -223,8 +226,9 @@ export class MaelstromNode {
     }
     const { nodeId, nodeIds } = running.membership;
     if (message.src === nodeId || !nodeIds.includes(message.src)) return false;
-    if (message.dest !== nodeId || !running.received(message.src, message.body))
+    if (message.dest !== nodeId || !running.received(message.src, message.body)) {
       this.#ports.complain(`a message of ${message.src} is not understood: ${message.type}`);
+    }
     return true;
   }
 
@@ -263,10 +267,11 @@ function readMembership(body: Body): InitMessage {
   const nodeId = textField(body, "node_id");
   const nodeIds = textsField(body, "node_ids");
   const odd = nodeIds.find((name) => !NAME.test(name));
-  if (odd !== undefined)
+  if (odd !== undefined) {
     throw malformed(
       `"${odd}" is not a valid node name: use letters, digits, dot, dash, underscore`,
     );
+  }
   if (new Set(nodeIds).size < nodeIds.length) throw malformed('"node_ids" names a node twice');
   if (!nodeIds.includes(nodeId)) throw malformed(`"node_ids" does not name ${nodeId}`);
   return { nodeId, nodeIds };

@@ -42,8 +42,9 @@ export function parseMessage(line: string): WorkbenchMessage | BadLine {
   if (!isPlainObject(body)) return bad('"body" is missing: an object');
   const { type } = body;
   if (!isText(type)) return bad('"type" is missing: what the message asks for');
-  if (body["msg_id"] !== undefined && msgId === undefined)
+  if (body["msg_id"] !== undefined && msgId === undefined) {
     return bad('"msg_id" must be a whole number');
+  }
   return { src, dest, type, msgId, body };
 }
 
@@ -88,8 +89,9 @@ export function wholeField(body: Body, name: string): number {
 /** @throws WorkbenchError */
 export function textsField(body: Body, name: string): readonly string[] {
   const value = anyField(body, name);
-  if (!Array.isArray(value) || !value.every((item) => typeof item === "string"))
+  if (!Array.isArray(value) || !value.every((item) => typeof item === "string")) {
     throw malformed(`"${name}" must be a list of strings`);
+  }
   return value;
 }
 
@@ -157,7 +159,8 @@ export function undecided(message: string): WorkbenchError {
 /** Converts the error of a refused append. Use it only for errors whose outcome is `failed`. */
 export function refused(error: LogError): WorkbenchError {
   if (error.retryable) return unavailable(error.message);
-  if (error.code === "RECORD_TOO_LARGE" || error.code === "INVALID_ARGUMENT")
+  if (error.code === "RECORD_TOO_LARGE" || error.code === "INVALID_ARGUMENT") {
     return malformed(error.message);
+  }
   return new WorkbenchError(CODES.abort, error.message);
 }

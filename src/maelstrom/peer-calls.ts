@@ -54,8 +54,9 @@ export class PeerCalls {
    * @throws LogError (rejects) UNAVAILABLE if the peer cannot answer, or does not answer in time
    */
   ask(peer: NodeId, what: string, question: Body, timeoutMs: number): Promise<Body> {
-    if (this.#closed || this.#asked.size >= MAX_ASKED)
+    if (this.#closed || this.#asked.size >= MAX_ASKED) {
       return Promise.reject(new LogError("UNAVAILABLE", `${peer} cannot be asked`));
+    }
     const answer = deferred<Body>();
     const ask = `${this.#session}.${this.#count++}`;
     this.#asked.set(ask, { of: peer, answer });
@@ -79,8 +80,9 @@ export class PeerCalls {
 
   close(): void {
     this.#closed = true;
-    for (const { answer } of this.#asked.values())
+    for (const { answer } of this.#asked.values()) {
       answer.reject(new LogError("CLOSED", "the node is shutting down"));
+    }
   }
 
   #answerTo(from: NodeId, { ask, what, question }: Body): void {

@@ -23,8 +23,9 @@ export function toJson(message: object): Body {
 }
 
 function json(value: unknown): unknown {
-  if (isBytes(value))
+  if (isBytes(value)) {
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64");
+  }
   if (Array.isArray(value)) return value.map(json);
   return isPlainObject(value) ? toJson(value) : value;
 }
@@ -117,8 +118,9 @@ export function raftToJson({ message, frames, prevChain, clockMs }: PeerMessage)
 export function raftFromJson(from: NodeId, body: Body): PeerMessage {
   const message = fromJson(raftMessage, body["message"]);
   const clockMs = fromJson(whole.optional(), body["clockMs"]);
-  if (message.type === "RequestVote" && message.candidateId !== from)
+  if (message.type === "RequestVote" && message.candidateId !== from) {
     throw notUnderstood("candidateId is not its sender");
+  }
   if (message.type !== "AppendEntries") return { message, frames: [], prevChain: 0, clockMs };
   if (message.leaderId !== from) throw notUnderstood("leaderId is not its sender");
   return { message, ...fromJson(framesBeside, body), clockMs };

@@ -110,10 +110,11 @@ const segmentRequests: RequestTable = {
     lane,
     answer: async ({ service }, body) => {
       const bytes = wholeField(body, "max_segment_bytes");
-      if (bytes < MIN_SEGMENT_BYTES || bytes > MAX_SEGMENT_BYTES)
+      if (bytes < MIN_SEGMENT_BYTES || bytes > MAX_SEGMENT_BYTES) {
         throw malformed(
           `"max_segment_bytes" must be ${MIN_SEGMENT_BYTES} to ${MAX_SEGMENT_BYTES}, not ${bytes}`,
         );
+      }
       await service.changeSegmentBytes(bytes);
       return { max_segment_bytes: bytes };
     },

@@ -64,8 +64,9 @@ export class SegmentListing {
   }
 
   async #allSealed(): Promise<void> {
-    while (this.#log.status().segments.some(({ state }) => state === "closed"))
+    while (this.#log.status().segments.some(({ state }) => state === "closed")) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    }
   }
 
   #shown({ file, baseOffset, nextOffset, state, firstIndex }: SegmentStatus): ShownSegment {

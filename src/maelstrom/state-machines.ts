@@ -115,8 +115,9 @@ class KeyValueStore {
   compareAndSet(key: unknown, from: unknown, to: unknown): Body {
     const current = canonicalJson(this.read(key));
     const expected = canonicalJson(from);
-    if (current !== expected)
+    if (current !== expected) {
       throw new WorkbenchError(CODES.preconditionFailed, `expected ${expected}, had ${current}`);
+    }
     return this.write(key, to);
   }
 }
@@ -151,8 +152,9 @@ export class KeyedLogs {
 
   /** Committed offsets never go back, because requests of two clients may come in any order. */
   commit(offsets: Readonly<Record<string, number>>): Body {
-    for (const [key, offset] of Object.entries(offsets))
+    for (const [key, offset] of Object.entries(offsets)) {
       this.#committed.set(key, Math.max(offset, this.#committed.get(key) ?? 0));
+    }
     return {};
   }
 

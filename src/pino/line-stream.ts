@@ -228,11 +228,12 @@ export class LineStream extends Writable {
       // A pino transport that runs before this one may produce lines that are not JSON. Such lines
       // get no key.
     }
-    if (!this.#hasReportedKey)
+    if (!this.#hasReportedKey) {
       this.#ports.say(
         `a line gets no key, because its field "${this.#settings.keyField}" is missing or is ` +
           "not a string or a number; further such lines are not reported",
       );
+    }
     this.#hasReportedKey = true;
     return undefined;
   }

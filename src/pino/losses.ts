@@ -23,8 +23,9 @@ export class Losses {
     ] as const;
     const dropped = causes.flatMap(([count, why]) => (count > 0 ? `${lines(count)} ${why}` : []));
     const parts = dropped.length > 0 ? [`dropped ${dropped.join(", and ")}`] : [];
-    if (this.unconfirmed > 0)
+    if (this.unconfirmed > 0) {
       parts.push(`got no answer for ${lines(this.unconfirmed)}, which may be missing`);
+    }
     return parts.join("; ");
   }
 }

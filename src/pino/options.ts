@@ -65,19 +65,22 @@ export function settingsOf(given: TransportOptions | undefined): TransportSettin
   const { maxBufferedBytes = 32 << 20, flushTimeoutMs = 5000 } = options;
   checkIdentity({ tls, token });
   checkClusterId(clusterId);
-  if (keyField !== undefined && (typeof keyField !== "string" || keyField === ""))
+  if (keyField !== undefined && (typeof keyField !== "string" || keyField === "")) {
     throw invalid("keyField is not the name of a field", 'give one such as "hostname" or "req.id"');
-  if (!(typeof maxBufferedBytes === "number" && maxBufferedBytes >= MIN_BUFFERED_BYTES))
+  }
+  if (!(typeof maxBufferedBytes === "number" && maxBufferedBytes >= MIN_BUFFERED_BYTES)) {
     throw invalid(
       `maxBufferedBytes is ${kindOf(maxBufferedBytes)}`,
       `give a number of bytes, ${MIN_BUFFERED_BYTES} or more`,
     );
+  }
   const isTime = typeof flushTimeoutMs === "number" && flushTimeoutMs >= 0;
-  if (!isTime || flushTimeoutMs > MAX_FLUSH_TIMEOUT_MS)
+  if (!isTime || flushTimeoutMs > MAX_FLUSH_TIMEOUT_MS) {
     throw invalid(
       `flushTimeoutMs is ${kindOf(flushTimeoutMs)}`,
       `give a number from 0 to ${MAX_FLUSH_TIMEOUT_MS}; pino does not wait much longer at the exit`,
     );
+  }
   const client = { endpoints: readEndpoints(options.endpoints), tls, token, clusterId };
   checkLogName(log);
   return { client, log, keyField, maxBufferedBytes, flushTimeoutMs };

@@ -50,8 +50,9 @@ function findConflict(
   if (prevLogIndex < log.prev.index) return undefined;
   if (matches(log, prevLogIndex, prevLogTerm)) return undefined;
   const term = log.termAt(prevLogIndex);
-  if (term === undefined)
+  if (term === undefined) {
     return { prevLogIndex, conflictTerm: undefined, conflictIndex: next(log.lastIndex) };
+  }
   assert(
     prevLogIndex > commitIndex,
     `entry ${prevLogIndex} is committed here and another one at its leader`,
@@ -98,8 +99,9 @@ function overlapOf(log: RaftLog, { prevLogIndex, entries }: AppendEntries): read
   let first = next(prevLogIndex);
   for (const { term, count } of entries) {
     const last = smaller(plus(first, count - 1), log.lastIndex);
-    for (let index = larger(first, log.firstIndex); index <= last; index = next(index))
+    for (let index = larger(first, log.firstIndex); index <= last; index = next(index)) {
       overlap.push({ index, term });
+    }
     first = plus(first, count);
   }
   return overlap;
@@ -116,8 +118,9 @@ function append(
 ): void {
   const first = next(log.lastIndex);
   for (const run of fresh) log.append(run);
-  for (const configuration of configurations)
+  for (const configuration of configurations) {
     if (configuration.index >= first) log.configurations.append(configuration);
+  }
   outbox.push({ type: "appendEntries", first, last: log.last, source: "leader" });
 }
 
@@ -158,8 +161,9 @@ function durableMatch({ log }: RaftState, { verifiedIndex }: FollowedLeader): Lo
  * that may rest skips heartbeats, so it is often silent for longer.
  */
 function acknowledgeAppend(state: RaftState, leader: FollowedLeader, last: LogIndex): void {
-  if (durableMatch(state, leader) >= last || isLongSilent(state, leader, state.mayRest ? 2 : 1))
+  if (durableMatch(state, leader) >= last || isLongSilent(state, leader, state.mayRest ? 2 : 1)) {
     acknowledge(state, leader);
+  }
 }
 
 /** Whether to answer a commit notice. Usually the follower has just answered and has no news. */

@@ -81,8 +81,9 @@ function checkRequestVote(
   // A request from an older term is answered with the newer term, whatever else it contains.
   if (term < hardState.currentTerm) return undefined;
   // The term of a candidate is newer than its last entry.
-  if (lastLogTerm >= term || !isEntryId({ index, term: lastLogTerm }))
+  if (lastLogTerm >= term || !isEntryId({ index, term: lastLogTerm })) {
     return `no candidate of term ${term} has a log that ends with ${index}@${lastLogTerm}`;
+  }
   return undefined;
 }
 
@@ -108,8 +109,9 @@ function checkAppendEntries(
   if (leaderId !== from) return "it speaks for another leader";
   if (term < state.hardState.currentTerm) return undefined;
   const prev = { index: prevLogIndex, term: prevLogTerm };
-  if (prevLogTerm > term || !isEntryId(prev))
+  if (prevLogTerm > term || !isEntryId(prev)) {
     return `no leader of term ${term} has an entry ${prevLogIndex}@${prevLogTerm}`;
+  }
   return (
     checkRuns(message) ??
     checkOneLeader(state, from, term) ??
@@ -122,8 +124,9 @@ function checkRuns({ entries, prevLogIndex, prevLogTerm, term }: AppendEntries) 
   let last: number = prevLogIndex;
   let lastTerm = prevLogTerm;
   for (const run of entries) {
-    if (run.count < 1 || run.term < lastTerm || run.term < 1 || run.term > term)
+    if (run.count < 1 || run.term < lastTerm || run.term < 1 || run.term > term) {
       return `entry ${last + 1} of term ${run.term} follows one of term ${lastTerm}`;
+    }
     last += run.count;
     lastTerm = run.term;
   }
@@ -197,15 +200,18 @@ function checkAppendEntriesResult(
 ): string | undefined {
   if (role.role !== "leader" || term !== hardState.currentTerm) return undefined;
   if (!role.followers.has(from)) return undefined;
-  if (matchIndex > log.lastIndex)
+  if (matchIndex > log.lastIndex) {
     return `it matches entry ${matchIndex}, and its leader's log ends with ${log.lastIndex}`;
-  if (readRound > role.reads.started)
+  }
+  if (readRound > role.reads.started) {
     return `it echoes round ${readRound}, and ${role.reads.started} have begun`;
+  }
   if (firstFaulty === 0) return "it reports a corrupt entry 0";
   if (conflict === undefined) return undefined;
   const { conflictIndex, conflictTerm = ZERO_INDEX, prevLogIndex } = conflict;
-  if (prevLogIndex > log.lastIndex || conflictIndex < 1 || conflictIndex > prevLogIndex)
+  if (prevLogIndex > log.lastIndex || conflictIndex < 1 || conflictIndex > prevLogIndex) {
     return `it refuses entry ${prevLogIndex} and proposes ${conflictIndex}`;
+  }
   return conflictTerm > term ? `it has an entry of term ${conflictTerm}` : undefined;
 }
 
@@ -214,13 +220,15 @@ function checkInstallSnapshot(
   from: NodeId,
   { last, leaderId, term }: InstallSnapshot,
 ): Refusal | undefined {
-  if (last.index < 1 || last.term < 1 || last.term > term || last.index > MAX_RECEIVED_NUMBER)
+  if (last.index < 1 || last.term < 1 || last.term > term || last.index > MAX_RECEIVED_NUMBER) {
     return `no snapshot of term ${term} ends with ${last.index}@${last.term}`;
+  }
   // `recvInstallSnapshot` decides about entries that a follower returns.
   if (leaderId !== from || term < state.hardState.currentTerm) return undefined;
   const committed = knownCommit(state);
   const committedTerm = state.log.termAt(committed) ?? 0;
-  if (last.index > committed && last.term < committedTerm)
+  if (last.index > committed && last.term < committedTerm) {
     return `it ends with term ${last.term}, and term ${committedTerm} is committed before that`;
+  }
   return checkOneLeader(state, from, term) ?? checkHeld(state, from, term, last, []);
 }

@@ -30,11 +30,13 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): void 
   if (role.role !== "leader") return reject(state, 0, "notLeader", leaderIdOf(state));
   if (!role.ready) return reject(state, 0, "leaderNotReady", state.config.nodeId);
   if (role.transfer !== undefined) return reject(state, 0, "transferring", state.config.nodeId);
-  if (isStorageFull(state, role, proposals))
+  if (isStorageFull(state, role, proposals)) {
     return reject(state, 0, "storageFull", state.config.nodeId);
+  }
   const membership = proposals[0]?.membership;
-  if (membership !== undefined && !mayChangeTo(state, membership))
+  if (membership !== undefined && !mayChangeTo(state, membership)) {
     return reject(state, 0, "membersChanging", state.config.nodeId);
+  }
   const { count, bytes } = acceptable(state, role, proposals);
   if (count > 0) appendGroup(state, role, count, bytes, membership);
   if (count < proposals.length) reject(state, count, "backpressure", state.config.nodeId);
@@ -131,15 +133,18 @@ export function commitTo(state: RaftState, index: LogIndex): void {
 /** Sends the new commitIndex to the followers that will not get it with another message. */
 export function sendCommitNotices(state: RaftState, leader: LeaderState): void {
   leader.commitNoticeDueMs = undefined;
-  for (const [to, follower] of leader.followers)
+  for (const [to, follower] of leader.followers) {
     if (needsNotice(state, follower)) sendNotice(state, leader, to, follower);
+  }
 }
 
 /** Sends the new commitIndex without delay to the followers at which readers are waiting. */
 export function notifyReaders(state: RaftState, leader: LeaderState): void {
-  for (const [to, follower] of leader.followers)
-    if (follower.readersWait && needsNotice(state, follower))
+  for (const [to, follower] of leader.followers) {
+    if (follower.readersWait && needsNotice(state, follower)) {
       sendNotice(state, leader, to, follower);
+    }
+  }
 }
 
 function sendNotice(state: RaftState, leader: LeaderState, to: NodeId, follower: Progress): void {

@@ -63,8 +63,9 @@ export function prolongElection(state: RaftState): void {
   const { hardState, outbox, role } = state;
   assert(role.role !== "leader", "a leader waits for no votes");
   role.electionDeadlineMs = randomElectionDeadlineMs(state);
-  if (role.role === "candidate" && outbox.isDurable(hardState))
+  if (role.role === "candidate" && outbox.isDurable(hardState)) {
     requestVotes(state, hardState.currentTerm, false);
+  }
 }
 
 function requestVotes(state: RaftState, term: Term, preVote: boolean, transfer = false): void {
@@ -80,12 +81,13 @@ function requestVotes(state: RaftState, term: Term, preVote: boolean, transfer =
     preVote,
     ...(configurationIndex > 0 && { configurationIndex }),
   };
-  for (const peer of otherVoters(state))
+  for (const peer of otherVoters(state)) {
     outbox.send(
       peer,
       { type: "RequestVote", ...request, ...(transfer && { transfer }) },
       hardState,
     );
+  }
 }
 
 /**
@@ -179,8 +181,9 @@ function refusesAnyone(
   // The candidate's configuration may be newer than this node's. It may name the candidate or this
   // node as a voter even though this node's configuration does not.
   if (!state.mayVote) return "not a voter";
-  if (state.peers.get(candidateId)?.admitted === false && !isNewer(state, configurationIndex))
+  if (state.peers.get(candidateId)?.admitted === false && !isNewer(state, configurationIndex)) {
     return "candidate is not admitted";
+  }
   if (!transfer && hearsFromLeader(state)) return "has a leader";
   return undefined;
 }
@@ -234,8 +237,9 @@ function outranks({ config, hardState, log, role }: RaftState, request: RequestV
 
 /** Delays this node's own campaign in favour of the node to which it granted a pre-vote. */
 function giveWay(state: RaftState): void {
-  if (state.role.role === "preCandidate")
+  if (state.role.role === "preCandidate") {
     becomeFollower(state, state.hardState.currentTerm, undefined);
+  }
   const { nowMs, role } = state;
   if (role.role !== "follower") return;
   role.electionDeadlineMs = Math.max(role.electionDeadlineMs, nowMs + HEAD_START_MS);

@@ -29,36 +29,42 @@ export class InvariantChecker {
 
   /** @throws AssertionError with the sentence of the rule that is broken. */
   stepped(event: RaftEvent, effects: readonly Effect[], after: RaftStatus): void {
-    if (event.type === "started" || event.type === "hardStatePersisted")
+    if (event.type === "started" || event.type === "hardStatePersisted") {
       this.#durable = event.hardState;
+    }
     checkState(after);
     const durable = this.#durable;
     checkStep({ before: this.#before, event, effects, after, durable });
     this.#begin(event);
     for (const effect of effects) this.#follow(effect, after);
     const canAsk = after.role === "leader" || after.role === "follower";
-    if (after.resting && this.#waitingReads.size > 0)
+    if (after.resting && this.#waitingReads.size > 0) {
       failInvariant(`${after.nodeId}: no read waits at a node that rests`);
-    if (!canAsk && this.#waitingReads.size > 0)
+    }
+    if (!canAsk && this.#waitingReads.size > 0) {
       failInvariant(`${after.nodeId}: a read waits only at a leader or a follower`);
+    }
     this.#before = after;
   }
 
   #begin(event: RaftEvent): void {
     if (event.type === "readRequested") this.#waitingReads.add(event.requestId);
-    if (event.type === "snapshotSent" && this.#transfers.get(event.to) === event.term)
+    if (event.type === "snapshotSent" && this.#transfers.get(event.to) === event.term) {
       this.#transfers.delete(event.to);
+    }
   }
 
   /** Every read is answered once, and each follower receives one transfer at a time. */
   #follow(effect: Effect, { nodeId }: RaftStatus): void {
     if (effect.type === "readReady" || effect.type === "readRejected") {
-      if (!this.#waitingReads.delete(effect.requestId))
+      if (!this.#waitingReads.delete(effect.requestId)) {
         failInvariant(`${nodeId}: a read is answered once`);
+      }
     } else if (effect.type === "sendSnapshot") {
       const { to, term } = effect;
-      if (this.#transfers.get(to) === term)
+      if (this.#transfers.get(to) === term) {
         failInvariant(`${nodeId}: one transfer goes to ${to} at a time`);
+      }
       this.#transfers.set(to, term);
     }
   }
@@ -186,14 +192,17 @@ export function checkState(state: RaftStatus): void {
   checkRules(state, OF_ANY);
   if (state.role !== "leader") return checkRules(state, OF_OTHERS);
   checkRules(state, OF_LEADER);
-  for (const peer of state.peers)
-    for (const [sentence, holds] of OF_PEER)
+  for (const peer of state.peers) {
+    for (const [sentence, holds] of OF_PEER) {
       if (!holds(peer, state)) failInvariant(`${state.nodeId}: ${sentence} (${peer.peer})`);
+    }
+  }
 }
 
 function checkRules(state: RaftStatus, rules: readonly StateRule[]): void {
-  for (const [sentence, holds] of rules)
+  for (const [sentence, holds] of rules) {
     if (!holds(state)) failInvariant(`${state.nodeId}: ${sentence}`);
+  }
 }
 
 /** One step of the core, as seen from outside. */
@@ -216,8 +225,9 @@ export function effectsOf<Type extends Effect["type"]>(
   type: Type,
 ): readonly EffectOf<Type>[] {
   let found: EffectOf<Type>[] | undefined;
-  for (const effect of effects)
+  for (const effect of effects) {
     if (effect.type === type) (found ??= []).push(effect as EffectOf<Type>);
+  }
   return found ?? NONE;
 }
 
@@ -330,8 +340,9 @@ export function checkStep(step: Step): void {
 }
 
 function checkStepRules(rules: readonly StepRule[], step: Step): void {
-  for (const [sentence, holds] of rules)
+  for (const [sentence, holds] of rules) {
     if (!holds(step)) failInvariant(`${step.after.nodeId}: ${sentence} (${step.event.type})`);
+  }
 }
 
 function reportsRest(step: Step): boolean {
@@ -388,8 +399,9 @@ function sendsDurableVotes(step: Step): boolean {
 function isDurableVote({ message, to }: EffectOf<"send">, { durable, after }: Step): boolean {
   if (durable.currentTerm !== message.term) return true;
   if (message.type === "RequestVote" && !message.preVote) return durable.votedFor === after.nodeId;
-  if (message.type === "RequestVoteResult" && !message.preVote && message.voteGranted)
+  if (message.type === "RequestVoteResult" && !message.preVote && message.voteGranted) {
     return durable.votedFor === to;
+  }
   return true;
 }
 
@@ -520,14 +532,16 @@ function staysDurable(step: Step): boolean {
 
 function keepsMatches({ before, after }: Step): boolean {
   if (before.currentTerm !== after.currentTerm) return true;
-  for (const { admitted, matchIndex, peer } of after.peers)
+  for (const { admitted, matchIndex, peer } of after.peers) {
     if (admitted && matchIndex < admittedMatch(before, peer)) return false;
+  }
   return true;
 }
 
 function admittedMatch({ peers }: RaftStatus, of: NodeId): number {
-  for (const { admitted, matchIndex, peer } of peers)
+  for (const { admitted, matchIndex, peer } of peers) {
     if (peer === of && admitted) return matchIndex;
+  }
   return 0;
 }
 
@@ -597,8 +611,9 @@ function keepsSuffix({ before, event, after }: Step): boolean {
 
 function replacesAll({ before, event, after }: Step): boolean {
   const begun = before.installing;
-  if (event.type !== "snapshotInstalled")
+  if (event.type !== "snapshotInstalled") {
     return begun === undefined || same(begun, after.installing);
+  }
   if (begun?.keepSuffix === true) return true;
   const { index } = event.last;
   const positions = [after.lastIndex, after.durableIndex, after.commitIndex, after.appliedIndex];

@@ -98,8 +98,9 @@ export class RaftLog {
   lastOfTerm(term: Term, atMost: LogIndex): LogIndex | undefined {
     const at = this.#runs.findLastIndex((run) => run.term <= term);
     const run = this.#runs[at];
-    if (run !== undefined && run.term === term && run.first <= atMost)
+    if (run !== undefined && run.term === term && run.first <= atMost) {
       return smaller(this.endOfRunAt(run.first), atMost);
+    }
     const { prev } = this;
     return prev.term === term && prev.index <= atMost ? prev.index : undefined;
   }

@@ -47,9 +47,9 @@ export class Outbox {
   }
 
   send(to: NodeId, message: Message, under: HardState): void {
-    if (this.#held.length === 0 && covers(this.#durable, under))
+    if (this.#held.length === 0 && covers(this.#durable, under)) {
       this.#effects.push({ type: "send", to, message });
-    else this.#hold({ needs: under, to, message });
+    } else this.#hold({ needs: under, to, message });
   }
 
   /** If the disk hangs, the oldest messages are dropped, as on any unreliable network. */
@@ -69,8 +69,9 @@ export class Outbox {
     this.#durable = hardState;
     const firstHeld = this.#held.findIndex(({ needs }) => !covers(hardState, needs));
     const free = firstHeld < 0 ? this.#held.length : firstHeld;
-    for (const { to, message } of this.#held.splice(0, free))
+    for (const { to, message } of this.#held.splice(0, free)) {
       this.#effects.push({ type: "send", to, message });
+    }
   }
 
   /** Ends a step. Returns its effects; a changed hard state comes first, as one record. */

@@ -146,8 +146,9 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "received":
       return receive(state, event.from, event.message);
     case "proposed":
-      if (state.role.role === "leader")
+      if (state.role.role === "leader") {
         state.role.savesNotices = state.mayRest && event.manyLogsBusy === true;
+      }
       return propose(state, event.proposals);
     case "hardStatePersisted":
       return hardStatePersisted(state, event.hardState);
@@ -230,8 +231,9 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
   const log = new RaftLog(onDisk.log, onDisk.firstFaulty, config.membership);
   const peers = new Map<NodeId, Peer>();
   const { current: peersOf } = log.configurations;
-  for (const member of membersOf(peersOf.membership))
+  for (const member of membersOf(peersOf.membership)) {
     if (member !== config.nodeId) peers.set(member, { admitted: true, forgotIn: undefined });
+  }
   const hardState = atLeastTermOf(log, onDisk.hardState);
   const commitIndex = larger(log.prev.index, committed);
   assert(commitIndex <= log.lastIndex, "a checkpoint covers no more than the log");
@@ -387,8 +389,9 @@ function streamBusy(state: RaftState, peer: NodeId): void {
   const { hardState, nowMs, role } = state;
   if (role.role === "leader") {
     role.followers.get(peer)?.heard(nowMs);
-  } else if (role.role === "follower" && role.leader?.leaderId === peer && role.leader.streamOpen)
+  } else if (role.role === "follower" && role.leader?.leaderId === peer && role.leader.streamOpen) {
     followLeader(state, peer, hardState.currentTerm);
+  }
 }
 
 /** Sets whether a node counts toward a majority, and forgets what its other disk acknowledged. */
@@ -466,8 +469,9 @@ function timedOut(state: RaftState, early: boolean): void {
 function followerTimedOut(state: RaftState, follower: FollowerState): void {
   if (follower.leader !== undefined) expireForwardedReads(state, follower.leader);
   if (state.nowMs < follower.electionDeadlineMs) return;
-  if (mayLead(state) && (follower.hasHeldBack === true || !holdsBack(state)))
+  if (mayLead(state) && (follower.hasHeldBack === true || !holdsBack(state))) {
     return campaign(state);
+  }
   if (mayForgetLeader(state, follower)) stepDown(state);
   if (mayLead(state)) holdBack(state);
 }
@@ -510,8 +514,9 @@ function campaign(state: RaftState): void {
   if (isAble && lacksAnswers(state)) return prolongElection(state);
   if (isAble && state.installing === undefined) return startPreVote(state);
   if (state.role.role !== "follower") stepDown(state);
-  if (state.role.role === "follower")
+  if (state.role.role === "follower") {
     state.role.electionDeadlineMs = randomElectionDeadlineMs(state);
+  }
 }
 
 function stepDown(state: RaftState): void {
@@ -528,8 +533,9 @@ function leaderTimedOut(state: RaftState, leader: LeaderState): void {
   }
   if (restIfIdle(state, leader)) return;
   if (state.nowMs >= leader.heartbeatDueMs) sendHeartbeats(state, leader, !leader.reads.underWay);
-  else if (state.nowMs >= (leader.commitNoticeDueMs ?? Number.POSITIVE_INFINITY))
+  else if (state.nowMs >= (leader.commitNoticeDueMs ?? Number.POSITIVE_INFINITY)) {
     sendCommitNotices(state, leader);
+  }
 }
 
 function hearsFromQuorum(state: RaftState, leader: LeaderState): boolean {

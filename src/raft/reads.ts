@@ -116,17 +116,21 @@ export function recvReadIndexResult(state: RaftState, from: NodeId, result: Read
 
 /** Rejects reads that the leader has not answered within an election timeout. */
 export function expireForwardedReads(state: RaftState, leader: FollowedLeader): void {
-  for (const requestId of leader.reads.takeExpired(state.nowMs))
+  for (const requestId of leader.reads.takeExpired(state.nowMs)) {
     rejectRead(state, { from: undefined, requestId }, "notLeader", leader.leaderId);
+  }
 }
 
 /** Rejects the reads that depended on the role or leader that this node has left. */
 export function rejectReads(state: RaftState, left: RoleState, leaderId: NodeId | undefined): void {
-  if (left.role === "leader")
+  if (left.role === "leader") {
     for (const origin of left.reads.drain()) rejectRead(state, origin, "steppedDown", leaderId);
-  if (left.role === "follower")
-    for (const requestId of left.leader?.reads.drain() ?? [])
+  }
+  if (left.role === "follower") {
+    for (const requestId of left.leader?.reads.drain() ?? []) {
       rejectRead(state, { from: undefined, requestId }, "notLeader", leaderId);
+    }
+  }
 }
 
 /** Rejects a read of a client of this node, or of a follower that asked for its client. */

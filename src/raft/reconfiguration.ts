@@ -40,8 +40,9 @@ export function followConfiguration(state: RaftState): void {
   const members = membersOf(current.membership);
   members.delete(config.nodeId);
   for (const peer of peers.keys()) if (!members.has(peer)) peers.delete(peer);
-  for (const peer of members)
+  for (const peer of members) {
     if (!peers.has(peer)) peers.set(peer, { admitted: false, forgotIn: undefined });
+  }
   if (role.role === "leader") changeFollowers(state, role);
   outbox.push({ type: "membersChanged", ...current });
 }

@@ -26,8 +26,9 @@ export function beginTerm(state: RaftState, leader: LeaderState): void {
   const { log, outbox } = state;
   if (leader.repair === undefined) return appendNoop(state, leader);
   const { firstFaulty } = log;
-  if (firstFaulty !== undefined)
+  if (firstFaulty !== undefined) {
     outbox.push({ type: "trace", event: "leader.repairing", facts: { firstFaulty } });
+  }
   sendHeartbeats(state, leader);
 }
 

@@ -70,8 +70,9 @@ export function sendHeartbeats(state: RaftState, leader: LeaderState, isRoutine 
   leader.heartbeatDueMs = state.nowMs + state.config.heartbeatIntervalMs;
   leader.commitNoticeDueMs = undefined;
   for (const [to, follower] of leader.followers) {
-    if (!isRoutine || needsHeartbeat(state, leader, follower))
+    if (!isRoutine || needsHeartbeat(state, leader, follower)) {
       sendHeartbeat(state, leader, to, follower);
+    }
     follower.resume();
     replicateTo(state, leader, to, follower);
   }
@@ -84,11 +85,13 @@ const NOTICE_LASTS = 0.75;
 function needsHeartbeat(state: RaftState, leader: LeaderState, follower: Progress): boolean {
   const { config, log, mayRest, nowMs } = state;
   const { heartbeatIntervalMs: intervalMs, electionTimeoutMsMin } = config;
-  if (!mayRest || follower.state !== "replicate" || follower.matchIndex < log.lastIndex)
+  if (!mayRest || follower.state !== "replicate" || follower.matchIndex < log.lastIndex) {
     return true;
+  }
   // A recent notice has told it that everything is committed.
-  if (follower.commitSent === log.lastIndex)
+  if (follower.commitSent === log.lastIndex) {
     return nowMs - follower.noticeMs > NOTICE_LASTS * intervalMs;
+  }
   // The next entries will tell it, or else the next heartbeat, which is still in good time.
   const mayWait = leader.savesNotices && 3 * intervalMs <= electionTimeoutMsMin;
   return !mayWait || nowMs - follower.answeredMs >= intervalMs;

@@ -44,8 +44,9 @@ function needsNothing({ config, log, nowMs }: RaftState, follower: Progress): bo
 /** Rests with the leader. A node that cannot rest answers instead, which wakes the leader. */
 export function leaderRests(state: RaftState, peer: NodeId): void {
   const { role } = state;
-  if (role.role !== "follower" || role.leader?.leaderId !== peer)
+  if (role.role !== "follower" || role.leader?.leaderId !== peer) {
     return rejectOldLeader(state, peer);
+  }
   const { reads, streamOpen } = role.leader;
   if (streamOpen && reads.nextExpiryMs === undefined && isSettled(state)) rest(state, [peer], []);
   else acknowledge(state, role.leader);

@@ -20,8 +20,9 @@ export const VOTE_BACKOFF = { firstMs: 10_000, factor: 3, maxMs: 120_000 } as co
 /** Notes which followers are late with the entries that the leader has sent them. */
 export function observeFollowers({ config, nowMs, role }: RaftState): void {
   if (role.role !== "leader") return;
-  for (const follower of role.followers.values())
+  for (const follower of role.followers.values()) {
     follower.observeWrites(nowMs, config.electionTimeoutMsMax / 2);
+  }
 }
 
 /**
@@ -41,8 +42,9 @@ export function shouldYieldToFasterDisks(state: RaftState, leader: LeaderState):
 function isSlowToo(state: RaftState, { lateMs, silentSinceMs, writes }: Progress): boolean {
   const { config, disk, nowMs } = state;
   if (nowMs - silentSinceMs > config.electionTimeoutMsMax) return false;
-  if (isSlow(state, writes.lastMs))
+  if (isSlow(state, writes.lastMs)) {
     return !disk.stalled(nowMs, WRITE_SPREAD * Math.max(writes.lastMs, writes.waitedMs(nowMs)));
+  }
   return nowMs - lateMs <= Math.min(STILL_SLOW_MS, disk.entries.waitedMs(nowMs));
 }
 

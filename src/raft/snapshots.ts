@@ -99,8 +99,9 @@ export function snapshotInstalled(state: RaftState, last: EntryId): void {
   if (!keepSuffix) log.reset(last, configuration);
   // The log may have been truncated further meanwhile.
   else if (last.index > log.prev.index) {
-    if (configuration !== undefined)
+    if (configuration !== undefined) {
       log.configurations.repaired(configuration.index, configuration.membership);
+    }
     log.truncatePrefix(last);
   }
   followConfiguration(state);

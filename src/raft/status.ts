@@ -61,7 +61,7 @@ export interface RaftStatus {
 
 function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgressStatus[] {
   const peers: PeerProgressStatus[] = [];
-  for (const [peer, follower] of leader.followers)
+  for (const [peer, follower] of leader.followers) {
     peers.push({
       peer,
       state: follower.state,
@@ -76,6 +76,7 @@ function followersOf(state: RaftState, leader: LeaderState): readonly PeerProgre
       unfitness: follower.unfitness,
       writeWaitedMs: follower.writes.waitedMs(state.nowMs),
     });
+  }
   return peers;
 }
 

@@ -98,8 +98,9 @@ function obstacle(
   allowanceMs = 0,
 ): string | undefined {
   if (follower === undefined) return `${peer} is not another voter`;
-  if (!membershipOf(state).voters.includes(peer) || !countsForQuorum(state, peer))
+  if (!membershipOf(state).voters.includes(peer) || !countsForQuorum(state, peer)) {
     return `${peer} does not vote`;
+  }
   const silentMs = state.nowMs - follower.silentSinceMs;
   if (silentMs > state.config.electionTimeoutMsMin + allowanceMs) return `${peer} does not answer`;
   if (follower.state !== "replicate") return `${peer} is not up to date`;
@@ -144,7 +145,8 @@ export function recvTimeoutNow(state: RaftState, from: NodeId, { term }: Timeout
   const { hardState, installing, role } = state;
   if (role.role !== "follower" || role.leader?.leaderId !== from) return;
   if (term !== hardState.currentTerm || !isVoter(state) || !mayLead(state)) return;
-  if (diskStalled(state) || installing !== undefined || hasCause(state.unfitness, "stopping"))
+  if (diskStalled(state) || installing !== undefined || hasCause(state.unfitness, "stopping")) {
     return;
+  }
   startElection(state, true);
 }

@@ -123,8 +123,9 @@ export function becomeLeader(state: RaftState): void {
   const noopIndex = next(log.lastIndex);
   const nextIndex = firstFaulty === undefined ? noopIndex : next(commitIndex);
   const followers = new Map<NodeId, Progress>();
-  for (const peer of state.peers.keys())
+  for (const peer of state.peers.keys()) {
     followers.set(peer, new Progress(nextIndex, nowMs, log.firstIndex));
+  }
   enter(
     state,
     {
@@ -175,12 +176,15 @@ function enter(state: RaftState, role: RoleState, hardState: HardState): void {
   const { currentTerm: term } = hardState;
   const leaderId = leaderIdOf(state);
   if (leaderId !== undefined) state.voteBackoffMs = VOTE_BACKOFF.firstMs;
-  if (left.role !== role.role || before.term !== term || before.leaderId !== leaderId)
+  if (left.role !== role.role || before.term !== term || before.leaderId !== leaderId) {
     state.outbox.push({ type: "stateChanged", role: role.role, term, leaderId });
-  if (left.role === "leader")
+  }
+  if (left.role === "leader") {
     state.outbox.push({ type: "trace", event: "leader.steppedDown", facts: { leaderId } });
-  if (left.role === "candidate" && role.role !== "leader")
+  }
+  if (left.role === "candidate" && role.role !== "leader") {
     state.outbox.push({ type: "trace", event: "election.lost", facts: { ofTerm: before.term } });
+  }
   rejectReads(state, left, leaderId);
 }
 

@@ -185,8 +185,9 @@ export class ClusterMembers {
     if (this.#isPresent) return;
     this.#isPresent = true;
     const before = this.contacts.join();
-    for (const contact of this.#introduced.keys())
+    for (const contact of this.#introduced.keys()) {
       if (!this.#peers.includes(contact)) this.#introduced.delete(contact);
+    }
     if (this.contacts.join() !== before) this.#notify();
   }
 
@@ -213,8 +214,9 @@ export class ClusterMembers {
   changed({ membership }: Configuration): void {
     // The entry that ends a joint configuration keeps the description of the entry that began it.
     const before = { ...this.#membership, voters: membership.outgoing ?? this.#membership.voters };
-    if (this.#membership.outgoing === undefined)
+    if (this.#membership.outgoing === undefined) {
       this.#latestChange = changeText(before, membership);
+    }
     this.#follow(membership);
     this.#notify();
   }
@@ -230,8 +232,9 @@ export class ClusterMembers {
     this.#membership = membership;
     this.#peers = [...members];
     this.#nodes = new Map(membership.nodes?.map((node) => [node.nodeId, node]));
-    for (const [nodeId, { logged }] of this.#alternatives)
+    for (const [nodeId, { logged }] of this.#alternatives) {
       if (this.#nodes.get(nodeId)?.peerAddress !== logged) this.#alternatives.delete(nodeId);
+    }
     this.#isPresent = false;
   }
 }

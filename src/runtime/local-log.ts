@@ -293,8 +293,9 @@ export class LocalLog implements LogApi {
       logName: this.name,
       received: (from, message) => {
         this.context.metrics.peers.received(from, message);
-        if (message.message.type === "TimeoutNow")
+        if (message.message.type === "TimeoutNow") {
           this.#replica?.transfer.preference.handedBack(this.context.clock.nowMs());
+        }
         return this.#replica?.messages.received(from, message);
       },
       streamOpened: (peer) => {
@@ -312,10 +313,11 @@ export class LocalLog implements LogApi {
       meet: (theirs) => {
         const { validation } = this;
         const { nodeId } = theirs.identity;
-        if (theirs.linkProbe !== undefined)
+        if (theirs.linkProbe !== undefined) {
           return validation.link
             .report(nodeId, theirs.linkProbe)
             .then((linkReport) => ({ ...validation.handshake(nodeId), linkReport }));
+        }
         const wallMs = this.context.clock.wallMs();
         validation.called(theirs);
         const isRemoved = this.#replica?.hasRemoved(nodeId) === true;

@@ -140,8 +140,9 @@ export function asFatal(thrown: unknown, log = DEFAULT_LOG.name): FatalError {
     return new FatalError(kind, messageAbout(log, message), cause);
   }
   if (thrown instanceof FatalError) return thrown;
-  if (thrown instanceof LogError && thrown.code === "CORRUPT")
+  if (thrown instanceof LogError && thrown.code === "CORRUPT") {
     return new FatalError("corruption", thrown.message, thrown);
+  }
   const message = messageOf(thrown);
   const kind = thrown instanceof AssertionError ? "a safety invariant does not hold" : "a bug";
   return new FatalError("invariant", `${kind}: ${message}`, thrown);

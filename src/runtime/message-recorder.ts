@@ -77,10 +77,11 @@ export class MessageRecorder {
 
   /** Returns undefined for a heartbeat or its answer, unless they are wanted. */
   #factsOf(to: NodeId, message: Message, raft: RaftStatus, run?: FrameRun): TraceFacts | undefined {
-    if (message.type === "AppendEntries")
+    if (message.type === "AppendEntries") {
       return run !== undefined || this.#withHeartbeats
         ? appendFacts(to, message, raft, run)
         : undefined;
+    }
     if (message.type === "AppendEntriesResult") return this.#appendResultFacts(to, message, raft);
     if (message.type === "RequestVoteResult") return this.#voteFacts(to, message);
     if (message.type === "RequestVote") {
@@ -100,8 +101,9 @@ export class MessageRecorder {
       const reason = conflict.conflictTerm === undefined ? "log is shorter" : "term differs";
       return { success: false, ...conflict, reason };
     }
-    if (to !== raft.leaderId && matchIndex === 0)
+    if (to !== raft.leaderId && matchIndex === 0) {
       return { success: false, reason: "term is older" };
+    }
     const isNews = matchIndex !== this.#matchIndex;
     this.#matchIndex = matchIndex;
     return isNews || this.#withHeartbeats ? { success: true, matchIndex } : undefined;

@@ -356,10 +356,11 @@ export class LogNode implements NodeApi {
     const cluster = await this.#bootstrap.join((reason) => this.#wait(reason));
     if (cluster === undefined || this.#closed) return;
     members.joined(cluster);
-    if (!formedBefore)
+    if (!formedBefore) {
       tracer.trace(marks.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
         clusterId: cluster.clusterId,
       });
+    }
     handshakes.start();
     // The recovery may need a file from a member that only the log names.
     const introduced = this.#bootstrap.introduce(cluster).catch(this.#context.fail);
@@ -422,12 +423,14 @@ export class LogNode implements NodeApi {
       unexpected: this.#default.unexpected,
       strangerCalled: () => validation.handshakes.askAll(),
       checkPeer: (peer, answered) => {
-        if (this.#diskIdReplacement !== undefined)
+        if (this.#diskIdReplacement !== undefined) {
           return `${this.nodeId} is getting another disk id`;
+        }
         const refusal = validation.refusal(peer);
         if (refusal !== undefined) {
-          if (validation.isNews(peer, refusal))
+          if (validation.isNews(peer, refusal)) {
             tracer.trace("peer.refused", { peer: peer.nodeId, reason: refusal });
+          }
           return refusal;
         }
         if (answered) this.#refusedBy.delete(peer.nodeId);

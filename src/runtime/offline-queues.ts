@@ -25,20 +25,22 @@ function sourceFaults(queue: Queue, log: NewLog, logs: readonly NewLog[]): reado
   const { name: stored } = queue.definition;
   const queueName = nameInCommand(typeof stored === "string" ? stored : undefined);
   const source = logs.find(({ id }) => id === (queue.definition.source ?? log.id));
-  if (source === undefined)
+  if (source === undefined) {
     return [
       "cannot continue, because the new cluster does not have its source: " +
         `\`balsa queue delete ${queueName}${logSuffix(log.name)}\` deletes the queue`,
     ];
+  }
   const { firstOffset, name, nextOffset } = source;
   const next =
     `\`balsa queue drop ${queueName} --lost${logSuffix(log.name)}\` ` +
     "accepts the loss and continues";
-  if (queue.next > nextOffset)
+  if (queue.next > nextOffset) {
     return [
       `is stopped, because it had reached offset ${queue.next} of the log ${name}, ` +
         `which ends at ${nextOffset}: ${next}`,
     ];
+  }
   // A worker can finish a job whose record is deleted, but no worker keeps its jobs here.
   const jobs = queue.jobs.copy();
   for (const job of queue.jobs.held.values()) jobs.set({ ...job, holder: undefined });
@@ -54,11 +56,12 @@ function letterFaults({ deadLetterLogs }: Queue, logs: readonly NewLog[]): reado
   return deadLetterLogs.flatMap(({ end, log: id }) => {
     const log = logs.find((one) => one.id === id);
     if (end <= (log?.nextOffset ?? 0)) return [];
-    if (log !== undefined)
+    if (log !== undefined) {
       return (
         `has lost dead letters, because it had written them up to offset ${end} of the log ` +
         `${log.name}, which ends at ${log.nextOffset}: ${next}`
       );
+    }
     // An operator who has deleted that log has given up its letters.
     if (logs.some(({ state }) => hasDeleted(state.catalogue, id))) return [];
     return `has lost dead letters, because the new cluster does not have their log ${id}: ${next}`;

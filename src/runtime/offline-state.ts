@@ -32,8 +32,9 @@ export async function findSavedState(
     const { covered, id, piece, pieces } = found;
     if (piece > 0 && (id !== next.id || piece !== next.piece)) continue;
     next = { id, piece: piece + 1 };
-    if (next.piece === pieces && covered >= firstOffset)
+    if (next.piece === pieces && covered >= firstOffset) {
       return { ...seen, lastPiece: { offset, timestamp } };
+    }
   }
   return seen;
 }
@@ -41,8 +42,9 @@ export async function findSavedState(
 /** Describes what a log without a usable snapshot loses. Undefined if it has no saved state. */
 export function stateLossText(search: StateSearch, firstOffset: number): string | undefined {
   const lacks = `the default log lacks the records before offset ${firstOffset}`;
-  if (search.hasPieces)
+  if (search.hasPieces) {
     return `the program's state cannot be rebuilt: ${lacks}, and keeps no whole snapshot of them`;
+  }
   if (!search.isEncrypted) return undefined;
   return (
     `if a program builds its state with balsa/node, that state may be lost: ${lacks}, ` +

@@ -81,8 +81,9 @@ export class PeriodicChecks {
   /** The logs take turns, so that many logs cost no more syncs than one. */
   #saveOneCommit(): void {
     const logs = [...this.#logs.keys()];
-    for (let left = logs.length; left > 0; left--)
+    for (let left = logs.length; left > 0; left--) {
       if (logs[this.#saveTurn++ % logs.length]?.saveCommit() === true) return;
+    }
   }
 
   #check(logs: readonly CheckedLog[]): void {
@@ -90,7 +91,8 @@ export class PeriodicChecks {
       const schedule = this.#logs.get(log);
       if (schedule !== undefined) schedule.idleChecks = log.check() ? 0 : schedule.idleChecks + 1;
     }
-    if (logs.length > CHECKS_PER_TURN)
+    if (logs.length > CHECKS_PER_TURN) {
       this.#scheduler.defer(() => this.#check(logs.slice(CHECKS_PER_TURN)));
+    }
   }
 }

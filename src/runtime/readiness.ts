@@ -26,8 +26,9 @@ export function whyNotReady(
   find: (log: NamedLog) => ReadinessOfLog | undefined,
 ): string | undefined {
   const { raft, waiting } = defaultLog.status();
-  if (raft === undefined || !defaultLog.healthy)
+  if (raft === undefined || !defaultLog.healthy) {
     return waiting ?? (raft?.leaderId === undefined ? NO_LEADER : "not yet ready");
+  }
   const { learners = [], promotions = [] } = raft.configuration.membership;
   // A permanent learner is never needed for a majority.
   const mustVote =
@@ -51,8 +52,9 @@ function whyNotIn(log: ReadinessOfLog | undefined, mustVote: boolean): string | 
   // every node out of service.
   if (corruption?.stopsLog === true) return undefined;
   if (log === undefined || raft === undefined) return "it is not open here yet";
-  if (mustVote && !raft.configuration.membership.voters.includes(raft.nodeId))
+  if (mustVote && !raft.configuration.membership.voters.includes(raft.nodeId)) {
     return "this node does not vote yet";
+  }
   if (mustVote && voter !== true) return waiting ?? "this node does not vote";
   return raft.leaderId === undefined ? NO_LEADER : log.behind;
 }

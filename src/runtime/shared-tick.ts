@@ -63,8 +63,9 @@ export class SharedTick {
     // interval from now.
     this.#plan();
     const nowMs = this.#clock.nowMs();
-    for (const waiter of [...this.#waiters])
+    for (const waiter of [...this.#waiters]) {
       if (waiter.fromMs <= nowMs && this.#waiters.delete(waiter)) waiter.run();
+    }
     this.#stopIfIdle();
   }
 

@@ -88,8 +88,9 @@ export class Tracer {
       ...this.#log,
     };
     this.#events.add(traced);
-    if (this.isWatched)
+    if (this.isWatched) {
       for (const recorder of this.#recorders.values()) recorder.traced(event, this.term, facts);
+    }
     this.#sink(privateFacts ? { ...traced, facts: { ...traced.facts, ...privateFacts } } : traced);
   }
 
@@ -111,9 +112,10 @@ export class Tracer {
 
   /** Records a message that this node sends, and ends the recordings whose watchers have gone. */
   sent(to: NodeId, message: Message, raft: RaftStatus, run?: FrameRun): void {
-    for (const [key, recorder] of this.#recorders)
+    for (const [key, recorder] of this.#recorders) {
       if (this.#clock.nowMs() - recorder.askedMs > WATCHED_FOR_MS) this.#recorders.delete(key);
       else recorder.sent(to, message, raft, run);
+    }
     this.isWatched = this.#recorders.size > 0;
   }
 }
@@ -124,8 +126,9 @@ export class Tracer {
  */
 function withLogOption(facts: TraceFacts, log: string | undefined): TraceFacts {
   const named = { ...facts };
-  for (const [key, fact] of Object.entries(facts))
+  for (const [key, fact] of Object.entries(facts)) {
     if (typeof fact === "string") named[key] = withLogFlag(fact, log);
+  }
   return named;
 }
 

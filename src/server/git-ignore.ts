@@ -34,8 +34,9 @@ export function hideDataFromGit(dataDirectory: string): Promise<void> {
 export async function removeGitIgnore(folder: string, patterns: readonly string[]): Promise<void> {
   const text = await textIn(folder);
   const own = new Set([...HEADING, ...patterns.map(lineOf), ""]);
-  if (text?.startsWith(HEADING.join("\n")) && text.split("\n").every((line) => own.has(line)))
+  if (text?.startsWith(HEADING.join("\n")) && text.split("\n").every((line) => own.has(line))) {
     await rm(join(folder, FILE), { force: true });
+  }
 }
 
 function lineOf(pattern: string): string {

@@ -108,8 +108,9 @@ class SwitchingStream implements ClientStream<Request> {
   #receive(response: Response): void {
     const opening = this.#opening;
     this.#opening = undefined;
-    if (opening === undefined || response.opened?.leaderId !== this.#own.nodeId)
+    if (opening === undefined || response.opened?.leaderId !== this.#own.nodeId) {
       return this.#listener.message(response);
+    }
 
     const target = {
       method: logService().AppendStream,

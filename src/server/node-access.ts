@@ -159,8 +159,9 @@ export class NodeAccess {
     // Other nodes judge the files as this one does. The clients of a single node may not.
     const certificateFiles = refused ?? (hasPeers ? await this.tls?.fault() : undefined);
     const problems = problemsOf({ certificateFiles, accessFile });
-    for (const { what } of problems)
+    for (const { what } of problems) {
       if (!this.problems.some((known) => known.what === what)) this.#logger.warn(what);
+    }
     this.problems = problems;
     this.#versionRead = this.#version;
     this.#hadPeers = hasPeers;
@@ -197,12 +198,13 @@ export class NodeAccess {
   #warnOfRevokedIssuer(): void {
     const { tls } = this;
     const issuer = tls?.issuers?.intermediates.find((one) => tls.revoked.has(one.serialNumber));
-    if (issuer !== undefined && issuer.serialNumber !== this.#warnedSerial)
+    if (issuer !== undefined && issuer.serialNumber !== this.#warnedSerial) {
       this.#logger.warn(
         `revoked serial ${issuer.serialNumber} is that of ${subjectOf(issuer)} above this node, ` +
           "so all certificates below it are refused; to revoke only a client with that number, " +
           `write leaf:${issuer.serialNumber} in the access file`,
       );
+    }
     this.#warnedSerial = issuer?.serialNumber;
   }
 

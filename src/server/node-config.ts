@@ -16,10 +16,11 @@ export async function loadConfig(
 ): Promise<ResolvedConfig> {
   const path = flags["config"] ?? (environment["BALSA_CONFIG"] || undefined);
   const variable = environment["BALSA_DATA_DIR"] || environment["BALSA_NODE_DATA_DIR"];
-  if (path === undefined && flags["data-dir"] === undefined && !variable)
+  if (path === undefined && flags["data-dir"] === undefined && !variable) {
     throw new LogError("INVALID_ARGUMENT", "node.data-dir: nowhere to keep the log", {
       hint: "give --data-dir DIR for a single node, or --config FILE (cluster/n1.yaml)",
     });
+  }
   const { resolveConfig } = await import("../runtime/config/config.ts");
   const home = environment["HOME"];
   const file =
@@ -40,10 +41,11 @@ function readText(path: string, directory: string, home?: string): Promise<strin
 function refuseLiteralHome(dataDirectory: string, directory: string): void {
   if (!`${dataDirectory}/`.startsWith(`${homedir()}/`)) return;
   const literal = resolve(directory, "~", relative(homedir(), dataDirectory));
-  if (existsSync(literal))
+  if (existsSync(literal)) {
     throw new LogError(
       "INVALID_ARGUMENT",
       `node.data-dir: ~ means the home directory, but there is also ${literal}`,
       { hint: `move that to ${dataDirectory}, or name it by its full path` },
     );
+  }
 }

@@ -97,8 +97,9 @@ export async function runNode(
     bringsSettings: guest?.bringsSettings,
     atMoment: failpointHook(ports),
   });
-  if (embedded !== undefined)
+  if (embedded !== undefined) {
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
+  }
   await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
   const open: { close(): Promise<void> | void }[] = [lostFiles, compactionWorkers, node];
@@ -165,8 +166,9 @@ async function peerTransport(
 function failpointHook(ports: Readonly<Record<string, CountedPort>>): NodePorts["atMoment"] {
   const hook = momentHook();
   const disconnect = (): void => {
-    for (const [name, { connections }] of Object.entries(ports))
+    for (const [name, { connections }] of Object.entries(ports)) {
       if (name !== "peer") connections.closeAll();
+    }
   };
   return hook && ((moment) => hook(moment, disconnect));
 }

@@ -174,12 +174,14 @@ export function failureOf(thrown: unknown): Failure {
     const { action, advice, cause, fact } = thrown;
     return { type: "io", action, advice, code: codeOf(cause), fact };
   }
-  if (thrown instanceof FatalError)
+  if (thrown instanceof FatalError) {
     return { type: "fatal", kind: thrown.kind, message: thrown.message };
+  }
   if (thrown instanceof AssertionError) return { type: "assertion", exception: thrown };
   const error = LogError.from(thrown);
-  if (isError(thrown) && reasonOf(error) === "unexpected")
+  if (isError(thrown) && reasonOf(error) === "unexpected") {
     return { type: "unexpected", exception: thrown };
+  }
   return { type: "log", code: error.code, message: error.message };
 }
 

@@ -106,8 +106,9 @@ export class AccessControl implements PortGuard {
     const named = NAMED_NEEDS.get(call.path);
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
     const need = REQUIRED_RIGHTS.get(call.path) ?? "any";
-    if (log !== DEFAULT_LOG_NAME && rights.length > 0)
+    if (log !== DEFAULT_LOG_NAME && rights.length > 0) {
       return grants(rights, need, log) ? undefined : denied(need, log);
+    }
     if (suffice(rights, need, nameOf(call))) return undefined;
     const missing = `this call needs ${needText(need)}`;
     const message = fault === undefined ? missing : `${missing}, and the caller has none: ${fault}`;
@@ -210,8 +211,9 @@ export class AccessControl implements PortGuard {
     const { authorization } = headers;
     const { rules } = this;
     const { caller } = connection;
-    if (rules === undefined && caller === undefined)
+    if (rules === undefined && caller === undefined) {
       return { identity: "anybody", rights: ALL_RIGHTS };
+    }
     if (authorization !== undefined) return this.#holder(authorization, connection);
     const { name, fault } = caller ?? {};
     if (name?.kind === "node") return { identity: `balsa:node:${name.name}`, rights: ["read:*"] };
@@ -225,8 +227,9 @@ export class AccessControl implements PortGuard {
   /** Identifies the holder of a token. It compares all tokens, so that timing reveals nothing. */
   #holder(authorization: string, { caller, address }: Connection): Identified {
     const nobody = { identity: "unknown token", rights: [] };
-    if (caller === undefined && !isThisMachine(address))
+    if (caller === undefined && !isThisMachine(address)) {
       return { ...nobody, fault: "a token is accepted only over TLS" };
+    }
     const hash = hashOfToken(authorization.replace(/^Bearer +/i, ""));
     const found = (this.rules?.tokens ?? []).filter((token) => timingSafeEqual(token.hash, hash));
     const valid = found.find(({ expiresMs }) => expiresMs > this.#options.clock.wallMs());

@@ -83,13 +83,15 @@ export async function transferLeadership(
     const fellSilent = Number.isFinite(silentMs) && silentMs > PROBE_LIMIT_MS;
     return progress?.state === "probe" && !fellSilent;
   };
-  for (let waitedMs = 0; waitedMs < PROBE_LIMIT_MS && isProbed(); waitedMs += LOOK_EVERY_MS)
+  for (let waitedMs = 0; waitedMs < PROBE_LIMIT_MS && isProbed(); waitedMs += LOOK_EVERY_MS) {
     await sleep(scheduler, LOOK_EVERY_MS);
+  }
   const { ready, role } = log.status().raft ?? {};
   // Throw a retryable error here, because a leader that is not ready yet would refuse the transfer
   // with an error that clients do not retry.
-  if (role === "leader" && ready === false)
+  if (role === "leader" && ready === false) {
     throw new LogError("UNAVAILABLE", "the leader is not ready yet", { hint: "try again" });
+  }
   return log.replica().transfer.request(to === "" ? undefined : to);
 }
 
@@ -138,11 +140,12 @@ export async function readFile(
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
   const isUnaware = !request.knowsLogs && isDefaultLog(log);
-  if (isUnaware && (node.logs().length > 1 || (await node.catalogue.list("local")).length > 0))
+  if (isUnaware && (node.logs().length > 1 || (await node.catalogue.list("local")).length > 0)) {
     throw new LogError(
       "INVALID_ARGUMENT",
       "the cluster has several logs, and this program would copy only one: use a newer Balsa",
     );
+  }
   const file = fileOf(request);
   const piece = await log.replica().fileServer.read(file, request.position);
   return piece === undefined

@@ -244,10 +244,11 @@ class AppendStream {
       throw new LogError("INVALID_ARGUMENT", "the producer is opened by the first message only");
     }
     if (this.#ending !== undefined) return;
-    if (open === null || open.producerId === 0)
+    if (open === null || open.producerId === 0) {
       throw new LogError("INVALID_ARGUMENT", "the first message must open a producer", {
         hint: "send open { producer_id, producer_epoch } with an id that is not 0",
       });
+    }
     const { log } = this.#context;
     const { proposals } = log.replica();
     checkProducerId(this.#context, open.producerId, this.#call);
@@ -327,8 +328,9 @@ class AppendStream {
   #refuse(reason: LogError): void {
     // Each append has its own outcome, so the error that ends the stream carries no outcome.
     this.#ending ??= copyError(reason, { outcome: "failed" });
-    for (const { sequence } of this.#untaken.splice(0).toReversed())
+    for (const { sequence } of this.#untaken.splice(0).toReversed()) {
       this.#fail(sequence, this.#ending);
+    }
     this.#endIfDone();
   }
 
@@ -431,8 +433,9 @@ class AppendAcks {
  */
 function checkBatch(batch: Uint8Array, recordCount: number, sequence: number): number {
   const counted = countNewRecords(batch);
-  if (sequence + counted > MAX_RECEIVED_NUMBER)
+  if (sequence + counted > MAX_RECEIVED_NUMBER) {
     throw new LogError("INVALID_ARGUMENT", `the sequence ${sequence} is too large`);
+  }
   if (recordCount === 0 || recordCount === counted) return counted;
   throw new LogError(
     "INVALID_ARGUMENT",
@@ -448,10 +451,11 @@ function expectationOf({
   expectNoKey,
 }: Partial<StreamedAppend>): Expectation | undefined {
   // A program may fill in 0 for the offset of a key that does not exist.
-  if (expectNoKey === true && (expectLastKeyOffset ?? 0) !== 0)
+  if (expectNoKey === true && (expectLastKeyOffset ?? 0) !== 0) {
     throw new LogError("INVALID_ARGUMENT", "expect_no_key contradicts expect_last_key_offset", {
       hint: "set only one of them",
     });
+  }
   const lastKeyOffset = expectNoKey === true ? null : (expectLastKeyOffset as Offset | undefined);
   const nextOffset = expectNextOffset as Offset | undefined;
   if (nextOffset === undefined && lastKeyOffset === undefined) return undefined;

@@ -121,11 +121,12 @@ export async function forgetName(
   call: ServerCall,
 ): Promise<object> {
   const { log } = context;
-  if (kind !== "producer" && kind !== "group" && kind !== "kafkaGroup")
+  if (kind !== "producer" && kind !== "group" && kind !== "kafkaGroup") {
     throw new LogError(
       "INVALID_ARGUMENT",
       `kind is "${kind}": give "producer" or "group", or "kafkaGroup"`,
     );
+  }
   await confirmLeader(log);
   if (kind === "kafkaGroup") {
     checkKafkaGroup(context, name, "admin", call);
@@ -173,8 +174,9 @@ class GroupStream {
     if (this.#ended) return;
     try {
       const { commit, join, mayGoBack = false } = accept(received);
-      if ((this.#place === undefined) !== (join !== null))
+      if ((this.#place === undefined) !== (join !== null)) {
         throw new LogError("INVALID_ARGUMENT", "the first message joins a group, and no other");
+      }
       if (join !== null) this.#join(join);
       this.#place?.heard();
       if (commit !== undefined) this.#commit(commit as Offset, mayGoBack);
@@ -185,10 +187,11 @@ class GroupStream {
 
   #join(join: JoinGroup): void {
     const { epoch, firstMayRise, firstOffset, group, leaseMs, memberName = "", sourceId } = join;
-    if (leaseMs !== 0 && (leaseMs < MIN_LEASE_MS || leaseMs > MAX_LEASE_MS))
+    if (leaseMs !== 0 && (leaseMs < MIN_LEASE_MS || leaseMs > MAX_LEASE_MS)) {
       throw new LogError("INVALID_ARGUMENT", `lease_ms is ${leaseMs}`, {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
+    }
     const source = checkedSource(this.#context, group, sourceId, this.#call);
     this.#place = this.#context.log.replica().cursors.join(group, {
       name: firstLine(memberName),
@@ -215,8 +218,9 @@ class GroupStream {
    * cannot write faster than the log accepts entries.
    */
   #commit(next: Offset, mayGoBack: boolean): void {
-    if (this.#opened === undefined)
+    if (this.#opened === undefined) {
       throw new LogError("INVALID_ARGUMENT", "only the active member of a group commits");
+    }
     this.#wanted = { next, mayGoBack };
     if (!this.#committing) void this.#commitWanted(this.#opened);
   }

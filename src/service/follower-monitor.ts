@@ -77,13 +77,15 @@ export class FollowerMonitor {
     const { log } = this.#context;
     const { behind = "it gets entries too slowly", healthy, lagMs = 0 } = log;
     const term = this.#hasLostLeader ? log.status().raft?.currentTerm : undefined;
-    if (healthy && lagMs > MAX_TAIL_LAG_MS)
+    if (healthy && lagMs > MAX_TAIL_LAG_MS) {
       this.#endCalls("UNAVAILABLE", `is behind the leader: ${behind}`);
+    }
     // The node has lost contact with its leader twice in a row, and the term has not changed. So
     // the leader is alive, and this node's link is probably congested. `lagMs` does not show this,
     // because the node also learns the leader's commit index late.
-    else if (term !== undefined && term === this.#termOfLeaderLoss)
+    else if (term !== undefined && term === this.#termOfLeaderLoss) {
       this.#endCalls("NO_QUORUM", "has no contact with a leader, or keeps losing it");
+    }
     this.#termOfLeaderLoss = term;
   }
 

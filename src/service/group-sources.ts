@@ -70,10 +70,11 @@ export function retentionWarning(
 export function checkProducerId({ log, node }: ServiceContext, id: number, caller: Caller): void {
   const cursor = id < FIRST_NAMED_ID ? undefined : log.replica().cursors.stamped(id);
   if (cursor === undefined || cursor.kind === "producer") return;
-  if (cursor.kind !== "group")
+  if (cursor.kind !== "group") {
     throw new LogError("PERMISSION_DENIED", `the producer id ${id} belongs to a Kafka client`, {
       hint: `use the id that OpenName returns, or a random one below ${FIRST_NAMED_ID}`,
     });
+  }
   if (!may(caller, "read", log.name)) throw denied("read", log.name);
   // Only a right to all logs covers the empty name. Then the source need not be open on this node.
   if (cursor.source === undefined || may(caller, "read", "")) return;
@@ -81,10 +82,11 @@ export function checkProducerId({ log, node }: ServiceContext, id: number, calle
   if (source === undefined || may(caller, "read", source.name)) return;
   if (!may(caller, "inspect", source.name)) throw denied("read", undefined, "the group's source");
   // A member gets here if it has lost the right `read` since it joined, and must be able to go on.
-  if (!cursor.observes)
+  if (!cursor.observes) {
     throw new LogError("UNAVAILABLE", "the group was joined with other rights to its source", {
       hint: "join the group again",
     });
+  }
 }
 
 /**
@@ -115,8 +117,9 @@ export function checkKafkaGroup(
   for (const { kind, name, source } of log.replica().cursors.all()) {
     if (kind !== "kafkaGroup" || name !== group || source === undefined) continue;
     const topic = sourceLog(node, source);
-    if (topic !== undefined && !grants(rights, need, topic.name))
+    if (topic !== undefined && !grants(rights, need, topic.name)) {
       throw denied(need, isShown(topic, rights) ? topic.name : undefined, "a topic of the group");
+    }
   }
 }
 
@@ -130,8 +133,9 @@ function checkSource(
   const source = sourceLog(node, id);
   if (source === undefined) throw deletedSource(group);
   const { name } = source;
-  if (!grants(rights, need, name))
+  if (!grants(rights, need, name)) {
     throw denied("read", isShown(source, rights) ? name : undefined, "the group's source");
+  }
 }
 
 /** Describes the source of each group that has one. The keys are the ids of the groups. */

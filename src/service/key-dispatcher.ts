@@ -160,8 +160,9 @@ class KeyDispatcher {
     // it had. So every tail must read this range itself, whatever its key filter is. Each tail then
     // warns its client that a deletion may be missing.
     if (this.position < (answer.compactedTo ?? 0)) return this.#dispatchToAll(end);
-    for (const [tails, range] of this.#matches(frames))
+    for (const [tails, range] of this.#matches(frames)) {
       for (const tail of tails) tail.concerns(range);
+    }
     this.position = end;
   }
 
@@ -197,9 +198,10 @@ class KeyDispatcher {
     this.#upToDate.clear();
     if (this.position < this.#firstEnd) return;
     this.#firstEnd = Number.POSITIVE_INFINITY;
-    for (const tail of this.#ending)
+    for (const tail of this.#ending) {
       if (tail.end <= this.position) tail.wake();
       else this.#firstEnd = Math.min(this.#firstEnd, tail.end);
+    }
   }
 
   /**

@@ -114,8 +114,9 @@ class BackwardSearch {
         for (const [number, { key }] of splitBatch(payloadOf(frame)).entries()) {
           const offset = baseOffset + number;
           const isNew = offset < to && (at === from || offset >= at);
-          if (isNew && key !== undefined && Buffer.compare(key, this.#key) === 0)
+          if (isNew && key !== undefined && Buffer.compare(key, this.#key) === 0) {
             offsets.push(offset);
+          }
         }
         at = Math.max(at, baseOffset + recordCount);
       }

@@ -263,10 +263,11 @@ export async function extendLog(
   caller: Caller,
 ): Promise<void> {
   const { node } = context;
-  if (id === DEFAULT_LOG.id)
+  if (id === DEFAULT_LOG.id) {
     throw new LogError("INVALID_ARGUMENT", "the default log cannot have further partitions", {
       hint: "create another log",
     });
+  }
   const log = await administeredLog(node, id, caller);
   const replica = node.logById(id).replica();
   const { reader } = replica;
@@ -274,8 +275,9 @@ export async function extendLog(
     throw unconfirmedLog(log.name, LogError.from(thrown));
   });
   const settings = replica.settings.current();
-  if (settings === undefined)
+  if (settings === undefined) {
     throw new LogError("UNAVAILABLE", `the log ${log.name} is still being created`);
+  }
   await node.catalogue.extend(id, settings, extension);
   if (extension.onlyChecks !== true) await waitForLeaders(context, log, extension.token, signal);
 }
@@ -324,8 +326,9 @@ export async function deleteLog(
   _signal: AbortSignal,
   caller: Caller,
 ): Promise<object> {
-  if (id === DEFAULT_LOG.id)
+  if (id === DEFAULT_LOG.id) {
     throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted");
+  }
   await administeredLog(node, id, caller);
   const local = node.logs().find((log) => log.id === id);
   await node.catalogue.delete(id);
@@ -343,13 +346,15 @@ export async function deleteLog(
  * `admin` permission for it.
  */
 async function administeredLog(node: NodeApi, id: string, caller: Caller): Promise<NamedLog> {
-  if (!isLogId(id))
+  if (!isLogId(id)) {
     throw new LogError("INVALID_ARGUMENT", "this is not the id of a log", {
       hint: "ResolveLog gives the id for a name",
     });
+  }
   const found = (await node.catalogue.list("linearizable")).find((log) => log.id === id);
   if (found === undefined) throw deletedLog();
-  if (!may(caller, "admin", found.name))
+  if (!may(caller, "admin", found.name)) {
     throw denied("admin", may(caller, "any", found.name) ? found.name : undefined);
+  }
   return found;
 }

@@ -45,13 +45,15 @@ export async function members(
  */
 function knownMembers({ node, log }: ServiceContext): Promise<MembersResponse> {
   const { clientAddresses, peerAddresses, raft } = log.status();
-  if (raft === undefined)
+  if (raft === undefined) {
     throw new LogError("UNAVAILABLE", `${log.nodeId} has not recovered its log yet`);
+  }
   const { membership } = raft.configuration;
   const { learners = [], outgoing = [], preferred = [], promotions = [], voters } = membership;
   const catchUps = new Map<string, WireCatchUp>();
-  for (const { nodeId, isClose: close, ...progress } of log.replica().members.learners())
+  for (const { nodeId, isClose: close, ...progress } of log.replica().members.learners()) {
     catchUps.set(nodeId, { ...progress, close });
+  }
   const roleOf = (nodeId: string, isAwaited: boolean): string => {
     const votesAlready = !isAwaited && (outgoing.length === 0 || outgoing.includes(nodeId));
     if (voters.includes(nodeId)) return votesAlready ? "voter" : "becomes a voter";
@@ -99,8 +101,9 @@ export async function changeMember(
   if (wanted === undefined) {
     // The log holds no addresses before the first change, but the node knows those of the founders.
     const nodeId = request.by || request.nodeId;
-    if (request.change !== "update" && request.peerAddress !== "")
+    if (request.change !== "update" && request.peerAddress !== "") {
       refuseOtherAddress(nodeId, log.status().peerAddresses.get(nodeId), request.peerAddress);
+    }
     return { ...effect, changes: false, warnings: earlier };
   }
   const response = { ...effect, changes: true, warnings: [...effect.warnings, ...earlier] };
@@ -108,12 +111,13 @@ export async function changeMember(
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
   // A leader that is to be removed transfers leadership first. The next leader then makes the
   // change, and no client waits for an election.
-  if (!wanted.voters.includes(log.nodeId))
+  if (!wanted.voters.includes(log.nodeId)) {
     await replica.transfer.request().catch((thrown: unknown) => {
       // ABORTED means that no other node can take over the leadership. In that case, this node
       // stays the leader until its removal makes it step down.
       if (LogError.from(thrown).code !== "ABORTED") throw thrown;
     });
+  }
   await replica.members.change(wanted);
   // Until the node has left every log, another log may still need its vote.
   if (request.change === "remove") await replica.members.left(request.nodeId);
@@ -164,13 +168,15 @@ export async function preferLeaders(
   const present = log.replica().members.present();
   const { preferred = [], voters } = present;
   const stranger = nodeIds.find((nodeId) => !voters.includes(nodeId));
-  if (stranger !== undefined)
+  if (stranger !== undefined) {
     throw new LogError("INVALID_ARGUMENT", `there is no voter ${stranger}`, {
       hint: `voters: ${voters.join(", ")}`,
     });
+  }
   const wanted = isDefaultLog(log) ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
-  if (wanted.join() !== preferred.join())
+  if (wanted.join() !== preferred.join()) {
     await log.replica().members.change({ ...present, preferred: wanted });
+  }
   return knownMembers(context);
 }
 
@@ -191,10 +197,11 @@ export function withChange(
       const known = present.nodes?.find((member) => member.nodeId === nodeId)?.peerAddress;
       refuseOtherAddress(nodeId, known, request.peerAddress);
       if (voters.includes(nodeId)) return undefined;
-      if (present.leaving?.includes(nodeId) === true)
+      if (present.leaving?.includes(nodeId) === true) {
         throw new LogError("UNAVAILABLE", `${nodeId} is being removed`, {
           hint: `wait until it is gone, or keep it: \`balsa members promote ${nodeId}\``,
         });
+      }
       const isNew = !learners.includes(nodeId);
       const added = isNew ? withLearner(present, request) : present;
       return (
@@ -231,8 +238,9 @@ function withLearner(
   { nodeId, peerAddress }: ChangeMemberRequest,
 ): Membership {
   const { learners = [], nodes = [] } = present;
-  if (membersOf(present).size >= MAX_MEMBERS)
+  if (membersOf(present).size >= MAX_MEMBERS) {
     throw invalid(`a cluster has at most ${MAX_MEMBERS} members`, "remove one first");
+  }
   const name = valid(() => parseName(nodeId));
   // The Kafka port may be opened later, when the name cannot be changed any more.
   const collision = brokerCollision([...membersOf(present), name]);
@@ -263,12 +271,13 @@ function newAddress(others: readonly Member[], peerAddress: string): string {
   if (peerAddress === "") throw invalid("a new member needs the host:port of its peer port");
   const address = valid(() => parseAddress(peerAddress));
   const there = others.find((member) => member.peerAddress === address);
-  if (there !== undefined)
+  if (there !== undefined) {
     throw invalid(
       `${there.nodeId} is at ${address} already`,
       `if it has a new disk, it keeps its name: \`balsa members replace ${there.nodeId}\`; ` +
         `if that name was a mistake, first run \`balsa members remove ${there.nodeId}\``,
     );
+  }
   if (isReachable(address)) return address;
   throw invalid(
     `nobody can reach a node at ${address}`,
@@ -331,8 +340,9 @@ function withReplacement(
 ): Membership | undefined {
   const { learners = [], voters } = present;
   const { by, nodeId } = request;
-  if (isNewDisk(request))
+  if (isNewDisk(request)) {
     return withGivenAddress(present, withNewDisk(present, nodeId, down), request);
+  }
   if (voters.includes(by)) {
     if (!voters.includes(nodeId)) return undefined;
     throw invalid(
@@ -340,8 +350,9 @@ function withReplacement(
       `\`balsa members remove ${nodeId}\` removes the other`,
     );
   }
-  if (!voters.includes(nodeId))
+  if (!voters.includes(nodeId)) {
     throw invalid(`${nodeId} is not a voter: there is nothing to replace`);
+  }
   const added = learners.includes(by) ? present : withLearner(present, { ...request, nodeId: by });
   return withGivenAddress(added, withPromotion(added, { nodeId: by, replaces: nodeId }), request);
 }
@@ -373,11 +384,12 @@ function withNewDisk(
   const { learners = [], nodes = [], voters } = present;
   if (learners.includes(nodeId)) return withPromotion(present, { nodeId });
   if (!voters.includes(nodeId)) throw noMember(nodeId);
-  if (!down.has(nodeId))
+  if (!down.has(nodeId)) {
     throw invalid(
       `${nodeId} votes, and runs on the disk that the cluster knows`,
       `name the node that replaces it: \`balsa members replace ${nodeId} NODE HOST:PORT\``,
     );
+  }
   if (voters.length === 1) throw invalid(`${nodeId} is the last voter`);
   const rest = withoutMember(present, nodeId);
   return withPromotion(
@@ -414,8 +426,9 @@ export function effectOf(
   const before = votersOf(present);
   const after = votersOf(begun.reduce(promoted, wanted));
   const warnings: string[] = [];
-  if (after.failures < before.failures)
+  if (after.failures < before.failures) {
     warnings.push(`the cluster will survive ${failuresText(after)}, not ${before.failures}`);
+  }
   // A learner is promoted only while it is up, so it does not count as down.
   const missing = after.voters.filter(
     (voter) => down.has(voter) && !begun.some(({ nodeId }) => nodeId === voter),
@@ -423,8 +436,9 @@ export function effectOf(
   const refusal = stopped(wanted.voters, down) ?? stopped(after.voters, new Set(missing));
   const spare = after.voters.length - missing.length - after.majority;
   if (refusal !== undefined) warnings.push(`this will be refused: ${withoutHint(refusal)}`);
-  else if (missing.length > 0 && spare === 0)
+  else if (missing.length > 0 && spare === 0) {
     warnings.push(`${missing.join(", ")} is down: the log will stop if one more voter fails`);
+  }
   return { before, after, warnings, refusal };
 }
 

@@ -66,10 +66,11 @@ export class PendingAppends {
    * @throws LogError BACKPRESSURE
    */
   reserveSingle(batch: Uint8Array): Release {
-    if (this.full && this.isUsedUp(this.#singles))
+    if (this.full && this.isUsedUp(this.#singles)) {
       throw new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
         hint: "send again a little later",
       });
+    }
     return this.reserve(batch, this.#singles);
   }
 

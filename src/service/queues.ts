@@ -42,8 +42,9 @@ export function readableSource(
   log.replica().fitness.needsSource(sourceId);
   const source = sourceLog(node, sourceId);
   if (source === undefined) throw deletedSource(queue, "queue");
-  if (!grants(rights, "inspect", source.name))
+  if (!grants(rights, "inspect", source.name)) {
     throw denied("read", isShown(source, rights) ? source.name : undefined, "the queue's source");
+  }
   return () => {
     const current = sourceLog(node, sourceId);
     if (current === undefined) throw deletedSource(queue, "queue");
@@ -182,6 +183,7 @@ async function startOfSource({ log, node }: ServiceContext, name: string): Promi
 
 function checkJobs(offsets: readonly number[], selects: boolean, hint: string): void {
   inRange("the number of offsets", new Set(offsets).size, 0, MAX_OPEN_JOBS);
-  if (offsets.length === 0 && !selects)
+  if (offsets.length === 0 && !selects) {
     throw new LogError("INVALID_ARGUMENT", "the request names no job", { hint });
+  }
 }

@@ -55,8 +55,9 @@ export async function read(
   share.holdRead(answer.run.byteLength);
   readers.endRead(share);
   const ends = endsOf(answer);
-  if (answer.run.byteLength === 0)
+  if (answer.run.byteLength === 0) {
     return { ...ends, records: [], frames: NO_FRAMES, nextOffset: answer.nextOffset ?? from };
+  }
   const frames = frameBytes(answer);
   const nextOffset = answer.nextOffset ?? offsetAfterFrames(frames);
   if (request.rawFrames) {
@@ -98,8 +99,9 @@ export async function findAppends(
   const appends: FoundAppend[] = [];
   for (const { header } of iterateFrames(frames)) {
     const { producer, baseOffset: offset, term, index } = header;
-    if (producer?.id === producerId)
+    if (producer?.id === producerId) {
       appends.push({ sequence: producer.sequence, offset, term, index });
+    }
   }
   return { appends, nextOffset: answer.nextOffset ?? offsetAfterFrames(frames), compactedTo };
 }
@@ -192,8 +194,9 @@ export function frameBytes({ run }: ReadAnswer): Uint8Array {
 export function offsetAfterFrames(bytes: Uint8Array): Offset {
   const last = lastFrameIn(viewOf(bytes));
   const header = decodeHeader(bytes, last);
-  if (typeof header === "string")
+  if (typeof header === "string") {
     throw new LogError("CORRUPT", `bad frame at byte ${last} of what was read (${header})`);
+  }
   return (header.baseOffset + header.recordCount) as Offset;
 }
 

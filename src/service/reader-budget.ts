@@ -202,8 +202,9 @@ export class ReaderBudget {
     this.#scheduler.after(TICK_MS, () => {
       this.#isTicking = false;
       this.#ticks++;
-      for (const [share, since] of this.#reading)
+      for (const [share, since] of this.#reading) {
         if (this.#ticks - since >= READ_TICKS) this.#reading.delete(share);
+      }
       this.#proceed();
     });
   }

@@ -36,7 +36,7 @@ export async function changeTopicSettings(
     confirmedLogs(logs, scheduler, Math.max(0, untilMs - clock.nowMs()));
   // This node may not have heard of the newest partitions.
   while ((await confirmed([node.defaultLog])).size === 0) {
-    if (clock.nowMs() >= untilMs)
+    if (clock.nowMs() >= untilMs) {
       throw new LogError(
         "TIMEOUT",
         "the settings have changed, but further partitions may lack them",
@@ -45,6 +45,7 @@ export async function changeTopicSettings(
           hint: "they follow by themselves; the default log, which lists them, has no majority",
         },
       );
+    }
     await sleep(scheduler, PARTITIONS_POLL_MS);
   }
   const caughtUp = new Set<LogId>();
@@ -61,11 +62,12 @@ export async function changeTopicSettings(
       return !caughtUp.has(id) || copied === undefined || !areSameSettings(copied, wanted);
     });
     if (late === undefined) return changed;
-    if (clock.nowMs() >= untilMs)
+    if (clock.nowMs() >= untilMs) {
       throw new LogError("TIMEOUT", `the settings have changed, but ${late.name} lacks them yet`, {
         outcome: "unknown",
         hint: "that partition follows by itself; `balsa check` shows what holds it up",
       });
+    }
     await sleep(scheduler, PARTITIONS_POLL_MS);
   }
 }
@@ -89,8 +91,9 @@ export function checkTopicSettings(
  */
 function checkPartitions(node: NodeApi, log: LogApi, changes: Partial<LogSettings>): void {
   const wanted = { ...log.replica().settings.current(), ...changes };
-  for (const { recoveredReplica } of furtherPartitions(node, log))
+  for (const { recoveredReplica } of furtherPartitions(node, log)) {
     recoveredReplica?.settings.check(wanted);
+  }
 }
 
 function furtherPartitions(node: NodeApi, log: LogApi): readonly LogApi[] {
@@ -128,12 +131,15 @@ export function requestedChanges({
   for (const [key, value] of Object.entries(same)) if (value !== undefined) settings[key] = value;
   if (ratio !== undefined) settings["minCleanableDirtyRatio"] = ratio / MILLION;
   const names = [...UNLIMITED_SETTINGS.values()];
-  for (const name of unlimited)
-    if (!names.includes(name))
+  for (const name of unlimited) {
+    if (!names.includes(name)) {
       throw new LogError("INVALID_ARGUMENT", `${name} cannot be unlimited`, {
         hint: `these can: ${names.join(", ")}`,
       });
-  for (const [key, name] of UNLIMITED_SETTINGS)
+    }
+  }
+  for (const [key, name] of UNLIMITED_SETTINGS) {
     if (unlimited.includes(name)) settings[key] = undefined;
+  }
   return settings;
 }

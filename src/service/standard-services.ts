@@ -117,12 +117,13 @@ function withValidMaps(definitions: PackageDefinition): PackageDefinition {
   const { deserialize, serialize } = codec as MessageTypeDefinition<object, FileDescriptor>;
   const corrected = (bytes: Buffer): Buffer => {
     const file = deserialize(bytes);
-    for (const { field: fields = [], nestedType = [] } of file.messageType ?? [])
+    for (const { field: fields = [], nestedType = [] } of file.messageType ?? []) {
       for (const entry of nestedType) {
         if (entry.options?.mapEntry !== true || entry.name.endsWith("Entry")) continue;
         for (const field of fields) if (field.typeName === entry.name) field.typeName += "Entry";
         entry.name += "Entry";
       }
+    }
     return serialize(file);
   };
   return Object.fromEntries(

@@ -220,8 +220,9 @@ export function trace(
 ): Promise<TraceResponse> {
   const clockZeroUs = Math.round((clock.wallMs() - clock.nowMs()) * 1000);
   const node = { nodeId: log.nodeId, clockZeroUs };
-  if (messages !== true)
+  if (messages !== true) {
     return Promise.resolve({ ...node, events: wireEvents(log.trace(afterSeq)) });
+  }
   const { id, messages: recorded } = log.watchMessages(heartbeats);
   const events = id === recordingId ? wireEvents(recorded.after(afterSeq)) : [];
   return Promise.resolve({ ...node, events, recordingId: id, lastSeq: recorded.lastSeq });

@@ -113,12 +113,13 @@ export async function* tailMessages(
   try {
     for (;;) {
       reader.nextOffset = position;
-      if (selection !== undefined && position >= highWatermark)
+      if (selection !== undefined && position >= highWatermark) {
         subscription ??= context.keyDispatchers.subscribe(
           { reader: replica.reader, unexpected: context.log.unexpected },
           request,
           signal,
         );
+      }
       // Wait until this node has committed records at or after `position`.
       await (subscription?.wait(position) ?? replica.reader.waitBeyond(position, { signal }));
       const from = subscription?.position ?? position;
@@ -146,15 +147,17 @@ export async function* tailMessages(
         yield next;
         position = next.message.nextOffset as Offset;
       }
-      if (answer.run.byteLength > 0)
+      if (answer.run.byteLength > 0) {
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
+      }
       // A waiting generator keeps all its variables, so every idle tail would keep its last read.
       answer = next = undefined;
       share.holdRead(0);
     }
   } catch (thrown) {
-    if (subscription !== undefined && subscription.position > position)
+    if (subscription !== undefined && subscription.position > position) {
       yield positionMessage(replica.reader, subscription.position);
+    }
     throw thrown;
   } finally {
     readers.endRead(share);
@@ -167,11 +170,12 @@ function firstMessage(replica: ReplicaApi, request: TailRequest, ends: LogOffset
   const { fromOffset, skipTrimmed } = request;
   const { highWatermark, logStartOffset } = ends;
   const position = skipTrimmed === true ? Math.max(fromOffset, logStartOffset) : fromOffset;
-  if (position < logStartOffset)
+  if (position < logStartOffset) {
     throw new LogError("OFFSET_TRIMMED", `offset ${position} is gone`, {
       logStartOffset,
       hint: `the log now starts at ${logStartOffset}: tail from there`,
     });
+  }
   const keyIndexed = request.key === undefined ? undefined : replica.keyIndex.isOn;
   return withoutRecords({
     highWatermark,
@@ -218,11 +222,12 @@ function* messagesOf(
       yield { message: { ...ends, ...page, records: [] }, bytes: page.frames.length };
       position = page.nextOffset;
     }
-  } else
+  } else {
     for (const { records, bytes, nextOffset } of recordPages(frames, from, maxBytes)) {
       yield { message: { ...ends, nextOffset, records, frames: NO_FRAMES }, bytes };
       position = nextOffset;
     }
+  }
   // If compaction removed the following records, an empty message moves the reader past them.
   const { nextOffset = position } = answer;
   if (nextOffset > position) yield withoutRecords({ ...ends, nextOffset });

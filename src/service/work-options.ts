@@ -25,15 +25,17 @@ import { countNewRecords } from "../wire/records/record-batch.ts";
 export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions {
   const { places, leaseMs, maxAttempts, retryDelayMs, jobTimeoutMs } = WORKER_DEFAULTS;
   const deadLetters = checkedLogId("dead_letters_id", join.deadLettersId);
-  if (deadLetters === sourceId)
+  if (deadLetters === sourceId) {
     throw new LogError("INVALID_ARGUMENT", "the dead letters would go to the log of the jobs", {
       hint: "each would be a job again: give another log for them",
     });
+  }
   // Only the id of the queue tells a worker of this queue from one of a deleted or restored queue.
-  if (join.queueId === 0 && (join.workerId !== 0 || join.held.length > 0))
+  if (join.queueId === 0 && (join.workerId !== 0 || join.held.length > 0)) {
     throw new LogError("INVALID_ARGUMENT", "worker_id and held need a queue_id", {
       hint: "give both ids from QueueJoined, or leave all three out to join as a new worker",
     });
+  }
   inRange("window", join.window, 0, MAX_QUEUE_WINDOW);
   inRange("the length of held", join.held.length, 0, MAX_OPEN_JOBS);
   return {
@@ -62,22 +64,25 @@ export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions
 /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
 export function outcomeOf(sent: JobOutcome): Outcome {
   const { error, giveUp: givesUp = false, id, letterOffset, results, retryAfterMs } = sent;
-  if (id === null)
+  if (id === null) {
     throw new LogError("INVALID_ARGUMENT", "an outcome has no id", {
       hint: "copy the id from the job",
     });
+  }
   // A worker that overlooks `dead` runs the job instead. Its success must not count as a letter.
-  if (id.dead && error === undefined && letterOffset === undefined)
+  if (id.dead && error === undefined && letterOffset === undefined) {
     throw new LogError("INVALID_ARGUMENT", `the dead job ${id.offset} has no letter_offset`, {
       hint: "append its record to the dead letters, and report the offset that it gets there",
     });
+  }
   const wishes = Number(givesUp) + Number(retryAfterMs !== undefined);
-  if (wishes > Number(error !== undefined))
+  if (wishes > Number(error !== undefined)) {
     throw new LogError("INVALID_ARGUMENT", `the outcome of the job ${id.offset} is ambiguous`, {
       hint: "give at most one of give_up and retry_after_ms, and only together with an error",
     });
+  }
   inRange("retry_after_ms", retryAfterMs ?? 0, 0, MAX_JOB_DELAY_MS);
-  if (results.length === 0)
+  if (results.length === 0) {
     return {
       id,
       error: error && storedError(error),
@@ -86,10 +91,12 @@ export function outcomeOf(sent: JobOutcome): Outcome {
       givesUp,
       retryAfterMs,
     };
-  if (error !== undefined || id.dead)
+  }
+  if (error !== undefined || id.dead) {
     throw new LogError("INVALID_ARGUMENT", `the job ${id.offset} has failed, and has results`, {
       hint: "send results only for a job that has succeeded",
     });
+  }
   return { id, error, results: { payload: results, recordCount: countNewRecords(results) } };
 }
 

@@ -108,12 +108,14 @@ class WorkStream implements WorkerStream {
     try {
       const request = accept(received);
       const isFirst = this.#session === undefined && this.#early === undefined;
-      if (isFirst !== (request.join !== null))
+      if (isFirst !== (request.join !== null)) {
         throw new LogError("INVALID_ARGUMENT", "the first message joins a queue, and no other");
+      }
       if (this.#session !== undefined) return this.#report(this.#session, request);
       (this.#early ??= []).push(request);
-      if (request.join !== null)
+      if (request.join !== null) {
         this.#join(request.join).catch((thrown) => this.end(LogError.from(thrown)));
+      }
     } catch (thrown) {
       this.end(LogError.from(thrown));
     }
@@ -148,8 +150,9 @@ class WorkStream implements WorkerStream {
   }
 
   #report(session: WorkerSession, { join, outcomes, stop }: WorkRequest): void {
-    if (this.#share.unsentBytes > MAX_UNREAD_BYTES)
+    if (this.#share.unsentBytes > MAX_UNREAD_BYTES) {
       throw new LogError("BACKPRESSURE", "the worker does not read its stream");
+    }
     session.heard(
       outcomes.map((outcome) => this.#checked(outcome)),
       stop,
@@ -161,10 +164,11 @@ class WorkStream implements WorkerStream {
   #checked(sent: JobOutcome): Outcome {
     const outcome = outcomeOf(sent);
     if (outcome.results === undefined) return outcome;
-    if (!this.#hasSource)
+    if (!this.#hasSource) {
       throw new LogError("INVALID_ARGUMENT", "a queue without a source cannot have results", {
         hint: "they would be jobs again: keep the queue in another log, and give it a source",
       });
+    }
     const { name } = this.#context.log;
     if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
     this.#context.log.recoveredReplica?.checkHeaders?.(outcome.results.payload, this.#call.rights);

@@ -48,18 +48,22 @@ export class NamedLogs {
   async recover(): Promise<void> {
     const simulation = this.#simulation;
     const untilMs = simulation.time.nowMs + SETTLED_MS;
-    while (!(await this.#look()).every(hasFollowedCatalogue) && simulation.time.nowMs < untilMs)
+    while (!(await this.#look()).every(hasFollowedCatalogue) && simulation.time.nowMs < untilMs) {
       await simulation.runFor(100);
-    for (const [log, workload] of this.#workload.named)
-      if (log.deletedMs === undefined)
+    }
+    for (const [log, workload] of this.#workload.named) {
+      if (log.deletedMs === undefined) {
         this.#recoveries.set(log, await recoverNamedLog(simulation, workload));
+      }
+    }
     this.#held = await this.#look();
   }
 
   async record(): Promise<NamedLogsRecord> {
     const logs: NamedLogRecord[] = [];
-    for (const workload of this.#workload.named.values())
+    for (const workload of this.#workload.named.values()) {
       logs.push(...(await this.#recordOf(workload)));
+    }
     return { changes: this.#simulation.catalogueChanges, logs, held: this.#held };
   }
 

@@ -81,8 +81,9 @@ async function createLogs(
   const { simulation } = workload.operations;
   const names = Array.from({ length: count }, (_, at) => `load${at + 1}`);
   work.start(workload, "creator", async ({ client }) => {
-    for (const name of names)
+    for (const name of names) {
       await noteChange(simulation, { name }, () => client.logs.create(name, SETTINGS));
+    }
   });
   await simulation.runUntil(() => work.done, LIMIT_MS);
   const all = [...workload.named.values()].map(({ operations }) => operations);

@@ -166,8 +166,9 @@ export async function finishJobs(
   faults: Fault[],
 ): Promise<DrainWork | undefined> {
   const { home } = queue ?? {};
-  if (queue === undefined || home === undefined || home.log.deletedMs !== undefined)
+  if (queue === undefined || home === undefined || home.log.deletedMs !== undefined) {
     return undefined;
+  }
   const workers = new DrainWorkers(queue, home);
   let isDone = false;
   void workers.run(last, faults).then(() => (isDone = true));

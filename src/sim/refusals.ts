@@ -93,8 +93,9 @@ function restore(nemesis: Nemesis, host: SimHost): void {
   const { simulation } = nemesis;
   const hasHalted = host.halted?.kind === "corruption";
   if (!hasHalted && !host.process.alive) return;
-  if (!hasHalted)
+  if (!hasHalted) {
     new FaultInjection(nemesis, "restore", simulation.fork()).endProcess(host, "kill");
+  }
   restoreBackup(host, hasHalted);
   simulation.record("files restored from a backup", host);
   simulation.start(host);

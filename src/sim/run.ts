@@ -134,8 +134,9 @@ export async function runSimulation(
   const nemesis = await beginFaults(workload, options);
   rareStates.watchFaults(nemesis.faults);
   const endured = await endureFaults(nemesis, workload, stamps, options);
-  if (nemesis.faults.some(({ forks }) => forks === true))
+  if (nemesis.faults.some(({ forks }) => forks === true)) {
     return resultOf(options, await recordFork(nemesis, workload, cutWatch), nemesis, rareStates);
+  }
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
   const namedLogs =
@@ -199,8 +200,9 @@ async function beginFaults(workload: Workload, options: RunOptions): Promise<Nem
   const { seed } = options;
   const { kinds, pattern } = parseMix(options.faults);
   const hasPast = simulation.options.past !== undefined;
-  if (hasPast || !hasEarlyFaults(seed))
+  if (hasPast || !hasEarlyFaults(seed)) {
     await simulation.runUntil(() => simulation.isReady, FORMING_MS);
+  }
   const earlier = hasPast ? await playPast(workload) : [];
   const nemesis = new Nemesis(simulation, { seed, kinds, pattern, skip: new Set(options.skip) });
   nemesis.faults.push(...earlier);
@@ -267,8 +269,9 @@ async function recoverOrRefuse(
     refusals.push(...(await surviveLosses(nemesis, appended)));
     recovered = await recover(simulation, workload);
   }
-  if (recovered.equalMs === undefined && rejoinStranded(nemesis))
+  if (recovered.equalMs === undefined && rejoinStranded(nemesis)) {
     recovered = await recover(simulation, workload);
+  }
   const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
   const mustRecover = !mustRefuse && !simulation.flooded;
   if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));

@@ -121,11 +121,12 @@ export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl):
   if (control.control === "createLog") return withLogs(catalogue, [control.log]);
   if (control.control === "createLogs") return withLogs(catalogue, control.logs);
   const { erasing = [], logs } = catalogue;
-  if (control.control === "erasedLog")
+  if (control.control === "erasedLog") {
     return withErasing(
       catalogue,
       erasing.filter((one) => one !== control.id),
     );
+  }
   const first = findLog(logs, control.id);
   if (first === undefined) return catalogue;
   const deleted = control.control === "deleteTopic" ? partitionsOf(logs, first.name) : [first];
@@ -193,13 +194,14 @@ export function catalogueControlOf({
   logs,
   nameHash,
 }: JsonFields): CatalogueControl | undefined {
-  if ((control === "deleteLog" || control === "deleteTopic") && isLogId(id))
+  if ((control === "deleteLog" || control === "deleteTopic") && isLogId(id)) {
     return {
       control,
       id,
       ...(erase === true && { erase }),
       ...(isCount(nameHash) && { nameHash }),
     };
+  }
   if (control === "erasedLog" && isLogId(id)) return { control, id };
   if (control === "createLogs") {
     const descriptors = descriptorsOf(logs);

@@ -208,14 +208,17 @@ export function encodeControl(control: Control): Uint8Array {
 }
 
 function fieldsOf(control: Control): object {
-  if (control.control === "settings")
+  if (control.control === "settings") {
     return { control: "settings", ...settingsFields(control.settings) };
-  if (control.control === "uploaded")
+  }
+  if (control.control === "uploaded") {
     return { control: "uploaded", segment: remoteSegmentFields(control.segment) };
+  }
   if (control.control === "open") return nameControlFields(control);
   if (control.control === "createLog") return { ...control, log: descriptorFields(control.log) };
-  if (control.control === "createLogs")
+  if (control.control === "createLogs") {
     return { ...control, logs: control.logs.map(descriptorFields) };
+  }
   return control;
 }
 
@@ -232,16 +235,19 @@ export function decodeControl(payload: Uint8Array): Control {
 function logControlOf(fields: JsonFields): LogControl | undefined {
   const { control } = fields;
   if (control === "roll" || control === "time") return { control };
-  if (control === "trim" && isPosition(fields["logStartOffset"]))
+  if (control === "trim" && isPosition(fields["logStartOffset"])) {
     return { control, logStartOffset: fields["logStartOffset"] as Offset };
-  if (control === "snapshot" && isPosition(fields["index"]))
+  }
+  if (control === "snapshot" && isPosition(fields["index"])) {
     return {
       control,
       index: fields["index"] as LogIndex,
       ...(isPosition(fields["purgeTo"]) && { purgeTo: fields["purgeTo"] as Offset }),
     };
-  if (control === "version" && isPosition(fields["version"]))
+  }
+  if (control === "version" && isPosition(fields["version"])) {
     return { control, version: fields["version"] as number };
+  }
   if (control === "key" && isKeyId(fields["keyId"])) return { control, keyId: fields["keyId"] };
   if (control !== "settings") return undefined;
   const settings = settingsOf(fields);
@@ -250,10 +256,12 @@ function logControlOf(fields: JsonFields): LogControl | undefined {
 
 function remoteControlOf(fields: JsonFields): RemoteControl | undefined {
   const { control, object, objects, firstIndex } = fields;
-  if (control === "upload" && isObjectName(object) && isPosition(firstIndex))
+  if (control === "upload" && isObjectName(object) && isPosition(firstIndex)) {
     return { control, object, firstIndex: firstIndex as LogIndex };
-  if (control === "erased" && Array.isArray(objects) && objects.every(isObjectName))
+  }
+  if (control === "erased" && Array.isArray(objects) && objects.every(isObjectName)) {
     return { control, objects };
+  }
   const segment = control === "uploaded" ? remoteSegmentOf(fields["segment"]) : undefined;
   return segment && { control: "uploaded", segment };
 }

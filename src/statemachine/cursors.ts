@@ -234,9 +234,9 @@ export class CursorTable {
     else if (change.control === "reencrypt") this.#reencrypt(change);
     else if (change.control === "forget") this.#delete(change.id);
     else if (change.control === "stop") this.#stop(change.id);
-    else if (change.control === "generation")
+    else if (change.control === "generation") {
       this.#setGeneration(change.hash, generationOf(change));
-    else if (change.control === "endGeneration") this.#setGeneration(change.hash, undefined);
+    } else if (change.control === "endGeneration") this.#setGeneration(change.hash, undefined);
     else {
       const name = this.#cursors.get(change.id);
       if (name?.epoch === change.epoch) {
@@ -300,8 +300,9 @@ export class CursorTable {
 
   #open({ forgets, opened }: Opening, timestamp: number): void {
     const expired = () => this.all().filter((name) => hasExpired(name, timestamp));
-    for (const id of forgets ?? expired().map((name) => name.id))
+    for (const id of forgets ?? expired().map((name) => name.id)) {
       if (id !== opened.id) this.#delete(id);
+    }
     this.#lastEpoch = Math.max(this.#lastEpoch, opened.epoch);
     const { latest = [] } = this.#cursors.get(opened.id) ?? {};
     this.#put({ ...opened, usedMs: timestamp, latest });
@@ -330,9 +331,11 @@ export class CursorTable {
    * expire early after a jump forward.
    */
   #startPeriod(timestamp: number): void {
-    for (const name of this.#cursors.values())
-      if (name.usedMs > timestamp || name.kind.startsWith("kafka"))
+    for (const name of this.#cursors.values()) {
+      if (name.usedMs > timestamp || name.kind.startsWith("kafka")) {
         this.#cursors.set(name.id, { ...name, usedMs: timestamp });
+      }
+    }
   }
 }
 
@@ -367,8 +370,9 @@ export function nameControlOf(fields: Record<string, unknown>): CursorControl | 
   const { control, epoch, forgets, id, next } = fields;
   if ((control === "forget" || control === "stop") && isCount(id)) return { control, id };
   const metadata = metadataIn(fields);
-  if (control === "position" && isCount(id) && isCount(epoch) && isCount(next))
+  if (control === "position" && isCount(id) && isCount(epoch) && isCount(next)) {
     return metadata && { control, id, epoch, next, ...metadata };
+  }
   if (control !== "open") return generationControlOf(fields);
   const opened = openedOf(fields["opened"]);
   if (opened === undefined || forgets === undefined) return opened && { control: "open", opened };
@@ -400,8 +404,9 @@ function openedOf(value: unknown): OpenedCursor | undefined {
   const isNamed = isCount(id) && id >= FIRST_NAMED_ID;
   if (!isKind || !isNamed || !isCount(epoch) || epoch > 0xffff_ffff) return undefined;
   if (!isCount(next) || !isCount(holder)) return undefined;
-  if (typeof hash !== "string" || typeof name !== "string" || typeof encrypted !== "boolean")
+  if (typeof hash !== "string" || typeof name !== "string" || typeof encrypted !== "boolean") {
     return undefined;
+  }
   if (source !== undefined && source !== DEFAULT_LOG.id && !isLogId(source)) return undefined;
   const opened = { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
   const metadata = metadataIn(fields);
@@ -444,8 +449,9 @@ function nameOf(value: unknown): Cursor | undefined {
   const opened: (OpenedCursor & Pick<Cursor, "stopped">) | undefined =
     found && stopped === true ? { ...found, stopped } : found;
   if (opened === undefined || !isCount(usedMs) || !Array.isArray(latest)) return undefined;
-  if (!latest.every((row) => Array.isArray(row) && row.length === 5 && row.every(isCount)))
+  if (!latest.every((row) => Array.isArray(row) && row.length === 5 && row.every(isCount))) {
     return undefined;
+  }
   const appends = (latest as [number, number, Offset, LogIndex, Term][]).map(
     ([sequence, next, offset, index, term]) => ({ sequence, next, offset, index, term }),
   );

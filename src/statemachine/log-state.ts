@@ -60,12 +60,13 @@ export function checkControl(frame: Frame): Control | undefined {
   const { index, type } = frame.header;
   if (type !== "control") return undefined;
   const control = decodeControl(payloadOf(frame));
-  if (control.control === "version" && control.version > CLUSTER_VERSION)
+  if (control.control === "version" && control.version > CLUSTER_VERSION) {
     throw new LogError(
       "CORRUPT",
       `entry ${index} raises the cluster to version ${control.version}, and this program knows ` +
         `${CLUSTER_VERSION}: start a newer Balsa on this node`,
     );
+  }
   return control;
 }
 
@@ -263,11 +264,11 @@ export class LogState {
     if (belongsTo(control, "cursors")) return;
     if (belongsTo(control, "queues")) this.#queues.apply(control, timestamp);
     else if (belongsTo(control, "holds")) this.#holds = applyHold(this.#holds, control, index);
-    else if (belongsTo(control, "catalogue"))
+    else if (belongsTo(control, "catalogue")) {
       this.#catalogue = applyCatalogue(this.#catalogue, control);
-    else if (belongsTo(control, "remote"))
+    } else if (belongsTo(control, "remote")) {
       this.#remote = this.#remote && applyRemote(this.#remote, control, this.#logStartOffset);
-    else this.#applyToLog(control, frame.header);
+    } else this.#applyToLog(control, frame.header);
   }
 
   #applyToLog(control: LogControl, header: FrameHeader): void {

@@ -200,8 +200,9 @@ export class OpenJobs {
     for (let at = 0; at < rows.length; at += JOB_ROW_BYTES) {
       const row = { view, at };
       const error = errorIn(row);
-      if (!numbers.has(error))
+      if (!numbers.has(error)) {
         numbers.set(error, errors.push(this.#errors.textOf(error) as StoredText));
+      }
       setStepAndError(row, stepIn(row), numbers.get(error) as number);
     }
     return { rows, errors };
@@ -239,8 +240,9 @@ export class OpenJobs {
       const page: (OpenJob | T)[] = [];
       for (let at = start; at < end; at += JOB_ROW_BYTES) {
         const job = read({ view, at });
-        while (held.length > 0 && (held.at(-1) as OpenJob).offset < job.offset)
+        while (held.length > 0 && (held.at(-1) as OpenJob).offset < job.offset) {
           page.push(held.pop() as OpenJob);
+        }
         page.push(job);
       }
       yield page;

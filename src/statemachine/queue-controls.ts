@@ -168,12 +168,15 @@ export type QueueControl =
 export function queueControlOf(fields: JsonFields): QueueControl | undefined {
   const { control, end, fromMs, id, next, queue, settings } = fields;
   if (control === "deal") return isDeal(fields) ? fields : undefined;
-  if (control === "createQueue" && isDefinition(queue) && isCount(next))
+  if (control === "createQueue" && isDefinition(queue) && isCount(next)) {
     return { control, queue, next, ...(fields["unreserved"] === true && { unreserved: true }) };
-  if (control === "renewQueue" && isCount(id) && (end === undefined || isCount(end)))
+  }
+  if (control === "renewQueue" && isCount(id) && (end === undefined || isCount(end))) {
     return { control, id, end };
-  if (control === "changeQueue" && isCount(id) && areSettings(settings))
+  }
+  if (control === "changeQueue" && isCount(id) && areSettings(settings)) {
     return { control, id, settings };
+  }
   if (control === "shiftQueues" && isCount(fromMs)) return { control, fromMs };
   return control === "deleteQueue" && isCount(id) ? { control, id } : undefined;
 }
@@ -184,8 +187,9 @@ function isDeal(fields: JsonFields): fields is JsonFields & Deal {
     isPlainObject(assignment) && isHolder(assignment["holder"]) && areCounts(assignment["offsets"]);
   const isClosing = ([closing, offsets]: [string, unknown]): boolean =>
     CLOSE_REASONS.some((known) => known === closing) && areCounts(offsets);
-  if (!isCount(id) || !isOpening(fields) || !Number.isFinite(nextStartMs) || resume !== true)
+  if (!isCount(id) || !isOpening(fields) || !Number.isFinite(nextStartMs) || resume !== true) {
     return false;
+  }
   if (!isPlainObject(close) || !Object.entries(close).every(isClosing)) return false;
   if (!areDeadLetterLogs(letters)) return false;
   if (!Array.isArray(release) || !release.every(isRelease)) return false;

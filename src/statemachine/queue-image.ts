@@ -31,8 +31,9 @@ export interface QueuesImage {
 export function queuesImage(table: QueueTable, clusterVersion: number): QueuesImage {
   const allRows: Uint8Array[] = [];
   const queues = table.all().map((queue) => {
-    if (clusterVersion < SINCE_VERSION.largeQueues)
+    if (clusterVersion < SINCE_VERSION.largeQueues) {
       return queueFields(queue, [...queue.jobs.values()]);
+    }
     const { jobs, nextStartMs, secret, settings } = queue;
     const { errors, rows } = jobs.storedRows();
     if (rows.length > 0) allRows.push(rows);
@@ -58,8 +59,9 @@ function jobFields(job: OpenJob): object {
 
 /** Reads the table from a checkpoint. Returns undefined if the value is not such a table. */
 export function queuesOfImage(value: unknown, rows: Uint8Array): QueueTable | undefined {
-  if (!isPlainObject(value) || !isCount(value["lastId"]) || !Array.isArray(value["queues"]))
+  if (!isPlainObject(value) || !isCount(value["lastId"]) || !Array.isArray(value["queues"])) {
     return undefined;
+  }
   const queues: Queue[] = [];
   let end = 0;
   for (const fields of value["queues"] as unknown[]) {

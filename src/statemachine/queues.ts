@@ -127,8 +127,9 @@ export class QueueTable {
   }
 
   apply(change: QueueControl, timestamp: number): void {
-    if (change.control === "createQueue")
+    if (change.control === "createQueue") {
       return this.#create(change.queue, change.next, this.room(change.unreserved));
+    }
     if (change.control === "shiftQueues") {
       for (const queue of this.#queues.values()) shift(queue, timestamp - change.fromMs);
       return;
@@ -144,14 +145,17 @@ export class QueueTable {
   /** Applies a data entry. If it holds the results of a job, it closes that job. */
   appended({ producer }: FrameHeader): void {
     const queue = producer && this.#queues.get(producer.id - QUEUE_ID_BASE);
-    if (producer !== undefined && queue?.jobs.delete(producer.sequence) === true)
+    if (producer !== undefined && queue?.jobs.delete(producer.sequence) === true) {
       queue.totals.finished++;
+    }
   }
 
   *ciphertexts(): Iterable<Ciphertext> {
-    for (const { definition, jobs, secret } of this.#queues.values())
-      for (const stored of [definition.name, secret, ...jobs.allErrors()])
+    for (const { definition, jobs, secret } of this.#queues.values()) {
+      for (const stored of [definition.name, secret, ...jobs.allErrors()]) {
         if (typeof stored === "object") yield { hash: definition.hash, text: stored.sealed };
+      }
+    }
   }
 
   reencrypt(change: Reencryption): void {
@@ -190,10 +194,12 @@ export class QueueTable {
    * if they do not send a cluster id.
    */
   #renew(queue: QueueState, end: number | undefined, timestamp: number): void {
-    for (const job of queue.jobs.copy().values())
+    for (const job of queue.jobs.copy().values()) {
       if (end !== undefined && job.offset >= end) close(queue, "lost", job.offset);
-      else if (job.holder !== undefined)
+      else if (job.holder !== undefined) {
         queue.jobs.set({ ...job, holder: undefined, sinceMs: timestamp });
+      }
+    }
     if (end !== undefined) {
       queue.next = Math.min(queue.next, end);
       queue.stopped = true;
@@ -220,14 +226,16 @@ function changeSettings(queue: QueueState, settings: QueueSettings): void {
  */
 function shift(queue: QueueState, jumpMs: number): void {
   if (queue.nextStartMs > 0) queue.nextStartMs += jumpMs;
-  for (const job of queue.jobs.copy().values())
+  for (const job of queue.jobs.copy().values()) {
     if (!isScheduled(job)) queue.jobs.set({ ...job, sinceMs: Math.max(0, job.sinceMs + jumpMs) });
+  }
 }
 
 function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   const { jobs, totals } = queue;
-  for (const closing of CLOSE_REASONS)
+  for (const closing of CLOSE_REASONS) {
     for (const offset of deal.close[closing] ?? []) close(queue, closing, offset);
+  }
   for (const letters of deal.letters ?? []) rememberLetters(queue, letters);
   for (const release of deal.release) {
     const job = jobs.get(release.offset);
@@ -245,13 +253,15 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);
   for (const { holder, offsets } of deal.give) {
-    if (holder.deadLetters !== undefined)
+    if (holder.deadLetters !== undefined) {
       rememberLetters(queue, { log: holder.deadLetters, end: 0 });
+    }
     for (const offset of offsets) {
       const job = opened.get(offset) ?? jobs.get(offset);
       opened.delete(offset);
-      if (job !== undefined)
+      if (job !== undefined) {
         jobs.set({ ...job, attempt: nextAttempt(job), holder, delayMs: 0, sinceMs });
+      }
     }
   }
   for (const job of opened.values()) jobs.set(job);

@@ -114,8 +114,9 @@ export function areSameSettings(a: LogSettings, b: LogSettings): boolean {
 
 /** Returns one line that says why these settings cannot be proposed, or undefined if they can. */
 export function settingsProblem(settings: LogSettings, clusterVersion: number): string | undefined {
-  if ((settings.maxMessageBytes ?? 0) > MAX_KAFKA_MESSAGE_BYTES)
+  if ((settings.maxMessageBytes ?? 0) > MAX_KAFKA_MESSAGE_BYTES) {
     return `a record has at most 1 MiB, so max.message.bytes is at most ${MAX_KAFKA_MESSAGE_BYTES}`;
+  }
   const invalid = SORTED.find((one) => !isValid(one, settings[one.name]))?.name;
   if (invalid !== undefined) return `${invalid} cannot be ${JSON.stringify(settings[invalid])}`;
   return badCombination(settings, clusterVersion)?.message;
@@ -133,40 +134,46 @@ export function badCombination(
   const { cleanupPolicy, segmentBytes, retentionBytes, retentionMs } = settings;
   const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
   const unused = retentionBytes !== undefined ? "retentionBytes" : "retentionMs";
-  if (cleanupPolicy === "compact" && (retentionBytes ?? retentionMs) !== undefined)
+  if (cleanupPolicy === "compact" && (retentionBytes ?? retentionMs) !== undefined) {
     return {
       key: unused,
       message: "cleanup.policy compact keeps every key; use compact,delete to delete old keys too",
     };
+  }
   const fitsSegments = clusterVersion >= SINCE_VERSION.fittedSegments;
   const leastBytes = Math.min(segmentBytes, fitsSegments ? MIN_FITTED_SEGMENT_BYTES : segmentBytes);
-  if (retentionBytes !== undefined && retentionBytes < leastBytes)
+  if (retentionBytes !== undefined && retentionBytes < leastBytes) {
     return {
       key: "retentionBytes",
       message: `retention.bytes ${retentionBytes} is less than one segment.bytes ${segmentBytes}`,
     };
-  if (remoteStorageEnable && compacts(settings))
+  }
+  if (remoteStorageEnable && compacts(settings)) {
     return {
       key: "remoteStorageEnable",
       message: "a log that is compacted by key stays on the nodes; use cleanup.policy delete",
     };
-  if (settings.keyIndex && compacts(settings))
+  }
+  if (settings.keyIndex && compacts(settings)) {
     return {
       key: "keyIndex",
       message:
         "key.index finds the history of a key, which compaction deletes; " +
         "use cleanup.policy delete, or key.index false",
     };
-  if ((localRetentionBytes ?? 0) > (retentionBytes ?? Number.POSITIVE_INFINITY))
+  }
+  if ((localRetentionBytes ?? 0) > (retentionBytes ?? Number.POSITIVE_INFINITY)) {
     return {
       key: "localRetentionBytes",
       message: "local.retention.bytes is more than retention.bytes keeps anywhere",
     };
-  if ((localRetentionMs ?? 0) > (retentionMs ?? Number.POSITIVE_INFINITY))
+  }
+  if ((localRetentionMs ?? 0) > (retentionMs ?? Number.POSITIVE_INFINITY)) {
     return {
       key: "localRetentionMs",
       message: "local.retention.ms is more than retention.ms keeps anywhere",
     };
+  }
   const message = whyLagIsNotKept(settings);
   return message === undefined ? undefined : { key: "maxCompactionLagMs", message };
 }
@@ -174,11 +181,12 @@ export function badCombination(
 function whyLagIsNotKept(settings: LogSettings): string | undefined {
   const { maxCompactionLagMs, minCompactionLagMs } = settings;
   if (maxCompactionLagMs === undefined) return undefined;
-  if (!compacts(settings))
+  if (!compacts(settings)) {
     return (
       "max.compaction.lag.ms removes nothing from a log that is not compacted; " +
       "leave it unlimited, or use cleanup.policy compact, which deletes the history of each key"
     );
+  }
   const leastMs = minCompactionLagMs + MIN_PURGE_MS;
   if (maxCompactionLagMs >= leastMs) return undefined;
   return (

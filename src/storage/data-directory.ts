@@ -77,18 +77,19 @@ async function openRecords(
   const hardStatePair = await readRecordPair(fileSystem, directory, HARD_STATE_FORMAT);
   const found = winnerOf(identityPair)?.value;
   if (found === undefined) refuseForeign(directory, names);
-  else if (found.log !== undefined)
+  else if (found.log !== undefined) {
     throw new FatalError(
       "config",
       `${directory} holds only the log ${found.log.name}: the data directory is two levels above`,
     );
-  else if (found.nodeId !== nodeId)
+  } else if (found.nodeId !== nodeId) {
     throw new FatalError(
       "config",
       `${directory} belongs to ${found.nodeId}, not ${nodeId}: check --node-id and --data-dir`,
     );
-  else if (found.retired !== undefined && !forRescue)
+  } else if (found.retired !== undefined && !forRescue) {
     throw new FatalError("config", `no node may start in ${directory}: ${found.retired}`);
+  }
   const log = await fileSystem.list(join(directory, LOG_DIRECTORY));
   const empty = !isUsed(names);
   const fresh: DiskIdentity = {
@@ -98,11 +99,12 @@ async function openRecords(
   };
   const identity = await openIdentity(fileSystem, identityPair, empty ? fresh : undefined, notes);
   const { cluster } = identity.current;
-  if (cluster !== undefined && cluster.firstChain === undefined)
+  if (cluster !== undefined && cluster.firstChain === undefined) {
     await identity.save({
       ...identity.current,
       cluster: { ...cluster, firstChain: initialChain(cluster) },
     });
+  }
   // A node neither votes nor appends before it knows its cluster, so until then a missing hard
   // state counts as a fresh one.
   const unused = cluster === undefined && (log ?? []).length === 0;
@@ -110,10 +112,11 @@ async function openRecords(
   // The current voters are recorded in the log, which is not open yet. So every member that has
   // lost its hard state gets a new disk id, whether it is a voter or not.
   const isLost = stored === undefined ? !unused : !stored.trusted && isFounder(identity.current);
-  if (isLost)
+  if (isLost) {
     await identity.save(
       withNewDisk(identity.current, random, "its hard state was lost, and with it term and vote"),
     );
+  }
   const watch = new DirectorySpace(fileSystem, directory, space);
   const storedJournal = options.storedJournal ?? new StoredJournal(fileSystem, directory);
   const records = { identity, hardStatePair, unused, space: watch, notes, storedJournal };

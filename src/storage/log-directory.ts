@@ -109,8 +109,9 @@ export async function openLogDirectory(
 ): Promise<LogDirectory> {
   const { identity, hardStatePair, unused, space, notes, storedJournal } = found;
   const names = found.names ?? (await fileSystem.list(path)) ?? [];
-  if (names.includes(REMOTE_CACHE_DIRECTORY))
+  if (names.includes(REMOTE_CACHE_DIRECTORY)) {
     await emptyBlockCache(fileSystem, join(path, REMOTE_CACHE_DIRECTORY));
+  }
   const held = progressOf(hardStatePair);
   const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
@@ -182,8 +183,9 @@ async function openLog(
   const { term } = log.tail.last;
   // Entries of a new term may become durable before the term does. In that case the node has not
   // sent a vote in that term.
-  if (term > hardState.current.currentTerm)
+  if (term > hardState.current.currentTerm) {
     await hardState.update({ currentTerm: term, votedFor: undefined });
+  }
   return log;
 }
 
@@ -198,8 +200,9 @@ async function recordRecovered(
 ): Promise<void> {
   const { journalId, oldJournal } = hardState.current;
   const isNamed = logId !== DEFAULT_LOG.id;
-  if (oldJournal || (isNamed && journalId !== undefined))
+  if (oldJournal || (isNamed && journalId !== undefined)) {
     await hardState.update({ oldJournal: false, journalId: undefined });
+  }
   if (!oldJournal && !isNamed) return;
   const names = (await fileSystem.list(path)) ?? [];
   if (names.includes(JOURNAL_FILE)) await fileSystem.unlink(join(path, JOURNAL_FILE));

@@ -172,13 +172,15 @@ export class NamedDirectories {
     const unused = founding !== undefined && !(await this.#hasEntries(path, names));
     const { space, journal, storedJournal } = this.#root;
     const stored = winnerOf(hardStatePair)?.value.record;
-    if (!unused && stored === undefined)
+    if (!unused && stored === undefined) {
       throw new CorruptionError(
         `neither ${hardStatePair.paths.join(" nor ")} is intact, so the term and the vote are lost`,
       );
+    }
     if (stored !== undefined && (await storedJournal.isDetached({ logId: id, path }, stored))) {
-      if (!this.#options.canBecomeNonVoter())
+      if (!this.#options.canBecomeNonVoter()) {
         throw new CorruptionError(`${path} is a copy without its journal`);
+      }
       await this.#options.diskForgot(
         `the directory of the log ${log.name} is a copy without its journal`,
       );
@@ -284,8 +286,9 @@ export class NamedDirectories {
   async #repairSavedGroups(id: LogId): Promise<void> {
     const path = namedLogPath(this.#path, id);
     const { corruptFile, saved } = (await readSavedGroups(this.#fileSystem, path)) ?? {};
-    if (corruptFile !== undefined && saved !== undefined)
+    if (corruptFile !== undefined && saved !== undefined) {
       await writeSavedGroups(this.#fileSystem, path, saved);
+    }
   }
 
   /** Opens the list. If the list was lost, rebuilds it from the directories in `names`. */
@@ -353,12 +356,14 @@ export class NamedDirectories {
     const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT, names);
     const found = winnerOf(pair)?.value;
     const problem = found && misplacedLog(id, found, this.#root.identity.current);
-    if (problem !== undefined)
+    if (problem !== undefined) {
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
+    }
     // An intact identity file need not be rewritten. Its content never changes, and it was synced
     // when the log was created.
-    if (founding === undefined && found?.log !== undefined && isWhole(pair))
+    if (founding === undefined && found?.log !== undefined && isWhole(pair)) {
       return { identity: found, log: found.log };
+    }
     const isNew = founding !== undefined && !isUsed(names);
     const fresh = isNew ? { nodeId, diskId, ...founding } : undefined;
     const record = await openIdentity(this.#fileSystem, pair, fresh, notes);
@@ -396,8 +401,9 @@ function withDiskOf(root: DataDirectory, identity: DiskIdentity): LogDirectory["
   return {
     get current() {
       const { diskId, forgot } = root.identity.current;
-      if (latest.diskId !== diskId || latest.forgot !== forgot)
+      if (latest.diskId !== diskId || latest.forgot !== forgot) {
         latest = { ...identity, diskId, forgot };
+      }
       return latest;
     },
   };

@@ -71,8 +71,13 @@ export const bareFileSystem: FileSystem = {
   async makeDirectory(directory, root) {
     const top = root && path.resolve(root);
     const missing: string[] = [];
-    for (let at = path.resolve(directory); at !== top && !(await exists(at)); at = path.dirname(at))
+    for (
+      let at = path.resolve(directory);
+      at !== top && !(await exists(at));
+      at = path.dirname(at)
+    ) {
       missing.unshift(at);
+    }
     for (const at of missing) {
       const making = fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {
         // Another node may have created the directory meanwhile.
@@ -120,7 +125,7 @@ export async function openNodeFile(
  * not end the node.
  */
 async function openDescriptor(file: string, flags: number): Promise<number> {
-  for (let waitedMs = 0; ; waitedMs += RETRY_MS)
+  for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
     try {
       return await descriptors.open(file, flags, FILE_MODE);
     } catch (error) {
@@ -129,6 +134,7 @@ async function openDescriptor(file: string, flags: number): Promise<number> {
       if (!noneFree || (!reads && waitedMs >= WRITE_TIMEOUT_MS)) throw error;
       await sleep(RETRY_MS);
     }
+  }
 }
 
 async function exists(at: string, stat = fs.stat): Promise<boolean> {
@@ -207,8 +213,9 @@ export class NodeFile implements File {
         if (error !== null) reject(ioError("write", this.path, codeOf(error), error));
         else if (bytes === total) resolve();
         else if (bytes > 0) resolve(this.write(chunksAfter(chunks, bytes), position + bytes));
-        else
+        else {
           reject(new AssertionError(`a write to ${this.path} wrote nothing and reported no error`));
+        }
       };
       const [first] = chunks;
       if (first === undefined || total === 0) resolve();
@@ -280,8 +287,9 @@ async function writeInPieces(
   const writes: Promise<void>[] = [];
   let chunkPosition = position;
   for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; at += JOURNAL_PIECE_BYTES)
+    for (let at = 0; at < chunk.length; at += JOURNAL_PIECE_BYTES) {
       writes.push(file.write([chunk.subarray(at, at + JOURNAL_PIECE_BYTES)], chunkPosition + at));
+    }
     chunkPosition += chunk.length;
   }
   // Wait for all writes even if one fails, because the caller closes the file descriptor next.

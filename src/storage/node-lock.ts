@@ -61,12 +61,14 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
       // A thread of this process has ended without a release, and its claim has gone with it.
       const isOfEndedThread =
         claimed && holder.pid === process.pid && holder.inode === (await inodeOf(directory));
-      if (elsewhere || (verdict === "running" && !isOfEndedThread))
+      if (elsewhere || (verdict === "running" && !isOfEndedThread)) {
         throw inUse(directory, holder.pid);
+      }
       // A holder that had a claim is dead if nothing listens on it, even if its pid has been
       // reused.
-      if (verdict === "unknown" && !(claimed && holder.claimed))
+      if (verdict === "unknown" && !(claimed && holder.claimed)) {
         throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
+      }
     }
     await writeHolder(file, directory, claimed);
     // The first version takes the old name and then reads `LOCK`. So either it sees our `LOCK`, or
@@ -272,9 +274,11 @@ async function ownerOfSocket(
     const folder = `/proc/${pid}/fd`;
     const owner = await fs.stat(folder).catch(() => undefined);
     if (!users.has(owner?.uid)) continue;
-    for (const descriptor of await fs.readdir(folder).catch(() => []))
-      if ((await fs.readlink(`${folder}/${descriptor}`).catch(() => "")) === `socket:[${inode}]`)
+    for (const descriptor of await fs.readdir(folder).catch(() => [])) {
+      if ((await fs.readlink(`${folder}/${descriptor}`).catch(() => "")) === `socket:[${inode}]`) {
         return Number(pid);
+      }
+    }
   }
   return undefined;
 }

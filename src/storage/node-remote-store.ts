@@ -43,8 +43,9 @@ function endDespite(store: FolderStore): void {
  */
 async function openS3Store(location: string): Promise<RemoteStore> {
   const [Bucket = "", ...path] = location.slice(S3_LOCATION.length).split("/");
-  if (Bucket === "")
+  if (Bucket === "") {
     throw new FatalError("config", `remote.storage.location: ${location} names no bucket`);
+  }
   const prefix = path.filter((part) => part !== "").join("/");
   const keyOf = (name: string) => (prefix === "" ? name : `${prefix}/${name}`);
   const { sdk, Upload } = await loadSdk();

@@ -130,8 +130,9 @@ export class BalsaContainer extends library.GenericContainer {
   /** Adds keys to each node's configuration file, such as `{ "log.segment.bytes": "64KiB" }`. */
   withConfig(config: Config): this {
     checkConfig("BalsaContainer", config);
-    if (Object.keys(config).some((key) => key.startsWith("tls.")))
+    if (Object.keys(config).some((key) => key.startsWith("tls."))) {
       throw invalid("BalsaContainer has no TLS", "use startCluster() with the option certificates");
+    }
     this.#config = { ...this.#config, ...config };
     return this;
   }
@@ -144,19 +145,21 @@ export class BalsaContainer extends library.GenericContainer {
 
   /** Sets the image to which the installed package is copied. The default is `node:24-slim`. */
   withBaseImage(image: string): this {
-    if (this.#image !== undefined)
+    if (this.#image !== undefined) {
       throw invalid(
         `the image ${this.#image} is not built here`,
         "leave out one of the two images",
       );
+    }
     this.#baseImage = checkImage(image);
     return this;
   }
 
   /** Lets the containers of this network reach the nodes, at `networkEndpoints`. */
   override withNetwork(network: StartedNetwork): this {
-    if (typeof network?.getName !== "function")
+    if (typeof network?.getName !== "function") {
       throw invalid("the network is not started", "give await new Network().start()");
+    }
     return super.withNetwork(network);
   }
 

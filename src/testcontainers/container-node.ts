@@ -109,14 +109,16 @@ export class ContainerNode extends library.AbstractStartedContainer {
 
     const timeout = AbortSignal.timeout(timeoutMs);
     while (!(await this.#answers())) {
-      if (run.isOver)
+      if (run.isOver) {
         throw new LogError("UNAVAILABLE", `${this.nodeId} did not start: ${this.whyHalted}`);
-      if (timeout.aborted)
+      }
+      if (timeout.aborted) {
         throw new LogError(
           "TIMEOUT",
           `${this.nodeId} does not answer at ${this.client} after ${timeoutMs} ms`,
           { hint: "if it needs longer, call withStartupTimeout(ms)" },
         );
+      }
       await sleep(POLL_MS);
     }
   }

@@ -38,12 +38,13 @@ export function installedImage(engine: Engine, base: string, pull: PullOptions):
     const files = new InstalledFiles(packagePath("."));
     const digest = createHash("sha256").update(dockerfile).update(files.digest()).digest("hex");
     const name = `${REPOSITORY}:${digest.slice(0, 16)}`;
-    if (!(await engine.image.exists(library.ImageName.fromString(name))))
+    if (!(await engine.image.exists(library.ImageName.fromString(name)))) {
       await build(engine, name, dockerfile, files).catch((cause: unknown) => {
         const message = `cannot build Balsa's image on ${base}: ${reasonOf(cause)}`;
         const hint = "the base image needs Node, a shell and the user node";
         throw new LogError("UNAVAILABLE", message, { hint, cause });
       });
+    }
     return name;
   });
 }

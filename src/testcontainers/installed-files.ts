@@ -43,10 +43,12 @@ export class InstalledFiles {
   /** Returns a hash of Balsa's own files and of the versions of its dependencies. */
   digest(): string {
     const hash = createHash("sha256");
-    for (const [place, path] of filesOf(this.#root, OWN_PARTS))
+    for (const [place, path] of filesOf(this.#root, OWN_PARTS)) {
       hash.update(`\0${place}\0`).update(readFileSync(path));
-    for (const { place, manifest } of this.#dependencies)
+    }
+    for (const { place, manifest } of this.#dependencies) {
       hash.update(`\0${place}\0${manifest.version}`);
+    }
     return hash.digest("hex");
   }
 
@@ -73,10 +75,11 @@ function dependenciesOf(root: Package): readonly Package[] {
     for (const name of Object.keys({ ...dependencies, ...peerDependencies })) {
       if (name === "testcontainers" || name.startsWith("@types/")) continue;
       const folder = folderOf(name, user.folder);
-      if (folder === undefined && name in dependencies)
+      if (folder === undefined && name in dependencies) {
         throw new LogError("UNAVAILABLE", `no node_modules above ${user.folder} has ${name}`, {
           hint: 'install the dependencies, or name an image, as in new BalsaContainer("balsa")',
         });
+      }
       const visible = visibleFrom(user, name);
       if (folder === undefined || folder === visible) continue;
       const parent = visible === undefined ? root : user;

@@ -47,8 +47,9 @@ export class PeerNetworks {
     const member = this.#members.get(node);
     if (member === undefined || member.network === to) return;
     const { network } = this.#resources.engine;
-    if (member.network !== undefined)
+    if (member.network !== undefined) {
       await network.getById(member.network).disconnect({ Container: member.id, Force: true });
+    }
     member.network = undefined;
     if (to === undefined) return;
     const aliases = [this.#addresses.peerAlias(node)];

@@ -73,7 +73,7 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
   #closing: Promise<StoppedTestContainer> | undefined;
 
   static {
-    for (const name of PROCESSES_ONLY)
+    for (const name of PROCESSES_ONLY) {
       Object.defineProperty(StartedBalsaContainer.prototype, name, {
         value() {
           throw invalid(
@@ -82,6 +82,7 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
           );
         },
       });
+    }
   }
 
   constructor(parts: Parts) {
@@ -114,11 +115,12 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
   }
 
   networkAddresses(node: string): NodeAddresses {
-    if (!this.#parts.isShared)
+    if (!this.#parts.isShared) {
       throw invalid(
         "no other container can reach this cluster",
         "give the same network to withNetwork() of the cluster and of your container",
       );
+    }
     return this.#addressesAt(this.#node(node).alias, node);
   }
 
@@ -308,8 +310,9 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
   }
 
   #node(name: string): ContainerNode {
-    if (name === "leader")
+    if (name === "leader") {
       throw invalid('this call needs the name of a node, not "leader"', "await cluster.leader()");
+    }
     checkNode(name, this.nodes);
     return this.#parts.nodes[this.nodes.indexOf(name)] as ContainerNode;
   }

@@ -185,8 +185,9 @@ function linksText(cut: readonly Link[], nodes: readonly string[]): string {
     cut.some((link) => link.from === from && link.to === to);
   const reached = nodes.map((from) => nodes.filter((to) => !isCut(from, to)).join(" "));
   const groups = [...new Set(reached)];
-  if (groups.join(" ").split(" ").length === nodes.length)
+  if (groups.join(" ").split(" ").length === nodes.length) {
     return `The network is split into ${joinNames(groups.map((group) => `[${group}]`))}`;
+  }
   const senders = nodes.flatMap((from) => {
     const lost = nodes.filter((to) => isCut(from, to));
     return lost.length === 0 ? [] : [`from ${from} to ${joinNames(lost)}`];

@@ -25,14 +25,16 @@ export function checkSize(nodes: number): void {
 
 export function checkNode(node: string, nodes: readonly string[]): void {
   if (nodes.includes(node)) return;
-  if (isPromise(node))
+  if (isPromise(node)) {
     throw new LogError("INVALID_ARGUMENT", "the name of the node is a promise", {
       hint: "write await cluster.leader()",
     });
-  if (node === "leader")
+  }
+  if (node === "leader") {
     throw new LogError("INVALID_ARGUMENT", "a node that is down is not the leader", {
       hint: 'keep its name, as in const node = await cluster.kill("leader")',
     });
+  }
   throw new LogError("INVALID_ARGUMENT", `there is no node ${JSON.stringify(node)}`, {
     hint: `the nodes are ${nodes.join(", ")}`,
   });
@@ -74,14 +76,16 @@ export function groupNumbers(
 ): ReadonlyMap<string, number> {
   const groupOf = new Map<string, number>();
   groups.forEach((group, number) => {
-    if (typeof group === "string")
+    if (typeof group === "string") {
       throw new LogError("INVALID_ARGUMENT", "a group is a string", {
         hint: `write cluster.partition([${JSON.stringify(group)}])`,
       });
-    if (!(Symbol.iterator in Object(group)))
+    }
+    if (!(Symbol.iterator in Object(group))) {
       throw new LogError("INVALID_ARGUMENT", "a group is not an array of names", {
         hint: "write cluster.partition([await cluster.leader()])",
       });
+    }
     for (const name of group) {
       const node = named(name);
       checkNode(node, nodes);
@@ -126,10 +130,11 @@ export interface TestLogOptions extends StateCallOptions {
 export function withLog<Options extends TestLogOptions>(
   options: Options | undefined,
 ): Partial<Options> & { readonly log: string } {
-  if (typeof options === "string")
+  if (typeof options === "string") {
     throw new LogError("INVALID_ARGUMENT", "the options are a string", {
       hint: `write { log: ${JSON.stringify(options)} }`,
     });
+  }
   const given: Partial<Options> = options ?? {};
   return { ...given, log: checkLogName(given.log ?? DEFAULT_LOG_NAME) };
 }

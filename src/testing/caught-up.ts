@@ -60,10 +60,11 @@ export async function untilCaughtUp(
   cluster: CatchingUpCluster,
   options: CaughtUpOptions = {},
 ): Promise<void> {
-  if (typeof options === "string" && cluster.nodes.includes(options))
+  if (typeof options === "string" && cluster.nodes.includes(options)) {
     throw new LogError("INVALID_ARGUMENT", "the options are a string", {
       hint: `write { node: ${JSON.stringify(options)} }`,
     });
+  }
   const { log, node, timeoutMs = DEFAULT_TIMEOUT_MS } = { ...withLog(options), log: options?.log };
   rejectUnknownOptions("cluster.caughtUp()", options, OPTIONS);
   checkDuration("timeoutMs", timeoutMs);
@@ -90,10 +91,11 @@ export async function untilCaughtUp(
     await Promise.all(lagging().map(attempt));
     const left = lagging().map((name) => lags.get(name) ?? name);
     if (left.length === 0) return;
-    if (cluster.nowMs() >= endMs)
+    if (cluster.nowMs() >= endMs) {
       throw new LogError("TIMEOUT", `not caught up within ${timeoutMs} ms: ${left.join(", ")}`, {
         hint: "end the faults of these nodes; if they need longer, give the option timeoutMs",
       });
+    }
     await cluster.sleep(RETRY_MS);
   }
 }
@@ -120,10 +122,11 @@ function reachable(cluster: CatchingUpCluster, wanted: readonly string[]): reado
   }
   for (const node of found) {
     const why = cluster.whyHalted(node);
-    if (why !== undefined)
+    if (why !== undefined) {
       throw new LogError("UNAVAILABLE", `${node} cannot catch up, because it has halted: ${why}`, {
         hint: `await cluster.restart("${node}") starts it; the option node waits for another node`,
       });
+    }
   }
   return found;
 }
@@ -141,10 +144,11 @@ async function confirmLogs(
   if (log !== undefined) checkLogExists(log, names);
   for (const { corruption, highWatermark, name, notOpen, unconfirmed } of all) {
     if (log !== undefined && !coversLog(log, name)) continue;
-    if (corruption !== undefined)
+    if (corruption !== undefined) {
       throw new LogError("CORRUPT", `${node} cannot catch up in the log ${name}: ${corruption}`, {
         hint: "the options log and node wait for other logs and nodes",
       });
+    }
     if (unconfirmed !== true) continue;
     try {
       await client.log(exactName(name)).offsets(call);

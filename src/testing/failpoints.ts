@@ -76,13 +76,15 @@ export function failpointRule(
   checkMoment(moment);
   rejectUnknownOptions("cluster.failAt()", options, OPTIONS);
   const { action = "kill", log, node, skip = 0, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-  if (!FAILPOINT_ACTIONS.includes(action))
+  if (!FAILPOINT_ACTIONS.includes(action)) {
     throw invalid(
       `the action is ${shownOption(action)}`,
       `give one of ${FAILPOINT_ACTIONS.join(", ")}`,
     );
-  if (!Number.isSafeInteger(skip) || skip < 0)
+  }
+  if (!Number.isSafeInteger(skip) || skip < 0) {
     throw invalid(`skip is ${shownOption(skip)}`, "give a whole number, 0 or more");
+  }
   if (log !== undefined) checkLogName(log);
   checkDuration("timeoutMs", timeoutMs);
   return { moment, node, log, skip, action, timeoutMs };

@@ -77,11 +77,12 @@ export function checkVerbOptions(
   others: Readonly<Record<string, true>> = {},
 ): void {
   const known = { log: true, ...others } as const;
-  if (typeof options !== "object" || options === null || Array.isArray(options))
+  if (typeof options !== "object" || options === null || Array.isArray(options)) {
     throw invalid(
       `the options of cluster.${verb}() are ${shownOption(options)}`,
       `name one node, and give an object with some of ${Object.keys(known).join(", ")}`,
     );
+  }
   rejectUnknownOptions(`cluster.${verb}()`, options, known);
 }
 
@@ -103,11 +104,12 @@ export function killOptionsOf(given: KillOptions): KillOptions {
 
 /** Returns the names of the two ends of a link, of which one may be `"leader"`. */
 export function linkNamed(cluster: NamedNodes, from: string, to: string): [string, string] {
-  if (to === undefined)
+  if (to === undefined) {
     throw invalid(
       "the second node is missing",
       'a link has two ends, as in ("n1", "n2"); cluster.partition(["n1"]) isolates a node',
     );
+  }
   const ends: [string, string] = [nodeNamed(cluster, from), nodeNamed(cluster, to)];
   if (ends[0] !== ends[1]) return ends;
   throw invalid(`both ends of the link are ${ends[0]}`, "give two different nodes");
@@ -125,10 +127,12 @@ export function diskFaultOf(
   options: DiskFaultOptions,
 ): DiskFault {
   checkVerbOptions("failDisk", options, { byMs: true });
-  if (!DISK_FAULTS.includes(kind))
+  if (!DISK_FAULTS.includes(kind)) {
     throw invalid(`the fault is ${JSON.stringify(kind)}`, `give one of ${DISK_FAULTS.join(", ")}`);
-  if (kind !== "slow-sync" && options.byMs !== undefined)
+  }
+  if (kind !== "slow-sync" && options.byMs !== undefined) {
     throw invalid(`${kind} has no byMs`, `leave it out; cluster.healDisk("${node}") ends a fault`);
+  }
   const { byMs = SLOW_SYNC_MS } = options;
   checkDuration("byMs", byMs);
   return kind === "slow-sync" ? { kind, byMs } : { kind };

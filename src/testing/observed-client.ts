@@ -51,8 +51,9 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
       if (typeof value !== "function" || key === "constructor") return follow(value, what);
       return (...args: unknown[]) => {
         if (time.hasEnded && CLOSING.has(key)) return Promise.resolve({ done: true });
-        if (key === "work" && time.wrapHandler !== undefined)
+        if (key === "work" && time.wrapHandler !== undefined) {
           args[0] = time.wrapHandler(`the handler of ${what}()`, args[0]);
+        }
         const call = what === path ? path : `${what}()`;
         const replaced = time.intercept?.({ what: call, object, method: key, args });
         return replaced ?? follow(Reflect.apply(value, object, args), call, args);

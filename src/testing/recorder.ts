@@ -184,9 +184,11 @@ export class TestRecorder {
       const program = `${shellWord(packagePath("bin"))}/balsa`;
       const replay = `Replay it: ${program} view --open ${shellWord(directory)}`;
       if (cluster.output === undefined) return replay;
-      if (cluster.keptDirectory === undefined)
-        for (const node of cluster.nodes)
+      if (cluster.keptDirectory === undefined) {
+        for (const node of cluster.nodes) {
           writeFileSync(join(directory, `${node}.ndjson`), cluster.output(node));
+        }
+      }
       return `${replay}\nThat directory also has the output of each node, such as n1.ndjson.`;
     } catch (thrown) {
       return `There is no replay, because it cannot be saved: ${(thrown as Error).message}`;

@@ -100,17 +100,19 @@ function logOf({ log = DEFAULT_LOG_NAME }: RunEvent): string {
 /** Splits the events into groups. Each action of the test, such as a kill, begins a new group. */
 function periodsOf(events: readonly RunEvent[]): readonly (readonly RunEvent[])[] {
   const periods: RunEvent[][] = [[]];
-  for (const event of events)
+  for (const event of events) {
     if (isAction(event)) periods.push([event]);
     else periods.at(-1)?.push(event);
+  }
   return periods;
 }
 
 function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): readonly Line[] {
   const others = period.filter((event) => !isOfTest(event) && !aimedAt.has(logOf(event)));
   const logsOfEvent = new Map<string, Set<string>>();
-  for (const other of others)
+  for (const other of others) {
     logsOfEvent.set(other.event, (logsOfEvent.get(other.event) ?? new Set()).add(logOf(other)));
+  }
   const lines = new Map<string, Line>();
   let work: Line | undefined;
   for (const event of period) {
@@ -150,8 +152,9 @@ function textOf(line: Line, ofDefaultLog: string): string {
   const [first] = line;
   const last = line.at(-1) ?? first;
   const { event, log, node } = first;
-  if (isWork(first) && !line.every((each) => isSameWork(first, each)))
+  if (isWork(first) && !line.every((each) => isSameWork(first, each))) {
     return `${line.length} deliveries and calls until ${secondsText(last.timeMs)} are left out`;
+  }
   if (isOfTest(first)) {
     const times = line.length > 1 ? `${line.length} times until ${secondsText(last.timeMs)}: ` : "";
     return `${times}${node === undefined ? "" : `${node} `}${testEventText(first.facts)}`;

@@ -297,8 +297,9 @@ export function fromInstallSnapshotRequest(
 ): SnapshotRequest | LogError {
   const { offer, chunk } = wire;
   if (offer !== null && chunk === null) return { kind: "offer", offer: fromWireOffer(offer) };
-  if (chunk === null || offer !== null)
+  if (chunk === null || offer !== null) {
     return new LogError("INVALID_ARGUMENT", "a request must be either an offer or a chunk");
+  }
   const { position, content, crc32 } = chunk;
   return { kind: "chunk", position, bytes: content, crc32 };
 }
@@ -348,8 +349,9 @@ export function writeIdentity(identity: PeerIdentity): Metadata {
   if (identity.clusterId !== undefined) metadata.set("balsa-cluster-id", identity.clusterId);
   metadata.set("balsa-incarnation", String(identity.incarnation));
   if (identity.bootId !== undefined) metadata.set("balsa-boot-id", identity.bootId);
-  if (identity.supportedVersion !== undefined)
+  if (identity.supportedVersion !== undefined) {
     metadata.set("balsa-version", String(identity.supportedVersion));
+  }
   if (identity.keyIds !== undefined) metadata.set("balsa-key-ids", identity.keyIds.join(","));
   return metadata;
 }

@@ -179,8 +179,9 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   closeStreams(to?: NodeId): void {
-    for (const [nodeId, peer] of this.#peers)
+    for (const [nodeId, peer] of this.#peers) {
       if (to === undefined || nodeId === to) peer.closeStream();
+    }
   }
 
   /**

@@ -180,8 +180,9 @@ export class RaftService {
 
   /** Ends the snapshot transfers of a named log that has closed. */
   endSnapshots(of: LogId): void {
-    for (const { logId, receiving } of this.#snapshots)
+    for (const { logId, receiving } of this.#snapshots) {
       if (logId === of) receiving.refuse(new LogError("CLOSED", "the log is closed"));
+    }
   }
 
   #namedLogs(call: LogsServerCall): void {
@@ -243,9 +244,11 @@ export class RaftService {
   }
 
   #receiveSnapshot(call: SnapshotServerCall, peer: NodeId, logId: LogId | undefined): void {
-    for (const older of this.#snapshots)
-      if (older.peer === peer && older.logId === logId)
+    for (const older of this.#snapshots) {
+      if (older.peer === peer && older.logId === logId) {
         older.receiving.refuse(new LogError("ABORTED", "a newer stream took its place"));
+      }
+    }
     const forget = () => this.#snapshots.delete(transfer);
     const receiving = new SnapshotReceiving(peer, {
       nodeId: this.#handler.identity().nodeId,
@@ -304,8 +307,9 @@ export class RaftService {
     const theirs = fromWireHandshake(call.request);
     // The port has checked this name against the certificate, even if other metadata is missing.
     const [speaker] = call.metadata.get(NODE_ID_KEY);
-    if (speaker !== undefined && speaker !== theirs.identity.nodeId)
+    if (speaker !== undefined && speaker !== theirs.identity.nodeId) {
       return reply(toStatus(invalid("the handshake is in the name of another node")));
+    }
     this.#isUp(theirs.identity.nodeId);
     this.#respond(reply, async () => toWireHandshake(await this.#handler.meet(theirs)));
   }
@@ -316,9 +320,9 @@ export class RaftService {
   ) {
     return (call: Call<Request>, reply: sendUnaryData<Response>): void => {
       const peer = this.#admit(call);
-      if (typeof peer === "string")
+      if (typeof peer === "string") {
         this.#respond(reply, async () => answer(peer, accept(call.request), call.metadata));
-      else reply(peer);
+      } else reply(peer);
     };
   }
 
@@ -340,8 +344,9 @@ export class RaftService {
   #admit(call: IncomingCall): NodeId | Refused {
     if (this.#closed) return { code: status.UNAVAILABLE, details: "closing" };
     const identity = readIdentity(call.metadata);
-    if (identity === undefined)
+    if (identity === undefined) {
       return { code: status.INVALID_ARGUMENT, details: "the caller does not say who it is" };
+    }
     const { nodeId } = identity;
     const reason = checkCaller(this.#handler, identity);
     if (reason !== undefined) return refused(reason);
@@ -496,8 +501,9 @@ export class PendingCalls<Request, Response> {
   add(key: string, request: Request): Promise<Response> {
     this.answer(key, new LogError("ABORTED", "a newer call took its place"));
     const oldest = this.#calls.keys().next();
-    if (this.#calls.size >= this.#max && oldest.done !== true)
+    if (this.#calls.size >= this.#max && oldest.done !== true) {
       this.answer(oldest.value, new LogError("BACKPRESSURE", "too many calls wait for an answer"));
+    }
     const cancelTimer = this.#scheduler.after(this.#timeoutMs, () =>
       this.answer(key, new LogError("TIMEOUT", "there was no answer in time")),
     );

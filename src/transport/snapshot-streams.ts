@@ -97,8 +97,9 @@ export class SnapshotSending {
   }
 
   #progressed(position: number): void {
-    if (position <= this.#acknowledged || position > this.#position)
+    if (position <= this.#acknowledged || position > this.#position) {
       return this.#end(nonsense(`it acknowledges ${position}, sent were ${this.#position} bytes`));
+    }
     this.#acknowledged = position;
     this.#source.progressed(position);
     this.#moved?.resolve();
@@ -187,8 +188,9 @@ export class SnapshotReceiving {
     if (request instanceof LogError) return this.#end(request);
     const bytes = request.kind === "chunk" ? request.bytes.length : 0;
     this.#queuedBytes += bytes;
-    if (this.#queuedBytes > this.#ports.window.windowBytes)
+    if (this.#queuedBytes > this.#ports.window.windowBytes) {
       return this.#end(new LogError("BACKPRESSURE", "more is on the way than the window allows"));
+    }
     this.#job(async () => {
       if (request.kind === "offer") await this.#offered(request.offer);
       else await this.#chunk(request);
@@ -214,8 +216,9 @@ export class SnapshotReceiving {
     this.#totalBytes = offer.totalBytes;
     this.#position = this.#sink.position;
     // The sender skips the reported bytes, so each side could wait for the other.
-    if (this.#reported?.hash === offer.hash && this.#position < this.#reported.bytes)
+    if (this.#reported?.hash === offer.hash && this.#position < this.#reported.bytes) {
       throw new LogError("ABORTED", "the staged part of the snapshot was deleted meanwhile");
+    }
     if (this.#open) await this.#finishIfWhole(this.#sink);
   }
 
@@ -223,12 +226,15 @@ export class SnapshotReceiving {
     const { position, bytes } = chunk;
     const sink = this.#sink;
     if (sink === undefined) throw invalid("a chunk comes before the offer");
-    if (bytes.length === 0 || bytes.length > this.#ports.window.chunkBytes)
+    if (bytes.length === 0 || bytes.length > this.#ports.window.chunkBytes) {
       throw invalid(`a chunk of ${bytes.length} bytes`);
-    if (position !== this.#position || position + bytes.length > this.#totalBytes)
+    }
+    if (position !== this.#position || position + bytes.length > this.#totalBytes) {
       throw invalid(`a chunk at ${position}, but the next one is at ${this.#position}`);
-    if (crc32(bytes) !== chunk.crc32)
+    }
+    if (crc32(bytes) !== chunk.crc32) {
       throw new LogError("CORRUPT", `the chunk at ${position} was corrupted on its way`);
+    }
     await sink.write(position, bytes);
     this.#position += bytes.length;
     if (!this.#open) return;
@@ -247,10 +253,12 @@ export class SnapshotReceiving {
 
   #faultOf({ leaderId, term, last, totalBytes, hash }: SnapshotOffer): string | undefined {
     const { nodeId } = this.#ports;
-    if (leaderId !== this.#from && leaderId !== nodeId)
+    if (leaderId !== this.#from && leaderId !== nodeId) {
       return "leader_id is neither the node that speaks nor this one";
-    if (term < 1 || last.index < 1 || last.term < 1 || last.term > term)
+    }
+    if (term < 1 || last.index < 1 || last.term < 1 || last.term > term) {
       return "an offer of an entry that cannot be";
+    }
     if (totalBytes < 1 || totalBytes > MAX_SNAPSHOT_BYTES) return `a snapshot of ${totalBytes} B`;
     return SHA256_HEX.test(hash) ? undefined : "the hash is not a SHA-256 in hex";
   }

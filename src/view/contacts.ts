@@ -53,8 +53,9 @@ export class Contacts extends Moment {
     const contactMs = this.contactMs(leader, node);
     const silentMs = contactMs === undefined ? undefined : this.timeMs - contactMs;
     const isHeard = silentMs !== undefined && silentMs < this.silenceLimitMs(leader);
-    if (!this.runs(node))
+    if (!this.runs(node)) {
       return isHeard && this.unheard.includes(node) ? undefined : this.absence(node);
+    }
     if (this.isCut(leader, node)) return `The link between ${leader} and ${node} is cut.`;
     if (!this.follows(node, leader)) return `${node} does not hear from ${leader}.`;
     if (silentMs === undefined || isHeard) return undefined;

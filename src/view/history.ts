@@ -121,8 +121,9 @@ export class SceneHistory {
 
   /** Forgets what happened before `timeMs`, but keeps the state of that moment. */
   forgetBefore(timeMs: number): void {
-    for (const list of [...this.#nodes.values(), ...this.#roles.values(), this.#cutLinks])
+    for (const list of [...this.#nodes.values(), ...this.#roles.values(), this.#cutLinks]) {
       list.splice(0, Math.max(0, countUntil(list, timeMs) - 1));
+    }
     for (const list of this.#happenings) list.splice(0, countUntil(list, timeMs));
     this.startMs = timeMs;
     this.version++;

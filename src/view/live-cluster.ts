@@ -214,7 +214,7 @@ class WatchedNode {
     this.#seen = undefined;
     this.#wasIsolated = undefined;
     while (!signal.aborted) {
-      if (this.#known === undefined || this.#known.state === "up")
+      if (this.#known === undefined || this.#known.state === "up") {
         try {
           await this.#follow(signal);
         } catch (thrown) {
@@ -223,6 +223,7 @@ class WatchedNode {
           // marked.
           if (this.#known === undefined) this.#enter("unreachable", LogError.from(thrown).message);
         }
+      }
       await sleep(systemScheduler, LOOK_EVERY_MS);
     }
   }
@@ -244,10 +245,11 @@ class WatchedNode {
       // could show the election of a new leader before the death of the old one.
       const agoMs = Math.max(0, systemClock.wallMs() - (known.endedAtMs ?? Infinity));
       this.#enter(known.state, known.reason, Math.max(nowMs - agoMs, this.#enteredMs));
-    } else if (known !== undefined && (before === "down" || before === "halted"))
+    } else if (known !== undefined && (before === "down" || before === "halted")) {
       this.#enter("starting", undefined);
-    else if (isSilent && before !== "starting")
+    } else if (isSilent && before !== "starting") {
       this.#enter("unreachable", `no answer for ${TIMEOUT_MS} ms`);
+    }
   }
 
   /** Reports the kills and starts that happened while nobody watched. No node's trace has them. */
@@ -366,7 +368,7 @@ class WatchedNode {
       const old = before.peers?.find((peer) => peer.node === node);
       // Before it replicates, the leader only looks for the place where the logs agree.
       if (old?.state !== "replicate") continue;
-      if (nextIndex > old.nextIndex)
+      if (nextIndex > old.nextIndex) {
         this.#emit({
           ...common,
           ...way,
@@ -376,7 +378,8 @@ class WatchedNode {
           fields: { prevLogIndex: old.nextIndex - 1, leaderCommit: now.commitIndex },
           entries: [old.nextIndex, nextIndex - 1],
         });
-      if (matchIndex > old.matchIndex)
+      }
+      if (matchIndex > old.matchIndex) {
         this.#emit({
           ...common,
           ...way,
@@ -385,6 +388,7 @@ class WatchedNode {
           to: leader,
           fields: { matchIndex },
         });
+      }
     }
   }
 

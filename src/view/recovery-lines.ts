@@ -34,9 +34,9 @@ export function recoveryLines(operations: readonly Facts[]): readonly RecoveryLi
     else if (operation === "read" && !fileEnds.has(file)) {
       fileEnds.set(file, end);
       tell(`${range} (its end, for the footer)`);
-    } else if (operation === "write" && !hasWritten && end === fileEnds.get(file))
+    } else if (operation === "write" && !hasWritten && end === fileEnds.get(file)) {
       tell(`${range} (the same footer again, to be sure that it is synced)`);
-    else tell(range);
+    } else tell(range);
     hasWritten ||= operation === "write";
   }
   return lines;

@@ -199,7 +199,7 @@ export class ViewServer {
   async #listen(): Promise<void> {
     const { ports } = this.#options;
     let failure: unknown;
-    for (const port of ports)
+    for (const port of ports) {
       try {
         await new Promise<void>((resolve, reject) => {
           this.#server.once("error", reject).listen(port, "127.0.0.1", () => {
@@ -215,6 +215,7 @@ export class ViewServer {
         this.#server.removeAllListeners("error");
         failure = thrown;
       }
+    }
     throw failure;
   }
 
@@ -249,8 +250,9 @@ export class ViewServer {
     const isHeadOnly = method === "HEAD";
     if (bytes !== undefined) return sendFile(response, file, bytes, isHeadOnly);
     if (isTicket) return this.#open(path.slice(6), response, isHeadOnly);
-    if (!this.#isToken(headers.authorization))
+    if (!this.#isToken(headers.authorization)) {
       throw new RequestError(401, "the web UI's address has a token: open it as it was printed");
+    }
     return this.#serveData(path, new URLSearchParams(search), request, response);
   }
 
@@ -268,12 +270,14 @@ export class ViewServer {
       const body = await this.#bodyOf(request);
       return this.#work(response, () => askQueues(cluster, path, log, body));
     }
-    if (path === "/snapshot" || path === "/demo-log")
+    if (path === "/snapshot" || path === "/demo-log") {
       return this.#work(response, () => askSnapshots(cluster, path, log));
+    }
     const source = (await cluster.ofLog?.(log)) ?? cluster;
     const cursor = search.get("after");
-    if (path === "/scene" && cursor !== null && source.sceneAfter !== undefined)
+    if (path === "/scene" && cursor !== null && source.sceneAfter !== undefined) {
       return sendScenePart(await source.sceneAfter(cursor), response);
+    }
     if (path === "/scene") return this.#sendScene(source, response, request.method === "HEAD");
     if (path === "/act") {
       if (source.act === undefined) throw new RequestError(403, "this web UI can only look");
@@ -302,8 +306,9 @@ export class ViewServer {
       ticket === undefined ||
       systemClock.nowMs() > ticket.untilMs ||
       !isEqual(secret, ticket.secret)
-    )
+    ) {
       throw new RequestError(403, "this address works only once: open the one that was printed");
+    }
     // A program that only checks the address must not use it up, and so does not get the token.
     if (isHeadOnly) return void response.writeHead(302, { "cache-control": "no-store" }).end();
     this.#ticket = undefined;
@@ -420,8 +425,9 @@ function sendJson(response: ServerResponse, status: number, value: object): void
 }
 
 function actionIn({ verb, node, value }: Readonly<Record<string, unknown>>): Action {
-  if (typeof verb !== "string" || (node !== undefined && typeof node !== "string"))
+  if (typeof verb !== "string" || (node !== undefined && typeof node !== "string")) {
     throw new RequestError(400, "an action has a verb, and the name of a node");
+  }
   if (value === undefined) return { verb, node };
   if (typeof value === "string") return { verb, node, value };
   throw new RequestError(400, "the value of an action is a text");
@@ -447,8 +453,9 @@ async function askSnapshots({ snapshots }: ViewSource, path: string, log: string
 function jobsQueryIn(body: Readonly<Record<string, unknown>>): JobsQuery {
   const { queue, from = 0 } = body;
   const filter = JOB_FILTERS.find((known) => known === body["filter"]);
-  if (filter !== body["filter"])
+  if (filter !== body["filter"]) {
     throw new RequestError(400, `the filter is one of ${JOB_FILTERS.join(", ")}`);
+  }
   if ((queue === undefined || isCount(queue)) && isCount(from)) return { queue, from, filter };
   throw new RequestError(400, "the id of a queue and the first offset are whole numbers");
 }
@@ -456,8 +463,9 @@ function jobsQueryIn(body: Readonly<Record<string, unknown>>): JobsQuery {
 function queueActionIn({ verb, queue, jobs }: Readonly<Record<string, unknown>>): QueueAction {
   if (!isCount(queue)) throw new RequestError(400, "a change has the id of a queue");
   if (verb === "pause" || verb === "resume") return { verb, queue };
-  if (verb !== "retry" && verb !== "drop")
+  if (verb !== "retry" && verb !== "drop") {
     throw new RequestError(400, "the verb is one of retry, drop, pause, resume");
+  }
   if (jobs === "parked" || isCount(jobs)) return { verb, queue, jobs };
   throw new RequestError(400, `${verb} needs the offset of a job, or "parked"`);
 }
@@ -469,8 +477,9 @@ function isCount(value: unknown): value is number {
 function queryIn(body: Readonly<Record<string, unknown>>): Query {
   const { node, from = 0, time, to, toTime, before, key, text } = body;
   const table = TABLES.find((known) => known === body["table"]);
-  if (table === undefined || typeof node !== "string")
+  if (table === undefined || typeof node !== "string") {
     throw new RequestError(400, `a query has a node, and a table: ${TABLES.join(", ")}`);
+  }
   const numbers = {
     "first offset": from,
     '"time"': time,
@@ -478,17 +487,21 @@ function queryIn(body: Readonly<Record<string, unknown>>): Query {
     '"toTime"': toTime,
     '"before"': before,
   };
-  for (const [name, value] of Object.entries(numbers))
-    if (value !== undefined && !isCount(value))
+  for (const [name, value] of Object.entries(numbers)) {
+    if (value !== undefined && !isCount(value)) {
       throw new RequestError(400, `the ${name} of a query is a whole number, 0 or more`);
-  if ([key, text].some((value) => value !== undefined && typeof value !== "string"))
+    }
+  }
+  if ([key, text].some((value) => value !== undefined && typeof value !== "string")) {
     throw new RequestError(400, 'the "key" and the "text" of a query are texts');
+  }
   return { table, node, from, time, to, toTime, before, key, text } as Query;
 }
 
 function subjectIn({ node, file, index }: Readonly<Record<string, unknown>>): Subject {
-  if (typeof node !== "string" || typeof file !== "string")
+  if (typeof node !== "string" || typeof file !== "string") {
     throw new RequestError(400, "a subject has the names of a node and of a file");
+  }
   if (index === undefined) return { node, file };
   if (Number.isSafeInteger(index)) return { node, file, index: index as number };
   throw new RequestError(400, "the index of an entry is a whole number");
@@ -528,9 +541,10 @@ export class SceneStream {
 
   add(record: SceneRecord): void {
     const line = `${JSON.stringify(record)}\n`;
-    for (const reader of this.#readers)
+    for (const reader of this.#readers) {
       if (reader.readableLength > MAX_WAITING_BYTES) reader.destroy();
       else reader.push(line);
+    }
     if (record.kind === "time") {
       this.#timeLine = line;
       return;

@@ -37,11 +37,12 @@ export function snapshotText(node: string, view: NodeView): string {
   const index = replacedIndexOf(view);
   const sentences: string[] = [];
   if (index > 0) sentences.push(`On ${node}, a snapshot replaces entries 1 to ${index}.`);
-  if (snapshotIndex > index)
+  if (snapshotIndex > index) {
     sentences.push(
       `The newest snapshot covers entries 1 to ${snapshotIndex}, ` +
         `but the log still keeps ${index + 1} to ${snapshotIndex}.`,
     );
+  }
   return sentences.join(" ");
 }
 
@@ -104,8 +105,9 @@ function transfersIn(events: readonly EventRecord[]): readonly Transfer[] {
     }
     // The sender finishes before the receiver has installed the snapshot. The transfer is extended,
     // so that the page shows it until the installation.
-    if (event === "snapshot.installed" && open?.arrives && open.lastIndex === facts["lastIndex"])
+    if (event === "snapshot.installed" && open?.arrives && open.lastIndex === facts["lastIndex"]) {
       open.endMs = timeMs;
+    }
     if (!isNew) continue;
     const [lastIndex, bytes] = [Number(facts["lastIndex"]), Number(facts["totalBytes"])];
     transfers.push({

@@ -229,8 +229,9 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     // An action that joined an earlier item would stand before the action that it undoes.
     const sinceMs = isAction ? (actions.get(node)?.timeMs ?? -Infinity) : -Infinity;
     if (isTogether && node !== undefined && known.timeMs >= sinceMs) {
-      if (known.nodes.every((other) => other.node !== node))
+      if (known.nodes.every((other) => other.node !== node)) {
         known.nodes.push({ node, timeMs: item.timeMs });
+      }
       return known;
     }
     if (node !== undefined) item.nodes.push({ node, timeMs: item.timeMs });
@@ -283,8 +284,9 @@ function isOutdatedSnapshot(history: SceneHistory, record: EventRecord): boolean
 }
 
 function textOf({ event, term, facts, node }: EventRecord, ledTerm: number | undefined): string {
-  if (event === "world.reconnected")
+  if (event === "world.reconnected") {
     return node === undefined ? "All links work again" : "is connected again";
+  }
   // The faults of a simulation have no text, because the story shows their effects.
   const text =
     TEXTS[event]?.(facts) ?? eventText(event, { term, ledTerm, ...facts }, PAGE_TEXTS) ?? "";
@@ -395,10 +397,11 @@ function corruptEverywhere(moment: Moment): string | undefined {
 
 function withoutLeader(moment: Moment): string {
   const { running, unheard } = moment;
-  if (!moment.isMajority(running))
+  if (!moment.isMajority(running)) {
     return moment.isMajority([...running, ...unheard])
       ? "No majority answers."
       : "No majority runs: nothing can be appended.";
+  }
   const candidate = running.find((node) => moment.viewOf(node).role?.endsWith("andidate"));
   if (candidate === undefined) return "No leader yet.";
   const { role, term } = moment.viewOf(candidate);
@@ -417,10 +420,11 @@ function withLeader(moment: Moment, leader: string): string {
   const reached = moment.running.filter(
     (node) => !cut.has(`${leader}>${node}`) && !cut.has(`${node}>${leader}`),
   );
-  if (!moment.isMajority(reached))
+  if (!moment.isMajority(reached)) {
     return moment.isMajority([...reached, ...moment.unheard])
       ? `${leads}, but no majority answers.`
       : `${leads}, but reaches no majority: it can commit nothing.`;
+  }
   if (firstFaulty !== undefined) return `${leads}, but its entry ${firstFaulty} is corrupt.`;
   // A new leader learns what is committed only when it commits an entry of its own.
   if (ready === false) return `${leads}, and accepts no appends yet.`;

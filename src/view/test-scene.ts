@@ -46,8 +46,9 @@ export function mainLogOf(events: readonly RunEvent[]): string | undefined {
   const fired = events.findLast(({ event }) => event === "test.failpoint");
   if (fired !== undefined) return fired.log;
   const appends = new Map<string | undefined, number>();
-  for (const { event, log } of events)
+  for (const { event, log } of events) {
     if (event === "append.committed") appends.set(log, (appends.get(log) ?? 0) + 1);
+  }
   return [...appends].sort(([, a], [, b]) => b - a)[0]?.[0];
 }
 
@@ -118,13 +119,14 @@ class TestScene {
     const { pictures } = this.#scene;
     if (event === UP) return pictures.change(node, timeMs, { process: "up" });
     if (event === "append.committed") this.#tellCommit(happened);
-    else if (event === "job.dealt")
+    else if (event === "job.dealt") {
       this.records.push({ kind: "event", timeMs, node, event, facts });
-    else if (!SILENT.has(event)) this.#scene.add({ timeMs, node, term, event, facts });
+    } else if (!SILENT.has(event)) this.#scene.add({ timeMs, node, term, event, facts });
     pictures.change(node, timeMs, positionsAfter(happened, pictures.pictureOf(node)));
     if (!this.#isSimulated) this.#infer(happened, node);
-    if (event === "append.stamped" || event === "append.followerSynced")
+    if (event === "append.stamped" || event === "append.followerSynced") {
       this.#addBatch(happened, node);
+    }
   }
 
   /**

@@ -50,13 +50,15 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
   const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
   if (view.lastIndex === undefined) return answer(unreported(moment, node));
-  if (index < (view.firstIndex ?? 1))
+  if (index < (view.firstIndex ?? 1)) {
     return answer(`It was committed, and a snapshot has replaced it on ${node}.`);
-  if (index > view.lastIndex)
+  }
+  if (index > view.lastIndex) {
     return answer(
       `${node} has no entry ${index}: its log ends with ${view.lastIndex}.`,
       index <= moment.commitIndex ? ["Another node has committed it."] : [],
     );
+  }
   const term = termAt(view, index);
   const having = moment.nodes.filter((other) => {
     const { durableIndex = 0, firstIndex = 1, terms } = moment.viewOf(other);
@@ -76,19 +78,21 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
     const hasCommitted = firstIndex <= index && index <= commitIndex;
     return hasCommitted && term !== undefined && otherTerm !== undefined && otherTerm !== term;
   });
-  if (index <= (view.commitIndex ?? 0) && rival !== undefined)
+  if (index <= (view.commitIndex ?? 0) && rival !== undefined) {
     return answer(
       `${node} takes it for committed, but ${rival} has committed another entry here. ` +
         "That must never happen.",
       [synced],
     );
-  if (index <= (view.commitIndex ?? 0))
+  }
+  if (index <= (view.commitIndex ?? 0)) {
     return answer(
       "It is committed, so it stays: a leader had it, or a later " +
         "entry, on a majority in the term " +
         "of that entry.",
       [synced],
     );
+  }
   const { reason, facts } = whyPending(moment, { node, index, term, having, synced, rival });
   return answer(reason, facts);
 }
@@ -111,43 +115,50 @@ function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
   const { leader } = moment;
   const hasCommitted = (other: string) =>
     index <= (moment.viewOf(other).commitIndex ?? 0) && moment.termAt(other, index) === term;
-  if (moment.nodes.some(hasCommitted))
+  if (moment.nodes.some(hasCommitted)) {
     return answer(`It is committed. ${node} has not heard of it yet.`, [
       leader === undefined
         ? "The next leader tells it."
         : (moment.trouble(leader, node) ?? `The next message of ${leader} tells it.`),
     ]);
+  }
   const leaderTerm = leader === undefined ? undefined : moment.termAt(leader, index);
   const isOlder = leader !== undefined && term !== undefined && term < moment.termOf(leader);
-  if (isOlder && leaderTerm !== undefined && leaderTerm !== term)
+  if (isOlder && leaderTerm !== undefined && leaderTerm !== term) {
     return answer(
       `No: the leader ${leader} has another entry ${index}, of term ${leaderTerm}. ` +
         `${node} removes its own when that one arrives.`,
     );
-  if (rival !== undefined)
+  }
+  if (rival !== undefined) {
     return answer(`No: ${rival} has committed another entry ${index}. ${node} loses its own.`);
-  if (leader === undefined)
+  }
+  if (leader === undefined) {
     return answer(doubtOf(moment) ?? "No node leads, and only a leader commits.", [
       synced,
       ...withoutLeader(moment),
     ]);
+  }
   const { firstIndex = 1, lastIndex = 0, term: led } = moment.viewOf(leader);
-  if (index < firstIndex)
+  if (index < firstIndex) {
     return answer(
       `An entry ${index} is committed, and a snapshot has replaced it on ${leader}. ` +
         `${node} has not heard yet whether it is this one.`,
       [],
     );
-  if (isOlder && index > lastIndex)
+  }
+  if (isOlder && index > lastIndex) {
     return answer(
       `No: it is of term ${term}, and the leader ${leader} does not have it. ` +
         `${node} removes it when the leader's entries arrive.`,
     );
-  if (isOlder && moment.isMajority(having))
+  }
+  if (isOlder && moment.isMajority(having)) {
     return answer(
       `A majority has it, but it is of term ${term}, and ${leader} leads term ${led}. A ` +
         "leader commits earlier terms only together with an entry of its own.",
     );
+  }
   const reason = moment.isMajority(having)
     ? `A majority has it on disk, but the leader ${leader} has not heard that yet.`
     : `Not enough nodes ${moment.unheard.length > 0 ? "are known to " : ""}have it on disk yet.`;
@@ -158,8 +169,9 @@ function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
 function doubtOf(moment: Contacts): string | undefined {
   const { running, unheard } = moment;
   const hidden = unheard.find((leader) => running.some((node) => moment.follows(node, leader)));
-  if (hidden !== undefined)
+  if (hidden !== undefined) {
     return `That is not known: ${hidden} is taken for the leader, but is unreachable from here.`;
+  }
   if (!moment.isMajority(unheard)) return undefined;
   return `No node that answers leads. Whether one of ${joinNames(unheard)} does is not known.`;
 }
@@ -170,8 +182,9 @@ function withoutLeader(moment: Contacts): readonly string[] {
   if (running.length === 0) return [`No node ${one}; ${majorityText}.`];
   const run = `${joinNames(running)} ${running.length === 1 ? one : several}`;
   if (!moment.isMajority(running)) return [`Only ${run}; ${majorityText}.`];
-  if (!running.some((node) => moment.isMajority(moment.reachable(node))))
+  if (!running.some((node) => moment.isMajority(moment.reachable(node)))) {
     return [`${run}, but none reaches a majority.`];
+  }
   return [`${run}. Only an election shows whether a majority of them reach each other.`];
 }
 
@@ -180,8 +193,9 @@ function whyLeader(moment: Contacts, node: string): Answer {
   const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
   if (!moment.runs(node)) return answer(moment.absence(node));
-  if (view.role === "waiting")
+  if (view.role === "waiting") {
     return answer("It has not joined the cluster yet.", view.reason ? [view.reason] : []);
+  }
   const { leader } = moment;
   if (view.role === "leader") {
     const voters = votesFor(moment, node, view.term ?? 0);
@@ -194,14 +208,16 @@ function whyLeader(moment: Contacts, node: string): Answer {
         moment.viewOf(other).role === "leader" &&
         moment.termOf(other) === view.term,
     );
-    if (twin !== undefined)
+    if (twin !== undefined) {
       return answer(`${twin} leads term ${view.term} too. That must never happen.`, votes);
-    if (leader !== node)
+    }
+    if (leader !== node) {
       return answer(
         `It only believes so. ${leader} leads term ${moment.viewOf(leader ?? "").term}, which is ` +
           `newer; ${node} steps down when it hears of it.`,
         votes,
       );
+    }
     return answer(
       `A majority voted for it in term ${view.term}.` +
         (isAlone ? " It reaches no majority any more, and steps down soon." : ""),
@@ -209,12 +225,15 @@ function whyLeader(moment: Contacts, node: string): Answer {
     );
   }
   if (view.role === "learner") return answer("It is a learner: it gets the log, and has no vote.");
-  if (view.role === "nonVoter")
+  if (view.role === "nonVoter") {
     return answer("Its disk is not the one that the cluster knows, so it may not campaign.");
-  if (moment.membershipOf(node) === "learner")
+  }
+  if (moment.membershipOf(node) === "learner") {
     return answer("It is a learner: it gets the log, and does not vote.");
-  if (moment.membershipOf(node) === undefined)
+  }
+  if (moment.membershipOf(node) === undefined) {
     return answer("It is not a member of the cluster any more, or not yet.");
+  }
   return { ...whyNotElected(moment, node), source };
 }
 
@@ -225,28 +244,33 @@ function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
   if (leader !== undefined && moment.follows(node, leader)) {
     const trouble = moment.trouble(leader, node);
     // A follower keeps its leader for an election timeout, which may be long.
-    if (trouble !== undefined && !moment.isCut(leader, node))
+    if (trouble !== undefined && !moment.isCut(leader, node)) {
       return answer(`${node} still takes ${leader} for the leader.`, [trouble]);
+    }
     return answer(`${leader} leads, and ${node} hears from it. It campaigns only after a silence.`);
   }
-  if (moment.unheard.includes(leaderId))
+  if (moment.unheard.includes(leaderId)) {
     return answer(`It takes ${leaderId} for the leader.`, [moment.absence(leaderId)]);
+  }
   const led = leader === undefined ? [] : [`${leader} leads, but ${node} does not hear from it.`];
   const obstacles = moment.known.flatMap((other) => moment.obstacle(node, other) ?? []);
   const reached = moment.reachable(node);
-  if (!moment.isMajority([...reached, ...moment.unheard]))
+  if (!moment.isMajority([...reached, ...moment.unheard])) {
     return answer(`It reaches only ${joinNames(reached)}; ${moment.majorityText}.`, [
       ...led,
       ...obstacles,
     ]);
+  }
   const refusals = moment.refusalsOf(node);
-  if (refusals.length > 0)
+  if (refusals.length > 0) {
     return answer("Others did not vote for it.", [...refusals, ...obstacles]);
-  if (moment.campaigns(node))
+  }
+  if (moment.campaigns(node)) {
     return answer(`It asks for votes, and has too few; ${moment.majorityText}.`, [
       ...led,
       ...obstacles,
     ]);
+  }
   if (problems !== undefined) return answer("It hears from no leader.", [problems]);
   const dueMs = electionDeadline?.[1] ?? 0;
   const waits = dueMs > moment.timeMs ? ` in ${Math.round(dueMs - moment.timeMs)} ms` : " soon";
@@ -289,12 +313,13 @@ function whySegment(moment: Contacts, node: string, file: string): Answer {
   const { segments, snapshotIndex = 0 } = moment.viewOf(node);
   if (segments === undefined) return { reason: unreported(moment, node), facts: [], source };
   const segment = segments.find((each) => each.file === file);
-  if (segment === undefined)
+  if (segment === undefined) {
     return {
       reason: `${node} reports no segment ${file}. It was deleted, or never existed.`,
       facts: segments.slice(0, 1).map((oldest) => `The oldest that it reports is ${oldest.file}.`),
       source,
     };
+  }
   const { firstIndex, lastIndex, reason = "" } = segment;
   const facts = [
     `It holds entries ${firstIndex} to ${lastIndex}.`,
@@ -311,30 +336,35 @@ function whyRead(moment: Contacts, node: string): Answer {
   if (!moment.runs(node)) return answer(moment.absence(node));
   const { appliedIndex = 0 } = moment.viewOf(node);
   const { leader } = moment;
-  if (leader === undefined)
+  if (leader === undefined) {
     return answer(
       doubtOf(moment) ?? "No node leads, and only a leader knows what is committed.",
       withoutLeader(moment),
     );
+  }
   const trouble = moment.trouble(leader, node);
-  if (trouble !== undefined)
+  if (trouble !== undefined) {
     return answer(
       `${node} must ask the leader ${leader} what is committed, and does not reach it.`,
       [trouble],
     );
+  }
   const { ready, commitIndex = 0, term } = moment.viewOf(leader);
-  if (!moment.isMajority(moment.answering(leader)))
+  if (!moment.isMajority(moment.answering(leader))) {
     return answer(
       `${leader} must hear from a majority that it still leads, and reaches only ` +
         `${joinNames(moment.answering(leader))}.`,
       moment.troublesOf(leader),
     );
-  if (ready === false)
+  }
+  if (ready === false) {
     return answer(`${leader} has not committed an entry of its term ${term} yet.`);
-  if (appliedIndex < commitIndex)
+  }
+  if (appliedIndex < commitIndex) {
     return answer(`${node} must first have everything that is committed.`, [
       `It has applied entries up to ${appliedIndex}; ${leader} committed up to ${commitIndex}.`,
     ]);
+  }
   return answer(
     "It would not wait: one round of heartbeats confirms the leader, then it is served.",
     ["The nodes would not know yet of a fault that has only just begun."],

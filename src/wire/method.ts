@@ -71,8 +71,9 @@ function check(value: unknown, field: string): void {
   if (typeof value === "number") {
     if (field === "createTime" && isCreateTime(value)) return;
     const max = NOT_COUNTED.has(field) ? Number.MAX_SAFE_INTEGER : MAX_RECEIVED_NUMBER;
-    if (!Number.isInteger(value) || value < 0 || value > max)
+    if (!Number.isInteger(value) || value < 0 || value > max) {
       throw new LogError("INVALID_ARGUMENT", `${field} is beyond ${max}`);
+    }
   } else if (Array.isArray(value)) {
     for (const item of value) check(item, field);
   } else if (typeof value === "object" && value !== null && !isBytes(value)) {

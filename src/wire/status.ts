@@ -79,8 +79,9 @@ export function toStatus(thrown: unknown, dialed = ""): CallStatus {
   const leader = thrown.leader && addressFor(dialed, thrown.leader);
   if (leader !== undefined) metadata.set("balsa-leader", encodeText(leader));
   if (thrown.term !== undefined) metadata.set("balsa-term", String(thrown.term));
-  if (thrown.logStartOffset !== undefined)
+  if (thrown.logStartOffset !== undefined) {
     metadata.set("balsa-log-start-offset", String(thrown.logStartOffset));
+  }
   const actualOffset = thrown.actualOffset ?? undefined;
   if (actualOffset !== undefined) metadata.set("balsa-actual-offset", String(actualOffset));
   const { retryAfterMs } = thrown;
@@ -243,8 +244,9 @@ function bareStatus(code: unknown, details: string): Bare {
       if (Number(STATUS_WORDING.announcedLength.exec(details)?.[1]) >= MIN_LENGTH_OF_TEXT) {
         return notFromNode("a page of text");
       }
-      if (STATUS_WORDING.tooLarge.test(details))
+      if (STATUS_WORDING.tooLarge.test(details)) {
         return { code: "RECORD_TOO_LARGE", message, reached: true };
+      }
       return { code: "BACKPRESSURE", message, reached: true };
     case grpcStatus.INVALID_ARGUMENT:
       return { code: "INVALID_ARGUMENT", message, reached: false };
@@ -273,10 +275,12 @@ function bareStatus(code: unknown, details: string): Bare {
       const why = STATUS_WORDING.lastError.exec(message)?.[1] ?? message;
       const reached = !STATUS_WORDING.neverSent.test(details);
       // grpc-js passes on only the text of the error with which a connection failed.
-      if (why.includes(CLOSED_IN_HANDSHAKE))
+      if (why.includes(CLOSED_IN_HANDSHAKE)) {
         return { code: "UNAVAILABLE", message: why, reached, reason: "closedInHandshake" };
-      if (!why.includes(NO_TLS))
+      }
+      if (!why.includes(NO_TLS)) {
         return { code: "UNAVAILABLE", reached, ...namingProxy(why, details) };
+      }
       const hint = "compare the certificates: `balsa certs list`";
       return { code: "UNAVAILABLE", message: why, reached, hint, reason: "noTls" };
     }

@@ -52,8 +52,9 @@ describe("the disk fault shim", () => {
     const env = { ...process.env, [SWITCH_VARIABLE]: switches.pathOf("n1") };
     child = spawn(process.execPath, words, { env, stdio: ["pipe", "pipe", "inherit"] });
     lines = [];
-    if (child.stdout !== null)
+    if (child.stdout !== null) {
       createInterface({ input: child.stdout }).on("line", (line) => lines.push(line));
+    }
     await until(() => lines.includes("ready"));
   });
 

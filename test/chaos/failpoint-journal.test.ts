@@ -29,11 +29,12 @@ describe("the journal of failpoints", () => {
   it("fires once, counted over all nodes and their restarts, without the driver's help", () => {
     const { driver, fired, open } = armed(1000);
     const [one, other] = [open(), open()];
-    for (let round = 0; round < 500; round++)
+    for (let round = 0; round < 500; round++) {
       expect([one.pass(momentOf("n1")), other.pass(momentOf("n2"))]).toEqual([
         undefined,
         undefined,
       ]);
+    }
     expect(open().pass(momentOf("n3"))).toMatchObject({ action: "kill" });
     expect(one.pass(momentOf("n1"))).toBeUndefined();
     driver.update();

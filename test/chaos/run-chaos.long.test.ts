@@ -65,8 +65,9 @@ describe("balsa chaos run", () => {
   it("injects all kinds of faults into its own nodes and finds no violation", async () => {
     // A slow machine may do too little in a short run to meet every case. Every run must be kept.
     let report = await keptRun(8);
-    for (let seconds = 16; seconds <= 64 && casesMissingIn(report).length > 0; seconds *= 2)
+    for (let seconds = 16; seconds <= 64 && casesMissingIn(report).length > 0; seconds *= 2) {
       report = await keptRun(seconds);
+    }
     expect(casesMissingIn(report)).toEqual([]);
     expect(report.logs).toContainEqual(
       expect.objectContaining({ name: "chaos-1", verdict: "kept" }),
@@ -186,8 +187,9 @@ describe("the verdict", () => {
       const { verdict } = await judgeUnderLoad(options, async (history) => {
         await acknowledged(history, 50);
         await all(cluster, "kill");
-        for (const [nodeId, data] of cluster.dataDirectories)
+        for (const [nodeId, data] of cluster.dataDirectories) {
           copyDataDirectory(data, join(scratch, nodeId));
+        }
         await all(cluster, "start");
         await acknowledged(history, 50);
         await all(cluster, "kill");

@@ -42,17 +42,20 @@ async function checkLine(line: string): Promise<void> {
   if (found === undefined || / (--help|-h)\b/.test(line)) return;
   const { command, words } = found;
   readArguments("advised", PLACEHOLDER.test(line) ? withAnyValues(command) : command, words);
-  if (command.flags["log"] === logFlag.log && !words.some((word) => /^--log\b/.test(word)))
+  if (command.flags["log"] === logFlag.log && !words.some((word) => /^--log\b/.test(word))) {
     throw new Error("it does not name its log");
+  }
 }
 
 async function faultsIn(all: readonly Advice[]): Promise<readonly string[]> {
   const faults: string[] = [];
-  for (const { place, text } of all)
-    for (const [, line = ""] of text.matchAll(/`balsa ([^`]+)`/g))
+  for (const { place, text } of all) {
+    for (const [, line = ""] of text.matchAll(/`balsa ([^`]+)`/g)) {
       await checkLine(line).catch(({ message }: Error) =>
         faults.push(`${place}: ${line}: ${message}`),
       );
+    }
+  }
   return faults;
 }
 

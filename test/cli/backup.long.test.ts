@@ -58,8 +58,9 @@ describe("a cluster that is backed up while clients append", () => {
     expect(two.files).toBeGreaterThan(one.files);
     expect(two.newBytes).toBeLessThan(one.newBytes + two.newBytes);
     const files = cluster.path("store", "files");
-    for (const name of readdirSync(files))
+    for (const name of readdirSync(files)) {
       expect(statSync(join(files, name)).mode & 0o777).toBe(0o600);
+    }
     const before = await records();
     expect(before).toHaveLength(7_000);
 
@@ -74,14 +75,17 @@ describe("a cluster that is backed up while clients append", () => {
     await succeed(["append", "after"]);
     expect((await records()).at(-1)).toMatch(/^7000 \S+ {2}after$/);
     // The sealed segments are the old ones, byte for byte.
-    for (const name of readdirSync(cluster.path("lost", "n1", "log")).slice(0, 4))
-      if (name.endsWith(".log"))
-        for (const node of nodes)
+    for (const name of readdirSync(cluster.path("lost", "n1", "log")).slice(0, 4)) {
+      if (name.endsWith(".log")) {
+        for (const node of nodes) {
           expect(
             readFileSync(cluster.path(node, "log", name)).equals(
               readFileSync(cluster.path("lost", "n1", "log", name)),
             ),
           ).toBe(true);
+        }
+      }
+    }
     expect(await cluster.balsa(["backup", "create", "store"])).toMatchObject({ code: 3 });
     second.child.kill("SIGINT");
     await second.finished;

@@ -136,13 +136,14 @@ describe("bad input", () => {
     await new Promise<void>((done) => other.listen(0, "127.0.0.1", done));
     const address = `127.0.0.1:${(other.address() as AddressInfo).port}`;
     const answer = `balsa: ${address} is not the client port of a Balsa node`;
-    for (const words of [["status"], ["append", "x"]])
+    for (const words of [["status"], ["append", "x"]]) {
       await withinSomeLimit(async (limitMs) => {
         const flags = ["--timeout", `${10 * limitMs}ms`, "--endpoints", address];
         const { code, stderr } = await balsa([...words, ...flags]);
         expect(code).toBe(2);
         expect(stderr).toContain(answer);
       });
+    }
     other.closeAllConnections();
     other.close();
   });

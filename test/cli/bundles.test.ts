@@ -43,8 +43,9 @@ describe("the bundles", () => {
   });
 
   it("come with the licenses of the parsers", () => {
-    for (const name of ["yaml", "yargs", "yargs-parser"])
+    for (const name of ["yaml", "yargs", "yargs-parser"]) {
       expect(built("bin/LICENSES.txt")).toContain(`== ${name} `);
+    }
   });
 
   it("share the classes of errors between balsa/testing and the other entries", () => {

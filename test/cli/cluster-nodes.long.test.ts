@@ -170,8 +170,9 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     const rolling = () => cluster.balsa(["cluster", "restart", "--rolling"]);
     const both = await Promise.all([rolling(), rolling()]);
     expect(both.map(({ code }) => code)).toContain(0);
-    for (const { code, stderr } of both)
+    for (const { code, stderr } of both) {
       if (code !== 0) expect(stderr).toContain("a rolling restart is under way");
+    }
 
     // A half-edited Procfile does not keep a node down, and a missing one changes nothing.
     for (const text of ["n1 balsa start", "web: other program"]) {

@@ -74,8 +74,9 @@ describe("a running local cluster", () => {
       recursive: true,
       filter: (path) => !path.endsWith(".map"),
     });
-    for (const name of ["package.json", "node_modules", "dist/page"])
+    for (const name of ["package.json", "node_modules", "dist/page"]) {
       symlinkSync(packagePath(name), join(installed, name));
+    }
     supervisor = await cluster.up(join(installed, "dist/bin/balsa.js"));
     rmSync(join(installed, "dist"), { recursive: true });
   });
@@ -85,8 +86,9 @@ describe("a running local cluster", () => {
   it("keeps its files and new keys out of git, but not the files of the user", async () => {
     await appends(cluster, "a");
     await cluster.balsa(["certs", "create", "n1"]);
-    for (const name of ["data/cities.csv", "data/n1/notes.txt"])
+    for (const name of ["data/cities.csv", "data/n1/notes.txt"]) {
       writeFileSync(cluster.path(name), "");
+    }
     expect(stagedIn(cluster.directory).filter((name) => /^(data|certs)/.test(name))).toEqual([
       ...["certs/ca.crt", "certs/n1.crt", "data/cities.csv", "data/n1/notes.txt"],
     ]);

@@ -43,9 +43,11 @@ function loadBundle(words) {
 function saveListeners(emitter) {
   const saved = new Map(emitter.eventNames().map((name) => [name, emitter.listeners(name)]));
   return () => {
-    for (const name of emitter.eventNames())
-      for (const listener of emitter.listeners(name))
+    for (const name of emitter.eventNames()) {
+      for (const listener of emitter.listeners(name)) {
         if (!saved.get(name)?.includes(listener)) emitter.off(name, listener);
+      }
+    }
   };
 }
 

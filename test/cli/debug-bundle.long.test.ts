@@ -73,9 +73,11 @@ beforeAll(async () => {
   const files = place("files");
   mkdirSync(files);
   execFileSync("tar", ["-xzf", out, "--strip-components=1", "-C", files]);
-  for (const name of readdirSync(files, { recursive: true, encoding: "utf8" }))
-    if (/\.(json|ndjson|txt)$/.test(name))
+  for (const name of readdirSync(files, { recursive: true, encoding: "utf8" })) {
+    if (/\.(json|ndjson|txt)$/.test(name)) {
       bundle.set(name, readFileSync(join(files, name), "utf8"));
+    }
+  }
 });
 
 afterAll(async () => {
@@ -102,11 +104,12 @@ describe("a debug bundle", () => {
       expect(secret.length, where).toBeGreaterThan(10);
       const bytes = Buffer.from(secret);
       const forms = [secret, bytes.toString("hex"), bytes.toString("base64").replaceAll("=", "")];
-      for (const [name, content] of bundle)
+      for (const [name, content] of bundle) {
         expect(
           forms.filter((form) => content.includes(form)),
           `${where} in ${name}`,
         ).toEqual([]);
+      }
     }
   });
 

@@ -131,11 +131,12 @@ describe("the list of signs for operators", () => {
 it("names only checks and metrics that exist", () => {
   const signs = [EVENTS, FAULTS, WARNINGS].flatMap((decisions) => Object.keys(decisions));
   const manual = read("docs/reference/metrics.md");
-  for (const [check, metric] of signs.map((sign) => sign.split(": ")))
+  for (const [check, metric] of signs.map((sign) => sign.split(": "))) {
     if (metric !== undefined) {
       expect([...Object.keys(CHECKS), "ready"]).toContain(check);
       expect(manual).toContain(`| \`${metric}\` |`);
     }
+  }
 });
 
 it("has an explanation in the guide for every kind of problem", () => {

@@ -29,8 +29,9 @@ describe.runIf(process.platform === "linux")("on a full disk", () => {
       if (!existsSync(partial)) symlinkSync(FULL, partial);
       return lstatSync(partial, { throwIfNoEntry: false })?.isSymbolicLink() === true;
     });
-    for (const verb of ["kill", "restart"])
+    for (const verb of ["kill", "restart"]) {
       expect(await cluster.balsa(["cluster", verb, "n1"])).toMatchObject({ code: 0 });
+    }
     expect(await cluster.balsa(["append", "x"])).toMatchObject({ code: 0 });
     rmSync(partial);
     await supervisor.says("cluster.json is written again");

@@ -21,8 +21,9 @@ let http: string;
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "balsa-sources-"));
   const tokens: Record<string, object> = {};
-  for (const [name, rights] of Object.entries(TOKENS))
+  for (const [name, rights] of Object.entries(TOKENS)) {
     tokens[name] = { rights, sha256: createHash("sha256").update(name).digest("hex") };
+  }
   const file = join(folder, "access.yaml");
   writeFileSync(file, JSON.stringify({ anonymous: ["admin", "read:*", "append:*"], tokens }));
   http = `127.0.0.1:${(await freePorts(1))[0]}`;

@@ -49,12 +49,13 @@ describe("--help", () => {
       process.cwd(),
       COMMANDS.map((command) => `${command} --help`),
     );
-    for (const { line, stdout } of pages)
+    for (const { line, stdout } of pages) {
       expectHelp(
         stdout,
         `balsa ${line.replace("consume", "tail").replace(" --help", "")}`,
         "Examples:",
       );
+    }
   });
 
   it("lists the commands of a group, as does the word help", async () => {
@@ -62,12 +63,13 @@ describe("--help", () => {
     for (const { line, stdout } of await runLines(
       process.cwd(),
       lines.map((one) => one.trim()),
-    ))
+    )) {
       expectHelp(
         stdout,
         `balsa ${line.replace(/-*help$/, "<command>")}`,
         line.includes(" ") ? "Commands:" : "The first five minutes:",
       );
+    }
   });
 
   it("lists every command once, by task, with the first five minutes on top", async () => {

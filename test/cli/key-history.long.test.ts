@@ -83,8 +83,9 @@ describe("A condition over HTTP", () => {
   it("makes the request one batch, or nothing is written", async () => {
     const { post, end } = await newLog();
     const query = "key=a&expect-last-key-offset=none";
-    for (const body of ["x\n".repeat(10_001), `${"x".repeat(600_000)}\n`.repeat(3)])
+    for (const body of ["x\n".repeat(10_001), `${"x".repeat(600_000)}\n`.repeat(3)]) {
       expect(await post(query, body)).toMatchObject({ status: 413, records: 0 });
+    }
     const named = `${query}&producer=p`;
     expect(await post(named, "x\n".repeat(9999))).toMatchObject({ records: 9999 });
     expect(await post(named, "x\n".repeat(9999))).toMatchObject({ duplicates: 9999 });

@@ -133,8 +133,9 @@ describe("The commands", () => {
       for (const [name, entry] of Object.entries(commands)) {
         const line = `${path}${name} `;
         if ("commands" in entry) await visit(entry, line);
-        else if (COMMANDS_OF_A_LOG.some((command) => line.startsWith(`${command} `)))
+        else if (COMMANDS_OF_A_LOG.some((command) => line.startsWith(`${command} `))) {
           if (!("log" in (await entry.load()).flags)) lacking.push(line);
+        }
       }
     };
     await visit(BALSA, "");
@@ -162,8 +163,9 @@ describe("HTTP", () => {
       const answer = await fetch(urlOf("n2", `/logs/${log}/records`), { method: "HEAD" });
       return answer.ok ? answer.headers.get("balsa-warning") : `status ${answer.status}`;
     };
-    for (const log of ["clicks@0", "clicks@2", "clicks%402", "web", "default"])
+    for (const log of ["clicks@0", "clicks@2", "clicks%402", "web", "default"]) {
       await eventually(`a read of ${log}`, async () => (await warningOf(log)) === null);
+    }
     await eventually("a warning", async () =>
       /only the first.* clicks@1 to clicks@2/.test((await warningOf("clicks")) ?? ""),
     );
@@ -228,8 +230,9 @@ it("A caller sees, uses and manages only the logs to which it has a right", asyn
     () => shop.logs.create("other"),
     () => shop.logs.delete("bills"),
     () => plain.log("shop-orders").producer().append({ value: "x" }),
-  ])
+  ]) {
     await expect(call()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+  }
   await shop.logs.delete("shop-orders");
 });
 
@@ -243,8 +246,9 @@ it("An auditor reads a log and its groups, and changes nothing", async () => {
     () => web.group("billing")[Symbol.asyncIterator]().next(),
     () => web.producer().append({ value: "x" }),
     () => auditor.log("bills").offsets(),
-  ])
+  ]) {
     await expect(call()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+  }
   const url = urlOf("n1", "/logs/web/records");
   const headers = { authorization: "Bearer auditor" };
   expect((await fetch(url, { headers })).status).toBe(200);
@@ -264,18 +268,20 @@ describe("A stock gRPC client", () => {
       statuses("Log", id ?? ""),
       statuses("NamedLog"),
       statuses("NamedLog", "stock"),
-    ])
+    ]) {
       expect(new Set(await wrong)).toEqual(new Set([INVALID_ARGUMENT]));
+    }
     expect((await client.log("stock").offsets()).highWatermark).toBeGreaterThan(0);
     expect((await client.offsets()).highWatermark).toBe(0);
   });
 
   it("is not left out of a backup by a program of an earlier release", async () => {
     await using single = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
-    for (const line of ["append x", "log create orders"])
+    for (const line of ["append x", "log create orders"]) {
       expect(await run(line, { BALSA_ENDPOINTS: single.endpoints.join() })).toMatchObject({
         code: 0,
       });
+    }
     const { program } = new PreviousRelease("58ebfe4e");
     const words = ["backup", "create", join(directory, "old"), "--endpoints"];
     const { status, stderr } = spawnSync("node", [program, ...words, single.endpoints.join()]);
@@ -293,11 +299,12 @@ describe("A stock gRPC client", () => {
     for (const call of [
       () => client.log("orders", { id }).producer().append({ value: "x" }),
       () => client.logs.create("orders"),
-    ])
+    ]) {
       await expect(call()).rejects.toMatchObject({
         message: expect.stringContaining("earlier version"),
         outcome: "failed",
       });
+    }
     expect((await client.offsets()).highWatermark).toBe(0);
     // Such a node answers only for itself, so a backup would omit the logs that it does not know.
     const namesAt = async (endpoints: readonly string[]) => {

@@ -144,8 +144,9 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     writeFileSync(join(store, newest), "{");
     const restore = ["restore", "store", "--data-dir", "new", "--dry-run"];
     expect(await node.run(...restore)).toEqual(ends(8, "may have more records"));
-    for (const enough of [`--backup=${older.replace(".backup", "")}`, "--to=3"])
+    for (const enough of [`--backup=${older.replace(".backup", "")}`, "--to=3"]) {
       expect(await node.run(...restore, enough)).toEqual(ends(0, "would restore"));
+    }
   });
 
   it("refuses everything with the cause if the segment is active, until a rescue", async () => {
@@ -154,8 +155,9 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     node.corrupt(4);
     await node.start("entry.unrepaired");
     const place = "with offset 4 is corrupt";
-    for (const words of [["append", "more"], ["get", "0"], ["tail", "-e"], ["status"]])
+    for (const words of [["append", "more"], ["get", "0"], ["tail", "-e"], ["status"]]) {
       expect(await node.run(...words)).toEqual(ends(8, place));
+    }
     expect(await node.run("check")).toEqual(ends(5, "balsa rescue"));
     expect((await node.run("log", "list")).text).toMatch(/default +- +\d+ +0 +\? .* is corrupt/);
     await withinSomeLimit(async (limitMs) => {

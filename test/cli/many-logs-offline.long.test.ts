@@ -15,8 +15,9 @@ let cluster: TemporaryCluster;
 beforeAll(async () => {
   cluster = await TemporaryCluster.create();
   writeFileSync(cluster.path("keys"), `${"ab".repeat(32)}\n`);
-  for (const node of ["n1", "n2", "n3"])
+  for (const node of ["n1", "n2", "n3"]) {
     appendFileSync(cluster.path("cluster", `${node}.yaml`), "encryption.key.file: keys\n");
+  }
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -75,8 +76,9 @@ describe("the commands for the files of a cluster with many logs", () => {
 
   it("do not pass over what they cannot read", async () => {
     const [lost = ""] = readdirSync(cluster.path("old", "n3", "logs"));
-    for (const folder of [`logs/${lost}`, "snapshots"])
+    for (const folder of [`logs/${lost}`, "snapshots"]) {
       rmSync(cluster.path("old", "n3", folder), { recursive: true });
+    }
     const segment = cluster.path("old", "n3", "log", `${"0".repeat(20)}.log`);
     const bytes = readFileSync(segment);
     bytes[bytes.indexOf("createLog")] = 0;
@@ -84,8 +86,9 @@ describe("the commands for the files of a cluster with many logs", () => {
     expect(await succeed("segments list old/n3")).toMatch(
       /is left out.*entry \d+ .* is unreadable/s,
     );
-    for (const name of readdirSync(cluster.path("store")))
+    for (const name of readdirSync(cluster.path("store"))) {
       if (name.endsWith(".backup")) writeFileSync(cluster.path("store", name), "");
+    }
     expect(await run("restore store --data-dir other")).toMatchObject({ code: 8 });
   });
 

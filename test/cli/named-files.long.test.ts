@@ -92,8 +92,9 @@ describe("the parsers of files", () => {
     expect(answers.map(([first]) => first)).toEqual(
       HOSTILE.map(([, answer]) => expect.stringContaining(answer)),
     );
-    for (const answer of answers.flat())
+    for (const answer of answers.flat()) {
       expect(answer).toMatch(/^(|(--token-file: )?f:[^]{1,5000})$/);
+    }
     // The parsing takes a few seconds. Quadratic work on one of these texts takes minutes.
     expect(cpuSeconds).toBeLessThan(60);
   }, 300_000);

@@ -56,8 +56,9 @@ describe("a log with partitions, whose name begins with a dash", () => {
   });
 
   it("says when a command uses only partition 0, unless the command names it", async () => {
-    for (const line of ["status", "producer list", "leader prefer --none"])
+    for (const line of ["status", "producer list", "leader prefer --none"]) {
       expect(await run(`${line} --log=-t`)).toContain("only the first (-t@0)");
+    }
     expect(await run("tail --log=-t@0 -e")).toBe("a\n");
     expect(await run("wait --for healthy --log=-t")).toMatch(/^healthy: [^\n]*\n$/);
   });

@@ -59,8 +59,9 @@ describe("a cluster that lost two of three disks", () => {
     const inUse = await cluster.balsa(["rescue", "data/n1", "--dry-run"]);
     expect(inUse).toMatchObject({ code: 6 });
     for (const node of old) await kill(node);
-    for (const node of ["n2", "n3"])
+    for (const node of ["n2", "n3"]) {
       renameSync(cluster.path("data", node), cluster.path(`lost-${node}`));
+    }
 
     const before = bytesIn(cluster.path("data/n1"));
     const plan = await cluster.balsa(["rescue", "data/n1"]);

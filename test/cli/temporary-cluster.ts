@@ -80,9 +80,11 @@ export class TemporaryCluster implements AsyncDisposable {
 
   /** Configures the nodes so that a busy machine causes no election. */
   keepLeader(): void {
-    for (const id of this.#nodes)
-      for (const [key, value] of Object.entries(STEADY_LEADER))
+    for (const id of this.#nodes) {
+      for (const [key, value] of Object.entries(STEADY_LEADER)) {
         appendFileSync(this.path("cluster", `${id}.yaml`), `${key}: ${value}\n`);
+      }
+    }
   }
 
   /** Returns a project with other ports, and with a copy of this one's `data`. */
@@ -119,8 +121,9 @@ export class TemporaryCluster implements AsyncDisposable {
     await eventually("the cluster file", () => readClusterFile(this.path("data", "cluster.json")));
     const [first = ""] = this.file().endpoints;
     // A single node may elect itself before it has opened its port.
-    if (this.#nodes.length === 1)
+    if (this.#nodes.length === 1) {
       await eventually("the client port", async () => (await connectError(first)) === undefined);
+    }
     return supervisor;
   }
 

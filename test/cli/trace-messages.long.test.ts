@@ -16,8 +16,9 @@ it("trace --messages counts the lines that it drops, and goes on without a node"
   await cluster.services[2]?.close();
   await watching.says("the messages that n3 sends are not shown");
   const message = { type: "TimeoutNow", term: Term(1) } as const;
-  for (let sent = 0; sent < RECORDED_MESSAGES + 7; sent++)
+  for (let sent = 0; sent < RECORDED_MESSAGES + 7; sent++) {
     cluster.node("n1").tracer.sent("n2", message, {} as RaftStatus);
+  }
   await watching.says("dropped 7 lines");
   watching.child.kill("SIGINT");
   const { code, stdout } = await watching.finished;
@@ -58,8 +59,9 @@ it("trace --messages drops lines while its reader does not read, and says how ma
   watching.child.stdout?.pause();
   // The long name makes the first 500 lines more than the watcher keeps for its reader.
   for (const count of [500, 9]) {
-    for (let sent = 0; sent < count; sent++)
+    for (let sent = 0; sent < count; sent++) {
       tracer.sent("n".repeat(4000), { type: "TimeoutNow", term: Term(1) }, {} as RaftStatus);
+    }
     asked.mockClear();
     await eventually("three more requests", () => asked.mock.calls.length >= 3);
   }

@@ -13,19 +13,22 @@ const REFUSAL = "gs://… is a URL";
 const PATH_NAME = /^(data-dir|dir|directory|file|folder|out|output|path|procfile|trace|where)$/;
 
 async function* flagsOf({ commands }: CommandGroup, path = ""): AsyncIterable<[string, Flag]> {
-  for (const [name, entry] of Object.entries(commands))
+  for (const [name, entry] of Object.entries(commands)) {
     if ("commands" in entry) yield* flagsOf(entry, `${path}${name} `);
     else {
       const { flags, positionals } = await entry.load();
-      for (const [flag, definition] of Object.entries({ ...flags, ...positionals }))
+      for (const [flag, definition] of Object.entries({ ...flags, ...positionals })) {
         if (PATH_NAME.test(flag)) yield [`${path}${name} ${flag}`, definition];
+      }
     }
+  }
 }
 
 describe("a URL in place of a path", () => {
   it("is distinguished from similar paths, and its password is not shown", () => {
-    for (const path of ["./s3://bucket", "s3:/bucket", "backups/12:00", "C://data"])
+    for (const path of ["./s3://bucket", "s3:/bucket", "backups/12:00", "C://data"]) {
       expect(urlProblem(path), path).toBeUndefined();
+    }
     expect(urlProblem(URL_TEXT)).not.toContain("secret");
     expect(urlProblem("file:///mnt/backup")).toContain("leave out file://");
   });
@@ -45,8 +48,9 @@ describe("a URL in place of a path", () => {
     const load = (flag: string, text: string) =>
       loadConfig({ "data-dir": "data", [flag]: text }, undefined, {});
     const paths = CONFIG_KEYS.filter(({ kind }) => kind === "path" || kind === "file");
-    for (const flag of ["config", ...paths.map((key) => key.flag)])
+    for (const flag of ["config", ...paths.map((key) => key.flag)]) {
       await expect(load(flag, URL_TEXT), flag).rejects.toThrow(REFUSAL);
+    }
     const { config } = await load("remote-storage-location", "s3://bucket/x");
     expect(config.remoteStorage).toBe("s3://bucket/x");
   });

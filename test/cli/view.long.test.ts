@@ -42,8 +42,9 @@ class Page implements AsyncDisposable {
     for await (const chunk of body ?? []) {
       const lines = `${rest}${Buffer.from(chunk).toString()}`.split("\n");
       rest = lines.pop() ?? "";
-      for (const line of lines)
+      for (const line of lines) {
         if (!line.startsWith('{"balsaScene')) this.history.add(JSON.parse(line) as SceneRecord);
+      }
     }
   }
 
@@ -139,8 +140,9 @@ describe("the page of a running cluster", () => {
     const leader = await eventually("a leader on the page", () => page.leader);
     const refused = await page.post("act", { verb: "kill", node: leader });
     expect(refused.status).toBe(403);
-    for (const path of ["snapshot", "demo-log"])
+    for (const path of ["snapshot", "demo-log"]) {
       expect((await page.post(path, {})).status).toBe(403);
+    }
     expect(await (await page.post("queues", {})).json()).toEqual({ queues: [], mayChange: false });
     expect((await page.post("change-queue", { verb: "pause", queue: 1 })).status).toBe(403);
     // The first entry of a leader has no records, but it has bytes to show.

@@ -40,8 +40,9 @@ describe("status --watch", () => {
     await eventually("more lines than Node.js allows listeners", () => lines().length > 12);
     watching.child.kill("SIGINT");
     expect(await watching.finished).toMatchObject({ code: 130, stderr: "" });
-    for (const line of lines())
+    for (const line of lines()) {
       expect(JSON.parse(line)).toMatchObject({ leader: "n1", nodes: [{ nodeId: "n1" }] });
+    }
   });
 
   it("continues while no node answers", async () => {

@@ -92,8 +92,9 @@ describe("a change that only the leader makes", () => {
     await using cluster = await startFakeCluster(2);
     const [n1, n2] = cluster.nodes;
     const leader = cluster.addressOf("n1");
-    if (n2 !== undefined)
+    if (n2 !== undefined) {
       n2.maintenance.refuse = new LogError("NOT_LEADER", "the leader is n1", { leader });
+    }
     await using client = await connect(cluster.addressOf("n2"));
     expect(await client.admin.trim(5)).toEqual({ logStartOffset: 5 });
     expect(await client.admin.roll()).toEqual({ firstIndex: 1 });
@@ -164,8 +165,9 @@ describe("a change that only the leader makes", () => {
   it("refuses an invalid offset", async () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect(cluster.addressOf("n1"));
-    for (const offset of [-1, 1.5, Number.NaN, 2 ** 53])
+    for (const offset of [-1, 1.5, Number.NaN, 2 ** 53]) {
       await expect(client.admin.trim(offset)).rejects.toThrow(`${offset} is not a valid offset`);
+    }
   });
 });
 

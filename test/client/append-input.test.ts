@@ -27,8 +27,13 @@ async function stored(append: () => Promise<unknown>): Promise<unknown[]> {
   const from = { offset: cluster.node("n1").nextOffset };
   await append();
   const records = [];
-  for await (const { key, value, headers } of client.tail({ from, to: "end", codec: codecs.text }))
+  for await (const { key, value, headers } of client.tail({
+    from,
+    to: "end",
+    codec: codecs.text,
+  })) {
     records.push([key, value, Object.fromEntries(headers)]);
+  }
   return records;
 }
 
@@ -72,8 +77,9 @@ describe("An append from plain JavaScript", () => {
     const producer = client.producer();
     const { offset } = await producer.append({ key, value: "v", headers: { trace: "1" } });
     const copies = await stored(async () => {
-      for await (const read of client.tail({ from: { offset }, to: offset + 1 }))
+      for await (const read of client.tail({ from: { offset }, to: offset + 1 })) {
         await producer.append(read);
+      }
     });
     expect(copies).toEqual([[key, "v", { trace: "1" }]]);
   });

@@ -30,9 +30,10 @@ class Model {
     for (let step = 0, owed = 0; step < forMs / STEP_MS; step++) {
       this.#time.advance(STEP_MS);
       const nowMs = this.#time.nowMs();
-      for (owed += calls(this.#queue.length); owed >= 1; owed--)
+      for (owed += calls(this.#queue.length); owed >= 1; owed--) {
         if (this.#backlog.refusal(1, this.#queue.length, limit)) counts.refused++;
         else this.#queue.push(nowMs);
+      }
       for (const sinceMs of this.#queue.filter((one) => one + LIMIT_MS === nowMs)) {
         counts.timedOut++;
         this.#backlog.timedOut(this.#queue.length, sinceMs, this.#bySignal);
@@ -90,11 +91,12 @@ describe("ReadWindow", () => {
     const places: ReadSlot[] = [];
     const enter = async (count: number, signal?: AbortSignal): Promise<void> => {
       const limit = { timeoutMs: LIMIT_MS, hasSignal: false };
-      for (let i = 0; i < count; i++)
+      for (let i = 0; i < count; i++) {
         window.enter(signal ?? new AbortController().signal, 0, limit).then(
           (place) => places.push(place),
           () => undefined,
         );
+      }
       await turns(1);
     };
     await enter(reads);

@@ -64,8 +64,9 @@ describe("A callback that fails", () => {
     const connections = new ClientConnections({ token: throwing("no vault") });
     const channel = connections.channel(cluster.addressOf("n1"));
     const listener = { message: () => {}, end: () => {} };
-    for (let attempt = 0; attempt < 3100; attempt++)
+    for (let attempt = 0; attempt < 3100; attempt++) {
       expect(() => channel.duplex("GetStream", listener, false)).toThrow("no vault");
+    }
     connections.close();
   });
 });

@@ -109,8 +109,9 @@ describe("Retries", () => {
     const retries = new Retries(context, "leader", limits);
     nowMs = elapsedMs;
     const error = new LogError("NO_QUORUM", "no leader is known");
-    for (let tried = 0; tried < 10; tried++)
+    for (let tried = 0; tried < 10; tried++) {
       await retries.pause(error, new AbortController().signal);
+    }
     return pauseMs;
   }
 

@@ -174,8 +174,9 @@ describe("A producer with a wrong clock", () => {
       }
       await producer.append("at its time", { runAt });
       const times: number[] = [];
-      for await (const { headers } of client.tail({ from: "start", to: "end" }))
+      for await (const { headers } of client.tail({ from: "start", to: "end" })) {
         times.push(Number(headers.get(RUN_AT_HEADER)));
+      }
       return times;
     };
     const due = expect.closeTo(startMs + waitMs, -3);

@@ -52,8 +52,9 @@ describe("A watch from a time", () => {
     await cluster.until(async () => (await cluster.read()).every(({ value }) => value !== null));
 
     const firstKey = async (timestamp = Number.NaN) => {
-      for await (const { key } of view.watch({ from: { timestamp }, timeoutMs: 60_000 }))
+      for await (const { key } of view.watch({ from: { timestamp }, timeoutMs: 60_000 })) {
         return key;
+      }
       return undefined;
     };
     return { client, cluster, firstKey, times, view };

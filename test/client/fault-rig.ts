@@ -44,8 +44,9 @@ export function slowDisk(delayMs: number): NodeFault {
 export function closeReplica(simulation: Simulation, host: SimHost): void {
   simulation.kill(host);
   const files = simulation.liveLogs.flatMap((log) => log.filesOn(host));
-  for (const path of files.filter((one) => one.includes("identity")))
+  for (const path of files.filter((one) => one.includes("identity"))) {
     host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
+  }
   simulation.start(host);
 }
 

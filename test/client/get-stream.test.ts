@@ -60,8 +60,9 @@ describe("consecutive linearizable gets", () => {
     leader.refuseReads = new LogError("CORRUPT", "a bad block");
     expect(await view.get("k")).toBe("v");
     leader.refuseReads = undefined;
-    for (let count = 0; count < 5; count++)
+    for (let count = 0; count < 5; count++) {
       expect(await readersOf(() => view.get("k"))).toEqual(["n2"]);
+    }
   });
 
   it("are answered by another node when the leader is silent", async () => {

@@ -179,11 +179,12 @@ describe("A group's loop over arrays", () => {
       ],
       ["not an array", () => loose.append(undefined, { commit: records })],
     ];
-    for (const [message, mistake] of mistakes)
+    for (const [message, mistake] of mistakes) {
       await expect(async () => mistake()).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",
         message: expect.stringContaining(message),
       });
+    }
     expect(await finish()).toEqual(VALUES);
   });
 });

@@ -94,8 +94,9 @@ describe("A group with a source", () => {
     await take(join());
     const message = expect.stringContaining("the group billing has another source");
     const refusal = { code: "INVALID_ARGUMENT", message };
-    for (const source of [undefined, "bills", "default"])
+    for (const source of [undefined, "bills", "default"]) {
       await expect(take(join({ source }))).rejects.toMatchObject(refusal);
+    }
     const seeking = bills.admin.seekGroup("billing", "end", { source: "default" });
     await expect(seeking).rejects.toMatchObject(refusal);
   });

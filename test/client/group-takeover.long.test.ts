@@ -11,8 +11,9 @@ const LOOPS = {
     for await (const { offset } of log.group("g")) await handle(offset);
   },
   async batches(log, handle) {
-    for await (const records of log.group("g").batches({ maxRecords: 3 }))
+    for await (const records of log.group("g").batches({ maxRecords: 3 })) {
       for (const { offset } of records) await handle(offset);
+    }
   },
   async onUndecodable(log, handle) {
     const group = log.group("g", {

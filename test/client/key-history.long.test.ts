@@ -27,8 +27,9 @@ async function load(log: Log, key: string, options: Omit<TailOptions, "codec"> =
 /** Appends records that are written as `key=value`. */
 async function append(log: Log, ...records: readonly string[]): Promise<void> {
   await using producer = log.producer();
-  for (const [key, value = ""] of records.map((text) => text.split("=")))
+  for (const [key, value = ""] of records.map((text) => text.split("="))) {
     await producer.append({ key, value });
+  }
 }
 
 /** Leaves a log that starts at offset 2, where the key `a` has lost its first record. */
@@ -69,12 +70,13 @@ describe("The history of a key", () => {
 
   it("says that it may have lost its beginning, unless the program accepts that", async () => {
     const client = await trimmed(true);
-    for (const options of [{}, { from: "start" }] as const)
+    for (const options of [{}, { from: "start" }] as const) {
       await expect(load(client, "a", options)).rejects.toMatchObject({
         code: "OFFSET_TRIMMED",
         logStartOffset: 2,
         message: expect.stringContaining("may have lost its beginning"),
       });
+    }
     const onSkipped = vi.fn<(offsets: number) => void>();
     const rest = await load(client, "a", { onTrimmed: "skip-to-start", onSkipped });
     expect([rest.values, onSkipped.mock.calls]).toEqual([["2"], [[2]]]);
@@ -89,8 +91,9 @@ describe("The history of a key", () => {
 
   it("says so too if all offsets before its end are deleted", async () => {
     const client = await trimmed(true);
-    for (const to of [1, 2])
+    for (const to of [1, 2]) {
       await expect(load(client, "a", { to })).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });
+    }
     const onSkipped = vi.fn<(offsets: number) => void>();
     const rest = await load(client, "a", { to: 1, onTrimmed: "skip-to-start", onSkipped });
     expect([rest.values, onSkipped.mock.calls]).toEqual([[], [[1]]]);
@@ -123,10 +126,11 @@ describe("A condition on a key", () => {
     const batch = ["1", "2"].map((value) => ({ key: "a", value }));
     const producer = log.producer();
     await producer.appendBatch(batch, { expect: { lastKeyOffset: null } });
-    for (const lastKeyOffset of [null, 0])
+    for (const lastKeyOffset of [null, 0]) {
       await expect(
         producer.appendBatch(batch, { expect: { lastKeyOffset } }),
       ).rejects.toMatchObject({ code: "EXPECTATION_FAILED", actualOffset: 1 });
+    }
     await producer.appendBatch(batch, { expect: { lastKeyOffset: 1 } });
     expect((await load(log, "a")).values).toEqual(["1", "2", "1", "2"]);
     expect(await log.view({ codec }).entry("a")).toEqual({ key: "a", value: "2", offset: 3 });

@@ -32,10 +32,11 @@ describe.each(FAULTS)("A client whose first node stays %s", (_what, fault) => {
     fault(rig.simulation, rig.cluster.host("n2"));
     await rig.simulation.runFor(3000);
     const failures: string[] = [];
-    for (const [name, call] of Object.entries(PUBLIC_CALLS))
+    for (const [name, call] of Object.entries(PUBLIC_CALLS)) {
       await rig.cluster
         .result(tryCall(rig, rig.caller("n2", "n3", "n1"), call))
         .catch((thrown) => failures.push(`${name}: ${String(thrown)}`));
+    }
     expect(failures).toEqual([]);
   });
 
@@ -47,8 +48,9 @@ describe.each(FAULTS)("A client whose first node stays %s", (_what, fault) => {
     fault(simulation, cluster.host("n2"));
     await simulation.runFor(3000);
     const producer = orders.producer();
-    for (let count = 0; count < 40; count++)
+    for (let count = 0; count < 40; count++) {
       await cluster.result(producer.append({ key: `k${count}`, value: "v".repeat(50_000) }));
+    }
     expect(await cluster.result(values)).toHaveLength(40);
   });
 });

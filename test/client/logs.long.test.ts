@@ -132,10 +132,11 @@ describe("A named log", () => {
         () => client.view().put("k", Buffer.from("v"), options),
         () => client.view().del("k", options),
       ];
-      for (const call of calls)
+      for (const call of calls) {
         await expect((async () => call())(), String(call)).rejects.toMatchObject({
           code: "INVALID_ARGUMENT",
         });
+      }
     }
     expect(await client.offsets()).toEqual({ logStartOffset: 0, highWatermark: 1 });
   });
@@ -144,8 +145,9 @@ describe("A named log", () => {
     const { client } = await started(1, 1);
     const record = { value: "x", log: "orders" };
     await expect(client.producer().append(record)).rejects.toThrow('a record has no "log"');
-    for (const name of ["sorce", "soruce", "Source", "src", "sources", "sourceLog", "fromLog"])
+    for (const name of ["sorce", "soruce", "Source", "src", "sources", "sourceLog", "fromLog"]) {
       expect(() => client.group("g", { [name]: "orders" })).toThrow(`no option "${name}"`);
+    }
     const config = { topic: "shop", sourceMap: true, src: 1 };
     expect(client.group("g", config).generation).toBe(0);
   });
@@ -180,8 +182,9 @@ describe("A named log", () => {
   it("is created once, and only within the limit", async () => {
     const { client } = await started(1, 1);
     const { id } = await client.logs.create("log-1");
-    for (const name of ["log-1", "default"])
+    for (const name of ["log-1", "default"]) {
       expect((await failure(client.logs.create(name))).code).toBe("LOG_EXISTS");
+    }
     expect((await client.logs.create("log-1", {}, { ifNotExists: true })).id).toBe(id);
     for (let count = 2; count < MAX_LOGS; count++) await client.logs.create(`log-${count}`);
     const { message } = await failure(client.logs.create("one-more"));
@@ -217,11 +220,12 @@ describe("A named log", () => {
       () => orders.admin.trim(1),
       () => client.log("orders", { id }).offsets(),
       () => client.logs.delete("orders", { id }),
-    ])
+    ]) {
       expect(await failure(call())).toMatchObject({
         code: "LOG_NOT_FOUND",
         message: "the log orders was deleted",
       });
+    }
     expect(await valuesOf("orders")).toEqual(["new"]);
   });
 
@@ -267,7 +271,7 @@ describe("A named log", () => {
 
   it("is created and deleted without an error when the answers get lost", async () => {
     const { cluster, client } = await started();
-    for (let delayMs = 0; delayMs < 12; delayMs += 2)
+    for (let delayMs = 0; delayMs < 12; delayMs += 2) {
       for (const change of [() => client.logs.create("log"), () => client.logs.delete("log")]) {
         const leader = await cluster.leader();
         const changed = change();
@@ -276,6 +280,7 @@ describe("A named log", () => {
         await changed;
         await cluster.restart(leader);
       }
+    }
     expect(await client.logs.list()).toHaveLength(1);
   });
 });

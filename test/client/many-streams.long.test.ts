@@ -27,8 +27,9 @@ describe("one client", () => {
     await producer.append({ value: "a" });
     await producer.close();
     const from = { offset: 0 };
-    for (let round = 0; round < 20; round++)
+    for (let round = 0; round < 20; round++) {
       await Promise.all(times(307, () => first(client.tail({ from }))));
+    }
     // A producer closes a stream that has been idle, so a tail takes its place.
     await Promise.all(times(3, () => first(client.tail({ from }))));
     const last = client.tail({ from })[Symbol.asyncIterator]();

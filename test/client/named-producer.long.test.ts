@@ -70,8 +70,9 @@ describe("A named producer", () => {
 
   it("returns -1 for a duplicate that is older than its latest five appends", async () => {
     const first = named("old");
-    for (let sequence = 0; sequence < 6; sequence++)
+    for (let sequence = 0; sequence < 6; sequence++) {
       await first.append({ value: `${sequence}` }, { sequence });
+    }
     const ack = await named("old").append({ value: "0" }, { sequence: 0 });
     expect(ack).toEqual({ offset: -1, term: 0, index: 0, duplicate: true });
   });

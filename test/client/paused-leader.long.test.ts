@@ -13,8 +13,9 @@ it("Appends, tails and groups continue in order when the leader is paused", asyn
   const seen: string[] = [];
   const stop = new AbortController();
   const reading = (async () => {
-    for await (const { value } of client.tail({ codec: codecs.text, signal: stop.signal }))
+    for await (const { value } of client.tail({ codec: codecs.text, signal: stop.signal })) {
       seen.push(String(value));
+    }
   })();
   const committed: string[] = [];
   const group = client.group("g", { codec: codecs.text, signal: stop.signal, autoCommit: false });

@@ -176,11 +176,12 @@ describe("An append whose leader was lost", () => {
   it("is found below the first stream's barrier if that leader's log was truncated", async () => {
     // A search from the first barrier would miss it, and it would be written twice.
     n1.autoCommit = false;
-    for (let i = 0; i < 3; i++)
+    for (let i = 0; i < 3; i++) {
       n1.append(
         { payload: Buffer.from([0x0a, 0]), recordCount: 1, producer: undefined },
         () => undefined,
       );
+    }
     const append = producer.append({ value: "x" });
     await until(() => n1.nextOffset === 4);
     // The next leader has none of these entries: its log ends below the earlier barrier.
@@ -333,8 +334,9 @@ describe("An append that the leader refuses temporarily", () => {
     const { offset } = await producer.append({ value: "b" });
     // Between two attempts, the append is certainly not written. During an attempt that is not
     // certain, because the request in flight may reach a leader that has stopped refusing.
-    if (error.outcome === "unknown" && offset === 1)
+    if (error.outcome === "unknown" && offset === 1) {
       return expect(logOf(n1)).toEqual(["0:a", "1:b"]);
+    }
     expect(["failed", "unknown"]).toContain(error.outcome);
     // This guards against a bug in which the failed append's batch stayed queued and was sent
     // again.

@@ -50,8 +50,9 @@ describe("The operator's calls for queues", () => {
     expect(await page({ maxJobs: 1 })).toEqual([[0], 2]);
     expect(await page({ from: 2 })).toEqual([[2], undefined]);
     expect(await page({ filter: "failed" })).toEqual([[0], undefined]);
-    for (const wrong of [{ filter: "dead" }, { from: "start" }, { maxJobs: -1 }])
+    for (const wrong of [{ filter: "dead" }, { from: "start" }, { maxJobs: -1 }]) {
       await expect(page(wrong)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
   });
 
   it("pause and change a queue, and refuse a change that would be misread", async () => {
@@ -66,10 +67,11 @@ describe("The operator's calls for queues", () => {
       { windw: 1 },
       { window: 2 ** 32 + 1 },
       ...rates.map((rate) => ({ rate })),
-    ])
+    ]) {
       await expect(admin.changeQueue("billing", wrong as never)).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",
       });
+    }
     await admin.retryJobs("billing", "parked");
     await cluster.sleep(1000);
     expect(await admin.queues()).toMatchObject([{ ...settings, paused: true, waiting: 2 }]);
@@ -122,11 +124,12 @@ describe("The operator's calls for queues", () => {
     const { admin } = await start();
     expect(await admin.dropJobs("billing", [])).toBe(0);
     expect(await admin.retryJobs("billing", [])).toBe(0);
-    for (const jobs of [0, "0", "all", ["x"], [null], [-1], [0.5], { parked: true }, undefined])
+    for (const jobs of [0, "0", "all", ["x"], [null], [-1], [0.5], { parked: true }, undefined]) {
       await expect(admin.dropJobs("billing", jobs as never)).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",
         hint: expect.stringContaining("[7, 9]"),
       });
+    }
     expect(await admin.queues()).toMatchObject([{ parked: 1 }]);
   });
 

@@ -11,11 +11,12 @@ describe("Beside a worker that throws at once", () => {
   ])("%i of four throw, yet jobs of %i ms finish", async (broken, jobMs, jobs, maxAttempts) => {
     const { bills, cluster, order, start, written } = await startRig({ nodes: 1 });
     let isRepaired = false;
-    for (let at = 0; at < 4; at++)
+    for (let at = 0; at < 4; at++) {
       start(
         (job) => (at < broken && !isRepaired ? fail() : cluster.sleep(jobMs).then(() => bill(job))),
         { concurrency: 4, maxAttempts },
       );
+    }
     await cluster.sleep(1000);
     await order(numbered(jobs));
     expect(await written(jobs)).toHaveLength(jobs);
@@ -60,8 +61,9 @@ describe("Beside a worker that throws at once", () => {
 it("calls no worker failing after an outage that has made all of them fail", async () => {
   const { bills, cluster, order, start, written } = await startRig({ nodes: 1 });
   let isDown = true;
-  for (let at = 0; at < 3; at++)
+  for (let at = 0; at < 3; at++) {
     start((job) => (isDown ? fail() : bill(job)), { concurrency: 4, retryDelayMs: 5000 });
+  }
   for (const value of numbered(15)) await cluster.sleep(200).then(() => order([value]));
   await cluster.sleep(500);
   isDown = false;

@@ -162,9 +162,9 @@ describe("A change of leader", () => {
     for (const count of [20, 100, 200]) {
       await cluster.until(() => runs.length >= count);
       const leader = await cluster.leader({ log: "bills" });
-      if (how === "handover")
+      if (how === "handover") {
         await bills.admin.transferLeadership(cluster.nodes.find((node) => node !== leader));
-      else if (how === "kill") cluster.kill(leader);
+      } else if (how === "kill") cluster.kill(leader);
       else cluster.partition([leader]);
       await cluster.until(() => runs.length >= count + 40);
       if (how === "kill") await cluster.restart(leader);
@@ -336,8 +336,9 @@ describe("A worker", () => {
     const { cluster, finish, offsets, read } = await startWorker(slowBill);
     for (const count of [8, 16, 24, 32]) {
       await cluster.until("more jobs run", () => offsets.length >= count);
-      for (const { nodeId } of cluster.simulation.hosts)
+      for (const { nodeId } of cluster.simulation.hosts) {
         cluster.simulation.calls.divert(nodeId, () => undefined)();
+      }
     }
     await finish();
     expect(await read("bills")).toHaveLength(40);

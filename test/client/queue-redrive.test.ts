@@ -74,10 +74,11 @@ describe("admin.redriveQueue", () => {
     worker.crash();
     await letters.append(letter(1, "second"));
     expect(await admin.redriveQueue("billing", { dryRun: true })).toMatchObject({ redriven: 2 });
-    for (const wrong of [{ dryrun: true }, { dryRun: "yes" }, { from: 1 }])
+    for (const wrong of [{ dryrun: true }, { dryRun: "yes" }, { from: 1 }]) {
       await expect(admin.redriveQueue("billing", wrong as never)).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",
       });
+    }
     expect((await orders.admin.names()).producers).toEqual([]);
     await admin.redriveQueue("billing", { from: { offset: 1 } });
     expect(await values("orders")).toEqual(["first", "second"]);

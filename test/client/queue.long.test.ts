@@ -412,8 +412,9 @@ describe("A worker", () => {
     await order(numbered(1));
     start(bill, {}, { window: 16_000 });
     await written(1);
-    for (const other of [{ order: "key" }, { source: "dead" }, { window: 5 }] as const)
+    for (const other of [{ order: "key" }, { source: "dead" }, { window: 5 }] as const) {
       expect(await start(bill, {}, other).done).toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
     await expect(bills.queue("n".repeat(201)).work(never)).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
     });
@@ -530,10 +531,12 @@ describe("A wrong argument", () => {
           `${error.code} ${withoutHint(error)}: ${error.hint}`.replace(/^INV\w+ /, "!"),
         );
     const refusals = [];
-    for (const [name, options] of queueMistakes)
+    for (const [name, options] of queueMistakes) {
       refusals.push(await refusal(() => orders.queue(name as never, options as never).name));
-    for (const [options] of workMistakes)
+    }
+    for (const [options] of workMistakes) {
       refusals.push(await refusal(() => orders.queue("q").work(never, options as never)));
+    }
     const texts = [...queueMistakes, ...workMistakes].map((row) => row.at(-1) as string);
     expect(refusals).toEqual(texts.map((text) => expect.stringContaining(text)));
     expect(refusals).toEqual(texts.map(() => expect.stringMatching(/^!/)));

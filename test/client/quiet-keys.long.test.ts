@@ -10,8 +10,9 @@ describe("a reader of a quiet key", () => {
     const selections = [{ key: "a1" }, { key: "b" }, { keyPrefix: "a" }, { key: "never" }];
     const reading = selections.map(async (selection) => {
       const offsets: number[] = [];
-      for await (const { offset } of client.tail({ ...selection, to: RECORDS }))
+      for await (const { offset } of client.tail({ ...selection, to: RECORDS })) {
         offsets.push(offset);
+      }
       return offsets;
     });
     cluster.startFaults(["kill", "power-loss", "pause", "network"]);

@@ -53,8 +53,9 @@ describe("A producer that has been quiet", () => {
   it("reads the log itself if the node is too old to search", async () => {
     const { cluster, searches } = await quietProducer();
     const FindAppends = () => Promise.reject(new LogError("INVALID_ARGUMENT", "no such call"));
-    for (const { service } of cluster.simulation.hosts)
+    for (const { service } of cluster.simulation.hosts) {
       Object.assign(service?.handlers ?? {}, { FindAppends });
+    }
     expect(await searches()).toEqual(["FindAppends from 51", "Tail from 51"]);
   });
 
@@ -92,8 +93,9 @@ describe("A producer that has been quiet", () => {
     const last = woken.append("c");
     await cluster.result(client.close());
     expect(await last).toMatchObject({ offset: 2 });
-    for (const producer of [unused, idle, woken])
+    for (const producer of [unused, idle, woken]) {
       await expect(producer.append("late")).rejects.toMatchObject({ code: "CLOSED" });
+    }
   });
 
   it("follows a leader that has changed meanwhile, even without retries", async () => {

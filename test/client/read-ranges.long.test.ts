@@ -13,8 +13,9 @@ async function start(settings: Partial<LogSettings> = {}) {
   const put = async (key: string, value: string) => void (await producer.append({ key, value }));
   const read = async (options: Omit<TailOptions, "codec">) => {
     const values: (string | null)[] = [];
-    for await (const { value } of client.tail({ ...options, codec: codecs.text }))
+    for await (const { value } of client.tail({ ...options, codec: codecs.text })) {
       values.push(value);
+    }
     return values;
   };
   await put("a", "first");
@@ -70,8 +71,9 @@ describe("A time more than a minute ahead", () => {
       () => client.group("g").seek(from),
       () => client.admin.seekGroup("g", from),
       () => client.queue("q", { from }).work(() => {}),
-    ])
+    ]) {
       await expect(call()).rejects.toThrow("is in the future");
+    }
     expect((await client.admin.names()).groups).toEqual([]);
     expect(await client.admin.seekGroup("g", { timestamp: startMs + MINUTE_MS / 2 })).toBe(1);
   });
@@ -84,24 +86,27 @@ describe("The newest records of a key", () => {
     "are the end of its history with the settings %j",
     async (settings) => {
       const { client, cluster, producer, read } = await start(settings);
-      for (let at = 0; at < 1000; at += 50)
+      for (let at = 0; at < 1000; at += 50) {
         await producer.appendBatch(
           Array.from({ length: 50 }, (_, n) => ({
             key: keyAt(at + n),
             value: `${at + n}`.padEnd(100),
           })),
         );
+      }
       await client.admin.triggerSnapshot();
       await producer.appendBatch([{ key: "a", value: null }]);
       await cluster.sleep(2000);
-      for (const key of ["a", "ab", "absent"])
+      for (const key of ["a", "ab", "absent"]) {
         for (const to of ["end", 525] as const) {
           const history = await read({ key, to });
-          for (const lastOfKey of [0, 1, 3, 200, 5000])
+          for (const lastOfKey of [0, 1, 3, 200, 5000]) {
             expect(await read({ key, to, from: { lastOfKey } })).toEqual(
               history.slice(Math.max(0, history.length - lastOfKey)),
             );
+          }
         }
+      }
     },
   );
 
@@ -109,8 +114,9 @@ describe("The newest records of a key", () => {
     const { caller, cluster } = await startFaultRig();
     const client = await cluster.result(caller("n1", "n2", "n3").connect());
     const Offsets = async () => ({ logStartOffset: 0, highWatermark: 5, term: 1 });
-    for (const { service } of cluster.simulation.hosts)
+    for (const { service } of cluster.simulation.hosts) {
       Object.assign(service?.handlers ?? {}, { Offsets });
+    }
     const tail = client.tail({ key: "a", from: { lastOfKey: 2 }, timeoutMs: 5000 });
     await expect(cluster.result(tail[Symbol.asyncIterator]().next())).rejects.toThrow("too old");
   });

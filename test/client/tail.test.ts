@@ -33,8 +33,9 @@ async function append(...values: readonly string[]): Promise<void> {
 
 async function collect(options: Parameters<Client["tail"]>[0]): Promise<readonly string[]> {
   const seen: string[] = [];
-  for await (const { offset, value } of client.tail({ ...options, codec: codecs.text } as object))
+  for await (const { offset, value } of client.tail({ ...options, codec: codecs.text } as object)) {
     seen.push(`${offset}:${String(value)}`);
+  }
   return seen;
 }
 
@@ -108,8 +109,9 @@ describe("Tail and the program's code", () => {
     const onUndecodable = ({ offset }: { offset: number }) => seen.push(offset);
     for await (const batch of client
       .tail({ to: "end", codec: codecs.json(), onUndecodable })
-      .batches())
+      .batches()) {
       seen.push(batch.map(({ value }) => value));
+    }
     expect(seen).toEqual([[1, 2], 2, [4], 4]);
   });
 });
@@ -185,8 +187,9 @@ describe("Tail", () => {
     await producer.append({ value: "b" });
     const local = { to: "end", consistency: "local" } as const;
     for (const follower of ["n2", "n3"]) expect(cluster.node(follower).highWatermark).toBe(1);
-    for (let time = 0; time < 5; time++)
+    for (let time = 0; time < 5; time++) {
       expect(await collect({ ...local, session: true })).toEqual(["0:a", "1:b"]);
+    }
   });
 
   it("ends before a given offset, even inside a batch", async () => {
@@ -285,8 +288,9 @@ describe("Tail", () => {
     await append("a");
     await append("b");
     let looks = 0;
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       Object.defineProperty(node, "logStartOffset", { get: () => (looks++ === 0 ? 0 : 1) });
+    }
     expect(await collect({ from: "start", to: 2 })).toEqual(["1:b"]);
   });
 
@@ -432,8 +436,9 @@ describe("Tail", () => {
     await new Promise((resolve) => n1.append(batch, resolve));
     await using pinned = await connect(cluster.addressOf("n3"));
     const seen: number[] = [];
-    for await (const { offset } of pinned.tail({ to: "end", consistency: "local" }))
+    for await (const { offset } of pinned.tail({ to: "end", consistency: "local" })) {
       seen.push(offset);
+    }
     expect(seen).toEqual([0]);
   });
 

@@ -107,10 +107,11 @@ describe("The handle of a topic", () => {
       (log) => log.admin.preferLeaders([]),
       (log) => log.admin.seekGroup("g", "start", { kafka: true }),
     ];
-    for (const call of ofOne)
+    for (const call of ofOne) {
       expect([await warns("people", call), await warns("people@0", call)], call.toString()).toEqual(
         [true, false],
       );
+    }
     const ofAll: typeof ofOne = [
       (log) => log.view().del("k"),
       (log) => log.admin.roll(),
@@ -125,7 +126,8 @@ describe("The handle of a topic", () => {
     await expect(admin.changeSettings({ segmentMs: 60_000 })).rejects.toThrow("of its own");
     await expect(client.logs.delete("people@0")).rejects.toThrow("alone");
     await expect(client.logs.create("other@0")).rejects.toThrow("alone");
-    for (const name of ["@0", "people@00", "people@1@0"])
+    for (const name of ["@0", "people@00", "people@1@0"]) {
       expect(() => client.log(name)).toThrow("not a valid log name");
+    }
   });
 });

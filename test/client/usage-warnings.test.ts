@@ -79,11 +79,12 @@ describe("A condition", () => {
     const producer = client.producer();
     const { offset } = await producer.append({ key: "k", value: "1" }, { ifOffset: null });
     await producer.append({ key: "other", value: "x" });
-    for (const ifOffset of [null, 2])
+    for (const ifOffset of [null, 2]) {
       await expect(producer.append({ key: "k", value: "no" }, { ifOffset })).rejects.toMatchObject({
         ...FAILED,
         actualOffset: offset,
       });
+    }
     await producer.appendBatch([{ key: "k", value: "2" }], { ifOffset: offset });
     expect((await cluster.read({ key: "k" })).map(({ value }) => value)).toEqual(["1", "2"]);
   });
@@ -297,10 +298,11 @@ describe("An unknown option", () => {
       "createNode()": () => expect(createNode(odd)).rejects.toThrow("data-dir"),
       "connect()": () => expect(connect(odd)).rejects.toThrow("no endpoint"),
     };
-    for (const [name, call] of Object.entries(calls))
+    for (const [name, call] of Object.entries(calls)) {
       expect(await warningsOf(call)).toEqual([
         expect.stringContaining(`${name} ignores the option "odd"`),
       ]);
+    }
   });
 
   it("gives a warning for a second position in from, which is ignored", async () => {

@@ -37,8 +37,9 @@ function append(...changes: readonly string[]): Promise<unknown> {
 
 async function entries(of: View<string>, prefix?: string): Promise<readonly string[]> {
   const found: string[] = [];
-  for await (const [key, value, offset] of of.entries({ prefix }))
+  for await (const [key, value, offset] of of.entries({ prefix })) {
     found.push(`${offset} ${key}=${value}`);
+  }
   return found;
 }
 
@@ -116,8 +117,9 @@ describe("a view", () => {
     await append("a/1=1", "b/1=1", "a/1");
     const seen: string[] = [];
     const watching = (async () => {
-      for await (const { type, key } of view.watch({ prefix: "a/", from: 0 }))
+      for await (const { type, key } of view.watch({ prefix: "a/", from: 0 })) {
         seen.push(`${type} ${key}`);
+      }
     })();
     await until(() => seen.length === 2);
     await append("b/2=1", "a/2=1");

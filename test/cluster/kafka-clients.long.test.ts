@@ -50,8 +50,9 @@ describe("Stock Kafka clients on three real nodes", () => {
   async function readWithBalsa(log: string) {
     const records = [];
     const tail = client.log(log).tail({ from: "start", to: "end", codec: codecs.text });
-    for await (const { key, value, headers } of tail)
+    for await (const { key, value, headers } of tail) {
       records.push({ key, value, headers: Object.fromEntries(headers) });
+    }
     return records;
   }
 

@@ -102,8 +102,9 @@ describe("a leader whose Kafka port gets bad requests", () => {
     };
     const described = times(FLOODS, () => open().call(METADATA, asked));
     await Promise.all(times(FLOODS, () => flood(open())));
-    for (const answer of await Promise.all(described))
+    for (const answer of await Promise.all(described)) {
       expect(answer.topics).toHaveLength(MAX_REQUEST_ELEMENTS);
+    }
   });
 
   it("closes connections whose unfinished requests take too much memory", async () => {
@@ -118,8 +119,9 @@ describe("a leader whose Kafka port gets bad requests", () => {
 
   it("serves every codec afterwards, in the same term", async () => {
     const caller = open();
-    for (const { codec, compress, name } of COMPRESSORS)
+    for (const { codec, compress, name } of COMPRESSORS) {
       await produce(caller, batchAround(compress(bodyOf(batchOf([name]))), 1, codec));
+    }
     expect((await fetchFrom(caller, 0)).values).toEqual(COMPRESSORS.map(({ name }) => name));
     expect(await client.admin.status()).toMatchObject(before);
     const printed = cluster.output(before.leader ?? "").slice(printedBefore);

@@ -177,7 +177,7 @@ async function loseDisk(cluster: ProcessCluster, nodeId: string): Promise<void> 
 
 // test/runtime/replica/maintenance/compacting.long.test.ts has the wiped node and the crashes, and
 // shop.long.test.ts compacts on real nodes.
-if (IS_SECOND_TIER)
+if (IS_SECOND_TIER) {
   describe("three processes that compact a package database", () => {
     const start = () =>
       ProcessCluster.start({
@@ -224,3 +224,4 @@ if (IS_SECOND_TIER)
       await expectEqualLogs(cluster, 0);
     });
   });
+}

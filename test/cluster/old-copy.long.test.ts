@@ -86,8 +86,9 @@ describe("a founder that is restored from its time as a single node", () => {
 
   it("ends under TLS too, and cannot tell the later members that they were removed", async () => {
     using authority = await TestAuthority.create();
-    for (const name of ["node:n1", "node:n2", "node:n3", "client:admin"])
+    for (const name of ["node:n1", "node:n2", "node:n3", "client:admin"]) {
       await authority.files(`balsa:${name}`);
+    }
     await using cluster = await OperatedCluster.start({
       size: 1,
       certificates: authority.directory,

@@ -32,8 +32,9 @@ describe("A queue whose nodes and workers are killed", () => {
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const [orders, bills] = [await client.logs.create("orders"), await client.logs.create("bills")];
     const producer = orders.producer();
-    for (let at = 0; at < JOBS; at += BATCH)
+    for (let at = 0; at < JOBS; at += BATCH) {
       await producer.appendBatch(ORDERS.slice(at, at + BATCH));
+    }
 
     const start = () => new CrashingProgram(["test/support/billing-worker.mjs"], cluster.endpoints);
     await using first = start();
@@ -71,8 +72,9 @@ describe("A queue whose nodes and workers are killed", () => {
     const queue = await bills.admin.describeQueue("billing");
     expect(queue).toMatchObject({ running: 0, waiting: 0, parked: 0, totals: { finished: JOBS } });
     const written: Keyed[] = [];
-    for await (const bill of bills.tail({ from: "start", to: "end", codec: codecs.text }))
+    for await (const bill of bills.tail({ from: "start", to: "end", codec: codecs.text })) {
       written.push(bill);
+    }
     expect(written.length).toBe(JOBS);
     const expected = ORDERS.map(({ key, value }) => ({ key, value: `bill of ${value}` }));
     expect(valuesByKey(written)).toEqual(valuesByKey(expected));

@@ -96,7 +96,7 @@ const STEP = 250;
 
 // Members are added in old-copy.long.test.ts, replaced under load in shop.long.test.ts, and removed
 // under load in test/chaos/run-chaos.long.test.ts.
-if (IS_SECOND_TIER)
+if (IS_SECOND_TIER) {
   it(
     "a cluster that grows from one node to five, loses two, is restarted and shrinks to three " +
       "keeps all records of four producers, once and in order",
@@ -174,3 +174,4 @@ if (IS_SECOND_TIER)
       await verifyData(cluster);
     },
   );
+}

@@ -56,8 +56,9 @@ function progress(...all: readonly AppendingClients[]): Promise<void> {
 async function seenBy({ connect, codecs }: Library, cluster: ProcessCluster) {
   await using client = await connect({ endpoints: cluster.endpoints });
   const records = [];
-  for await (const record of client.tail({ from: "start", to: PROGRESS, codec: codecs.text }))
+  for await (const record of client.tail({ from: "start", to: PROGRESS, codec: codecs.text })) {
     records.push({ offset: record.offset, value: record.value });
+  }
   expect(records).toHaveLength(PROGRESS);
   const { members } = await client.admin.status();
   const { segmentBytes, retentionMs, cleanupPolicy } = await client.admin.settings();
@@ -91,10 +92,11 @@ async function firstJobIn(log: present.Log): Promise<number | undefined> {
 async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): Promise<void> {
   await using client = await present.connect({ endpoints: cluster.endpoints });
   await expect(client.admin.changeSettings(INDEXED)).rejects.toThrow("too old for key.index");
-  for (const log of hasNamedLogs ? [client, client.log("bills")] : [client])
+  for (const log of hasNamedLogs ? [client, client.log("bills")] : [client]) {
     await expect(firstJobIn(log)).rejects.toMatchObject({
       hint: expect.stringContaining("balsa upgrade"),
     });
+  }
   if (!hasNamedLogs) return;
   const folder = join(cluster.directory, "backups");
   expect(await balsaAt(cluster, "backup", "create", folder)).toContain("3 logs");

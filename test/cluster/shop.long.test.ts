@@ -63,12 +63,14 @@ class Shop implements AsyncDisposable {
 async function expectEachOnce(log: Log, cents: number): Promise<void> {
   const codec = codecs.json<{ number: number; cents: number }>();
   let count = 0;
-  for await (const records of log.tail({ to: "end", codec }).batches())
+  for await (const records of log.tail({ to: "end", codec }).batches()) {
     for (const { value } of records) {
-      if (value?.number !== count || value.cents !== cents)
+      if (value?.number !== count || value.cents !== cents) {
         expect(value).toEqual({ number: count, cents });
+      }
       count++;
     }
+  }
   expect(count).toBe(ORDERS);
 }
 
@@ -184,7 +186,7 @@ const BILLING = "dist/examples/4-group.js";
 const LINES = Array.from({ length: 400 }, (_, at) => `order ${at}`);
 
 // The shop has the same faults, and test/cli/import.long.test.ts continues an import.
-if (IS_SECOND_TIER)
+if (IS_SECOND_TIER) {
   describe("Programs that are killed and started again, while leaders are killed", () => {
     it("write every order once, and one bill for each", async () => {
       await using cluster = await ProcessCluster.start({ segmentBytes: "64KiB" });
@@ -234,3 +236,4 @@ if (IS_SECOND_TIER)
       expect(bills).toEqual(LINES.map((order) => `bill of ${order}`));
     });
   });
+}

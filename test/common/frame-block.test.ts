@@ -73,8 +73,9 @@ describe("a table of index entries", () => {
     const first = LogIndex(1000);
     const indexEntries = Buffer.from(other.encode(first, other.lastIndex, 1200));
     expect(indexEntries.equals(one.encode(first, one.lastIndex, 1200))).toBe(true);
-    for (let at = 0; at < indexEntries.length; at += INDEX_ENTRY_BYTES)
+    for (let at = 0; at < indexEntries.length; at += INDEX_ENTRY_BYTES) {
       expect(isIndexEntryIntact(viewOf(indexEntries), at, indexEntrySeed(segment))).toBe(true);
+    }
     expect(other.indexEntry(LogIndex(1025))).toEqual(one.indexEntry(LogIndex(1025)));
     other.cut(LogIndex(1025));
     expect(other.lastIndex).toBe(1024);
@@ -84,7 +85,8 @@ describe("a table of index entries", () => {
 describe("crc32At", () => {
   it("returns the checksum of zlib for any length", () => {
     const bytes = Buffer.from(Array.from({ length: 700 }, (_, at) => (at * 31) % 251));
-    for (const length of [0, 1, 7, 8, 255, 256, 257, 600])
+    for (const length of [0, 1, 7, 8, 255, 256, 257, 600]) {
       expect(crc32At(viewOf(bytes), 13, length)).toBe(crc32(bytes.subarray(13, 13 + length)));
+    }
   });
 });

@@ -93,8 +93,9 @@ describe("a log with remote storage", () => {
     await cluster.startAll(build.program);
     await trimAll(client);
     await client.logs.delete("orders");
-    for (const object of [trimmed, deleted])
+    for (const object of [trimmed, deleted]) {
       await eventually(`the deletion of ${object}`, () => !bucket.objects.has(object));
+    }
     expect(cluster.unexpectedExits()).toEqual([]);
   });
 });
@@ -205,12 +206,13 @@ describe("a program on three nodes", () => {
     const { cluster, client } = await simulated();
     for (let job = 0; job < 2; job++) await client.producer().append("x".repeat(500_000));
     const lengths: unknown[] = [];
-    for (let at = 0; at < 20; at++)
+    for (let at = 0; at < 20; at++) {
       cluster.start(`worker${at}`, (own) =>
         own
           .queue(`q${at}`, { from: "start" })
           .work(({ value }) => void lengths.push(value?.length)),
       );
+    }
     await cluster.until(() => lengths.length === 40);
     expect(new Set(lengths)).toEqual(new Set([500_000]));
   });

@@ -85,8 +85,9 @@ describe("an operator's script", () => {
     await cluster.secure();
     const token = await run(cluster, "certs token deploy --right admin");
     writeFileSync(cluster.path("access.yaml"), `tokens:\n${token}`);
-    for (const nodeId of ["n1", "n2", "n3"])
+    for (const nodeId of ["n1", "n2", "n3"]) {
       appendFileSync(cluster.path(`cluster/${nodeId}.yaml`), "access.file: access.yaml\n");
+    }
     const caller = "--tls-ca certs/ca.crt --token-file deploy.token";
     await run(cluster, UP, `wait --for healthy ${caller}`, `check --stop n2 ${caller}`);
   });

@@ -92,8 +92,9 @@ describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (l
     // For half a second, a small append is only in the journal.
     await client.producer().append({ key: "last", value: "before the kill" });
     await Promise.all(cluster.nodeIds.map((id) => cluster.kill(id)));
-    for (const [, directory] of cluster.dataDirectories)
+    for (const [, directory] of cluster.dataDirectories) {
       expect(existsSync(join(directory, "journal"))).toBe(true);
+    }
     const last = { offset: RECORDS, key: "last", value: "before the kill" };
 
     const remote = ["--remote-storage-location", join(folder, "store")];
@@ -133,8 +134,9 @@ async function fill(client: Client, { codecs }: Library, log: Log): Promise<void
   // deleted.
   await client.admin.changeSettings({ segmentBytes: 4096, ...(log.kind === "remote" && changes) });
   await using producer = client.producer({ name: "import", codec: codecs.text });
-  for (let first = 0; first < RECORDS - BATCH; first += BATCH)
+  for (let first = 0; first < RECORDS - BATCH; first += BATCH) {
     await producer.appendBatch(batchFrom(first));
+  }
   await using group = client.group("billing", { from: "start", autoCommit: false });
   for await (const record of group) {
     if (record.offset < GROUP_POSITION - 1) continue;
@@ -176,13 +178,14 @@ function hasFeatures({ segments }: MemberSegments, { kind, stored }: Log): boole
 async function maintained(client: Client, old: Library, cluster: ProcessCluster, log: Log) {
   const { firstOffset } = KINDS[log.kind];
   await client.admin.triggerSnapshot();
-  for (const member of cluster.nodeIds)
+  for (const member of cluster.nodeIds) {
     await eventually(`${member} has a ${log.kind} log`, async () => {
       const listed = await client.admin.segments({ member });
       if (!hasFeatures(listed, log)) return false;
       const [first] = await recordsOf(old, cluster.node(member).client);
       return first?.offset === firstOffset;
     });
+  }
 }
 
 /** Returns the records in the copy of one node. */
@@ -229,8 +232,9 @@ async function opensWhole(cluster: ProcessCluster, expected: object): Promise<vo
   await balsaAt(cluster, "wait", "--for", "healthy");
   await untilSettled(cluster);
   expect(await versions()).toEqual([RELEASE.clusterVersion]);
-  for (const address of cluster.endpoints)
+  for (const address of cluster.endpoints) {
     expect(await contentsOf(present, cluster, address)).toMatchObject(expected);
+  }
   await balsaAt(cluster, "upgrade");
   await eventually(
     "the newest version",

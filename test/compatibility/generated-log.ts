@@ -191,8 +191,9 @@ const CONTROLS: { readonly [K in Kind]?: Draw<Fields<K>> } = {
       0.8,
     );
     const { usedMs = 0 } = log.oneOf(cursors.all()) ?? {};
-    if (log.chance(forgets === undefined ? 0.7 : 0.1))
+    if (log.chance(forgets === undefined ? 0.7 : 0.1)) {
       log.nowMs = Math.max(log.nowMs, log.near(usedMs + NAME_EXPIRATION_MS, 1));
+    }
     const opened = {
       kind: known?.kind ?? log.oneOf(["producer", "group", "kafkaProducer", "kafkaGroup"]),
       id: known?.id ?? FIRST_NAMED_ID + log.between(0, 7),

@@ -37,8 +37,9 @@ class KilledNode {
     for (const [name, values] of this.#values) {
       const log = name === "default" ? client : client.log(name);
       const found = [];
-      for await (const { value } of log.tail({ from: "start", to: "end", codec: codecs.text }))
+      for await (const { value } of log.tail({ from: "start", to: "end", codec: codecs.text })) {
         found.push(value);
+      }
       expect(found).toEqual(values);
     }
   }
@@ -56,8 +57,9 @@ class KilledNode {
       const { offset } = await log.producer<string>({ codec }).append({ value });
       expect(offset + 1).toBe(values.push(value));
       const found = [];
-      for await (const record of log.tail({ from: "start", to: values.length, codec }))
+      for await (const record of log.tail({ from: "start", to: values.length, codec })) {
         found.push(record.value);
+      }
       expect(found).toEqual(values);
     }
     expect((await client.admin.status()).members).toMatchObject([{ id: "n1" }]);
@@ -99,7 +101,7 @@ class KilledNode {
       return { values, producer: log.producer({ codec: codecs.text }) };
     });
     // A release creates the journal of a named log only after its first records.
-    for (let round = 0; round < 5; round++)
+    for (let round = 0; round < 5; round++) {
       await Promise.all(
         producers.map(async ({ producer, values }) => {
           const value = `record ${values.length}`;
@@ -107,6 +109,7 @@ class KilledNode {
           values.push(value);
         }),
       );
+    }
     await this.#cluster.kill("n1", "SIGKILL");
   }
 

@@ -49,8 +49,9 @@ describe("a program on a real node", () => {
     const [first, second] = [client.producer(), (await client.logs.create("small")).producer()];
     await first.append({ value: LARGE });
     const record = { value: "x".repeat(16_000) };
-    for (let i = 0; i < SMALL_RECORDS; i++)
+    for (let i = 0; i < SMALL_RECORDS; i++) {
       await Promise.all([first.append(record), second.append(record)]);
+    }
   });
   afterAll(() => cluster.close());
 
@@ -140,8 +141,9 @@ describe("a program on a simulated cluster", () => {
     const client = await cluster.connect();
     const log = await client.logs.create("orders", {}, { partitions });
     await cluster.sleep(3000);
-    for (const from of cluster.nodes)
+    for (const from of cluster.nodes) {
       for (const to of cluster.nodes) if (from !== to) cluster.delay(from, to, delayMs);
+    }
     return { client, cluster, log };
   }
 

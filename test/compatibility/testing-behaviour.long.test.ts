@@ -115,8 +115,9 @@ describe("An explored test", () => {
       await cluster.append("order");
       cluster.start("app", async (client) => {
         const group = client.group("g");
-        for await (const order of group)
+        for await (const order of group) {
           if (order.offset === 0) void group.append(["bill"], { commit: order }).catch(ignore);
+        }
       });
       await cluster.sleep(5000);
       assert.equal((await cluster.read()).length, 2);

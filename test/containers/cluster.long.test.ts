@@ -74,8 +74,9 @@ function watched(cluster: StartedBalsaContainer): ChaosCluster {
     resume: refuse,
     async trace() {
       const trace = new NodeTrace();
-      for (const node of cluster.nodes)
+      for (const node of cluster.nodes) {
         for (const line of cluster.output(node).split("\n")) trace.add(node, line);
+      }
       return trace.events;
     },
     unexpectedExits: () =>
@@ -155,8 +156,9 @@ describe.runIf(engine)("nodes in containers", () => {
       for (const blow of blows) {
         faults.push(await without(await cluster.leader(PATIENTLY), cluster, blow, history));
         // The verbs do the same to a follower as to the leader.
-        if (IS_SECOND_TIER || blow.kind === "isolate")
+        if (IS_SECOND_TIER || blow.kind === "isolate") {
           faults.push(await without(await followerOf(cluster), cluster, blow, history));
+        }
       }
       return faults;
     });

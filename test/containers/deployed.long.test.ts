@@ -97,8 +97,9 @@ describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () =
     );
     // `check` requires certificates that stay valid for a month.
     const validity = validFor(365);
-    for (const [pod] of pods)
+    for (const [pod] of pods) {
       await authority.files(`balsa:node:${pod}`, { hosts: [hostOf(pod)], validity });
+    }
     for (const name of ["writer", "reader"]) await authority.files(`balsa:client:${name}`);
     await authority.files("balsa:client:old", { validity: expired() });
     // These commands use the address of another machine.

@@ -48,8 +48,9 @@ export function environmentOf(
 ): Environment {
   const fields: Environment = { "metadata.name": pod, "metadata.namespace": namespace };
   const made: Record<string, string> = {};
-  for (const { name, value = "", valueFrom } of variables)
+  for (const { name, value = "", valueFrom } of variables) {
     made[name] = fields[valueFrom?.fieldRef?.fieldPath ?? ""] ?? expand(value, made);
+  }
   return made;
 }
 

@@ -11,8 +11,14 @@ const OLD_PODS = { "balsa-0": "old True", "balsa-1": "old True", "balsa-2": "old
 function rollOut(files: Readonly<Record<string, string>>) {
   const cwd = mkdtempSync(join(tmpdir(), "balsa-rollout-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  for (const [name, text] of Object.entries({ ...OLD_PODS, next: "new True", calls: "", ...files }))
+  for (const [name, text] of Object.entries({
+    ...OLD_PODS,
+    next: "new True",
+    calls: "",
+    ...files,
+  })) {
     writeFileSync(join(cwd, name), text);
+  }
   const env = { PATH: `${import.meta.dirname}:${process.env["PATH"]}`, ROLLOUT_TIMEOUT: "0" };
   const script = resolve("deploy/kubernetes/rollout.sh");
   const { status, stderr } = spawnSync(script, ["--context", "test"], {

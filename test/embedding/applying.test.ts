@@ -39,11 +39,12 @@ describe("A slow apply", () => {
     for (let count = 0; count < 20; count++) {
       await run(sleep(200));
       await write({ value: "imported" });
-      if (count === 3)
+      if (count === 3) {
         state.append({ value: "a" }, { timeoutMs: 2000 }).then(
           (offset) => (answer = offset),
           (error: unknown) => (answer = error),
         );
+      }
     }
     expect(answer).toBe(11);
   });

@@ -142,11 +142,12 @@ describe("an operator", () => {
     await using node = await start(new Counter());
     await appendMany(node, 5);
     const settings = ["cleanup.policy=compact", "retention.ms=1s", "retention.bytes=1GiB"];
-    for (const setting of settings)
+    for (const setting of settings) {
       expect(await run(node, `config set ${setting}`)).toMatchObject({
         code: 3,
         stderr: expect.stringContaining("delete records of the state"),
       });
+    }
     await using client = await connect(node.endpoint);
     await expect(client.admin.trim(3)).rejects.toThrow("needs the records from offset 0 on");
     expect((await run(node, "config set segment.bytes=1MiB")).code).toBe(0);

@@ -101,8 +101,9 @@ describe("A replicated state machine", () => {
     cluster.kill(lost);
     cluster.wipe(lost);
     const count = 40;
-    for (let i = 0; i < count; i++)
+    for (let i = 0; i < count; i++) {
       await cluster.node(leader).append({ value: String(i).padEnd(1000) });
+    }
     // A read repeats its attempts until its timeout.
     const trimmed = cluster.read({ from: 0, timeoutMs: 200 });
     await expect(trimmed).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });

@@ -90,8 +90,9 @@ class Streaming implements StateMachine<number, Saved> {
 
   async #dawdle(chance: number, maxMs: number): Promise<void> {
     const { random } = this.#world;
-    if (this.#isOnNode && random.next() < chance)
+    if (this.#isOnNode && random.next() < chance) {
       await this.#world.sleep(randomInteger(random, 1, maxMs));
+    }
   }
 }
 

@@ -43,16 +43,18 @@ describe("The examples of nodes inside a program", () => {
     const nodes = new Map(cluster.nodes.map(({ nodeId }) => [nodeId, start(nodeId)]));
     try {
       let balance = 0;
-      for (const node of nodes.values())
+      for (const node of nodes.values()) {
         expect(await node.ask("alice 5")).toBe(String((balance += 5)));
+      }
       await using client = await connect({ endpoints: cluster.endpoints });
       const leader = await eventually(
         "a node leads",
         async () => (await client.admin.status()).leader ?? undefined,
       );
       await nodes.get(leader)?.end("SIGKILL");
-      for (const [id, node] of nodes)
+      for (const [id, node] of nodes) {
         if (id !== leader) expect(await node.ask("alice 1")).toBe(String(++balance));
+      }
       nodes.set(leader, start(leader));
       expect(await nodes.get(leader)?.ask("alice")).toBe(String(balance));
       await Promise.all([...nodes.values()].map((node) => node.end()));

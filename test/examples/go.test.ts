@@ -25,8 +25,9 @@ describe("The Go example", () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-go-"));
     await cp(`${ROOT}proto`, join(directory, "proto"), { recursive: true });
-    for (const name of ["go.mod", "go.sum", "main.go", "tools.go"])
+    for (const name of ["go.mod", "go.sum", "main.go", "tools.go"]) {
       await cp(`${ROOT}${FOLDER}/${name}`, join(directory, FOLDER, name));
+    }
     const cwd = join(directory, FOLDER);
     try {
       await run("go", ["generate"], { cwd, env });

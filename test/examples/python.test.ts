@@ -109,8 +109,9 @@ describe("A Python example", () => {
     const env = { ...process.env, PYTHONPATH: `${ROOT}proto` };
     const worker = spawn(`${directory}/.venv/bin/python`, words, { env });
     let output = "";
-    for (const stream of [worker.stdout, worker.stderr])
+    for (const stream of [worker.stdout, worker.stderr]) {
       stream.on("data", (text) => (output += text));
+    }
     const reaches = (finished: number) =>
       eventually(`${finished} finished jobs and a parked one`, async () => {
         expect(worker.exitCode, output).toBeNull();

@@ -144,12 +144,13 @@ describe("a topic that MirrorMaker copies", () => {
     expect(await admin.create(foreign)).toBe("NONE");
     expect(await admin.copied()).toContain(`${UNLIMITED} cleanup.policy=delete`);
     const described = await admin.described();
-    for (const { name, value } of settingsOf(`${foreign} remote.storage.enable=false flush.ms=0`))
+    for (const { name, value } of settingsOf(`${foreign} remote.storage.enable=false flush.ms=0`)) {
       expect(described.get(name)).toMatchObject({
         value,
         source: SOURCE.default,
         isReadOnly: true,
       });
+    }
   });
 
   it("gives Kafka what it has from the configuration of the nodes", async () => {
@@ -205,10 +206,11 @@ describe("a change of settings", () => {
   it("works through a node that does not lead the topic, and shows at once on all", async () => {
     const { admin, cluster } = await started();
     expect(await admin.alter("retention.ms=-1 message.timestamp.type=LogAppendTime")).toBe("NONE");
-    for (const { nodeId } of cluster.nodes)
+    for (const { nodeId } of cluster.nodes) {
       expect(await adminOf(cluster, nodeId).own()).toBe(
         "retention.ms=-1 message.timestamp.type=LogAppendTime",
       );
+    }
     const inherited = { name: "log.retention.ms", value: "3600000", source: SOURCE.brokerFile };
     expect((await admin.described()).get("retention.ms")?.synonyms).toEqual([
       { name: "retention.ms", value: "-1", source: SOURCE.topic },
@@ -242,11 +244,13 @@ describe("a change of settings", () => {
       ["remote.storage.enable=true", /^INVALID_CONFIG.*no remote storage/],
       ["retention.ms=6", /^INVALID_REQUEST.*twice/],
     ] as const;
-    for (const validateOnly of [true, false])
-      for (const [text, error] of cases)
+    for (const validateOnly of [true, false]) {
+      for (const [text, error] of cases) {
         expect(await admin.alter(`retention.ms=5 ${text}`, OPERATION.set, validateOnly)).toMatch(
           error,
         );
+      }
+    }
     expect(await admin.alter("retention.ms=5", OPERATION.append)).toMatch("not a list");
     expect(await admin.alter("retention.ms=5", 4)).toMatch("unknown operation");
     expect(await admin.alter("retention.ms=5", OPERATION.set, true)).toBe("NONE");

@@ -229,10 +229,12 @@ describe("the coordinator of Kafka groups", () => {
     bench.join();
     expect(bench.join(first, both).joined?.protocol).toBe("range");
     const odd = [profileOf({}, ["sticky"]), profileOf({}, []), profileOf({ protocolType: "x" })];
-    for (const profile of odd)
+    for (const profile of odd) {
       expect(bench.join(undefined, profile).verdict).toBe("INCONSISTENT_GROUP_PROTOCOL");
-    for (const sessionMs of [999, 1_800_001])
+    }
+    for (const sessionMs of [999, 1_800_001]) {
       expect(bench.join(first, profileOf({ sessionMs })).verdict).toBe("INVALID_SESSION_TIMEOUT");
+    }
   });
 
   it("refuses members and assignments beyond its limits", () => {
@@ -271,8 +273,9 @@ class Consumer {
     this.works = verdict === "NONE" && type !== "join";
     if (verdict === "UNKNOWN_MEMBER_ID") this.#member = NOBODY;
     if (verdict === "NONE" && type === "join") this.#member = this.#asked as FetchPartition;
-    if (assignment !== undefined)
+    if (assignment !== undefined) {
       expect(String(assignment)).toBe(`${this.#member.joined?.memberId} ${this.generation}`);
+    }
     const next = this.works ? "heartbeat" : verdict === "NONE" ? "sync" : "join";
     const asked =
       next === "join"
@@ -325,13 +328,15 @@ function play(actions: typeof schedule extends fc.Arbitrary<infer T> ? T : never
     else if (what !== "commit") consumer[what]();
     else {
       const committers = consumers.filter((one) => one.group === consumer.group && one.mayCommit());
-      for (const { generation } of committers)
+      for (const { generation } of committers) {
         expect(generation).toBe(groups.get(consumer.group)?.generation);
+      }
     }
     const sizes = [...groups.values()].map(({ members }) => members.size);
     const isBounded = sizes.every((size) => size > 0 && size <= FEW.membersOfGroup);
-    if (!isBounded || sizes.reduce((sum, size) => sum + size, 0) > FEW.members)
+    if (!isBounded || sizes.reduce((sum, size) => sum + size, 0) > FEW.members) {
       expect.fail(`the groups have ${sizes.join(", ")} members`);
+    }
   }
   return { bench, consumers, groups };
 }

@@ -157,8 +157,9 @@ describe("A request for several partitions", () => {
     await cluster.result(catalogue.create("orders", {}, { partitions: indexes.length }));
     await cluster.simulation.runFor(5000);
     const leaders: string[] = [];
-    for (const index of indexes)
+    for (const index of indexes) {
       leaders.push(await cluster.leaderOf(partitionName("orders", index)));
+    }
     const caller = cluster.connect(leaders[0] ?? "");
     const led = indexes.filter((index) => leaders[index] === leaders[0]);
     expect(led.length).toBeGreaterThan(1);

@@ -110,8 +110,9 @@ describe("a batch", () => {
   it("is refused, or keeps its records in Balsa's format, whatever bytes are changed", () => {
     const property = fc.property(batch, mutation, (original, mutate) => {
       const changed = withChecksum(mutate(writeBatches([original])));
-      for (const { records } of unlessRefused(() => readBatches(changed)) ?? [])
+      for (const { records } of unlessRefused(() => readBatches(changed)) ?? []) {
         expect(textOf(decodeRecordBatch(encodeRecordBatch(records)))).toBe(textOf(records));
+      }
     });
     fc.assert(property, { numRuns: rounds(500) });
   });
@@ -168,8 +169,9 @@ describe("a node that gets random requests", () => {
       const what = `FUZZ_SEED=${SEED}: ${api.name} ${version} ${JSON.stringify(request)}`;
       const outcome = await send(cluster, leader, bytes, TIMEOUT_MS);
       expect(outcome, what).not.toBe("closed");
-      if (outcome instanceof Buffer)
+      if (outcome instanceof Buffer) {
         expect(decodeResponse(api, version, outcome).correlationId, what).toBe(round);
+      }
     }
     const offset = await cluster.result(produce(cluster.connect(leader), batchOf(["last"])));
     expect(offset).toBeTypeOf("number");

@@ -30,8 +30,9 @@ describe("an expired tombstone at the end of a compacted topic", () => {
     const purged = async () => {
       await cluster.simulation.runFor(LAG_MS);
       const copies = [];
-      for (const log of cluster.nodes.flatMap((node) => node.named("t") ?? []))
+      for (const log of cluster.nodes.flatMap((node) => node.named("t") ?? [])) {
         copies.push((await cluster.recordsIn(log)).map(({ offset }) => offset).join());
+      }
       return copies;
     };
     return { caller, purged, write };
@@ -147,8 +148,9 @@ describe("a producer that a log does not know", () => {
     expect(await send(old, 53)).toBe("OUT_OF_ORDER_SEQUENCE_NUMBER");
     expect(await send(ofEarlierRelease, 9)).toBe(2);
     expect(await send(fresh, 1)).toBe("UNKNOWN_PRODUCER_ID");
-    for (const id of [old, ofEarlierRelease])
+    for (const id of [old, ofEarlierRelease]) {
       expect(await send(id, 1, "other")).toBe("UNKNOWN_PRODUCER_ID");
+    }
   });
 
   it("is not taken for an old one by a leader that has missed a deletion", async () => {
@@ -176,8 +178,9 @@ describe("a producer that a log does not know", () => {
     const callers = new Map(cluster.nodes.map(({ nodeId }) => [nodeId, cluster.connect(nodeId)]));
     const send = (caller: KafkaCaller, sequence: number) =>
       cluster.result(produce(caller, batchOf(["a"], { id, epoch: 0, sequence }), "t"));
-    for (const caller of callers.values())
+    for (const caller of callers.values()) {
       expect(await send(caller, 5)).toBe("UNKNOWN_TOPIC_OR_PARTITION");
+    }
     await cluster.createTopic("t");
     const atLeader = callers.get(await cluster.leaderOf("t")) as KafkaCaller;
     await expect(send(atLeader, 6)).rejects.toThrow(CLOSED);

@@ -76,11 +76,13 @@ describe("a Kafka group that last ran without a new position", () => {
       await cluster.result(kafkaGroups.expire([]));
       return kafkaGroups;
     };
-    for (const hours of [0, 23])
+    for (const hours of [0, 23]) {
       await cluster.result((await groupsAfter(hours)).commit("daily", new Map([["", 1]])));
+    }
     const counts: number[] = [];
-    for (const hours of [148, 19, 3])
+    for (const hours of [148, 19, 3]) {
       counts.push((await cluster.result((await groupsAfter(hours)).all())).size);
+    }
     expect(counts).toEqual([1, 1, 0]);
   });
 });

@@ -140,8 +140,9 @@ describe("Kafka groups", () => {
     await cluster.createTopic("orders");
     expect(await run(joined.commit({ orders: 8 }))).toEqual(["UNKNOWN_MEMBER_ID"]);
     expect(await run(alone.commit({ orders: 8 }))).toEqual(["UNKNOWN_TOPIC_OR_PARTITION"]);
-    for (const one of [joined, alone])
+    for (const one of [joined, alone]) {
       expect(await run(one.offsets(["orders"]))).toEqual({ orders: -1 });
+    }
     expect(await run(alone.commit({ orders: 1 }))).toEqual(["NONE"]);
   });
 
@@ -351,8 +352,9 @@ describe("Kafka groups", () => {
     // Fake the leader's count of positions, which is much faster than filling the table.
     const positions = MAX_KAFKA_POSITIONS * NEW_GROUPS_SHARE - 302;
     const { proposals, state } = (await cluster.leader()).defaultLog.replica();
-    for (const { kafkaUsage } of [proposals.stampedCursors, state.cursors])
+    for (const { kafkaUsage } of [proposals.stampedCursors, state.cursors]) {
       kafkaUsage.sources.set("others", { positions, nameBytes: 0 });
+    }
     const logs = Array.from({ length: 300 }, (_, at) => `${at + 9}-${"0".repeat(16)}`);
     // These logs do not exist, so the step in which they confirm their settings is skipped.
     using holding = vi.spyOn(StoredConsumers.prototype, "whileHeld");

@@ -78,12 +78,14 @@ describe("a topic with partitions", () => {
     const writer = clientOf(cluster, other, [`append:${name}`]);
     const { partitions } = await writer.describe(name);
     expect(partitions.map(({ leader }) => leader)).toEqual(NODES.map(brokerIdOf));
-    for (const partition of partitions)
+    for (const partition of partitions) {
       expect(await writer.produce(name, partition)).toMatchObject({ error: "NONE", baseOffset: 0 });
-    for (const index of [-1, 3])
+    }
+    for (const index of [-1, 3]) {
       expect((await writer.produce(name, { index, leader: -1 }))?.error).toBe(
         "UNKNOWN_TOPIC_OR_PARTITION",
       );
+    }
     expect(await logs()).toEqual([name, `${name}@1`, `${name}@2`]);
   });
 
@@ -93,8 +95,9 @@ describe("a topic with partitions", () => {
     expect(await admin.extend("a", 5, true)).toBe("NONE");
     expect(await follower.extend("a", 3)).toBe("NONE");
     expect(await follower.extend("a", 3)).toBe("INVALID_PARTITIONS");
-    for (const count of [-1, 2, 3])
+    for (const count of [-1, 2, 3]) {
       expect(await admin.extend("a", count)).toBe("INVALID_PARTITIONS");
+    }
     expect(await admin.extend("a", 2 ** 31 - 1)).toBe("POLICY_VIOLATION");
     expect(await admin.extend("default", 2)).toBe("POLICY_VIOLATION");
     expect(await admin.extend("b", 2)).toBe("UNKNOWN_TOPIC_OR_PARTITION");
@@ -124,8 +127,9 @@ describe("a topic with partitions", () => {
     const { admin, cluster, follower, logs, node } = await started();
     const { id } = await admin.create("a", { partitions: 3 });
     await admin.create("ab");
-    for (const name of ["a@3", ".", "..", "x".repeat(250)])
+    for (const name of ["a@3", ".", "..", "x".repeat(250)]) {
       expect((await admin.create(name)).error).toBe("INVALID_TOPIC_EXCEPTION");
+    }
     expect((await admin.delete("a@1")).error).toBe("INVALID_TOPIC_EXCEPTION");
     const { catalogue } = node;
     await expect(cluster.result(catalogue.create("a@3", {}))).rejects.toThrow("alone");

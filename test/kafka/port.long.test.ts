@@ -131,8 +131,9 @@ describe("the Kafka port", () => {
     await using node = await startNode({ "access-file": file }, 192);
     const client = callerOn(connect(node.port, "127.0.0.1"));
     await logIn(client, "writer");
-    for (let count = 0; count < 40; count++)
+    for (let count = 0; count < 40; count++) {
       await callerOn(connect(node.port, "127.0.0.1")).call(API_VERSIONS, {});
+    }
     expect(node.metrics()).toMatch(/closed_total\{port="kafka",reason="replaced"\} \d\d/);
     expect(await produce(client, batchOf(["a"]))).toBe(0);
   });
@@ -198,8 +199,9 @@ describe("the Kafka port with TLS", async () => {
   it("gives a caller the rights of its certificate, and logs what it administers", async () => {
     const topic = { name: "a", partitions: 1, replicationFactor: 1, assignments: [], settings: [] };
     const request = { topics: [topic], timeoutMs: 0, validateOnly: false };
-    for (const caller of [callerWith(admin), callerWith(lost)])
+    for (const caller of [callerWith(admin), callerWith(lost)]) {
       for (let count = 0; count < 2; count++) await caller.call(CREATE_TOPICS, request);
+    }
     const logged = node.said.filter((line) => line.includes("CreateLog"));
     expect(logged.map((line) => line.replace(/ at [\d.:]+:/, ":"))).toEqual([
       "balsa:client:admin: CreateLog, OK",
@@ -224,8 +226,9 @@ describe("the Kafka port with TLS", async () => {
     const [byToken, byCertificate, kept] = [callerWith(), callerWith(lost), callerWith()];
     await logIn(byToken, "reader");
     await logIn(kept, "writer");
-    for (const caller of [byToken, byCertificate])
+    for (const caller of [byToken, byCertificate]) {
       expect((await fetchFrom(caller, 0)).error).toBe("NONE");
+    }
     const { serialNumber } = new X509Certificate(readFileSync(lost.cert));
     accessFile("tls.yaml", { writer: "append" }, `${CLIENTS}\nrevoked: ["${serialNumber}"]`);
     await eventually("the end of both", () => byToken.isClosed && byCertificate.isClosed);

@@ -160,8 +160,9 @@ describe("the members of a Kafka group", () => {
     const { cluster, member, replica, run, simulation } = await started();
     const one = member();
     await run(one.join());
-    for (const host of simulation.hosts)
+    for (const host of simulation.hosts) {
       leaveFree(host, Math.floor(free * lowBytes(simulation.options)));
+    }
     const { core, state } = await replica();
     await cluster.until("the disks are low", () => core.lacksSpaceFor({ bytes: 0 }));
     expect(await run(member().join())).toBe("NONE");

@@ -117,10 +117,11 @@ describe("CreateTopics", () => {
       [topicOf("a", { "message.timestamp.type": "Now" }), "INVALID_CONFIG", "LogAppendTime"],
     ];
     const topics = cases.map(([topic]) => topic);
-    for (const validateOnly of [true, false])
+    for (const validateOnly of [true, false]) {
       expect(await admin.create(topics, validateOnly)).toMatchObject(
         cases.map(([, error, text]) => ({ error, message: expect.stringContaining(text) })),
       );
+    }
     expect(await admin.create([a], true)).toMatchObject([{ error: "NONE" }]);
     const many = await admin.create(Array.from({ length: 300 }, () => a));
     expect(new Set(many.map(({ error }) => error))).toEqual(new Set(["POLICY_VIOLATION"]));

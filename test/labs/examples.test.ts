@@ -27,18 +27,20 @@ describe.each(SMALL_LABS)("lab $name", (lab) => {
   });
 
   it("has examples that the production code passes", () => {
-    for (const [name, task] of Object.entries(lab.tasks))
+    for (const [name, task] of Object.entries(lab.tasks)) {
       for (const { title, args, expected } of task.examples) {
         const meaning = (result: unknown) => task.meaning?.(result, ...args) ?? result;
         const result = source[name]!(...copyOf(task, args));
         expect(meaning(result), `${name}: ${title}`).toBe(meaning(expected));
       }
+    }
   });
 
   it("has a skeleton with every contract and no code", () => {
     const skeleton = skeletonOf(lab);
-    for (const name of Object.keys(source))
+    for (const name of Object.keys(source)) {
       expect(skeleton).toContain(`*/\nexport function ${name}(`);
+    }
     const code = skeleton
       .replace(/\/\*\*[^]*?\*\/|^\/\/.*/gm, "")
       .replace(/^export interface [^]*?^\}/gm, "")

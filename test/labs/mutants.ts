@@ -89,8 +89,9 @@ function replacementsOf(node: Node, text: string): string[] {
     const { name } = node.key;
     return othersOf(name).map((other) => `${other}: ${name}`);
   }
-  if (node.type === "Literal" && typeof node.value === "number")
+  if (node.type === "Literal" && typeof node.value === "number") {
     return [`(${node.value - 1})`, `(${node.value + 1})`];
+  }
   if (node.type !== "BinaryExpression" && node.type !== "LogicalExpression") return [];
   const { start, left, operator, end } = node;
   return othersOf(operator).map(

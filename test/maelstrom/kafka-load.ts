@@ -114,8 +114,9 @@ export class KafkaLoad extends Load {
     const { answer, outcome } = await this.exchange(client, body);
     if (outcome !== "ok" || known === undefined) return;
     const told = (answer?.["offsets"] as Record<string, number> | undefined)?.[key];
-    if (told === undefined || told < known)
+    if (told === undefined || told < known) {
       this.wentBack.push(`${key}: ${known} was committed, and ${told} is told`);
+    }
   }
 
   async #pollOf(nodeId: string, key: Key): Promise<Polled> {

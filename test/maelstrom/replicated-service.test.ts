@@ -27,8 +27,9 @@ class Hands {
 
   pass(ms: number): void {
     this.nowMs += ms;
-    for (const timer of [...this.#timers])
+    for (const timer of [...this.#timers]) {
       if (timer.atMs <= this.nowMs && this.#timers.delete(timer)) timer.run();
+    }
   }
 }
 

@@ -129,15 +129,17 @@ describe("the segment exercise on three nodes", () => {
       expect(answer).toMatchObject({ type: "wal_segment_config_ok", ...size });
       expect(await append(node, `of ${node}`)).toBe(at);
     }
-    for (let at = 3; at < 24; at++)
+    for (let at = 3; at < 24; at++) {
       expect(await append(bench.nodeIds[at % 3] ?? "", `value ${at}`)).toBe(at);
+    }
     const segments = (node: string) => ask(node, { type: "wal_segment_info" }).then(segmentsIn);
     const first = await segments("n1");
     expect(first.length).toBeGreaterThan(5);
-    for (const node of ["n2", "n3"])
+    for (const node of ["n2", "n3"]) {
       await eventually(`${node} has what n1 has`, async () => {
         return JSON.stringify(await segments(node)) === JSON.stringify(first);
       });
+    }
     expect(bench.misbehaviour).toEqual([]);
   });
 });

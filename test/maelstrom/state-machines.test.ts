@@ -35,8 +35,9 @@ describe("a command as a record", () => {
   );
 
   it("is ignored when its fields do not fit its kind", () => {
-    for (const fields of ['"op":"send","key":1', '"op":"commit_offsets","offsets":{"a":-1}'])
+    for (const fields of ['"op":"send","key":1', '"op":"commit_offsets","offsets":{"a":-1}']) {
       expect(decodeCommand(Buffer.from(`{"id":"a",${fields}}`))).toBe(undefined);
+    }
   });
 });
 

@@ -78,11 +78,12 @@ export class Workbench implements AsyncDisposable {
     });
     void running.finished.then(() => {
       process.ended = true;
-      for (const [key, { node, answered }] of this.#waiting)
+      for (const [key, { node, answered }] of this.#waiting) {
         if (node === nodeId) {
           this.#waiting.delete(key);
           answered(undefined);
         }
+      }
     });
     const init = { type: "init", node_id: nodeId, node_ids: this.nodeIds };
     const answer = await this.request("c0", nodeId, init, 60_000);
@@ -141,8 +142,9 @@ export class Workbench implements AsyncDisposable {
     if (message.src !== nodeId) this.misbehaviour.push(`${nodeId} speaks as ${message.src}`);
     if (!this.nodeIds.includes(message.dest)) {
       const { msg_id: msgId } = message.body;
-      if (msgId !== process.answers++)
+      if (msgId !== process.answers++) {
         this.misbehaviour.push(`${nodeId}: answer ${process.answers - 1} has id ${String(msgId)}`);
+      }
     }
     this.#deliver(message);
   }

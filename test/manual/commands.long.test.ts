@@ -113,8 +113,9 @@ describe("the commands of the manual", () => {
       const name = nameOf(words);
       const help = helps[names.indexOf(name)]?.stdout ?? "";
       expect(help.split("\n", 1)[0]).toContain(`balsa ${name}`);
-      for (const flag of words.filter((word) => word.startsWith("-")))
+      for (const flag of words.filter((word) => word.startsWith("-"))) {
         expect(help, `balsa ${name} ${flag}`).toMatch(new RegExp(` ${flag}[ ,\\n]`));
+      }
     }
   });
 });

@@ -81,8 +81,9 @@ export class GuideFolder {
     folder.save("Procfile", lines.join(""));
     mkdirSync(folder.#commands, { recursive: true });
     // A test must not open the user's browser.
-    for (const opener of ["open", "xdg-open"])
+    for (const opener of ["open", "xdg-open"]) {
       writeFileSync(join(folder.#commands, opener), "#!/bin/sh\n", { mode: 0o755 });
+    }
     symlinkSync(resolve("."), join(folder.#path, "node_modules", "balsa"));
     return folder;
   }

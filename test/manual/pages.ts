@@ -63,8 +63,9 @@ export function shellBlocks(page: string): readonly string[] {
 /** Returns the one shell block of the page that contains these words. */
 export function blockWith(page: string, words: string): string {
   const [block, ...others] = shellBlocks(page).filter((text) => text.includes(words));
-  if (block === undefined || others.length > 0)
+  if (block === undefined || others.length > 0) {
     throw new Error(`${page} must have exactly one shell block with "${words}"`);
+  }
   return block;
 }
 

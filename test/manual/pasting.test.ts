@@ -37,8 +37,9 @@ describe("a shell block", () => {
       .flatMap((page) => blocksOf(page).map(({ language, text }) => ({ page, language, text })))
       .filter(({ language, text }) => language.endsWith("sh") || /^(balsa|np[mx]) /.test(text));
     expect(blocks.length).toBeGreaterThan(100);
-    for (const { page, text } of blocks)
+    for (const { page, text } of blocks) {
       expect.soft(hazardsOf(text), `${page}:\n${text}`).toEqual([]);
+    }
   });
 
   it.each([

@@ -270,8 +270,9 @@ describe("a project with the package of a checkout that was not built", () => {
   });
 
   it.runIf(hasEngine)("has what deploy/Dockerfile needs", async () => {
-    for (const path of ["deploy/Dockerfile", "dist/package-lock.json"])
+    for (const path of ["deploy/Dockerfile", "dist/package-lock.json"]) {
       expect(existsSync(join(installed, path)), path).toBe(true);
+    }
     // test/containers builds it from the checkout, which runs the same steps and two more.
     if (IS_SECOND_TIER) await dockerBuild(installed, ["--file", "deploy/Dockerfile", "."]);
   });
@@ -364,8 +365,9 @@ describe("a project with the package of a checkout that was not built", () => {
       );
 
     beforeAll(async () => {
-      for (const name of ["vitest", "testcontainers"])
+      for (const name of ["vitest", "testcontainers"]) {
         symlinkSync(join(ROOT, "node_modules", name), join(project, "node_modules", name));
+      }
       for (const name of [...typed, "shipping.test.mjs"]) {
         const code = blocks.find((text) => text.startsWith(`// ${name}\n`));
         await writeFile(join(project, name), code ?? "");

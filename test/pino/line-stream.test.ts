@@ -64,8 +64,9 @@ const textOf = (lines: readonly string[]): string => `${lines.join("\n")}\n`;
 async function records(): Promise<{ key: unknown; value: string | null }[]> {
   await using client = await connect({ endpoints: cluster.addressOf("n1") });
   const found = [];
-  for await (const { key, value } of client.tail({ to: "end", codec: codecs.text }))
+  for await (const { key, value } of client.tail({ to: "end", codec: codecs.text })) {
     found.push({ key, value });
+  }
   return found;
 }
 
@@ -74,8 +75,9 @@ const values = async () => (await records()).map(({ value }) => value);
 describe("The stream of the pino transport", () => {
   it("stores each line byte for byte, however the chunks are cut", async () => {
     open();
-    for (const byte of Buffer.from('{"took":1.50}\nnot JSON: é\nlast'))
+    for (const byte of Buffer.from('{"took":1.50}\nnot JSON: é\nlast')) {
       stream.write(Buffer.of(byte));
+    }
     await finished(stream.end());
     expect(await values()).toEqual(['{"took":1.50}', "not JSON: é", "last"]);
     expect(said).toEqual([]);

@@ -148,8 +148,9 @@ describe("a new commitIndex", () => {
   it("does not advance when too few voters count, whatever is on this disk", () => {
     const solo = new Solo();
     solo.lead("n2", "n3");
-    for (const peer of ["n2", "n3"])
+    for (const peer of ["n2", "n3"]) {
       solo.node.step({ type: "peerAdmitted", peer, admitted: false });
+    }
     solo.sync();
     expect(solo.status.commitIndex).toBe(0);
   });

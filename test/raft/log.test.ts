@@ -39,8 +39,9 @@ class NaiveLog {
   }
 
   persisted(index: number, term: number): void {
-    if (index >= this.prev && this.terms[index - 1] === term)
+    if (index >= this.prev && this.terms[index - 1] === term) {
       this.durable = Math.max(this.durable, index);
+    }
   }
 }
 

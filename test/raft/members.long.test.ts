@@ -93,8 +93,9 @@ describe("a node with a corrupt entry that may name other members", () => {
     expect(raft.status().role).toBe("follower");
     const membership = { voters: ["n1", "n4", "n5"] };
     raft.step(1_000, { type: "configurationRead", index: LogIndex(2), membership });
-    for (const peer of ["n4", "n5"])
+    for (const peer of ["n4", "n5"]) {
       raft.step(1_000, { type: "peerAdmitted", peer, admitted: true });
+    }
     expect(askedForVotes(raft.step(2_000, { type: "timedOut" }))).toEqual(["n4", "n5"]);
   });
 
@@ -156,13 +157,18 @@ describe("any schedule in which the members change", () => {
         founders: ["n1", "n2", "n3"],
         onStep: ({ status }, _event, effects) => {
           for (const effect of effects) {
-            if (effect.type === "rejectProposals" && effect.reason === "membersChanging")
+            if (effect.type === "rejectProposals" && effect.reason === "membersChanging") {
               seen.refused++;
+            }
             if (effect.type !== "membersChanged") continue;
             seen.changed++;
             if (effect.membership.outgoing !== undefined) seen.joint++;
-            if (effects.some(({ type }) => type === "truncateSuffix") && status.role === "follower")
+            if (
+              effects.some(({ type }) => type === "truncateSuffix") &&
+              status.role === "follower"
+            ) {
               seen.truncated++;
+            }
           }
         },
       });

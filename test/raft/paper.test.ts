@@ -29,8 +29,9 @@ function candidate(options: SoloOptions = {}): Solo {
   const solo = new Solo(options);
   solo.timeOut();
   const term = solo.status.currentTerm + 1;
-  for (const voter of (options.voters ?? FIVE.slice(0, 3)).slice(1))
+  for (const voter of (options.voters ?? FIVE.slice(0, 3)).slice(1)) {
     solo.receive(voter, vote(term, { preVote: true }));
+  }
   solo.sync();
   expect(solo.status.role).toBe("candidate");
   return solo;

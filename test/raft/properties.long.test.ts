@@ -61,8 +61,9 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
       rejectProposals: 20,
       "leader.repairing": 20,
     };
-    for (const [what, least] of Object.entries(rarest))
+    for (const [what, least] of Object.entries(rarest)) {
       expect(census.of(what), what).toBeGreaterThan(least);
+    }
     // Disks keep everything that was synced here, so such a report would be false.
     expect(census.of("peer.forgot")).toBe(0);
     const common = [
@@ -104,8 +105,9 @@ describe("any schedule in which logs are truncated as well", () => {
       discardSnapshot: 10,
       suffixKept: 3,
     };
-    for (const [what, often] of Object.entries(least))
+    for (const [what, often] of Object.entries(least)) {
       expect(census.of(what), what).toBeGreaterThan(often);
+    }
     expect(census.of("peer.forgot")).toBe(0);
   });
 });

@@ -82,8 +82,9 @@ describe("a corrupt entry", () => {
     const leader = new Solo({ log: [1, 1, 1] });
     leader.lead("n2", "n3");
     leader.node.step({ type: "faultyChanged", first: at(2) });
-    for (const solo of [follower, leader])
+    for (const solo of [follower, leader]) {
       for (const peer of ["n2", "n3"]) expect(missing(solo, peer)).toEqual([]);
+    }
   });
 });
 
@@ -91,8 +92,9 @@ describe("a leader with a corrupt entry", () => {
   /** The followers answer, and have corrupt entries as well. */
   function beat(solo: Solo, term: number, beats: number): void {
     for (let count = 0; count < beats; count++) {
-      for (const peer of ["n2", "n3"])
+      for (const peer of ["n2", "n3"]) {
         solo.receive(peer, { ...appended(term, 0), firstFaulty: at(1) });
+      }
       solo.timeOut();
     }
   }

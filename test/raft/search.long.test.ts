@@ -13,8 +13,9 @@ import { byTier } from "../support/seed.ts";
 
 function play(text: string, RaftClass: typeof Raft): void {
   const { interpret } = new Scenario({ RaftClass, checked: false });
-  for (const block of parseScenario(text))
+  for (const block of parseScenario(text)) {
     if (block.type === "commands") for (const command of block.commands) interpret(command);
+  }
 }
 
 const OVERSTATED_COMMIT = {

@@ -437,8 +437,9 @@ describe("a leader that has truncated its log", () => {
     solo.node = node;
     node.start();
     solo.lead("n2", "n3");
-    for (const peer of ["n2", "n3"])
+    for (const peer of ["n2", "n3"]) {
       node.step({ type: "entryMissing", peer, term: Term(2), entry: id(3, 1) });
+    }
     expect(solo.status).toMatchObject({ repairing: true, lastIndex: 4, firstFaulty: 3 });
   });
 });

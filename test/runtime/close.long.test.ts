@@ -66,8 +66,9 @@ describe("a node", () => {
       for (const host of simulation.hosts) simulation.start(host);
       const workload = new Workload(simulation);
       await simulation.runFor(3000 + 5000 * random.next());
-      for (const host of simulation.hosts)
+      for (const host of simulation.hosts) {
         expect({ seed, change: await changeAfterClose(simulation, host) }).toEqual({ seed });
+      }
       workload.stop();
     }
   });

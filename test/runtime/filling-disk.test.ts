@@ -25,8 +25,9 @@ describe("a disk that fills up between two checks of its free space", () => {
     await cluster.agreed();
     const behind = await cluster.follower();
     cluster.simulation.kill(behind);
-    for (let bytes = 0; bytes < 2 * markBytes; bytes += 4000)
+    for (let bytes = 0; bytes < 2 * markBytes; bytes += 4000) {
       await cluster.append("k", "x".repeat(4000));
+    }
     const { defaultLog } = await cluster.restarted(behind);
     await cluster.until("it begins to catch up", () => defaultLog.status().highWatermark > 0);
     leaveFree(behind, markBytes - 1);

@@ -89,8 +89,9 @@ describe("a node with many logs", () => {
   it("elects and keeps all leaders although the disks are slow for so many logs", async () => {
     const count = 45;
     const { cluster, simulation, append } = await manyLogs({}, { segmentBytes: 1 << 20 }, count);
-    for (const { disk } of simulation.hosts)
+    for (const { disk } of simulation.hosts) {
       disk.fault({ operation: "sync", effect: "slow", delayMs: 80, times: Infinity });
+    }
     simulation.crash(cluster.host("n1"), ALL_LOST);
     const led = () =>
       cluster.nodes.flatMap((node) => node.logs().filter((log) => log.replica().proposals.open));

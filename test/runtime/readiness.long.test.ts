@@ -107,8 +107,9 @@ describe("a node", () => {
   it("reports a disk that hangs, and is not ready", async () => {
     const { cluster } = await withLogs(5);
     const { disk, node } = await cluster.follower();
-    for (const operation of ["sync", "write"] as const)
+    for (const operation of ["sync", "write"] as const) {
       disk.fault({ operation, effect: "hang", times: 10_000 });
+    }
     await cluster.append("key", "value");
     await cluster.simulation.runFor(2000);
     expect(kindsAt(node)).toEqual([]);

@@ -145,7 +145,8 @@ describe("compaction on worker threads", () => {
     for (const name of names) prefixes.push(await open(name, { bytesPerSecond: 1 }));
     const runs = Promise.allSettled(prefixes.map((prefix) => compactAll(prefix, source)));
     await workers.close();
-    for (const run of await runs)
+    for (const run of await runs) {
       expect(run).toMatchObject({ status: "rejected", reason: { code: "CLOSED" } });
+    }
   });
 });

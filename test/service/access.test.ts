@@ -154,10 +154,12 @@ describe("a right to a named log", () => {
     for (const kind of RIGHTS) {
       const fits = allowsKind(kind, need);
       const allows = (right: Right) => refusalOf(path, [right]) === undefined;
-      for (const logs of ["shop-orders", "shop-*", "*"])
+      for (const logs of ["shop-orders", "shop-*", "*"]) {
         expect(allows(`${kind}:${logs}`)).toBe(fits);
-      for (const logs of ["shop", "shop-orders2", "bills*", "default"])
+      }
+      for (const logs of ["shop", "shop-orders2", "bills*", "default"]) {
         expect(allows(`${kind}:${logs}`)).toBe(false);
+      }
       expect(allows(kind)).toBe(fits && kind === "admin");
     }
   });
@@ -326,8 +328,9 @@ describe("the clients' port", () => {
     const connections = new NodeConnections({ token: () => "ci" });
     const trim = () =>
       callUnary(connections.get(service.address), method, { beforeOffset: 0 }, signal);
-    for (let count = 0; count < 3; count++)
+    for (let count = 0; count < 3; count++) {
       await expect(trim()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+    }
     expect(await trimAs("ops")).toBe("INVALID_ARGUMENT");
     await until(() => log.at(-1)?.identity === "token ops");
     expect(log.map(({ identity }) => identity).slice(3)).toEqual(["token ci", "token ops"]);

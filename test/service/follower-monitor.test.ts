@@ -15,8 +15,9 @@ function endOfTail(everySecond: (node: FakeNode, second: number) => void) {
   const watch = new FollowerMonitor({ log, calls, scheduler } as unknown as ServiceContext);
   const signal = calls.track({ cancelled: false, onClose: () => undefined });
   calls.needLeader(signal);
-  for (let second = 1; second <= 20; second++)
+  for (let second = 1; second <= 20; second++) {
     time.plan(1000 * second, () => everySecond(log, second));
+  }
   while (time.nowMs < 20_000) time.advance();
   watch.stop();
   return signal.reason?.message;

@@ -66,8 +66,9 @@ describe("a tail of one key", () => {
   it("sends a long history from the middle of a batch on", async () => {
     const cluster = await IndexedCluster.with(2);
     const keys = Array.from({ length: 200 }, (_, at) => (at % 4 === 0 ? "other" : "k"));
-    for (let batch = 0; batch < 12; batch++)
+    for (let batch = 0; batch < 12; batch++) {
       await cluster.result(put(await cluster.leader(), keys));
+    }
     const { upTo } = await tailOf(cluster, "k", { fromOffset: 102, maxBytes: 2000 });
     const all = Array.from({ length: 2400 }, (_, offset) => offset);
     expect((await upTo(2400)).offsets).toEqual(all.filter((one) => one >= 102 && one % 4 !== 0));

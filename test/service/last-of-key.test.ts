@@ -17,8 +17,9 @@ describe("The search for the newest records of a key", () => {
     expect(step.count).toBe(0);
     expect(step.searchedFrom).toBeGreaterThan(0);
     const offsets: number[] = [];
-    for await (const { offset } of client.tail({ key: "a", from: { lastOfKey: 2 }, to: "end" }))
+    for await (const { offset } of client.tail({ key: "a", from: { lastOfKey: 2 }, to: "end" })) {
       offsets.push(offset);
+    }
     expect(offsets).toEqual([0]);
   });
 

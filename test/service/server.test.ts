@@ -115,8 +115,9 @@ describe("Health", () => {
     using log = new RawLogClient(cluster.addressOf("n1"));
     const services = await servicesAt(cluster.addressOf("n1"));
     expect(services).toContain("balsa.log.v1.NamedLog");
-    for (const service of services.filter((name) => name.startsWith("balsa.")))
+    for (const service of services.filter((name) => name.startsWith("balsa."))) {
       expect(await check(log, service), service).toBe("SERVING");
+    }
   });
 });
 

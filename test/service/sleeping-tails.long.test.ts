@@ -148,10 +148,11 @@ describe("tails that select keys", () => {
       opened.map(({ tail }) => tail),
       written.length,
     );
-    for (const { tail, wants } of opened)
+    for (const { tail, wants } of opened) {
       expect(tail.offsets).toEqual(
         [...written.keys()].filter((at) => wants(written[at] ?? "", at)),
       );
+    }
   });
 
   it("get a record of their key at once, in one message", async () => {

@@ -16,8 +16,9 @@ describe("a change back to the earlier settings of a topic", () => {
     const undo = () =>
       cluster.result(changeTopicSettings({ ...context, log: first }, { retentionMs: undefined }));
     const retentionOfSecond = () => second.replica().settings.current()?.retentionMs;
-    if (node.nodeId === second.nodeId)
+    if (node.nodeId === second.nodeId) {
       await cluster.result(node.defaultLog.replica().transfer.request(first.nodeId));
+    }
 
     await cluster.result(first.replica().settings.change({ retentionMs: 10_000 }));
     const lastIndex = () => second.status().raft?.lastIndex;

@@ -153,8 +153,9 @@ describe("an append", () => {
     await using producer = client.log(name).producer();
     const spans = () => exporter.getFinishedSpans();
     // A follower of a new log may get the first entries only after their commit, without a trace.
-    while (!spans().some((span) => span.name === "balsa.replicate"))
+    while (!spans().some((span) => span.name === "balsa.replicate")) {
       await producer.append({ value: "a" });
+    }
     const names = spans().map(({ attributes }) => attributes["messaging.destination.name"]);
     expect(new Set(names)).toEqual(new Set([name]));
   });
@@ -168,8 +169,9 @@ describe("an append", () => {
       `00-${trace}-b7ad6b7169203331-00`,
       `00-${trace}-0000000000000000-01`,
       `00-${trace}-b7ad6b71692033-01`,
-    ])
+    ]) {
       expect(continueAppend("balsa.append", text, "n1")).toBeUndefined();
+    }
     continueAppend("balsa.append", `00-${trace}-b7ad6b7169203331-01`, "n1")?.end();
     expect(exporter.getFinishedSpans()).toHaveLength(1);
   });

@@ -81,8 +81,9 @@ describe("An unexpected exception", () => {
     const { cluster, log, channel, signal } = await started();
     vi.spyOn(log.replica().reader, "read").mockImplementation(bug);
     const tail = async () => {
-      for await (const { records } of channel.serverStream("Tail", READ, signal))
+      for await (const { records } of channel.serverStream("Tail", READ, signal)) {
         expect(records).toEqual([]);
+      }
     };
     await expect(cluster.result(tail())).rejects.toMatchObject(HIDDEN);
     expect(countOf(log)).toBe(1);

@@ -11,8 +11,9 @@ describe("the line that replays a run", () => {
   });
 
   it("parses the skip numbers that it writes", () => {
-    for (const skip of [[], [4], [1, 2], [1, 2, 3, 7, 9, 10]])
+    for (const skip of [[], [4], [1, 2], [1, 2, 3, 7, 9, 10]]) {
       expect(parseSkip(skipText(skip))).toEqual(skip);
+    }
     expect(() => parseSkip("1-")).toThrow('"1-" is neither a number nor a range');
   });
 });

@@ -13,8 +13,9 @@ import { byTier } from "../support/seed.ts";
 const withOneRandomValue: SimulationOptions["ports"] = (_nodeId, ports) => {
   const { encryption } = ports;
   const sealer = encryption?.sealer.bind(encryption);
-  if (encryption !== undefined && sealer !== undefined)
+  if (encryption !== undefined && sealer !== undefined) {
     encryption.sealer = (keyId) => sealer(keyId, { next: () => 0.5 });
+  }
   return ports;
 };
 

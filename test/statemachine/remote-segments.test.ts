@@ -98,8 +98,9 @@ describe("the segments in a remote store", () => {
     const remote = after([begin(0), confirm(0), begin(1), begin(1, 1)]);
     const fields = JSON.parse(JSON.stringify(remoteFields(remote))) as Record<string, unknown>;
     expect(remoteOfFields(fields)).toEqual(remote);
-    for (const control of [begin(0), confirm(0), { control: "erased", objects: [nameOf(0)] }])
+    for (const control of [begin(0), confirm(0), { control: "erased", objects: [nameOf(0)] }]) {
       expect(decodeControl(encodeControl(control as Control))).toEqual(control);
+    }
   });
 
   it.each([

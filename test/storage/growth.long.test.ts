@@ -13,15 +13,17 @@ describe("ten times the segments", () => {
     "cost at most twelve times as much %s",
     async (_, costsOf) => {
       const [few, many] = [await costsOf(FEW), await costsOf(10 * FEW)];
-      if (WANTED !== undefined)
+      if (WANTED !== undefined) {
         for (const costs of [few, many]) console.table(Object.fromEntries(costs));
+      }
       for (const [work, cost] of few) {
         expect(cost.calls, work).toBeGreaterThan(0);
         if (/transfer|upload/.test(work)) expect(cost.bytesSent, work).toBeGreaterThan(0);
-        for (const kind of Object.keys(cost) as (keyof Cost)[])
+        for (const kind of Object.keys(cost) as (keyof Cost)[]) {
           expect
             .soft(many.get(work)?.[kind], `${work}: ${kind}`)
             .toBeLessThanOrEqual(12 * cost[kind]);
+        }
       }
     },
     FEW * 10_000,

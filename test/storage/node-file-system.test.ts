@@ -167,8 +167,9 @@ describe("a file on the real disk", () => {
   it("finds the rest of the chunks after a short write", () => {
     const chunks = [bytes("abc"), bytes("def"), bytes("ghi")];
     const rest = (written: number) => Buffer.concat(chunksAfter(chunks, written)).toString();
-    for (let written = 0; written <= 9; written++)
+    for (let written = 0; written <= 9; written++) {
       expect(rest(written)).toBe("abcdefghi".slice(written));
+    }
     expect(chunksAfter(chunks, 3)).toHaveLength(2);
   });
 });

@@ -150,8 +150,9 @@ describe("the lock of a data directory", () => {
 
   it("is given to one of many processes that start at once, despite dead claims", async () => {
     for (let round = 0; round < 20; round++) {
-      for (const name of ["LOCK.0000000001.dead", "LOCK.new.dead"])
+      for (const name of ["LOCK.0000000001.dead", "LOCK.new.dead"]) {
         await leaveDeadSocket(path.join(directory, name));
+      }
       const all = await Promise.allSettled(
         Array.from({ length: 10 }, () => lockDirectory(directory)),
       );

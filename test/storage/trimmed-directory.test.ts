@@ -24,8 +24,9 @@ beforeEach(async () => {
       await tracked.append(1, 9);
       await tracked.append(3, 5);
       await tracked.seal(13);
-      for (const index of [4, 8, 12])
+      for (const index of [4, 8, 12]) {
         await tracked.checkpoint(startAfterSegment(tracked.log, index));
+      }
     },
     await newDisk(),
   );
@@ -54,9 +55,11 @@ function loseHardState(on: SimDisk): void {
 
 /** The files of the oldest segments, as they were before their deletion. */
 function bringBack(stems: readonly string[]): void {
-  for (const stem of stems)
-    for (const kind of ["log", "index"])
+  for (const stem of stems) {
+    for (const kind of ["log", "index"]) {
       disk.put(`${LOG}/${stem}.${kind}`, whole.readFile(`${LOG}/${stem}.${kind}`).slice());
+    }
+  }
 }
 
 const STEM_1 = "0".repeat(20);
@@ -92,8 +95,9 @@ describe("verify of a log whose prefix was deleted", () => {
   it("says what the node can start from instead of a corrupt checkpoint", async () => {
     const advice = async (on: SimDisk, corrupt: readonly number[]) => {
       const copy = on.fork();
-      for (const index of corrupt)
+      for (const index of corrupt) {
         flip(copy, `data/snapshots/${String(index).padStart(20, "0")}.checkpoint`, 60);
+      }
       const { next = "" } = (await verify(copy))[0] ?? {};
       const [repair] = await repairDataDirectory(copy.mount(), "data", { apply: false });
       expect(repair?.what).toContain(next);
@@ -192,8 +196,9 @@ describe("offline commands on a log whose prefix was deleted", () => {
       [13, 14],
     ]);
     const dumped: unknown[] = [];
-    for await (const { header, fault } of dumpFrames(disk.mount(), "data"))
+    for await (const { header, fault } of dumpFrames(disk.mount(), "data")) {
       dumped.push(fault ?? header?.index);
+    }
     expect(dumped).toEqual([9, 10, 11, 12, 13, 14]);
   });
 

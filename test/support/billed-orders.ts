@@ -40,11 +40,12 @@ export class BilledOrders {
 
   async #order(log: Log, added: readonly number[]): Promise<void> {
     await using producer = log.producer();
-    for (const order of added)
+    for (const order of added) {
       await producer.append({
         key: `customer-${order % CUSTOMERS}`,
         value: `${order}`.padEnd(200),
       });
+    }
     expect(await log.admin.settings()).toMatchObject({ keyIndex: true });
     const history = this.#orders.filter((order) => order % CUSTOMERS === 0);
     expect(await numbersIn(log, { key: "customer-0" })).toEqual(history);
@@ -90,8 +91,9 @@ async function createLogs({ logs }: Client): Promise<void> {
 
 async function numbersIn(log: Log, only: { readonly key?: string } = {}): Promise<number[]> {
   const numbers: number[] = [];
-  for await (const { value } of log.tail({ from: "start", to: "end", ...only }))
+  for await (const { value } of log.tail({ from: "start", to: "end", ...only })) {
     numbers.push(Number(Buffer.from(value ?? [])));
+  }
   return numbers;
 }
 

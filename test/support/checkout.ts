@@ -60,8 +60,9 @@ export function addAddresses(project: string): void {
 function copyFiles(target: string): void {
   const list = ["ls-files", "--cached", "--others", "--exclude-standard"];
   const files = execFileSync("git", list, { cwd: repositoryPath("."), encoding: "utf8" });
-  for (const file of files.trimEnd().split("\n"))
+  for (const file of files.trimEnd().split("\n")) {
     if (existsSync(repositoryPath(file))) cpSync(repositoryPath(file), join(target, file));
+  }
 }
 
 function copyBuild(target: string, without: readonly string[] = []): void {

@@ -39,8 +39,9 @@ export const reportFailures: Reporter = {
     if (state === "failed") reportFailure(`${test.module.relativeModuleId} > ${test.name}`, errors);
   },
   onTestModuleEnd(module) {
-    for (const suite of [module, ...module.children.allSuites()])
+    for (const suite of [module, ...module.children.allSuites()]) {
       reportFailure(module.relativeModuleId, suite.errors());
+    }
   },
   onTestRunEnd: (_modules, unhandled) => reportFailure("unhandled", unhandled),
 };

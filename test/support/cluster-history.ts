@@ -66,8 +66,9 @@ function uninvited({ nodeId, records }: Copy, appends: readonly AppendSeen[]): r
   const seenAt = new Map<string, number>();
   return records.flatMap(({ value, offset }) => {
     const first = seenAt.get(value);
-    if (first !== undefined)
+    if (first !== undefined) {
       return [`${nodeId}: ${value} is there twice, at ${first} and ${offset}`];
+    }
     seenAt.set(value, offset);
     const outcome = outcomes.get(value);
     if (outcome === undefined) return [`${nodeId}: ${value} at ${offset} was never appended`];
@@ -80,9 +81,11 @@ function differences([first, ...others]: readonly Copy[]): readonly string[] {
   if (first === undefined) return ["there is no copy"];
   return others.flatMap((other) => {
     const count = Math.max(first.records.length, other.records.length);
-    for (let at = 0; at < count; at++)
-      if (first.records[at]?.value !== other.records[at]?.value)
+    for (let at = 0; at < count; at++) {
+      if (first.records[at]?.value !== other.records[at]?.value) {
         return [`${first.nodeId} and ${other.nodeId} differ at offset ${at}`];
+      }
+    }
     return [];
   });
 }

@@ -39,9 +39,11 @@ export async function copyOf(
   await using client = await connect({ endpoints, tls: cluster.tls, retry: LONG_RETRY }, timeLimit);
   const all = { from: "start", to: "end", consistency: "local" } as const;
   const records: Copy["records"][number][] = [];
-  for await (const batch of client.log(log).tail(all).batches())
-    for (const { offset, value } of batch)
+  for await (const batch of client.log(log).tail(all).batches()) {
+    for (const { offset, value } of batch) {
       records.push({ offset, value: Buffer.from(value ?? []).toString() });
+    }
+  }
   return { nodeId, records };
 }
 

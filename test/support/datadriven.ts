@@ -65,8 +65,9 @@ export function runScenario(
     if (block.type === "prose") return block;
     const lines = block.commands.flatMap((command) => interpret(command));
     const output = lines.length === 0 ? ["ok"] : lines;
-    if (process.env["UPDATE"] !== "1")
+    if (process.env["UPDATE"] !== "1") {
       compare(output.join("\n"), block.output.join("\n"), `${path}:${block.lineNumber}`);
+    }
     return { ...block, output };
   });
   if (process.env["UPDATE"] === "1") writeFileSync(path, printScenario(rewritten));

@@ -27,16 +27,18 @@ export class DiskSampler implements Disposable {
 
   #look(): void {
     this.samples++;
-    for (const [id, directory] of this.#directories)
+    for (const [id, directory] of this.#directories) {
       this.#most.set(id, Math.max(this.#most.get(id) ?? 0, bytesOfLog(directory)));
+    }
   }
 }
 
 /** Returns the size of a data directory's segments, checkpoints, compacted and incoming files. */
 export function bytesOfLog(dataDirectory: string): number {
   let sum = 0;
-  for (const folder of ["log", "snapshots"])
+  for (const folder of ["log", "snapshots"]) {
     for (const path of filesIn(join(dataDirectory, folder))) sum += sizeOf(path);
+  }
   return sum;
 }
 

@@ -18,8 +18,9 @@ const DROPPED: readonly RegExp[] = [
  * settings.
  */
 export function isolate(environment: NodeJS.ProcessEnv, folder: string): void {
-  for (const name of Object.keys(environment))
+  for (const name of Object.keys(environment)) {
     if (DROPPED.some((pattern) => pattern.test(name))) delete environment[name];
+  }
   Object.assign(environment, {
     PATH: pathWithoutBalsa(environment["PATH"] ?? "", folder),
     // Balsa keeps its contexts in this folder.

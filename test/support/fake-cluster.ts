@@ -42,8 +42,9 @@ export async function startFakeCluster(
     services.push(service);
     members.set(node.nodeId, service.address);
   }
-  for (const node of nodes)
+  for (const node of nodes) {
     for (const [nodeId, address] of members) node.addresses.set(nodeId, address);
+  }
   nodes[0]?.lead(1);
   for (const node of nodes.slice(1)) {
     node.copyLog(nodes[0] as FakeNode);

@@ -29,8 +29,9 @@ export class FakeCursors implements CursorsApi {
   }
 
   async move(id: number, _epoch: number, next: Offset): Promise<void> {
-    for (const [key, name] of this.#cursors)
+    for (const [key, name] of this.#cursors) {
       if (name.id === id) this.#cursors.set(key, { ...name, next });
+    }
   }
 
   async seek(group: string, next: Offset): Promise<void> {

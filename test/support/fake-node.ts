@@ -312,10 +312,12 @@ export class FakeNode implements NodeApi, LogApi {
   ): Promise<ReadAnswer> {
     this.#checkReads(consistency, options);
     const { logStartOffset, highWatermark } = this;
-    if (from < logStartOffset)
+    if (from < logStartOffset) {
       throw new LogError("OFFSET_TRIMMED", `offset ${from} is gone`, { logStartOffset });
-    if (from > highWatermark)
+    }
+    if (from > highWatermark) {
       throw new LogError("OFFSET_BEYOND_END", `the log ends at ${highWatermark}`);
+    }
     const committed = this.frames.slice(0, this.committed);
     const start = committed.findIndex(
       ({ header }) => header.baseOffset + header.recordCount > from && header.type === "data",
@@ -346,8 +348,9 @@ export class FakeNode implements NodeApi, LogApi {
 
   async entry(index: LogIndex): Promise<StoredEntry> {
     const found = this.frames[index - 1];
-    if (found === undefined || index > this.committed)
+    if (found === undefined || index > this.committed) {
       throw new LogError("INVALID_ARGUMENT", `no committed entry ${index}`);
+    }
     return { file: "00000000000000000000.log", position: 0, frame: found.bytes };
   }
 
@@ -369,8 +372,9 @@ export class FakeNode implements NodeApi, LogApi {
       ({ header }) => header.type === "data" && header.baseOffset + header.recordCount > offset,
     );
     const found = committed[at];
-    if (found === undefined)
+    if (found === undefined) {
       throw new LogError("OFFSET_BEYOND_END", `the log ends at ${this.highWatermark}`);
+    }
     const { index, baseOffset, recordCount, term, timestamp } = found.header;
     const before = committed.slice(0, at);
     const position = before.reduce((sum, { bytes }) => sum + bytes.length, 0);
@@ -416,8 +420,9 @@ export class FakeNode implements NodeApi, LogApi {
   #checkReads(consistency: Consistency, options: ReadOptions = {}): void {
     this.reads.push(consistency);
     if (this.refuseReads !== undefined) throw this.refuseReads;
-    if ((options.minHighWatermark ?? 0) > this.highWatermark)
+    if ((options.minHighWatermark ?? 0) > this.highWatermark) {
       throw new LogError("UNAVAILABLE", `only ${this.highWatermark} are committed here`);
+    }
   }
 
   #stamp(

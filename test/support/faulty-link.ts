@@ -255,8 +255,9 @@ export class FaultyLink implements AsyncDisposable {
 
   /** Returns the sockets that carry the bytes in which the stage of `fault` is found. */
   #carriers(near: Socket, far: Socket, fault: ConnectionFault | undefined): [Socket, Socket] {
-    if (this.#identities === undefined || fault === undefined || fault.stage.isRaw === true)
+    if (this.#identities === undefined || fault === undefined || fault.stage.isRaw === true) {
       return [near, far];
+    }
     const { caller, server } = this.#identities;
     const ALPNProtocols = ["h2", "http/1.1"];
     return [
@@ -279,8 +280,9 @@ export class FaultyLink implements AsyncDisposable {
     await new Promise((resolve) => to.write(lastBytes, resolve));
     if (kind === "stall") return;
     await turns(delayTurns);
-    for (const end of ends)
+    for (const end of ends) {
       if (kind === "reset" && !end.destroyed && !end.writableEnded) end.resetAndDestroy();
       else end.destroy();
+    }
   }
 }

@@ -16,12 +16,14 @@ const isTool = /\b(npm-cli\.js|npm|npx|tsc|esbuild|vitest(\.mjs)?|build-\w+\.mjs
 
 function hideFiles() {
   const hide = (path) => (ONLY_ON_LINUX.test(String(path)) ? `/nonexistent${path}` : path);
-  for (const calls of [fs, fs.promises])
+  for (const calls of [fs, fs.promises]) {
     for (const name of TAKING_PATHS.split(" ").flatMap((name) => [name, `${name}Sync`])) {
       const real = calls[name];
-      if (real !== undefined)
+      if (real !== undefined) {
         calls[name] = Object.assign((path, ...rest) => real(hide(path), ...rest), real);
+      }
     }
+  }
   syncBuiltinESMExports();
 }
 

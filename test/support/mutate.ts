@@ -21,8 +21,9 @@ export function mutateField<T extends object>(random: Random, message: T): T {
 function mutateValue(random: Random, value: unknown): unknown {
   const choice = randomInteger(random, 0, 9);
   if (choice === 0) return undefined;
-  if (typeof value === "number")
+  if (typeof value === "number") {
     return choice < 6 ? Math.max(0, value + choice - 3) : pick(random, EDGES);
+  }
   if (typeof value === "boolean") return !value;
   if (typeof value === "string") return pick(random, TEXTS);
   if (value instanceof Uint8Array) return mutateBytes(random, value);

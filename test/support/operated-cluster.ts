@@ -81,8 +81,9 @@ export class OperatedCluster implements AsyncDisposable {
     const log = client.log(name);
     const to = (await log.offsets()).highWatermark;
     const values = [];
-    for await (const { value } of log.tail({ from: "start", to, codec: codecs.text }))
+    for await (const { value } of log.tail({ from: "start", to, codec: codecs.text })) {
       values.push(value);
+    }
     return values;
   }
 

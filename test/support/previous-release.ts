@@ -113,6 +113,7 @@ function build(commit: string, directory: string): void {
     cwd: directory,
     stdio: "inherit",
   });
-  for (const script of BUILD_STEPS.filter((path) => existsSync(join(directory, path))))
+  for (const script of BUILD_STEPS.filter((path) => existsSync(join(directory, path)))) {
     execFileSync(process.execPath, [script], { cwd: directory, stdio: "inherit" });
+  }
 }

@@ -57,8 +57,9 @@ export class ProcessWatch implements Disposable {
   }
 
   #forgetEndedTimers(): void {
-    for (const timer of this.#timers.keys())
+    for (const timer of this.#timers.keys()) {
       if ((timer as unknown as { _destroyed: boolean })._destroyed) this.#timers.delete(timer);
+    }
   }
 
   readonly #noteError = (thrown: unknown): void => {

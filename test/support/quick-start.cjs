@@ -23,8 +23,9 @@ const isNode20 = process.version.startsWith("v20.");
 if (isBrief || (isBalsa && isNode20)) for (const name of BUILT_IN.split(" ")) require(`node:${name}`);
 
 if (isNode20) setFlagsFromString("--interrupt-budget=1500000");
-else if (isBrief)
+else if (isBrief) {
   setFlagsFromString("--invocation-count-for-maglev=5000 --invocation-count-for-turbofan=40000");
+}
 if (isBrief) setFlagsFromString("--no-incremental-marking --semi-space-growth-factor=16");
 
 // Node applies source maps only to what it has loaded itself.
@@ -34,5 +35,6 @@ if (isNode20 && loadsBundles && !hasSourceMaps) require("./bundle-cache.cjs");
 
 // Later versions have a cache, which Balsa's command turns on itself. A script outside the checkout
 // is temporary, and would only fill it.
-if (!isBalsa && (script === undefined || script.startsWith(ROOT + path.sep)))
+if (!isBalsa && (script === undefined || script.startsWith(ROOT + path.sep))) {
   enableCompileCache?.(path.join(ROOT, "node_modules/.cache/balsa-code"));
+}

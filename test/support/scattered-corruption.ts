@@ -23,8 +23,9 @@ export function scatterCorruption(cluster: RestartedCluster, random: Random): re
     const node = randomInteger(random, 0, hosts.length - 1);
     flip(node, entry.file, entry.position + randomInteger(random, 0, entry.length - 1));
     const [file, indexEntryAt] = indexEntryOf(image, entry);
-    if (random.next() < 0.5)
+    if (random.next() < 0.5) {
       flip(node + 1, file, indexEntryAt + randomInteger(random, 0, INDEX_ENTRY_BYTES - 1));
+    }
   }
   const footerNode = randomInteger(random, 0, hosts.length - 1);
   for (const file of image.sealedFiles) {
@@ -33,9 +34,11 @@ export function scatterCorruption(cluster: RestartedCluster, random: Random): re
     const frameBytes = last === undefined ? 0 : last.position + last.length;
     flip(footerNode, file, randomInteger(random, frameBytes, length - 1));
   }
-  for (const pair of ["identity", "hard-state"])
-    for (const node of hosts.keys())
+  for (const pair of ["identity", "hard-state"]) {
+    for (const node of hosts.keys()) {
       flip(node, `data/${pair}.${randomInteger(random, 0, 1)}`, randomInteger(random, 0, 60));
+    }
+  }
   return done;
 }
 

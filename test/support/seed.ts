@@ -20,7 +20,8 @@ export function byTier<Few, All>(few: Few, all: All): Few | All {
 
 function positive(variable: string): number {
   const text = process.env[variable] || "1";
-  if (!/^[1-9]\d{0,8}$/.test(text))
+  if (!/^[1-9]\d{0,8}$/.test(text)) {
     throw new Error(`${variable}: "${text}" is not a whole number from 1 to 999999999`);
+  }
   return Number(text);
 }

@@ -52,8 +52,9 @@ class CountedNode {
   }
 
   async fill(segments: number): Promise<void> {
-    for (let at = 0; at < segments; at++)
+    for (let at = 0; at < segments; at++) {
       await this.#cluster.append(`k${at}`, "x".repeat(SEGMENT_BYTES));
+    }
   }
 
   async set(changes: Partial<LogSettings>): Promise<void> {

@@ -164,7 +164,7 @@ export class SmallCluster {
         nextOffset = from,
         highWatermark,
       } = await this.result(log.replica().reader.read(from, 4096, "local"));
-      for (const chunk of run.chunks)
+      for (const chunk of run.chunks) {
         for (const frame of iterateFrames(chunk)) {
           if (frame.header.type !== "data") continue;
           decodeRecordBatch(payloadOf(frame)).forEach(({ key, value }, at) => {
@@ -173,6 +173,7 @@ export class SmallCluster {
             if (offset >= from) found.push({ offset, key: text(key), value: text(value) });
           });
         }
+      }
       if (nextOffset >= highWatermark) return found;
       from = Offset(nextOffset);
     }

@@ -76,7 +76,7 @@ export class TcpProxy implements AsyncDisposable {
   }
 
   async #trickle(from: Socket, to: Socket): Promise<void> {
-    for await (const chunk of from as AsyncIterable<Buffer>)
+    for await (const chunk of from as AsyncIterable<Buffer>) {
       for (let at = 0; at < chunk.length && !to.destroyed; at += PIECE_BYTES) {
         const piece = chunk.subarray(at, at + PIECE_BYTES);
         await sleep(this.delayMs + (1000 * piece.length) / this.bytesPerSecond);
@@ -84,5 +84,6 @@ export class TcpProxy implements AsyncDisposable {
         this.bytes += piece.length;
         to.write(piece);
       }
+    }
   }
 }

@@ -25,8 +25,9 @@ function install() {
   link("balsa", "a", "a1");
   link("balsa", "b", "b2");
   link("a1", "b", "b1");
-  for (const path of ["dist/a.js", "dist/a.js.map", "data/n1.key"])
+  for (const path of ["dist/a.js", "dist/a.js.map", "data/n1.key"]) {
     write(`balsa/node_modules/balsa/${path}`, "");
+  }
   const files = () => new InstalledFiles(join(root, "balsa/node_modules/balsa"));
   return { root, write, add, files };
 }

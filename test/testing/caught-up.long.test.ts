@@ -17,8 +17,9 @@ async function appendToAll(cluster: TestCluster): Promise<void> {
 
 async function countsOn(cluster: TestCluster, node: string): Promise<number[]> {
   const counts = [];
-  for (const log of LOGS)
+  for (const log of LOGS) {
     counts.push((await cluster.read({ node, log, consistency: "local", timeoutMs: 0 })).length);
+  }
   return counts;
 }
 

@@ -135,8 +135,9 @@ describe("explain() of a simulated cluster", () => {
       const orders = cluster.external("orders", { push: (offset: number) => saved.push(offset) });
       await cluster.append("tea");
       await cluster.start("shop", async (client) => {
-        for await (const { offset } of client.tail({ from: "start", to: "end" }))
+        for await (const { offset } of client.tail({ from: "start", to: "end" })) {
           orders.push(offset);
+        }
       }).done;
       expect(saved).toEqual([0]);
     }).catch(String);

@@ -78,8 +78,9 @@ describe("An explored program", () => {
     const verdict = await verdictOf(async (cluster) => {
       let isShipped = false;
       cluster.start("app", async (client) => {
-        for await (const _ of client.group("g", { autoCommit: { everyMs: 4000 } }))
+        for await (const _ of client.group("g", { autoCommit: { everyMs: 4000 } })) {
           void cluster.sleep(100).then(() => (isShipped = true));
+        }
       });
       await cluster.append({ value: "order" });
       await cluster.until(() => isShipped);

@@ -15,11 +15,12 @@ function traceAfterFailpoint({ trace }: TestCluster): string {
 }
 
 describe("On a simulated cluster", () => {
-  for (const [moment, proof] of Object.entries(MOMENT_PROOFS))
+  for (const [moment, proof] of Object.entries(MOMENT_PROOFS)) {
     it(`at ${moment}, ${proof.title}`, async () => {
       await using cluster = await createTestCluster(3, { seed: 1 });
       await proof.run(cluster, await cluster.connect());
     });
+  }
 
   it("at vote.saved, no other node has heard of the vote", async () => {
     const cluster = await createTestCluster(3, { seed: 1 });
@@ -128,8 +129,9 @@ describe("A failpoint", () => {
     const action = "disconnect";
     const first = await cluster.failAt("append.stamped", { log: "orders@0", action });
     const any = await cluster.failAt("append.stamped", { log: "orders", action });
-    for (const log of ["default", "orders@2", "orders@0"])
+    for (const log of ["default", "orders@2", "orders@0"]) {
       await cluster.append({ value: "a" }, { log });
+    }
     expect([(await any.reached).log, (await first.reached).log]).toEqual(["orders@2", "orders"]);
   });
 
@@ -203,8 +205,9 @@ describe("A failpoint", () => {
       ["append.committed", { action: "crash" }, "the action is"],
       ["append.committed", { skip: -1 }, "skip is -1"],
     ];
-    for (const [moment, options, message] of mistakes)
+    for (const [moment, options, message] of mistakes) {
       await expect(cluster.failAt(moment as never, options as never)).rejects.toThrow(message);
+    }
     expect(() => Reflect.get(cluster.failAt("job.dealt"), "reached")).toThrow("returns a promise");
   });
 });

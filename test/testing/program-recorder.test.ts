@@ -91,7 +91,8 @@ describe("the source line of a call", () => {
   it("is not in a library, and may have spaces and brackets in its path", () => {
     const libraries = "Error\n at a (node:events:1:1)\n at b (/shop/node_modules/orm/b.js:2:2)\n";
     expect(sourceLineOf({ stack: libraries })).toBeUndefined();
-    for (const frame of ["/a (b)/c.js:3:4", "async pay (file:///a%20(b)/c.js:3:4)"])
+    for (const frame of ["/a (b)/c.js:3:4", "async pay (file:///a%20(b)/c.js:3:4)"]) {
       expect(sourceLineOf({ stack: `${libraries} at ${frame}` })).toBe("/a (b)/c.js:3");
+    }
   });
 });

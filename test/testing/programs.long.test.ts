@@ -277,8 +277,9 @@ describe("Random faults of a test cluster", () => {
     expect(bills).toEqual(ORDERS);
     await cluster.sleep(5000);
     expect(faults()).toEqual(before);
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(await cluster.read({ node })).toHaveLength(2 * ORDERS.length);
+    }
   });
 
   it("give each node that they restart a new state machine", async () => {
@@ -293,8 +294,9 @@ describe("Random faults of a test cluster", () => {
     cluster.startFaults(["kill", "power-loss"]);
     await cluster.until(() => starts > 6, { timeoutMs: 60_000 });
     await cluster.stopFaults();
-    for (const [at, node] of cluster.nodes.entries())
+    for (const [at, node] of cluster.nodes.entries()) {
       expect(await cluster.node(node).append({ value: "x" })).toBe(at + 1);
+    }
   });
 });
 

@@ -38,8 +38,9 @@ function isStopped(cluster: RealCluster, node: string): boolean {
 /** Blocks this thread until the node's process has been stopped, continued and stopped again. */
 function waitForCycle(cluster: RealCluster, node: string): void {
   const endMs = performance.now() + 120_000;
-  for (const wanted of [true, false, true])
+  for (const wanted of [true, false, true]) {
     while (isStopped(cluster, node) !== wanted) expect(performance.now()).toBeLessThan(endMs);
+  }
 }
 
 /**
@@ -113,10 +114,11 @@ describe("a cluster of three real nodes", () => {
       (one) => one.caughtUp({ log: "nowhere" }),
       (one) => one.caughtUp({ nod: "n1" } as never),
     ];
-    for (const mistake of mistakes)
+    for (const mistake of mistakes) {
       expect(await errorOf(() => mistake(cluster))).toEqual(
         await errorOf(() => mistake(simulated)),
       );
+    }
     expect(() => cluster.leader({ lgo: "orders" } as never)).toThrow('no option "lgo"');
     expect(() => cluster.startFaults(["power-loss" as never])).toThrow("the faults are");
   });
@@ -172,8 +174,9 @@ describe("a cluster of three real nodes", () => {
 
   it("throttles a node through a pause, a restart and random faults, until told", async () => {
     expect(() => cluster.throttle("n4", 0.5)).toThrow("there is no node");
-    for (const share of [0, 1.5, Number.NaN, "0.5", undefined])
+    for (const share of [0, 1.5, Number.NaN, "0.5", undefined]) {
       expect(() => cluster.throttle("n1", share as never)).toThrow("the share of a core is");
+    }
     cluster.throttle("n1", 0.5);
     waitForCycle(cluster, "n1");
     cluster.pause("n1");
@@ -211,8 +214,9 @@ describe("a cluster of three real nodes", () => {
     await cluster.stopFaults();
     expect(cluster.nodes.filter((node) => cluster.isRunning(node))).toEqual(["n1", "n2"]);
     const values: unknown[] = [];
-    for await (const { value } of client.tail({ from: "start", to: "end", codec: codecs.text }))
+    for await (const { value } of client.tail({ from: "start", to: "end", codec: codecs.text })) {
       values.push(value);
+    }
     expect(values).toEqual(["x", "y"]);
   });
 

@@ -22,6 +22,7 @@ describe("the moments of real nodes", () => {
 
   afterAll(() => cluster?.close());
 
-  for (const [moment, proof] of PROOFS)
+  for (const [moment, proof] of PROOFS) {
     it(`at ${moment}, ${proof.title}`, () => proof.run(cluster, client));
+  }
 });

@@ -113,8 +113,9 @@ describe("The limits of the campaigns do not reach a user's test", () => {
     await client.admin.changeSettings({ cleanupPolicy: "compact" });
     const { term } = await cluster.append({ key: "first", value: "" });
     const node = cluster.kill((await cluster.leader()) === "n1" ? "n2" : "n1");
-    for (const from of cluster.nodes)
+    for (const from of cluster.nodes) {
       for (const to of cluster.nodes) if (from !== to) cluster.delay(from, to, 50);
+    }
     const producer = client.producer();
     const input = values(30, 100_000);
     await Promise.all(input.map((value, i) => producer.append({ key: `k${i}`, value })));
@@ -137,7 +138,8 @@ describe("The limits of the campaigns do not reach a user's test", () => {
       await cluster.sleep(1000);
     }
     await cluster.stopFaults();
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(await cluster.read({ node, log: "named" })).toHaveLength(40);
+    }
   });
 });

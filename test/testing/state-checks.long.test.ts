@@ -81,16 +81,18 @@ describe("A test of a state machine with a digest", () => {
     ["a generator reads the live state", Live, "ab", "reads the live state"],
     ["restore keeps the old state", Merging, "ab", "must replace the whole state"],
   ])("fails within two appends if %s", async (_, Machine, values, cause) => {
-    for (const nodes of [1, 3])
+    for (const nodes of [1, 3]) {
       await expect(appendTo(() => new Machine(), values, nodes)).rejects.toThrow(cause);
+    }
   });
 
   it("passes without a warning if the machine is right", async () => {
     const cluster = await appendTo(() => new Lines(), "abc");
     const { term, signal } = await cluster.node("leader").leadership();
     expect([term > 0, signal.aborted]).toEqual([true, false]);
-    for (const name of cluster.nodes)
+    for (const name of cluster.nodes) {
       expect(await cluster.node(name).snapshot()).toMatchObject({ bytes: 6 });
+    }
     expect(warnings).toEqual([]);
   });
 

@@ -21,8 +21,9 @@ it("runs a user's tests under `node --test --watch`, as in a terminal", async ()
     onLine(runner.stdout, (line) => {
       lines.push(line);
       // The details of a result end with three dots.
-      if (line.trim() === "..." && (results().length === 3 || results().includes("not ok")))
+      if (line.trim() === "..." && (results().length === 3 || results().includes("not ok"))) {
         resolve();
+      }
     });
   });
   expect(results(), lines.join("\n")).toEqual(["ok", "ok", "ok"]);

@@ -47,9 +47,11 @@ describe("A writing call of the client", () => {
         await call().catch(() => undefined);
       }
     }).done;
-    for (const { method, path } of calls)
-      for (const when of ["at the start of", "during", "after"])
+    for (const { method, path } of calls) {
+      for (const when of ["at the start of", "during", "after"]) {
         expect([...run.places.keys()]).toContain(`app ${when} client.${path}.${method}() #1`);
+      }
+    }
   });
 
   it("is overtaken by a commit if the program does not await it", async () => {
@@ -58,8 +60,9 @@ describe("A writing call of the client", () => {
       async (cluster) => {
         await cluster.append("order");
         cluster.start("app", async (client) => {
-          for await (const { offset } of client.group("g"))
+          for await (const { offset } of client.group("g")) {
             if (offset === 0) void client.view().put("state", Buffer.from("paid"));
+          }
         });
         await cluster.sleep(5000);
         assert.ok((await cluster.read()).length > 1);

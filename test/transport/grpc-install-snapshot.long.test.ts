@@ -173,10 +173,11 @@ describe("a snapshot", () => {
   it("cannot be sent to a node that is down or unknown, or to the sender", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
-    for (const to of ["n1", "n2", "n9"])
+    for (const to of ["n1", "n2", "n9"]) {
       expect(await codeOf(n1.transport.installSnapshot(to, new MemorySource(SMALL), never))).toBe(
         "UNAVAILABLE",
       );
+    }
   });
 
   it("is not sent when its signal was aborted before", async () => {
@@ -280,8 +281,9 @@ describe("a sender of invalid messages", () => {
     const slow = gate();
     staging.beforeWrite = () => slow.passed;
     const flood: SnapshotRequest[] = [{ kind: "offer", offer: offerOf(LARGE) }];
-    for (let at = 0; at < 2 * SNAPSHOT_WINDOW_BYTES; at += SNAPSHOT_CHUNK_BYTES)
+    for (let at = 0; at < 2 * SNAPSHOT_WINDOW_BYTES; at += SNAPSHOT_CHUNK_BYTES) {
       flood.push(chunk(at, LARGE.subarray(at, at + SNAPSHOT_CHUNK_BYTES)));
+    }
     const ended = await say(n2.transport.address ?? "", flood);
     expect(ended.code).toBe(status.RESOURCE_EXHAUSTED);
     slow.open();

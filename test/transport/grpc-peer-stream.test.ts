@@ -187,8 +187,9 @@ describe("PeerStream", () => {
     stream.send(heartbeat);
     last().answer();
     const message = Buffer.alloc(1 << 20);
-    for (let sent = 0; sent <= MAX_INFLIGHT_BYTES && !last().cancelled; sent += message.length)
+    for (let sent = 0; sent <= MAX_INFLIGHT_BYTES && !last().cancelled; sent += message.length) {
       stream.send(message);
+    }
     expect(last().cancelled, "a full window is not too much").toBe(false);
     for (let i = 0; i < 5 && !last().cancelled; i++) stream.send(message);
     expect(last().cancelled).toBe(true);

@@ -63,8 +63,9 @@ describe("votes", () => {
   it("are dropped when the node is down or unknown, or the sender", async () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
-    for (const to of ["n1", "n2", "n9", "__proto__"])
+    for (const to of ["n1", "n2", "n9", "__proto__"]) {
       n1.transport.send(to, alone(requestVote("n1", 3)));
+    }
     n1.transport.send("n2", alone(voteResult(3)));
     n1.transport.send("n2", alone(appendResult(1)));
     expect(n1.handler.messages).toEqual([]);
@@ -77,8 +78,9 @@ describe("read indexes", () => {
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
     const term = Term(3);
-    for (const requestId of [1, 2, 3])
+    for (const requestId of [1, 2, 3]) {
       n1.transport.send("n2", alone({ type: "ReadIndex", term, requestId }));
+    }
     await n2.handler.until(() => n2.handler.messages.length === 3);
     for (const requestId of [3, 1, 2]) {
       const readIndex = requestId === 2 ? undefined : LogIndex(10 * requestId);
@@ -86,13 +88,14 @@ describe("read indexes", () => {
     }
     await n1.handler.until(() => n1.handler.messages.length === 3);
     const answers = n1.handler.messages.map(({ message }) => message.message);
-    for (const requestId of [1, 3])
+    for (const requestId of [1, 3]) {
       expect(answers).toContainEqual({
         type: "ReadIndexResult",
         term,
         requestId,
         readIndex: LogIndex(10 * requestId),
       });
+    }
     expect(answers).toContainEqual({
       type: "ReadIndexResult",
       term,
@@ -144,16 +147,18 @@ describe("the AppendEntries stream", () => {
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
     n2.handler.onReceived = (_from, { message }) => {
-      if (message.type === "AppendEntries")
+      if (message.type === "AppendEntries") {
         n2.transport.send("n1", alone(appendResult(message.prevLogIndex)));
+      }
     };
     // This exceeds the number of messages that either side may leave unread.
     const count = 1100;
     let sent = 0;
     // No more in flight than a leader would have.
     const fill = (): void => {
-      while (sent < count && sent - n1.handler.messages.length < 60)
+      while (sent < count && sent - n1.handler.messages.length < 60) {
         n1.transport.send("n2", alone(appendEntries("n1", sent++)));
+      }
     };
     n1.handler.onReceived = fill;
     fill();

@@ -124,16 +124,18 @@ describe("malformed messages", () => {
     const good = encodeAppendEntries(appendEntries("n1", 300), [Buffer.alloc(64, 3)], 5);
     for (let round = 0; round < 100; round++) {
       const bad = Buffer.from(good);
-      for (let flips = 0; flips < 3; flips++)
+      for (let flips = 0; flips < 3; flips++) {
         bad.writeUInt8(Math.floor(random.next() * 256), Math.floor(random.next() * bad.length));
+      }
       const stop = Buffer.from([0xff]);
       const { code } = await sendBytes(n2.transport.address ?? "", "AppendEntries", bad, stop);
       expect(code).toBe(status.INVALID_ARGUMENT);
     }
     for (const { message } of n2.handler.messages) {
       expect(message.message.type).toBe("AppendEntries");
-      if (message.message.type === "AppendEntries")
+      if (message.message.type === "AppendEntries") {
         expect(Number.isSafeInteger(message.message.term)).toBe(true);
+      }
     }
     await expectServing(peers, n2);
   });

@@ -73,8 +73,9 @@ describe("a follower that stops reading", () => {
     n1.transport.send("n2", alone(appendEntries("n1", 0)));
     await n1.handler.until(() => n1.handler.streams.length === 1);
     const frames = [Buffer.alloc(1 << 20)];
-    for (let i = 0; i < 64; i++)
+    for (let i = 0; i < 64; i++) {
       n1.transport.send("n2", { message: appendEntries("n1", 0), frames, prevChain: 0 });
+    }
     await n1.handler.until(() => n1.handler.streams.length === 2);
     expect(n1.handler.streams).toEqual(["+n2", "-n2"]);
     deaf.stop();

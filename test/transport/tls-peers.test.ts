@@ -62,11 +62,13 @@ describe("nodes with TLS", () => {
       peers.start(id, { tls: await authority.load(`balsa:node:${id}`) });
     const leader = await start("n1");
     const followers = [await start("n2"), await start("n3")];
-    for (const { transport, handler } of followers)
+    for (const { transport, handler } of followers) {
       handler.onReceived = () => transport.send("n1", alone(appendResult(1)));
+    }
     const heartbeats = setInterval(() => {
-      for (const { nodeId } of followers)
+      for (const { nodeId } of followers) {
         leader.transport.send(nodeId, alone(appendEntries("n1", 0)));
+      }
     }, 20);
     const { streams } = leader.handler;
     await leader.handler.until(() => streams.length === 2);
@@ -93,8 +95,9 @@ describe("nodes with TLS", () => {
     const ca = join(stranger.directory, "both.crt");
     writeFileSync(ca, readFileSync(authority.ca, "utf8") + readFileSync(stranger.ca, "utf8"));
     const bothAuthorities = await TlsCredentials.load({ ...foreign, ca });
-    for (const credentials of [undefined, alice, bothAuthorities])
+    for (const credentials of [undefined, alice, bothAuthorities]) {
       expect(await askAs("n2", address, credentials)).toBe(status.UNAVAILABLE);
+    }
     await until(() => new Set(reasons).size === 2);
     expect([...new Set(reasons)]).toEqual([
       "refused 127.0.0.1 at the port for nodes: it is the client alice",

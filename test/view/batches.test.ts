@@ -40,8 +40,9 @@ describe("the records of the entries in the picture", () => {
     expect(told.length).toBeGreaterThan(5);
     for (const node of ["n1", "n2", "n3"]) {
       const { batches, terms = [] } = history.at(node, Infinity) ?? {};
-      for (const { index = 0, offset } of told)
+      for (const { index = 0, offset } of told) {
         expect(batchAt(batches, index), `${node} ${index}`).toEqual({ offset, records: 1 });
+      }
       expect(terms.map(([first]) => batchAt(batches, first)?.records)).toEqual([0, 0]);
     }
   });

@@ -23,7 +23,8 @@ describe("the files of the page", () => {
   });
 
   it("have no module of Node or gRPC", () => {
-    for (const { name, text } of programs)
+    for (const { name, text } of programs) {
       expect(/["'`](node:[a-z]|@grpc\/)/.exec(text)?.[0], name).toBeUndefined();
+    }
   });
 });

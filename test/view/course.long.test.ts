@@ -33,8 +33,9 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     if (student === undefined) return;
     const { page, lesson } = student;
     if (page.url() === "about:blank") await page.goto(url);
-    if (!page.url().includes(`lesson=${id}&`))
+    if (!page.url().includes(`lesson=${id}&`)) {
       await page.getByLabel("Choose a lesson").selectOption(id);
+    }
     // Time nearly stands still between the clicks, however slow the machine is.
     await page.getByLabel("Speed").selectOption("1/50");
     await lesson.getByRole("radio").nth(question.answer).check();

@@ -36,10 +36,11 @@ describe("lessons", () => {
       return lengths.filter((length) => length > (lengths[answer] ?? 0)).length;
     });
     // Always to pick the longest, the middle or the shortest choice is no better than to guess.
-    for (const rank of [0, 1, 2])
+    for (const rank of [0, 1, 2]) {
       expect(longerChoices.filter((count) => count === rank).length).toBeLessThanOrEqual(
         Math.ceil(COURSE.length / 3) + 1,
       );
+    }
   });
 
   it("say batch only of the records of one entry", () => {

@@ -10,13 +10,14 @@ function sceneWith(members: Omit<MembersPicture, "index">): SceneHistory {
   const history = new SceneHistory();
   const common = { process: "up", term: 3, commitIndex: 7, lastIndex: 7, durableIndex: 7 } as const;
   const olderMembers = { index: 0, voters: ["n1", "n2", "n3"] };
-  for (const node of ["n2", "n3", "n4"])
+  for (const node of ["n2", "n3", "n4"]) {
     history.add({
       kind: "node",
       timeMs: 0,
       node,
       change: { ...common, role: "follower", leaderId: "n1", members: olderMembers },
     });
+  }
   const leads = { role: "leader", ready: true, members: { index: 7, ...members } } as const;
   history.add({ kind: "node", timeMs: 0, node: "n1", change: { ...common, ...leads } });
   return history;
@@ -64,8 +65,9 @@ describe("the headline of a log with a corrupt entry", () => {
     [["n1", "n2", "n3", "n4"], "Stopped: entry 5 is corrupt on n1, n2, n3 and n4."],
   ])("names the entry if it is corrupt on %j", (nodes, headline) => {
     const history = sceneWith({ voters: ["n1", "n2", "n3", "n4"] });
-    for (const node of nodes)
+    for (const node of nodes) {
       history.add({ kind: "node", timeMs: 1, node, change: { firstFaulty: 5, commitIndex: 0 } });
+    }
     expect(headlineOf(history, 1)).toBe(headline);
   });
 });

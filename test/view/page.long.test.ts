@@ -28,8 +28,9 @@ it("has a browser, or reports that it is skipped", () => {
 /** Clicks a kill in the live timeline, and returns to the present. */
 async function zoomInOnKill(page: Page): Promise<void> {
   // Each node's past may add a label, which would move that of the kill.
-  for (const node of ["n1", "n2", "n3"])
+  for (const node of ["n1", "n2", "n3"]) {
     await valueWhenThere(page, `globalThis.viewer?.history.at("${node}", Infinity)?.terms`);
+  }
   // The longest span has the kill on a slow machine too, and its labels hardly move.
   await page.evaluate("viewer.zoom.level = 100, viewer.seek(Infinity), timeline.spots = []");
   const kill = `timeline.spots.find(({ item }) => item.text === "is killed")`;

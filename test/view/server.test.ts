@@ -124,11 +124,12 @@ describe("the server of the page", () => {
       ["OPTIONS", "/", 204, "GET, HEAD, OPTIONS"],
       ["PUT", "/page.css", 405, "GET, HEAD, OPTIONS"],
       ["GET", "/act", 405, "POST, OPTIONS"],
-    ] as const)
+    ] as const) {
       expect(await ask(server, path, { method, headers })).toMatchObject({
         status,
         headers: { allow },
       });
+    }
     expect((await ask(server, "/scene")).headers["www-authenticate"]).toMatch(/^Bearer realm=/);
   });
 
@@ -177,8 +178,9 @@ describe("the server of the page", () => {
 
   it("refuses requests that are malformed or too long", async () => {
     const server = await serve({ ...ENDLESS, act: async () => undefined });
-    for (const body of ["", "x", "[]", "{}", '{"verb":1}', '{"verb":"kill","node":{}}'])
+    for (const body of ["", "x", "[]", "{}", '{"verb":1}', '{"verb":"kill","node":{}}']) {
       expect((await post(server, "/act", body)).status, body).toBe(400);
+    }
     expect((await post(server, "/act", `"${"x".repeat(9000)}"`)).status).toBe(413);
   });
 

@@ -12,11 +12,13 @@ describe.each([0, 130, 1777])("the lesson on streams, after %i ms of reading", a
   const { leader = "", followers } = now();
   const [slow = "", fast = ""] = followers;
   const diskSyncs: { nodeId: string; atMs: number }[] = [];
-  for (const { nodeId, disk } of sandbox.simulation.hosts)
+  for (const { nodeId, disk } of sandbox.simulation.hosts) {
     disk.observe(({ kind, path }) => {
-      if (kind === "sync" && path.endsWith("/journal"))
+      if (kind === "sync" && path.endsWith("/journal")) {
         diskSyncs.push({ nodeId, atMs: sandbox.nowMs });
+      }
     });
+  }
   const begin = now();
   await learner.wait(readMs);
   await learner.solveUntil(3);

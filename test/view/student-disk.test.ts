@@ -91,8 +91,9 @@ describe("the drawing of a student's disk", () => {
   it("lists the segments in the order of their numbers", () => {
     const disk = new Disk().write("1024.log", 0, "a").write("128.log", 0, "a").syncDirectory();
     const { bars, powerCut } = disk.powerCut(ALL_KEPT).draw();
-    for (const side of [bars, powerCut?.before, powerCut?.after])
+    for (const side of [bars, powerCut?.before, powerCut?.after]) {
       expect(side?.map(({ name }) => name)).toEqual(["128.log", "1024.log"]);
+    }
   });
 
   it("follows a file through a rename, and shows a truncation that is not synced", () => {

@@ -27,8 +27,9 @@ function replay(...more: readonly RunEvent[]): SceneHistory {
     ...more,
   ];
   const history = new SceneHistory();
-  for (const record of sceneOfTest({ nodes, originMs: 0, endMs: 60 }, events, "default"))
+  for (const record of sceneOfTest({ nodes, originMs: 0, endMs: 60 }, events, "default")) {
     if ("kind" in record) history.add(record);
+  }
   return history;
 }
 

@@ -99,8 +99,9 @@ describe("the changes of a picture", () => {
       [segment(6, 9)],
       [],
     ];
-    for (const [timeMs, segments] of versions.entries())
+    for (const [timeMs, segments] of versions.entries()) {
       pictures.change("n1", timeMs, { term: 1, segments });
+    }
     expect(told[1]).toMatchObject({ segmentsKept: 1, change: { segments: versions[1]?.slice(1) } });
     const history = historyOf(told);
     expect(versions.map((_, timeMs) => history.at("n1", timeMs)?.segments)).toEqual(versions);

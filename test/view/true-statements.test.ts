@@ -10,8 +10,9 @@ type Happened = readonly [node: string, event: string, term?: number, facts?: Ev
 /** Returns the story of events that are 10 ms apart. */
 function told(...events: readonly Happened[]): readonly string[] {
   const history = new SceneHistory();
-  for (const [at, [node, event, term, facts = {}]] of events.entries())
+  for (const [at, [node, event, term, facts = {}]] of events.entries()) {
     history.add({ kind: "event", timeMs: 10 * at, node, event, term, facts });
+  }
   return storyOf(history).map((item) => Object.values(wordsOf(item)).join(" "));
 }
 
@@ -23,8 +24,9 @@ function scene(nodes: Readonly<Record<string, Change>>, ...cut: readonly string[
   const members = { index: 1, voters: ["n1", "n2", "n3"] };
   const log = { lastIndex: 5, durableIndex: 5, commitIndex: 4, terms: [[1, 1]] } as const;
   const usual = { process: "up", role: "follower", term: 1, members, ...log } as const;
-  for (const [node, change] of Object.entries(nodes))
+  for (const [node, change] of Object.entries(nodes)) {
     history.add({ kind: "node", timeMs: 0, node, change: { ...usual, ...change } });
+  }
   history.add({ kind: "links", timeMs: 0, cut });
   return history;
 }

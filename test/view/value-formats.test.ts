@@ -43,9 +43,11 @@ describe("the place that a user types", () => {
   it("is an offset, or a time that is in UTC unless it has a zone", () => {
     const time = Date.UTC(2026, 2, 1, 14, 30);
     expect(boundIn(" 15 ")).toEqual({ from: 15 });
-    for (const text of ["2026-03-01 14:30", "@2026-03-01T15:30:00.000+01:00", `@${time}`])
+    for (const text of ["2026-03-01 14:30", "@2026-03-01T15:30:00.000+01:00", `@${time}`]) {
       expect(boundIn(text)).toEqual({ time });
-    for (const text of ["2026-02-31", "14:30", "-5", "end", "2026-03-01 25:00"])
+    }
+    for (const text of ["2026-02-31", "14:30", "-5", "end", "2026-03-01 25:00"]) {
       expect(boundIn(text)).toBeUndefined();
+    }
   });
 });

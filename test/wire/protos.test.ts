@@ -25,8 +25,9 @@ describe("the public schema", () => {
     const text = Buffer.concat(fileDescriptorProtos).toString("latin1");
     expect(text).toContain("producer_sequence");
     expect(text).not.toContain("producerSequence");
-    for (const file of [LOG_PROTO, ADMIN_PROTO, RAFT_PROTO])
+    for (const file of [LOG_PROTO, ADMIN_PROTO, RAFT_PROTO]) {
       expect(JSON.stringify(schemaOf(file))).not.toContain("keyType");
+    }
   });
 
   it("is encoded to the same bytes by other clients", () => {

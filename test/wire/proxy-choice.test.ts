@@ -46,7 +46,8 @@ describe("The exceptions from a proxy", () => {
 describe("The proxy", () => {
   it("has port 80 by default, and must have an http URL", () => {
     expect(proxyOf("n1:1", { https_proxy: "http://p" })?.address).toBe("p:80");
-    for (const url of ["socks5://p:1", "p:3128", "?"])
+    for (const url of ["socks5://p:1", "p:3128", "?"]) {
       expect(proxyOf("n1:1", { http_proxy: url })).toBeUndefined();
+    }
   });
 });

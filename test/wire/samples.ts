@@ -7,8 +7,9 @@ export function samplesOf(file: string, call: string): { request: object; respon
   const schema = protobuf.Root.fromJSON(schemaOf(file));
   const service = schema.resolveAll().lookup(`balsa.${name}.v1`) as protobuf.Namespace;
   const method = service.nestedArray.find((one) => one instanceof protobuf.Service)?.methods[call];
-  if (!method?.resolvedRequestType || !method.resolvedResponseType)
+  if (!method?.resolvedRequestType || !method.resolvedResponseType) {
     throw new Error(`${file} has no call ${call}`);
+  }
   return {
     request: messageOf(method.resolvedRequestType),
     response: messageOf(method.resolvedResponseType),

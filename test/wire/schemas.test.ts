@@ -37,8 +37,9 @@ describe.each([LOG_PROTO, ADMIN_PROTO, RAFT_PROTO])("the built schema of %s", (f
   it("has the calls that the library finds in the file", () => {
     const services = Object.entries(loadProto(file)).filter(([, one]) => !("format" in one));
     expect(services).not.toEqual([]);
-    for (const [name, service] of services)
+    for (const [name, service] of services) {
       expect(callsOf(stockService(file, name))).toEqual(callsOf(service));
+    }
   });
 });
 

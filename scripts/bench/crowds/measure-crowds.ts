@@ -36,12 +36,13 @@ export async function measureCrowds(
 ): Promise<readonly Figure[]> {
   const figures: Figure[] = [];
   const { directory } = options;
-  for (const crowd of crowds)
+  for (const crowd of crowds) {
     await withCrowd(join(directory, "one"), { ...crowd, size: 1 }, (one) =>
       withCrowd(join(directory, "many"), crowd, async (many) => {
         figures.push(...(await compare(crowd, one, many, options)));
       }),
     );
+  }
   return figures;
 }
 
@@ -58,11 +59,12 @@ async function compare(
   const ms = 1000 * seconds;
   await Promise.all([one, many].map((node) => append(node, WARM_UP.ms, WARM_UP.appends)));
   const busy: { value: Usage; against: Usage }[] = [];
-  for (let round = 0; round < rounds; round++)
+  for (let round = 0; round < rounds; round++) {
     busy.push({
       against: await usageOf(one, () => append(one, ms)),
       value: await usageOf(many, () => append(many, ms)),
     });
+  }
   const [idleOne, idleMany] = await Promise.all([idleShareOf(one), idleShareOf(many)]);
   const common = { name: "crowds", better: "lower" } as const;
   return [
@@ -121,8 +123,9 @@ async function idleShareOf(node: Crowded): Promise<number> {
 async function append({ producer }: Crowded, ms: number, most = Infinity): Promise<number> {
   const endMs = performance.now() + ms;
   let count = 0;
-  for (; count < most && performance.now() < endMs; count++)
+  for (; count < most && performance.now() < endMs; count++) {
     await producer.append({ key: "busy", value: VALUE });
+  }
   return count;
 }
 
@@ -154,8 +157,9 @@ function withCrowd(
     };
     const names = Array.from({ length: crowd.size }, (_, at) => `member-${at}-`);
     try {
-      while (names.length > 0 && failures.length === 0)
+      while (names.length > 0 && failures.length === 0) {
         await Promise.all(names.splice(0, STARTING).map(start));
+      }
       if (failures.length === 0) await use({ pids, producer });
       if (failures.length > 0) throw failures[0];
     } finally {

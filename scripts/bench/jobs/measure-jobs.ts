@@ -81,8 +81,9 @@ async function measureHistoryGrowth(bench: Bench): ReturnType<Measure> {
   };
   const [few, many] = [await historiesOf(1_000_000), await historiesOf(10_000_000)];
   const rounds: Figure["rounds"][number][] = [];
-  while (rounds.length < bench.rounds)
+  while (rounds.length < bench.rounds) {
     rounds.push({ value: await many.medianMs(), against: await few.medianMs() });
+  }
   const what = `a history of ${HISTORY_RECORDS} records among 10 million, p50`;
   return [{ what, unit: "ms", better: "lower", against: "among a million", goal: 3, rounds }];
 }

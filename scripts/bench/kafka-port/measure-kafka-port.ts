@@ -46,12 +46,14 @@ async function readWithOwnClient(
   await using client = await connect(cluster.node(leader).client);
   const startedMs = performance.now();
   let next = 0;
-  for await (const batch of client.log(log).tail({ to: records }).batches())
+  for await (const batch of client.log(log).tail({ to: records }).batches()) {
     for (const { offset, value } of batch) {
-      if (offset !== next || value?.length !== 100)
+      if (offset !== next || value?.length !== 100) {
         throw new Error(`expected record ${next}, but got ${value?.length} bytes at ${offset}`);
+      }
       next++;
     }
+  }
   return (1000 * next) / (performance.now() - startedMs);
 }
 
@@ -90,8 +92,9 @@ async function measureLoads(
   options: Options,
 ): Promise<readonly Figure[]> {
   // Kafka creates its topics at their first use.
-  for (const topic of new Set(PORT_LOADS.map((load) => load.topic)))
+  for (const topic of new Set(PORT_LOADS.map((load) => load.topic))) {
     await balsaAt(balsa, "log", "create", topic);
+  }
   const atPort = new JavaClient(balsa.brokers.join());
   const atKafka = new JavaClient(kafka.addresses.join(","));
   const served: Record<Side, Served> = {
@@ -105,8 +108,9 @@ async function measureLoads(
   try {
     const figures: Figure[] = [];
     for (const load of PORT_LOADS.filter(({ name }) => options.names.has(name))) {
-      if (load.load === "read" && !options.names.has(BATCHES.name))
+      if (load.load === "read" && !options.names.has(BATCHES.name)) {
         await measureLoad(BATCHES, served, { ...options, rounds: 0 });
+      }
       figures.push(...portFigures(load, await measureLoad(load, served, options), kafka.version));
     }
     return figures;

@@ -38,8 +38,9 @@ async function runImport(client: LogsClient, log: number, period: Period): Promi
   const append = client.strictAppender?.(log) ?? (await client.appender(log));
   let bytes = 0;
   const keepOneInFlight = async (): Promise<void> => {
-    for (await append(); Date.now() < period.untilMs; await append())
+    for (await append(); Date.now() < period.untilMs; await append()) {
       if (Date.now() >= period.fromMs) bytes += VALUE_BYTES;
+    }
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, keepOneInFlight));
   return bytes / (period.untilMs - period.fromMs) / 1000;

@@ -28,8 +28,9 @@ export async function appendInTurn(appenders: readonly Append[], load: Load): Pr
   const failures: unknown[] = [];
   await meter.sendOnTime(load.perSecond, (due) => {
     if (failures.length > 0) throw failures[0];
-    for (const dueMs of due)
+    for (const dueMs of due) {
       appends.push(appendToNext(dueMs).catch((error: unknown) => failures.push(error)));
+    }
   });
   await Promise.all(appends);
   if (failures.length > 0) throw failures[0];

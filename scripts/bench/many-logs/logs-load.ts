@@ -100,11 +100,12 @@ if (step.kind === "create") await createLogs(client, step.logs);
 else if (step.kind === "create-at-once") figures.push(await createAtOnce(step.logs));
 else if (step.kind === "touch") await appenders(client, { first: 0, logs: step.logs });
 else if (step.kind === "failover") figures.push(await failover(step.logs, step.pids));
-else
+else {
   for (const [at, spread] of step.spreads.entries()) {
     const warmUpSeconds = at === 0 ? FIRST_WARM_UP_SECONDS : 1;
     if (step.kind === "rates") figures.push(await rate(spread, step.seconds, warmUpSeconds));
     else figures.push(await inTurn(spread, step, warmUpSeconds));
   }
+}
 console.log(JSON.stringify(figures));
 process.exit(0);

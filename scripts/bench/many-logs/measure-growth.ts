@@ -63,11 +63,12 @@ async function measureCluster(logs: number, { directory, nodeFlags }: Options): 
 export async function measureLogsGrowth(options: Options): Promise<readonly Figure[]> {
   if (!options.names.has("logs-growth")) return [];
   const rounds: (readonly [Measured, Measured])[] = [];
-  while (rounds.length < options.rounds)
+  while (rounds.length < options.rounds) {
     rounds.push([
       await measureCluster(FEWER_LOGS, options),
       await measureCluster(MAX_LOGS, options),
     ]);
+  }
   return ROWS.map(({ key, what, unit }) => ({
     name: "logs-growth",
     what: `${MAX_LOGS} logs: ${what}`,

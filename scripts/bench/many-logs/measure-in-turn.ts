@@ -100,8 +100,9 @@ function figureOf(row: Row, balsa: Rounds | undefined, nats: Rounds | undefined)
     read(value, balsa).map((own, round) => ({ value: own, against: others[round] ?? NaN }));
   const alone = read(value, balsa).map((own) => ({ value: own }));
   if (against === undefined) return { ...figure, goal, rounds: alone };
-  if (against !== "NATS")
+  if (against !== "NATS") {
     return { ...figure, goal, against: "to one log", rounds: beside(read(against, balsa)) };
+  }
   // The goal is a ratio, so it does not apply without NATS.
   if (nats === undefined) return { ...figure, rounds: alone };
   const rounds = beside(read(value, nats));

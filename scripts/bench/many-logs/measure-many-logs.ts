@@ -170,8 +170,9 @@ export async function measureManyLogs(
   while (rounds.length < options.rounds) {
     const balsa = await pairOf(BALSA);
     const peers = new Map<string, Pair>();
-    for (const subject of others.filter(({ name }) => name.startsWith("NATS")))
+    for (const subject of others.filter(({ name }) => name.startsWith("NATS"))) {
       peers.set(subject.name, await pairOf(subject));
+    }
     rounds.push({ balsa, peers });
   }
   return rows.flatMap((row) => figuresOf(row, rounds));

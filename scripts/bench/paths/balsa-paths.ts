@@ -60,8 +60,9 @@ async function keyedLog(
     append: (key) => producer.append({ key, value }),
     appendIfNew: (key) => producer.append({ key, value }, { ifOffset: null }),
     follow: async (key) => {
-      if (tails++ % TAILS_OF_A_CLIENT === 0 || reader === undefined)
+      if (tails++ % TAILS_OF_A_CLIENT === 0 || reader === undefined) {
         reader = connect({ endpoints });
+      }
       const log = (await reader).log("keys");
       return log.tail({ key, from: { offset: 0 } })[Symbol.asyncIterator]();
     },

@@ -116,8 +116,9 @@ export interface Subject {
 export function installedSystems(): readonly Subject[] {
   const { found, missing } = findSystems(process.env);
   if (found.length === 0) throw new Error(["no other system was found", ...missing].join("\n"));
-  if (!existsSync(repositoryPath("scripts/bench/peers/clients/node_modules")))
+  if (!existsSync(repositoryPath("scripts/bench/peers/clients/node_modules"))) {
     throw new Error("their clients are missing: npm ci --prefix scripts/bench/peers/clients");
+  }
   for (const line of missing) console.error(line);
   exitOnSignals();
   return found.map((system) => ({
@@ -149,7 +150,7 @@ export async function measureInTurn<Round>(
   measure: (nodes: Running) => Promise<Round>,
 ): Promise<readonly (Subject & { readonly rounds: readonly Round[] })[]> {
   const measured = subjects.map((subject) => ({ ...subject, rounds: [] as Round[] }));
-  for (let round = 0; round < rounds; round++)
+  for (let round = 0; round < rounds; round++) {
     for (const subject of round % 2 === 0 ? measured : measured.toReversed()) {
       const nodes = await subject.start(join(directory, "peers"), nodeFlags);
       try {
@@ -160,5 +161,6 @@ export async function measureInTurn<Round>(
         await nodes.remove();
       }
     }
+  }
   return measured;
 }

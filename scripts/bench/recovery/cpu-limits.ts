@@ -36,8 +36,9 @@ export function cgroupPlace(membership: string, root = "/sys/fs/cgroup"): Cgroup
   // In version 2, only the top cgroup may have both processes and limited children.
   const parent = join(root, dirname(path));
   const controllers = readFileSync(join(parent, "cgroup.subtree_control"), "utf8");
-  if (!controllers.split(/\s/).includes("cpu"))
+  if (!controllers.split(/\s/).includes("cpu")) {
     throw new Error(`${parent} does not give its children the controller cpu`);
+  }
   return { home, parent, filesOf: (quotaUs) => ({ "cpu.max": `${quotaUs} ${PERIOD_US}` }) };
 }
 
@@ -60,8 +61,12 @@ export function limitCpu(pids: readonly number[], cores: number): () => void {
       const cgroup = join(parent, `balsa-bench-${pid}`);
       mkdirSync(cgroup);
       undo.push(() => remove(cgroup, home));
-      for (const [file, text] of Object.entries({ ...filesOf(quotaUs), "cgroup.procs": `${pid}` }))
+      for (const [file, text] of Object.entries({
+        ...filesOf(quotaUs),
+        "cgroup.procs": `${pid}`,
+      })) {
         writeFileSync(join(cgroup, file), text);
+      }
     }
     return lift;
   } catch (cause) {
@@ -75,11 +80,12 @@ export function limitCpu(pids: readonly number[], cores: number): () => void {
 }
 
 function remove(cgroup: string, home: string): void {
-  for (const pid of readFileSync(join(cgroup, "cgroup.procs"), "utf8").match(/\d+/g) ?? [])
+  for (const pid of readFileSync(join(cgroup, "cgroup.procs"), "utf8").match(/\d+/g) ?? []) {
     try {
       writeFileSync(join(home, "cgroup.procs"), pid);
     } catch {
       // The process has ended meanwhile. If the move failed otherwise, `rmdirSync` reports it.
     }
+  }
   rmdirSync(cgroup);
 }

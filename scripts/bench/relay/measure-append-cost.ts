@@ -64,8 +64,9 @@ async function measureFunctions(directory: string): Promise<Figure[]> {
   await take();
   await appendOneByOne(append, COUNTED_APPENDS);
   const [ofLeader, ofFollower] = await take();
-  if ((await cluster.waitForLeader()) !== leader)
+  if ((await cluster.waitForLeader()) !== leader) {
     throw new Error("the leader changed while functions were counted: run it again");
+  }
   console.error(`append-cost: ${JSON.stringify({ leader: ofLeader, follower: ofFollower })}`);
   return [...countFigures("leader", ofLeader), ...countFigures("follower", ofFollower)];
 }

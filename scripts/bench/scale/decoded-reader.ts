@@ -10,8 +10,9 @@ await using client = await connect({ endpoints: [address] });
 const startedMs = performance.now();
 const cpu = process.cpuUsage();
 let bytes = 0;
-for await (const records of client.tail({ to: end, consistency: "local" }).batches())
+for await (const records of client.tail({ to: end, consistency: "local" }).batches()) {
   for (const { value } of records) bytes += value?.length ?? 0;
+}
 const { user, system } = process.cpuUsage(cpu);
 const seconds = (performance.now() - startedMs) / 1000;
 const part: TailPart = { bytes, seconds, cpuSeconds: (user + system) / 1e6, lag: 0 };

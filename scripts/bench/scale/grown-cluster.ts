@@ -61,8 +61,9 @@ export class GrownCluster {
         const calls = new DirectCalls(node.client);
         const status = await calls.status().catch(() => undefined);
         calls.close();
-        if (status !== undefined && status.leaderId !== "")
+        if (status !== undefined && status.leaderId !== "") {
           return this.cluster.node(status.leaderId);
+        }
       }
     }
   }

@@ -22,9 +22,10 @@ export async function adoptLog(from: StoppedNode, to: StoppedNode): Promise<void
     // There are no snapshots before the first segment is sealed.
     if (!existsSync(source)) continue;
     const names = readdirSync(source).sort();
-    for (const [at, name] of names.entries())
+    for (const [at, name] of names.entries()) {
       if (at < names.length - 4) linkSync(join(source, name), join(target, name));
       else cpSync(join(source, name), join(target, name));
+    }
   }
   const { currentTerm, firstSegment, activeSegment, lastIncluded } = await manifestOf(from);
   const data = await open(to);

@@ -86,8 +86,9 @@ class Grower {
       previous = log.tail.last.index;
     }
     await this.#reached(log.tail.last.index);
-    while (log.segments().some(({ state: kind }) => kind === "closed"))
+    while (log.segments().some(({ state: kind }) => kind === "closed")) {
       await new Promise((resolve) => setTimeout(resolve, 5));
+    }
     await Promise.all(this.#saved);
   }
 

@@ -24,11 +24,12 @@ function* mixed(random: () => number): Generator<ShapedEntry, never> {
     const single = random() < 0.5;
     const pauseMs = random() < 0.5 ? Math.floor(random() * 3_600_000) : 0;
     yield { records: 1, pauseMs };
-    for (let at = 1; at < run; at++)
+    for (let at = 1; at < run; at++) {
       yield {
         records: single ? 1 : 1 + Math.floor(random() ** 4 * BATCH_RECORDS),
         pauseMs: random() < 0.1 ? 1 : 0,
       };
+    }
   }
 }
 

@@ -37,10 +37,13 @@ export async function measureScale(options: ScaleOptions): Promise<ScaleFigures>
   const found = new Found();
   const { names, gigabytes, directory } = options;
   mkdirSync(directory, { recursive: true });
-  if (names.has("lookup"))
-    for (const length of gigabytes)
-      for (const one of await measureLookups(join(directory, "lookups"), length))
+  if (names.has("lookup")) {
+    for (const length of gigabytes) {
+      for (const one of await measureLookups(join(directory, "lookups"), length)) {
         found.tell(found.lookups, one);
+      }
+    }
+  }
   if (!ON_GROWN_LOG.some((name) => names.has(name))) return found;
   const grown = await GrownCluster.start(join(directory, "grown"), options.nodeFlags);
   try {
@@ -71,8 +74,9 @@ async function measureLength(
   found: Found,
 ): Promise<void> {
   await grown.grow(length);
-  if (names.has("restart"))
+  if (names.has("restart")) {
     found.tell(found.restarts, await measureRestarts(grown, length, rounds));
+  }
   if (names.has("tail") || names.has("memory")) {
     await grown.restart();
     const tail = () => measureTail(grown, length, seconds, rounds);
@@ -80,12 +84,13 @@ async function measureLength(
     if (names.has("tail")) found.tell(found.tails, result);
     if (names.has("memory")) found.tell(found.memory, memory);
   }
-  if (names.has("memory"))
+  if (names.has("memory")) {
     for (const name of ["own-entries", "batches"] as const) {
       await grown.restart();
       const run = () => runLoad("balsa-load", grown.cluster, { ...loadOf(name), seconds });
       found.tell(found.memory, (await measurePeaks(grown, length, name, run)).memory);
     }
+  }
   if (names.has("catch-up")) {
     await grown.restart();
     found.tell(found.catchUps, await measureCatchUp(grown, length));

@@ -57,8 +57,9 @@ export async function measureContests(
   options: Options,
 ): Promise<readonly Figure[]> {
   const figures: Figure[] = [];
-  for (const contest of CONTESTS.filter(({ name }) => options.names.has(name)))
+  for (const contest of CONTESTS.filter(({ name }) => options.names.has(name))) {
     figures.push(...(await measureContest(contest, others, options)));
+  }
   return figures;
 }
 
@@ -90,8 +91,9 @@ async function measureContest(
   );
   const isCold = workload.kind === "cold";
   const measured = await takeTurns(starts, { slices: options.slices, isCold }, contest.lengths);
-  for (const [at, { name }] of sides.entries())
+  for (const [at, { name }] of sides.entries()) {
     console.error(`${contest.what}, ${name}: ${JSON.stringify(measured[at])}`);
+  }
   const withSlices = rivals.map((rival, at) => ({ ...rival, slices: measured[at + 1] ?? [] }));
   return contestFigures(contest, measured[0] ?? [], withSlices);
 }

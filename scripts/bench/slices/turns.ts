@@ -38,10 +38,11 @@ export async function takeTurns(
     }
   };
   const turns = Array.from({ length: slices }, (_, turn) => turn);
-  for (const onSameClusters of isCold ? turns.map((turn) => [turn]) : [turns])
+  for (const onSameClusters of isCold ? turns.map((turn) => [turn]) : [turns]) {
     await withContestants(starts, async (contestants) => {
       for (const turn of onSameClusters) await runTurn(contestants, turn);
     });
+  }
   return measured;
 }
 
@@ -54,7 +55,8 @@ async function withContestants(
   try {
     await use(await Promise.all(starting));
   } finally {
-    for (const started of await Promise.allSettled(starting))
+    for (const started of await Promise.allSettled(starting)) {
       if (started.status === "fulfilled") await started.value.remove();
+    }
   }
 }

@@ -224,8 +224,9 @@ async function followQuietKeys(log: KeyedLog, tails: number): Promise<void> {
       throw new Error(`the tail of ${key} did not keep waiting`);
     });
   };
-  for (let first = 0; first < tails; first += OPENED_AT_ONCE)
+  for (let first = 0; first < tails; first += OPENED_AT_ONCE) {
     await Promise.all(keys.slice(first, first + OPENED_AT_ONCE).map(follow));
+  }
 }
 
 function loadOf(

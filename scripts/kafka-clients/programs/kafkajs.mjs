@@ -30,8 +30,9 @@ async function produce(topic, mode) {
     try {
       const [place] = await sender.send({ topic, messages, compression });
       if (place === undefined) throw new Error("kafkajs has sent nothing, and reports no error");
-      for (const [at, value] of values.entries())
+      for (const [at, value] of values.entries()) {
         console.log(`ack ${Number(place.baseOffset) + at} ${value}`);
+      }
     } catch (error) {
       console.log(`error ${error.message}`);
     }

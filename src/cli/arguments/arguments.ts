@@ -93,8 +93,9 @@ function lastOf(typed: unknown): unknown {
  * lose `-` and everything after `--`.
  */
 export function declareFlags(parser: Argv, { positionals, flags }: Command): Argv {
-  for (const [name, { describe, choices }] of Object.entries(positionals))
+  for (const [name, { describe, choices }] of Object.entries(positionals)) {
     parser.positional(name, { describe, choices, type: "string" });
+  }
   return parser.options(optionsOf(flags));
 }
 
@@ -140,13 +141,14 @@ export function argumentsOf(
     throw badUsage(flag?.[1].missing ?? `${dashed(typed)} needs a value`, hint);
   }
   const unknown = Object.keys(given).find((flag) => !Object.hasOwn(flags, flag));
-  if (unknown === "log")
+  if (unknown === "log") {
     throw badUsage(
       "unknown flag --log",
       "name" in command.positionals && path[0] === "log"
         ? `give the name as in \`balsa ${path.join(" ")} orders\``
         : `this command is not about one log; ${hint}`,
     );
+  }
   if (unknown !== undefined) {
     const guess = nearest(unknown, [...Object.keys(flags), "help"]);
     const meant = guess === undefined ? "" : `, did you mean --${guess}?`;
@@ -168,8 +170,9 @@ export function argumentsOf(
     if (flag.many) args[key] = texts.map((text) => flagValueOf(flag, shown, text));
     else if (last !== undefined) args[key] = flagValueOf(flag, shown, last);
     // The last one counts, as in other programs.
-    if (!flag.many && earlier.some((text) => text !== last))
+    if (!flag.many && earlier.some((text) => text !== last)) {
       warnings.push(`${shown} is given ${texts.length} times: only the last value counts`);
+    }
   }
   const left = [...values.slice(path.length), ...afterDashes].map(String);
   for (const [positional, flag] of Object.entries(command.positionals)) {
@@ -241,8 +244,9 @@ function textsOf(long: string, flag: Flag, typed: unknown, hint: string): readon
   if (flag.bare === "true") return all.map((text) => String(text) || "true");
   // The flags of the cluster and of a node may also come from a variable, a context or a file.
   const hasOtherSource = flag.group !== undefined || long === "log" || long === "config";
-  if (all.at(-1) === false && (hasOtherSource || flag.default !== undefined))
+  if (all.at(-1) === false && (hasOtherSource || flag.default !== undefined)) {
     throw badUsage(`--${long} takes a value, and cannot be switched off with --no-${long}`, hint);
+  }
   return all.slice(all.lastIndexOf(false) + 1).map((text) => String(text) || (flag.bare ?? ""));
 }
 
@@ -291,8 +295,9 @@ function takenAsSwitches(
 }
 
 function valueOf({ choiceHint, choices, read }: Flag, shown: string, text: string): unknown {
-  if (choices?.includes(text) === false)
+  if (choices?.includes(text) === false) {
     throw invalidValue(shown, `"${text}" is none of ${choices.join(", ")}`, choiceHint);
+  }
   try {
     return read === undefined ? text : read(text);
   } catch (error) {

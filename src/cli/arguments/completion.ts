@@ -23,8 +23,9 @@ export function completionFor(line: {
       Object.entries(reached.flags).find(([name, { alias }]) =>
         [`--${name}`, `-${alias}`].includes(words.at(-2) ?? ""),
       ) ?? [];
-    if (flag !== undefined && flag.type === undefined)
+    if (flag !== undefined && flag.type === undefined) {
       return done([...(flag.complete?.() ?? flag.choices ?? [])]);
+    }
     const values = Object.values(reached.positionals).flatMap(
       ({ complete, choices = [] }) => complete?.() ?? choices,
     );

@@ -8,8 +8,9 @@ export function unknownCommand(
   path: readonly string[],
   group: CommandGroup,
 ): Failure {
-  if (Object.hasOwn(group.commands, word))
+  if (Object.hasOwn(group.commands, word)) {
     return badUsage(`"${word}" belongs before --`, helpHint(path));
+  }
   const known = path.length === 0 ? elsewhere(word, group) : undefined;
   if (known !== undefined) return badUsage(`unknown command "${word}"`, known);
   const guess = nearest(word, Object.keys(group.commands));

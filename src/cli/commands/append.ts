@@ -118,12 +118,14 @@ function parseDelay(text: string): number {
 /** Parses a time as `tail -o` does, except that a bare number is a Unix time and not an offset. */
 function parseRunAt(text: string): number {
   const timeMs = readTime("--run-at", /^(\d+$|\d{4}-)/.test(text) ? `@${text}` : text);
-  if (timeMs === undefined || timeMs <= MAX_JOB_DELAY_MS)
+  if (timeMs === undefined || timeMs <= MAX_JOB_DELAY_MS) {
     throw new InvalidValue(
       `"${text}" is not a time such as 2027-01-31T12:00:00Z; --delay takes a duration`,
     );
-  if (timeMs > systemClock.wallMs() + MAX_JOB_DELAY_MS)
+  }
+  if (timeMs > systemClock.wallMs() + MAX_JOB_DELAY_MS) {
     throw new InvalidValue(`"${text}" is more than a year ahead`);
+  }
   return timeMs;
 }
 
@@ -133,12 +135,13 @@ function parseRunAt(text: string): number {
  */
 function delayIn({ delay, runAt, header }: Arguments): DelayOptions {
   const inHeader = header.findLast(([name]) => name === RUN_AT_HEADER)?.[1];
-  if ([delay, runAt, inHeader].filter((given) => given !== undefined).length > 1)
+  if ([delay, runAt, inHeader].filter((given) => given !== undefined).length > 1) {
     throw invalidValue(
       delay === undefined ? "--run-at" : "--delay",
       "the time is given twice",
       `give only one of --delay, --run-at and the header ${RUN_AT_HEADER}`,
     );
+  }
   if (inHeader === undefined) return { delayMs: delay, runAt };
   const timeMs = runAtOf(inHeader, systemClock.wallMs());
   if (typeof timeMs === "string") throw invalidValue("--header", timeMs, "--run-at takes a date");
@@ -179,25 +182,31 @@ export const append = defineCommand({
   ],
   async run(args) {
     const { key, keyDelimiter, tombstone, fromJson, header } = args;
-    if (key !== undefined && keyDelimiter !== undefined)
+    if (key !== undefined && keyDelimiter !== undefined) {
       throw invalidValue("--key", "the keys come from --key-delimiter already");
-    if (fromJson && (key ?? keyDelimiter ?? header[0]) !== undefined)
+    }
+    if (fromJson && (key ?? keyDelimiter ?? header[0]) !== undefined) {
       throw invalidValue("--from-json", "keys and headers come from the JSON already");
-    if (hasObjects(args) && (fromJson || tombstone || (key ?? keyDelimiter) !== undefined))
+    }
+    if (hasObjects(args) && (fromJson || tombstone || (key ?? keyDelimiter) !== undefined)) {
       throw invalidValue(
         args.objects ? "--objects" : "--key-field",
         "does not go with --key, --key-delimiter, --from-json or --tombstone",
         "each object is stored whole, and --key-field NAME takes its key from the field NAME",
       );
-    if (tombstone && key === undefined && keyDelimiter === undefined)
+    }
+    if (tombstone && key === undefined && keyDelimiter === undefined) {
       throw invalidValue("--tombstone", "which key?", "`balsa append -Z -k KEY ''`");
-    if (args.sequence !== undefined && args.producer === undefined)
+    }
+    if (args.sequence !== undefined && args.producer === undefined) {
       throw invalidValue("--sequence", "needs a named producer", "add --producer NAME");
+    }
     const repeated = header.find(
       ([name], at) => header.findLastIndex(([one]) => one === name) > at,
     );
-    if (repeated !== undefined)
+    if (repeated !== undefined) {
       say(`warning: the header "${repeated[0]}" is given twice: only the last value is stored`);
+    }
     const run = new AppendRun(args);
     try {
       await run.start();

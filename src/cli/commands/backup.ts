@@ -69,8 +69,9 @@ export const create = defineCommand({
   examples: [["backup create /mnt/backup/orders", "every night, from cron"]],
   async run(args) {
     const backup = await withClient(args, (client) => backUp(client, args));
-    if (backup === undefined)
+    if (backup === undefined) {
       throw new Failure(EXIT.error, "INVALID_ARGUMENT", "the log holds no record yet");
+    }
     const summary = summaryOf(backup);
     const { id, files, bytes, newBytes } = summary;
     const size = `${sizeText(bytes)}, ${sizeText(newBytes)} of it new`;
@@ -179,8 +180,9 @@ async function warnOfHistories(folder: string, backups: readonly Backup[]): Prom
   const why = whyNoNewest(folder, histories);
   if (why === undefined) return;
   say(`warning: ${why}; next: ${SEPARATE_HISTORIES}`);
-  for (const [at, history] of histories.entries())
+  for (const [at, history] of histories.entries()) {
     say(`history ${at + 1}: ${history.map(({ id }) => id).join(", ")}`);
+  }
 }
 
 export const verify = defineCommand({
@@ -246,11 +248,12 @@ export const prune = defineCommand({
     ["backup prune /mnt/backup/orders --keep-for 30d", "those of the last 30 days"],
   ],
   async run({ folder, keep, keepFor, dryRun, writeOut }) {
-    if (keep === undefined && keepFor === undefined)
+    if (keep === undefined && keepFor === undefined) {
       throw badUsage(
         "say what to keep: --keep 7, --keep-for 30d",
         "see `balsa backup prune --help`",
       );
+    }
     const sinceMs = keepFor === undefined ? Number.POSITIVE_INFINITY : Date.now() - keepFor;
     const keptOf = (backups: readonly Backup[]) => {
       const newest = backups.slice(-(keep ?? 1));

@@ -35,20 +35,23 @@ interface Node extends Subject {
 
 function parseNode(text: string): Node {
   const [id = "", hosts = ""] = text.split("=", 2);
-  if (!/^[A-Za-z][A-Za-z0-9-]{0,31}$/.test(id))
+  if (!/^[A-Za-z][A-Za-z0-9-]{0,31}$/.test(id)) {
     throw new InvalidValue(`"${text}" is not a node such as n1 or n1=10.0.0.1,node1.example`);
+  }
   const given = hosts.split(",").filter((host) => host !== "");
   const wrong = given.find(
     (host) => isIP(host) === 0 && !/^[A-Za-z0-9*][A-Za-z0-9.-]*$/.test(host),
   );
-  if (wrong !== undefined)
+  if (wrong !== undefined) {
     throw new InvalidValue(`"${wrong}" is not a host: give names or IP addresses without ports`);
+  }
   return { file: id, name: `balsa:node:${id}`, hosts: [...new Set([...given, ...LOCAL_HOSTS])] };
 }
 
 function parseClient(text: string): Node {
-  if (!/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text))
+  if (!/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text)) {
     throw new InvalidValue(`"${text}" is not a name such as alice`);
+  }
   return { file: text, name: `balsa:client:${text}`, hosts: [] };
 }
 
@@ -74,8 +77,9 @@ export const create = defineCommand({
   ],
   async run({ node, client, dir, days }) {
     const subjects = [...node, ...client];
-    if (subjects.length === 0)
+    if (subjects.length === 0) {
       throw new Failure(EXIT.badFlags, "INVALID_ARGUMENT", "name a node or a --client");
+    }
     const files = ["ca", ...subjects.map(({ file }) => file)];
     const twice = files.find((file, at) => files.indexOf(file) !== at);
     if (twice !== undefined) throw invalidValue(dir, `there can be only one ${twice}.crt`);
@@ -131,8 +135,9 @@ export const renew = defineCommand({
     }
     const found = certificatesIn(dir).filter(({ file }) => file !== "ca");
     const unknown = name.find((one) => !found.some(({ file }) => file === one));
-    if (unknown !== undefined)
+    if (unknown !== undefined) {
       throw invalidValue(dir, `has no ${unknown}.crt`, "`balsa certs create` makes new ones");
+    }
     const chosen = found.filter(({ file }) => name.length === 0 || name.includes(file));
     await issue(await readAuthority(dir), dir, chosen.map(subjectOf), days);
   },
@@ -234,14 +239,16 @@ async function readAuthority(dir: string): Promise<Authority> {
   const text = readText(path);
   const certificate = readCertificate(join(dir, "ca.crt"));
   const key = signingKeyIn(text);
-  if (key === undefined)
+  if (key === undefined) {
     throw invalidValue(
       path,
       "is not an ECDSA P-256 key without a password, the only kind with which Balsa signs",
       "issue the certificates with the tool that made this authority, or name an empty --dir",
     );
-  if (!certificate.checkPrivateKey(key))
+  }
+  if (!certificate.checkPrivateKey(key)) {
     throw invalidValue(path, "does not belong to the first certificate in ca.crt", LOST_KEY);
+  }
   const pkcs8 = String(key.export({ type: "pkcs8", format: "pem" }));
   return Authority.read({ certificate: certificate.toString(), key: pkcs8 });
 }
@@ -283,8 +290,9 @@ function certificatesIn(dir: string): readonly Found[] {
   const files = existsSync(dir)
     ? withoutIgnored(readdirSync(dir)).filter((name) => name.endsWith(".crt"))
     : [];
-  if (files.length === 0)
+  if (files.length === 0) {
     throw invalidValue("--dir", `there are no certificates in ${dir}`, "`balsa certs create`");
+  }
   return files.map((name) => ({
     file: name.slice(0, -4),
     certificate: readCertificate(join(dir, name)),
@@ -302,12 +310,14 @@ function readCertificate(path: string): X509Certificate {
 }
 
 function warnOfLockedOut(dir: string, authority: X509Certificate): void {
-  for (const { file, certificate } of certificatesIn(dir))
-    if (file !== "ca" && !certificate.verify(authority.publicKey))
+  for (const { file, certificate } of certificatesIn(dir)) {
+    if (file !== "ca" && !certificate.verify(authority.publicKey)) {
       say(
         `${join(dir, file)}.crt is of an older authority, so this ca.crt refuses it: ` +
           `\`balsa certs renew ${file} --dir ${shellWord(dir)}\` replaces it and its key`,
       );
+    }
+  }
 }
 
 function subjectOf({ file, certificate }: Found): Node {

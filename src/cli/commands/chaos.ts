@@ -122,8 +122,9 @@ function commandIn(
   own: boolean,
 ): ProgramOptions["words"] | undefined {
   if (program === undefined) return undefined;
-  if (!own)
+  if (!own) {
     throw badUsage("a command runs only against nodes of the run's own", "add --own before the --");
+  }
   requireProgram(program, programPath());
   return [program, ...args];
 }
@@ -192,13 +193,14 @@ async function runOnLocalCluster(
   const { scenario, log } = options;
   const cluster = await SupervisedCluster.find(procfile);
   const possible = possibleFaults(cluster, scenario);
-  if (possible.length === 0)
+  if (possible.length === 0) {
     throw new Failure(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
       `${scenario.name} breaks links, disks or CPUs: that is possible only on nodes of its own`,
       `balsa chaos run ${scenario.name} --own`,
     );
+  }
   const left: string[] = scenario.faults.flatMap((plan) =>
     possible.includes(plan) ? [] : plan.do,
   );

@@ -74,12 +74,14 @@ export const logs = defineCommand({
     const { processes } = await readLocalCluster(procfile);
     const known = processes.map(({ name }) => name);
     const unknown = wanted.find((name) => !known.includes(name));
-    if (unknown !== undefined)
+    if (unknown !== undefined) {
       throw invalidValue("<node>", `there is no node "${unknown}"`, `nodes: ${known.join(", ")}`);
-    if ((await findSupervisor(procfile)).kind !== "running")
+    }
+    if ((await findSupervisor(procfile)).kind !== "running") {
       await requireNoOtherTool(procfile).catch(({ message }: Error) =>
         say(`warning: ${message}; only that tool has their new messages`),
       );
+    }
     const inWords = writeOut === "table" || writeOut === "simple";
     const lines = processes
       .filter(({ name }) => wanted.length === 0 || wanted.includes(name))
@@ -163,14 +165,17 @@ async function harm(
   const { at: moment, detach, log, node: nodes, procfile, skip, timeout, writeOut } = args;
   const example = `\`balsa cluster ${request.verb} any --at ${moment ?? "append.committed"}\``;
   if (moment === undefined) {
-    if (detach || skip !== undefined || timeout !== undefined)
+    if (detach || skip !== undefined || timeout !== undefined) {
       throw badUsage("--skip, --timeout and --detach need --at", `as in ${example}`);
+    }
     return control(procfile, writeOut, { ...request, nodes, log });
   }
-  if (nodes.length > 1 || nodes.includes("all"))
+  if (nodes.length > 1 || nodes.includes("all")) {
     throw badUsage("--at takes one node", `${example} takes the first node that gets there`);
-  if ((request.signal ?? "SIGKILL") !== "SIGKILL")
+  }
+  if ((request.signal ?? "SIGKILL") !== "SIGKILL") {
     throw badUsage("--at always sends KILL", "leave out --signal");
+  }
   const timeoutMs = detach ? undefined : (timeout ?? MOMENT_TIMEOUT_MS);
   const at = { moment, skip: skip ?? 0, timeoutMs };
   // Ctrl-C cancels the request instead of ending this process. The supervisor (the process that
@@ -210,8 +215,9 @@ export const kill = defineCommand({
 
 function parseSignal(text: string): NodeJS.Signals {
   const name = text.toUpperCase().replace(/^(?!SIG)/, "SIG");
-  for (const [known, value] of Object.entries(constants.signals))
+  for (const [known, value] of Object.entries(constants.signals)) {
     if (known === name || String(value) === text) return known as NodeJS.Signals;
+  }
   throw new InvalidValue(`there is no signal "${text}"`);
 }
 
@@ -265,12 +271,13 @@ export const heal = defineCommand({
     ["cluster heal n2", "one node"],
   ],
   async run({ procfile, node: nodes, writeOut }) {
-    if (nodes.includes("leader"))
+    if (nodes.includes("leader")) {
       throw invalidValue(
         "[node]",
         "an isolated node does not count as the leader",
         "`balsa cluster heal` reconnects every isolated node",
       );
+    }
     await control(procfile, writeOut, { verb: "heal", nodes });
   },
 });
@@ -341,8 +348,9 @@ async function control(
   requester?: Requester,
 ): Promise<void> {
   const wantsLeader = request.nodes.includes("leader");
-  if (request.log !== undefined && !wantsLeader)
+  if (request.log !== undefined && !wantsLeader) {
     say("warning: --log has no effect without `leader`: a node serves all logs");
+  }
   // `BALSA_LOG` is ignored here, because scripts that set it expect `leader` to mean the leader of
   // the default log. Only `--log` selects another log.
   const name = wantsLeader && request.log !== undefined ? chosenLog(request) : undefined;

@@ -85,13 +85,17 @@ export const up = defineCommand({
     await requireFreePorts(cluster.processes);
     await requireOwnAddresses(cluster);
     const remote = currentContext();
-    if (remote !== undefined)
+    if (remote !== undefined) {
       say(`commands go to ${remote} and not to this cluster: \`balsa context use ${LOCAL}\``);
-    if (cluster.isProcfileForeign)
+    }
+    if (cluster.isProcfileForeign) {
       say("the Procfile here starts no node; these are the three that come with Balsa");
-    for (const { place, name, doubt, dataDirectory } of cluster.processes)
-      if (doubt !== undefined)
+    }
+    for (const { place, name, doubt, dataDirectory } of cluster.processes) {
+      if (doubt !== undefined) {
         say(`${place}: ${doubt}; assuming that ${name} uses ${dataDirectory}`);
+      }
+    }
     const commands = cluster.processes.map(({ command }) => command);
     const notice = envFileNotice(cluster.directory, commands);
     if (notice !== undefined) say(notice);
@@ -126,13 +130,14 @@ export const up = defineCommand({
 
 async function requireNoOther(procfile: string): Promise<void> {
   const found = await findSupervisor(procfile);
-  if (found.kind === "running")
+  if (found.kind === "running") {
     throw new Failure(
       EXIT.io,
       "IO",
       `a cluster runs here already (process ${found.file.supervisor.pid})`,
       "see `balsa cluster status`; `balsa cluster down` stops it",
     );
+  }
   await requireNoOtherTool(procfile, EXIT.io);
   if (found.kind === "none") return;
   say(`balsa: the last supervisor (process ${found.file.supervisor.pid}) was killed; cleaning up`);
@@ -141,11 +146,12 @@ async function requireNoOther(procfile: string): Promise<void> {
 
 /** Stops the nodes that a killed supervisor has left running, and removes its cluster file. */
 async function cleanUpAfter({ nodes }: ClusterFile, path: string): Promise<void> {
-  for (const { pid } of await stopOrphans(nodes.flatMap(({ process }) => process ?? [])))
+  for (const { pid } of await stopOrphans(nodes.flatMap(({ process }) => process ?? []))) {
     say(
       `balsa: process ${pid} has the id of a former node, but may be another program and is ` +
         `left alone; \`ps -p ${pid}\` shows what it is`,
     );
+  }
   removeClusterFile(path);
 }
 
@@ -184,8 +190,9 @@ async function startDetached(
     await ended;
     throw leader;
   }
-  if (typeof leader !== "string")
+  if (typeof leader !== "string") {
     throw new Failure(leader ?? EXIT.error, "IO", reasonIn(readFileSync(path, "utf8")));
+  }
   const file = readClusterFile(clusterFilePath(directory));
   const endpoints = file?.endpoints ?? [];
   const asked = file && (await askSupervisor(file, { verb: "page", nodes: [] }));
@@ -231,13 +238,14 @@ async function awaitLeader(
       // The supervisor waits only briefly for a leader, and nodes start slowly on a busy machine.
       if (performance.now() > endMs) throw thrown;
     }
-    if (performance.now() > endMs)
+    if (performance.now() > endMs) {
       throw new Failure(
         EXIT.timeout,
         "TIMEOUT",
         "the supervisor does not answer",
         `see ${join(directory, "data", "supervisor.log")}`,
       );
+    }
     await sleep(50);
   }
   return null;
@@ -251,24 +259,26 @@ export const down = defineCommand({
   async run({ procfile, writeOut }) {
     const found = await findSupervisor(procfile);
     if (found.kind !== "running") await requireNoOtherTool(procfile);
-    if (found.kind === "none")
+    if (found.kind === "none") {
       throw new Failure(
         EXIT.cannotConnect,
         "UNAVAILABLE",
         "no cluster runs here",
         "run this in the directory of `balsa cluster up`, or give --procfile",
       );
+    }
     const { supervisor } = found.file;
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     else {
       using _notice = sayWhileWaiting(() => "the nodes are stopping");
       await askSupervisor(found.file, { verb: "down", nodes: [] });
-      if (!(await untilExited([supervisor], DOWN_TIMEOUT_MS)))
+      if (!(await untilExited([supervisor], DOWN_TIMEOUT_MS))) {
         throw new Failure(
           EXIT.timeout,
           "TIMEOUT",
           `the supervisor (process ${supervisor.pid}) still runs after 30 seconds`,
         );
+      }
     }
     await printObject(writeOut, { stopped: true }, "all nodes are down; their data stays");
   },
@@ -287,21 +297,23 @@ export const wipe = defineCommand({
   async run({ procfile, yes, writeOut }) {
     const cluster = await readLocalCluster(procfile);
     const found = await findSupervisor(procfile);
-    if (found.kind === "running")
+    if (found.kind === "running") {
       throw new Failure(
         EXIT.io,
         "IO",
         "the cluster is running: stop it first",
         "`balsa cluster down`",
       );
+    }
     requireAsLastRun(cluster);
     const directories = cluster.processes.map(({ dataDirectory }) => dataDirectory);
-    if (!yes)
+    if (!yes) {
       await confirm(
         `delete ${directories.join(", ")}?`,
         "nothing was deleted",
         "--yes deletes it without a question",
       );
+    }
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     const removed = await removeData(cluster);
     const data = join(cluster.directory, "data");

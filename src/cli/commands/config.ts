@@ -42,12 +42,13 @@ export const print = defineCommand({
     const { writeOut, origins } = args;
     const { notices, settings } = await loadConfig(configFlagsIn(args));
     for (const notice of notices) say(`balsa: ${notice}`);
-    if (origins === true || writeOut === "simple")
+    if (origins === true || writeOut === "simple") {
       return printRows(writeOut, settings, [
         { header: "KEY", value: ({ key }) => key },
         { header: "VALUE", value: ({ value }) => settingText(value) },
         { header: "ORIGIN", value: ({ origin }) => origin },
       ]);
+    }
     // yaml is CommonJS, so its part of the bundle has only a default export.
     const { stringify } = (await import("yaml")).default;
     const object = Object.fromEntries(settings.map(({ key, value }) => [key, value]));
@@ -121,8 +122,9 @@ export const set = defineCommand({
       const current = await log.admin.settings();
       const wanted = withImpliedLimits(current, given);
       // Ask only on a terminal. A script is not asked, even if it redirects only stderr.
-      if (!args.yes && process.stdin.isTTY && process.stderr.isTTY)
+      if (!args.yes && process.stdin.isTTY && process.stderr.isTTY) {
         await confirmDeletions(client, log, wanted);
+      }
       const change = async (sent: Partial<LogSettings>) => ({
         before: current,
         after: await log.admin.changeSettings(sent),
@@ -130,8 +132,9 @@ export const set = defineCommand({
       });
       return change(wanted).catch((thrown: unknown) => {
         const smaller = withSmallerSegments(current, wanted);
-        if (smaller === undefined || LogError.from(thrown).code !== "INVALID_ARGUMENT")
+        if (smaller === undefined || LogError.from(thrown).code !== "INVALID_ARGUMENT") {
           throw thrown;
+        }
         return change(smaller);
       });
     });
@@ -190,16 +193,18 @@ async function printSettings(
   rows: readonly Row[],
   before?: readonly Row[],
 ): Promise<void> {
-  if (format === "json" || format === "ndjson")
+  if (format === "json" || format === "ndjson") {
     return printObject(format, Object.fromEntries(rows.map(({ key, value }) => [key, value])), "");
+  }
   const columns: Column<Row>[] = [
     { header: "KEY", value: ({ key }) => key },
     { header: "VALUE", value: ({ value }) => value },
   ];
-  if (before !== undefined)
+  if (before !== undefined) {
     columns.push({
       header: "BEFORE",
       value: (row) => before.find(({ key }) => key === row.key)?.value ?? "-",
     });
+  }
   await printRows(format, rows, columns);
 }

@@ -44,8 +44,9 @@ export const add = defineCommand({
     ["context use prod", "all commands go there from now on"],
   ],
   async run({ name, writeOut, ...args }) {
-    if (name === LOCAL || !/^[A-Za-z0-9][\w.-]*$/.test(name))
+    if (name === LOCAL || !/^[A-Za-z0-9][\w.-]*$/.test(name)) {
       throw invalidValue("<name>", `"${name}" cannot name a context`, "such as prod or test-2");
+    }
     // Reject unusable credentials before they are stored.
     args.connection.identity(args);
     const given: ReadonlyMap<string, unknown> = new Map(Object.entries(args));

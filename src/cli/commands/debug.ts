@@ -49,8 +49,9 @@ export const bundle = defineCommand({
     const files = new BundleFiles(`balsa-debug-${time}`);
     const failure = await addCluster(files, args);
     const directories = directory.length > 0 ? directory : await localDirectories(args.endpoints);
-    for (const [at, one] of directories.entries())
+    for (const [at, one] of directories.entries()) {
       await files.collect(one, () => addDirectory(files, `directory-${at + 1}`, one));
+    }
     if (failure !== undefined && files.isEmpty) throw failure;
     files.add("versions.json", {
       balsa: packageVersion(),
@@ -133,8 +134,9 @@ function addCluster(files: BundleFiles, args: ClusterArguments): Promise<Error |
     await files.collect("the other logs", async () => {
       const { hidden, logs } = await askLogs(args, "local");
       if (hidden > 0) files.missing.push(`${hidden} of the logs: you have no right to them`);
-      for (const log of logs.filter(({ id }) => id !== DEFAULT_LOG.id))
+      for (const log of logs.filter(({ id }) => id !== DEFAULT_LOG.id)) {
         await files.collect(`the log ${log.name}`, () => addLog(files, args, log));
+      }
     });
   });
 }
@@ -166,7 +168,7 @@ async function addLog(
   for (const { clientAddress, nodeId } of up) {
     const ask = <Answer>(method: Method<object, Answer>) =>
       callNode(clientAddress, method, {}, timeout, access);
-    if (isDefaultLog(log))
+    if (isDefaultLog(log)) {
       await files.collect(`metrics and configuration of ${nodeId}`, async () => {
         const { configuration, metrics } = await callNode(
           clientAddress,
@@ -178,6 +180,7 @@ async function addLog(
         files.add(`${nodeId}/metrics.txt`, metrics);
         files.add(`${nodeId}/configuration.json`, configuration);
       });
+    }
     const answers: Readonly<Record<string, () => Promise<object>>> = {
       settings: () => ask(GetSettings),
       members: () => ask(Members),
@@ -185,10 +188,11 @@ async function addLog(
         allSegments((page) => callNode(clientAddress, Segments, page, timeout, access)),
       snapshots: () => ask(Snapshots),
     };
-    for (const [name, answer] of Object.entries(answers))
+    for (const [name, answer] of Object.entries(answers)) {
       await files.collect(`${name} of ${folder}${nodeId}`, async () =>
         files.add(`${folder}${nodeId}/${name}.json`, await answer()),
       );
+    }
     await files.collect(`queues of ${folder}${nodeId}`, async () => {
       const asked = callNode(clientAddress, logService().Queues, { local: true }, timeout, access);
       const queues = await withoutNames(asked);

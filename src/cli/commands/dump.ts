@@ -88,7 +88,7 @@ export const dump = defineCommand({
     let heading = "";
     let corrupt: string | undefined;
     // Print while reading, because a log may be larger than memory.
-    for (const path of paths)
+    for (const path of paths) {
       for await (const item of itemsOf(path)) {
         if (hasReaderLeft()) break;
         const { index, fault } = item;
@@ -100,21 +100,24 @@ export const dump = defineCommand({
           output.add(JSON.stringify(item.json()));
         } else if (writeOut === "ndjson") output.add(`${JSON.stringify(item.json())}\n`);
         else {
-          if (item.heading !== "" && item.heading !== heading)
+          if (item.heading !== "" && item.heading !== heading) {
             output.add(printableLines(item.heading));
+          }
           heading = item.heading || heading;
           output.add(printableLines(item.text()));
         }
         await output.flushWhenFull();
       }
+    }
     if (writeOut === "json") output.endArray();
     await output.flush();
-    if (corrupt !== undefined)
+    if (corrupt !== undefined) {
       throw corruptionFound(
         "corruption",
         [corrupt],
         "`balsa verify DIR` distinguishes corruption from an unfinished write at the end",
       );
+    }
   },
 });
 
@@ -131,12 +134,14 @@ async function* itemsIn(
   const isSnapshot = isSnapshotPath(path);
   if (isSnapshot || (await holdsSnapshots(nodeFileSystem, path))) {
     for (const file of await describedFiles(nodeFileSystem, path)) yield wholeFile(file);
-    for await (const frame of dumpCompacted(nodeFileSystem, path))
+    for await (const frame of dumpCompacted(nodeFileSystem, path)) {
       yield ofFrame(frame, format, recordsOf);
+    }
   }
   if (isSnapshot) return;
-  for await (const frame of dumpFrames(nodeFileSystem, path, 0, journals))
+  for await (const frame of dumpFrames(nodeFileSystem, path, 0, journals)) {
     yield ofFrame(frame, format, recordsOf);
+  }
 }
 
 /**

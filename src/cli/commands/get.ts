@@ -40,8 +40,9 @@ export const get = defineCommand({
   ],
   async run(args) {
     const { offset: target, explain, writeOut } = args;
-    if (explain && writeOut === "simple")
+    if (explain && writeOut === "simple") {
       throw invalidValue("--explain", "-w simple prints the value alone", "leave out one of them");
+    }
     // Explain the lookup first. Reading the record would fill the caches and hide the disk reads.
     const explained = explain ? await explainLookup(args, target) : undefined;
     const from = explained === undefined || "offset" in target ? target : explained;
@@ -102,12 +103,14 @@ async function readOne(log: Log, from: Target): Promise<LogRecord> {
     });
   }
   const { offset } = from;
-  if (offset < highWatermark)
+  if (offset < highWatermark) {
     for await (const record of log.tail({ from: { offset }, to: offset + 1 })) return record;
-  if (offset < highWatermark)
+  }
+  if (offset < highWatermark) {
     throw new LogError("OFFSET_BEYOND_END", `compaction removed the record at offset ${offset}`, {
       hint: `\`balsa tail -o ${offset}\` prints those that follow`,
     });
+  }
   throw new LogError("OFFSET_BEYOND_END", `there is no record at offset ${offset} yet`, {
     hint: highWatermark === 0 ? "the log is empty" : `the last one is ${highWatermark - 1}`,
   });

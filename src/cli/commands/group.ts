@@ -112,10 +112,12 @@ export const list = defineCommand({
       const group = joinedPosition(positions);
       const about = advised(group, chosenLog(args));
       const name = printable(group.name ?? "a group");
-      for (const one of positions.filter(({ lost }) => lost !== undefined))
+      for (const one of positions.filter(({ lost }) => lost !== undefined)) {
         say(`balsa: lost records ${lostText(advised(one, chosenLog(args)))}`);
-      if (group.unattended === true)
+      }
+      if (group.unattended === true) {
         say(`balsa: ${name} has no member: ${noConsumerAdvice(about)}`);
+      }
     }
   },
 });
@@ -203,11 +205,12 @@ export const seek = defineCommand({
   ],
   async run(args) {
     const from = parseFrom("--to", args.to);
-    if (args.topic !== undefined && (args.log ?? args.source) !== undefined)
+    if (args.topic !== undefined && (args.log ?? args.source) !== undefined) {
       throw badUsage(
         "--topic means all partitions, but --log and --source mean one",
         "give only one of them",
       );
+    }
     const kafka = args.kafka || args.topic !== undefined;
     await withLog(kafka ? inOnePartition(args) : args, async (log, client) => {
       // Ask before the seek, so that a failure of these calls cannot hide a successful seek.
@@ -219,14 +222,16 @@ export const seek = defineCommand({
         const end = isOffset ? await endOfSource(client, log, { group, source }) : Infinity;
         const nextOffset = await log.admin.seekGroup(group, from, { source, kafka });
         say(`${name} continues at offset ${nextOffset}${kafka ? ` of ${given}` : ""}`);
-        if (nextOffset > end)
+        if (nextOffset > end) {
           say(
             `warning: the log ends at offset ${end}, so ${name} will skip the next ` +
               `${formatCount(nextOffset - end)} records. \`--to end\` skips none of them`,
           );
+        }
       }
-      if (!kafka && (await isKafkaGroup(client, group)))
+      if (!kafka && (await isKafkaGroup(client, group))) {
         say(`warning: a Kafka group is also named ${name}, and only --kafka moves that one`);
+      }
     });
   },
 });

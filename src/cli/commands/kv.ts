@@ -36,8 +36,9 @@ export const get = defineCommand({
   async run(args) {
     const { key, writeOut } = args;
     const entry = await withView(args, (view) => view.entry(key));
-    if (entry === undefined)
+    if (entry === undefined) {
       throw new Failure(EXIT.error, "NOT_FOUND", `there is no key ${JSON.stringify(key)}`);
+    }
     const { offset, value } = entry;
     if (writeOut === "simple") return write(value);
     if (writeOut === "table") return write(forStdout(Buffer.concat([value, NEWLINE])));
@@ -82,8 +83,9 @@ export const del = defineCommand({
       await using view = log.view();
       const ack = await view.del(key, onlyIf(ifOffset));
       await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
-      for (const { log: name, offset } of ack.partitions?.slice(1) ?? [])
+      for (const { log: name, offset } of ack.partitions?.slice(1) ?? []) {
         say(`also deleted in ${name}, at offset ${offset}`);
+      }
       // The settings are needed only for a hint. The key is already deleted, so a failure to read
       // them must not fail the command.
       const settings = await log.admin.settings().catch(() => undefined);
@@ -110,8 +112,9 @@ export const ls = defineCommand({
     const { prefix, values, writeOut } = args;
     await withView(args, async (view) => {
       const print = new Printer(writeOut);
-      for await (const [key, value, offset] of view.entries({ prefix }))
+      for await (const [key, value, offset] of view.entries({ prefix })) {
         await print.line({ key, value: bytesJson(value), offset }, values ? [key, value] : [key]);
+      }
       await print.end();
     });
   },
@@ -178,8 +181,9 @@ async function readStdin(): Promise<Buffer> {
   for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
     chunks.push(chunk);
     bytes += chunk.length;
-    if (bytes > MAX_RECORD_BYTES)
+    if (bytes > MAX_RECORD_BYTES) {
       throw invalidValue("<value>", `stdin is too large; the limit is ${MAX_RECORD_BYTES}`);
+    }
   }
   return Buffer.concat(chunks);
 }
@@ -204,11 +208,12 @@ class Printer {
     const output = this.#output;
     if (this.#format === "json") output.beginElement();
     if (this.#format === "json" || this.#format === "ndjson") output.add(JSON.stringify(object));
-    else
+    else {
       for (const [at, cell] of cells.entries()) {
         if (at > 0) output.add("\t");
         output.add(this.#format === "simple" ? cell : printable(cell));
       }
+    }
     if (this.#format !== "json") output.add(NEWLINE);
     await output.flushWhenFull();
   }

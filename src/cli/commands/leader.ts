@@ -93,8 +93,9 @@ export const prefer = defineCommand({
     ["leader prefer --none", "the leader stays until it fails"],
   ],
   async run({ none, nodes, ...args }) {
-    if (none === nodes.length > 0)
+    if (none === nodes.length > 0) {
       throw badUsage("name the nodes that should lead, or --none", "see `balsa leader prefer -h`");
+    }
     await withLog(args, ({ admin }) => admin.preferLeaders(nodes));
     const text = none ? "no node is preferred" : `should lead: ${nodes.join(", else ")}`;
     await printObject(args.writeOut, { preferred: nodes }, text);
@@ -175,8 +176,9 @@ function reasonOf(
     events.filter((event) => event.event === name && event.node === node);
   const previous = before?.leader;
   // After a leadership transfer, the events of the candidate and its voters carry this fact.
-  if (events.some((event) => event.facts["transfer"] === true && event.term === term))
+  if (events.some((event) => event.facts["transfer"] === true && event.term === term)) {
     return `${previous ?? "the leader before"} handed over`;
+  }
   if (before === undefined || previous === undefined) return "the first that is remembered";
   const election = of("election.started", leader).find((event) => event.term === term);
   if (election === undefined) return `unknown: ${leader} has restarted since`;

@@ -45,13 +45,14 @@ export const lesson = defineCommand({
   ],
   async run({ name, sandbox, procfile, writeOut }) {
     exitWhenReaderLeaves();
-    if (name === undefined)
+    if (name === undefined) {
       return printRows(writeOut, writeOut === "table" ? COURSE : BY_NUMBER, [
         { header: "NAME", value: ({ id }) => id },
         { header: "LESSON", value: ({ title }) => title },
         { header: "MINUTES", align: "right", value: ({ minutes }) => minutes },
         { header: "NEEDS", value: ({ onRealNodes }) => (onRealNodes ? "" : "--sandbox") },
       ]);
+    }
     const chosen = COURSE.find(({ id }) => id === name);
     if (chosen === undefined) {
       const guess = nearest(
@@ -61,12 +62,13 @@ export const lesson = defineCommand({
       const hint = guess === undefined ? "`balsa lesson` lists them" : `did you mean ${guess}?`;
       throw invalidValue("[name]", `there is no lesson "${name}"`, hint);
     }
-    if (!sandbox && !chosen.onRealNodes)
+    if (!sandbox && !chosen.onRealNodes) {
       throw invalidValue(
         "[name]",
         `"${chosen.title}" needs simulated nodes`,
         `balsa lesson ${name} --sandbox`,
       );
+    }
     const nodes = sandbox ? await simulatedNodes(chosen) : await realNodes(procfile);
     try {
       await teach(chosen, nodes);
@@ -105,8 +107,9 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
   const now = (): string => headlineOf(nodes.history, nodes.nowMs);
   // A learner who stops halfway needs the command too.
   const reset = nodes.areReal ? chosen.resetCommand : undefined;
-  if (reset !== undefined)
+  if (reset !== undefined) {
     await print("", "This lesson changes settings. If you stop early, reset them:", `    ${reset}`);
+  }
   await print("", `Now: ${now()}`);
   for (const [at, step] of steps.entries()) {
     await print("", `Step ${at + 1} of ${steps.length}: ${step.text}`);
@@ -118,13 +121,15 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
       run.judge(nodes.nowMs);
       await tellStory(nodes.nowMs - TOGETHER_MS);
       const { wrongTurn } = run;
-      if (wrongTurn !== undefined && wrongTurn !== told && run.stepsDone === at)
+      if (wrongTurn !== undefined && wrongTurn !== told && run.stepsDone === at) {
         await print("", `A wrong turn: ${wrongTurn} To begin again: Ctrl-C, and the same command.`);
+      }
       told = wrongTurn;
     }
     await tellStory(nodes.nowMs);
-    for (const lookup of nodes.history.lookups.filter(({ timeMs }) => timeMs > beginMs))
+    for (const lookup of nodes.history.lookups.filter(({ timeMs }) => timeMs > beginMs)) {
       for (const { stage, text } of lookup.steps) await print(`    ${stage.padEnd(7)}  ${text}`);
+    }
     await print(`  ✓ done. ${now()}`);
   }
   await explain(chosen, guess === String(question.answer + 1));
@@ -142,10 +147,11 @@ async function explain(chosen: Lesson, isRight: boolean): Promise<void> {
   await print("", question.text, `${verdict}: ${question.choices[question.answer]}.`, question.why);
   await print("", `Raft: ${raft}`, "", `Balsa's choice: ${balsa}`);
   await print("", "The source that decides it:");
-  for (const { file, section } of sources)
+  for (const { file, section } of sources) {
     await print(
       `  ${file}${section === undefined ? "" : `, section ${section} of the Raft paper`}`,
     );
+  }
   if (guide !== undefined) await print("", `Read more in ${guide}`);
 }
 
@@ -180,8 +186,9 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
 /** Follows the nodes of `balsa cluster up` through the scene that its page serves. */
 async function realNodes(procfile: string): Promise<LessonNodes> {
   const { page } = await requireAnswer(procfile, { verb: "page", nodes: [] });
-  if (page === undefined)
+  if (page === undefined) {
     throw new Failure(EXIT.io, "IO", "the cluster serves no web UI, which a lesson needs");
+  }
   const { origin, hash } = new URL(page.address);
   const token = new URLSearchParams(hash.slice(1)).get("token") ?? "";
   const headers = { authorization: `Bearer ${token}` };

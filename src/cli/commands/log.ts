@@ -191,8 +191,9 @@ export const list = defineCommand({
     const shown = isOld ? [{ ...only, ...(await statusOfOnlyLog(args)) }] : logs;
     const rows = shown.map(logInfo);
     await printJoined(args.writeOut, rows, (log) => topicOf(log.name), columnsFor);
-    if (rows[0]?.unconfirmed === true)
+    if (rows[0]?.unconfirmed === true) {
       say("balsa: no majority confirms this list: it may lack new logs, or have deleted ones");
+    }
     if (hidden > 0) say(`balsa: ${pluralize(hidden, "log")} not shown: you have no right there`);
   },
 });
@@ -220,10 +221,11 @@ export const describe = defineCommand({
       const found = await client.logs.describe(args.name);
       const all = await partitionsIn(client, args.name);
       // The settings may be stored after the corrupt entry, so they cannot be shown.
-      if (found.corruption !== undefined && found.leader === null)
+      if (found.corruption !== undefined && found.leader === null) {
         throw new LogError("CORRUPT", `log ${args.name}: ${found.corruption}`, {
           hint: "`balsa check` says what to do",
         });
+      }
       const { admin } = client.log(args.name, { id: found.id ?? undefined });
       return { log: found, partitions: all, values: await admin.settings() };
     });
@@ -273,14 +275,16 @@ export const remove = defineCommand({
       const offsets =
         start === "?" || end === "?" ? "all its records" : pluralize(end - start, "offset");
       const ids = partitions.flatMap((log) => log.id ?? []);
-      for (const reader of id === null ? [] : await askReaders(ids, args))
+      for (const reader of id === null ? [] : await askReaders(ids, args)) {
         say(`warning: ${reader} reads ${args.name}, and cannot continue without it`);
-      if (!args.yes && args.name !== DEFAULT_LOG_NAME)
+      }
+      if (!args.yes && args.name !== DEFAULT_LOG_NAME) {
         await confirm(
           `delete ${what} with ${offsets} on every node, for good?`,
           "nothing was deleted",
           "--yes deletes it without a question",
         );
+      }
       await logs.delete(args.name, { id: id ?? undefined });
       await printObject(args.writeOut, { name: args.name, id }, `deleted ${what}`);
     });

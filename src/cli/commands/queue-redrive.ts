@@ -41,8 +41,9 @@ export const redrive = defineCommand({
       for (const effect of effects) say(`warning: ${effect}`);
       if (!dryRun && result.redriven > 0) {
         const question = `append ${pluralize(result.redriven, "job")} to the log ${source}?`;
-        if (effects.length > 0 && !args.yes)
+        if (effects.length > 0 && !args.yes) {
           await confirm(question, "nothing was sent back", "--yes sends without a question");
+        }
         result = await log.admin.redriveQueue(name, { from });
       }
       const { missingLogs, redriven, skipped } = result;
@@ -51,10 +52,12 @@ export const redrive = defineCommand({
         `of ${printable(name)} back to the log ${source}` +
         (skipped === 0 ? "" : `; skipped ${pluralize(skipped, "earlier letter")}`);
       await printObject(args.writeOut, { queue: name, dryRun, ...result }, text);
-      if (missingLogs > 0)
+      if (missingLogs > 0) {
         say(`warning: left out ${pluralize(missingLogs, "deleted or hidden log")} of dead letters`);
-      for (const advice of adviceOn(queue))
+      }
+      for (const advice of adviceOn(queue)) {
         say(withLogFlag(`balsa: queue ${printable(name)}: ${advice}`, chosenLog(args)));
+      }
     });
   },
 });
@@ -78,11 +81,13 @@ async function sideEffects(
     .filter(
       (one) => !(one.kind === "queue" && one.log.name === log.name && one.name === queue.name),
     );
-  if (others.length > 0)
+  if (others.length > 0) {
     effects.push(`${joinNames(others.map(readerText))} will get these records again`);
-  if (cleanupPolicy.includes("compact"))
+  }
+  if (cleanupPolicy.includes("compact")) {
     effects.push(
       `the log ${source.name} is compacted, so each letter replaces the newest record of its key`,
     );
+  }
   return effects;
 }

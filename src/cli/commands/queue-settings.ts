@@ -61,13 +61,15 @@ export const set = defineCommand({
   async run(args) {
     const { window } = args;
     const rate: QueueRate | null | undefined = args.rate === "off" ? null : args.rate;
-    if (window === undefined && rate === undefined)
+    if (window === undefined && rate === undefined) {
       throw badUsage("say what to change: --window or --rate", helpHint(["queue", "set"]));
+    }
     await withLog(args, ({ admin }) => admin.changeQueue(args.queue, { window, rate }));
     const changes: string[] = [];
     if (window !== undefined) changes.push(`a window of ${formatCount(window)}`);
-    if (rate !== undefined)
+    if (rate !== undefined) {
       changes.push(rate === null ? "no rate limit" : `a rate limit of ${rateText(rate)}`);
+    }
     const text = `the queue ${printable(args.queue)} has ${changes.join(" and ")}`;
     await printObject(args.writeOut, { queue: args.queue, window, rate }, text);
   },

@@ -202,20 +202,22 @@ export const work = defineCommand({
     exitWhenReaderLeaves("the worker stops, and jobs may be left in the queue");
     const from = args.from === undefined ? undefined : parseFrom("--from", args.from);
     const both = args.giveUpExit?.find((code) => args.retryLaterExit?.includes(code));
-    if (both !== undefined)
+    if (both !== undefined) {
       throw invalidValue(
         "--give-up-exit",
         `--retry-later-exit has ${both} too`,
         "give each exit code to only one of them",
       );
+    }
     const timeout = args.timeout ?? parseDurationMs(logFlags.timeout.default);
     const left = await withLog({ ...args, timeout }, (log) => {
-      if (args.source === log.name)
+      if (args.source === log.name) {
         throw invalidValue(
           "--source",
           "it is the queue's own log, where each result would be a new job",
           "leave it out, or name the log for the results with --log",
         );
+      }
       return workOn(log, [program, ...words], from, args);
     });
     if (left !== undefined) reportLeftJobs(chosenLog(args), args.queue, left);
@@ -331,8 +333,9 @@ async function resultsIn(stdout: Buffer, args: Arguments): Promise<readonly Appe
   const options = { json, keyDelimiter: args.keyDelimiter };
   for await (const batch of batchesOfLines(Readable.from([stdout]), options, args.delimiter)) {
     results.push(...batch);
-    if (results.length > MAX_BATCH_RECORDS)
+    if (results.length > MAX_BATCH_RECORDS) {
       throw new Error(`the command has printed more than ${MAX_BATCH_RECORDS} results`);
+    }
   }
   // Nobody may read a warning of a worker, so a result that would lose fields fails its job.
   if (json?.warning !== undefined) throw new Error(`the results are refused: ${json.warning}`);
@@ -347,10 +350,11 @@ function stopAtSignals(stop: AbortController, processes: JobProcesses): void {
     stop.abort();
     const commands = pluralize(processes.running, "command");
     if (++signals > 2) process.exit();
-    if (processes.running > 0)
+    if (processes.running > 0) {
       say(
         signals === 1 ? `waiting for ${commands}; a second signal ends them` : `ending ${commands}`,
       );
+    }
     if (signals === 2) void processes.endAll();
   };
   onStopSignal(stopWith, stopWith);

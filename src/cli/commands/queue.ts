@@ -38,9 +38,11 @@ export const list = defineCommand({
     const queues = await withLog(args, ({ admin }) => admin.queues());
     await printRows(args.writeOut, queues, queueColumns(queues));
     if (queues.length === 0) await mentionOtherLogs("queue", chosenLog(args), args);
-    for (const one of queues)
-      for (const advice of adviceOn(one))
+    for (const one of queues) {
+      for (const advice of adviceOn(one)) {
         say(withLogFlag(`balsa: queue ${printable(one.name ?? "")}: ${advice}`, chosenLog(args)));
+      }
+    }
   },
 });
 
@@ -122,14 +124,16 @@ export const retry = defineCommand({
       const retried = await admin.retryJobs(args.queue, jobs);
       const tell = (text: string): void => say(withLogFlag(`balsa: ${text}`, chosenLog(args)));
       if (jobs === "parked" && retried < parked) tell(leftParkedText(args.queue, parked - retried));
-      if (jobs === "failed" && parked > 0)
+      if (jobs === "failed" && parked > 0) {
         tell(`left out ${pluralize(parked, "parked job")}; ${parkedAdvice(args.queue)}`);
+      }
       const unopened = lag - running - waiting - parked;
-      if (jobs === "delayed" && unopened > 0)
+      if (jobs === "delayed" && unopened > 0) {
         tell(
           `left out ${pluralize(unopened, "job")} that the queue has not opened yet; ` +
             "it opens jobs while a worker has a free place",
         );
+      }
       if (paused) tell(`the queue is paused; ${pausedAdvice(args.queue)}`);
       return retried;
     });
@@ -181,8 +185,9 @@ export const drop = defineCommand({
       await confirm(question, "nothing was dropped", "--yes drops without a question");
       if (jobs !== "parked" || meant === "lost") return admin.dropJobs(args.queue, meant);
       let dropped = 0;
-      for (let at = 0; at < meant.length; at += MAX_OPEN_JOBS)
+      for (let at = 0; at < meant.length; at += MAX_OPEN_JOBS) {
         dropped += await admin.dropJobs(args.queue, meant.slice(at, at + MAX_OPEN_JOBS));
+      }
       return dropped;
     });
     const text = `dropped ${pluralize(count, "job")} of ${name}`;

@@ -54,7 +54,7 @@ export const repair = defineCommand({
       const object = { path: dir, applied: apply, remaining: remaining.length, findings };
       await printObject("json", object, "");
     } else {
-      if (findings.length > 0 || writeOut !== "table")
+      if (findings.length > 0 || writeOut !== "table") {
         await printRows(writeOut, findings, [
           { header: "REPAIR", value: ({ kind }) => steps[kind][apply ? 1 : 0] },
           { header: "WHERE", value: placeOf },
@@ -62,6 +62,7 @@ export const repair = defineCommand({
           { header: "TERM", align: "right", value: ({ term }) => term ?? "-" },
           { header: "WHAT", value: ({ what }) => what },
         ]);
+      }
       if (writeOut === "table") await writeText(`${dir}: ${summaryOf(findings, apply, isAlone)}\n`);
     }
     const places = remaining.map((found) => `${placeOf(found)}: ${found.what.split(";")[0]}`);
@@ -92,12 +93,13 @@ export async function requireDataDirectory(path: string): Promise<void> {
   const names = await nodeFileSystem.list(path);
   const { log } = (await storedIdentity(nodeFileSystem, path)) ?? {};
   // The folder of a named log is refused, because the node's lock is in the data directory.
-  if (log !== undefined)
+  if (log !== undefined) {
     throw invalidValue(
       "<dir>",
       `${path} holds only the log ${log.name}`,
       "name the data directory, which is two levels above",
     );
+  }
   if (names === undefined || names.some((name) => OWN_NAMES.test(name))) return;
   throw invalidValue(
     "<dir>",
@@ -146,8 +148,9 @@ function hintFor(remaining: readonly RepairFinding[], path: string, isAlone: boo
   // The user must first get a complete copy, because a node that starts with this one may lose its
   // right to vote.
   if (remaining.some(({ what }) => what.endsWith(COPY_AGAIN))) return COPY_AGAIN;
-  if (has("stuck") && remaining.every((found) => found.kind !== "stuck" || isOfNamedLog(found)))
+  if (has("stuck") && remaining.every((found) => found.kind !== "stuck" || isOfNamedLog(found))) {
     return "start the node: its message or `balsa check` says how to get this log back";
+  }
   if (has("stuck")) return isAlone ? RESCUE_ALONE : START_EMPTY;
   if (has("mend")) return `\`balsa repair ${path} --apply\` repairs what it can`;
   return isAlone ? FROM_BACKUP : "start the node: it fetches what is corrupt from the others";

@@ -59,8 +59,9 @@ export const rescue = defineCommand({
       const isText = writeOut !== "json" && writeOut !== "ndjson";
       if (isText) await writeText(`cluster ${clusterId}\n${tableOf(survivors)}\n`);
       const plan = await found.preview();
-      for (const { name, survivors: copies } of isText ? plan.logs : [])
+      for (const { name, survivors: copies } of isText ? plan.logs : []) {
         await writeText(`log ${name}\n${tableOf(copies)}\n`);
+      }
       if (isText) await writeText(planText(survivors, plan));
       if (!dryRun) await confirmCluster(clusterId, cluster, paths);
       const newClusterId = dryRun ? undefined : await found.run();
@@ -217,22 +218,26 @@ function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string):
   const place = ({ file, index, position }: FaultyEntry) =>
     `entry ${index} of ${logText} (${file}, byte ${position}) is corrupt in every directory`;
   const lines: string[] = [];
-  if (repaired.length > 0)
+  if (repaired.length > 0) {
     lines.push(
       `- Corrupt entries of ${logText} are repaired from other directories: ${repaired.length}.`,
     );
-  if (first !== undefined && first.index !== cutAt?.index)
+  }
+  if (first !== undefined && first.index !== cutAt?.index) {
     lines.push(`- CORRUPT: ${place(first)}. Readers and new nodes stop there.`);
-  if (cutAt !== undefined)
+  }
+  if (cutAt !== undefined) {
     lines.push(
       `- LOST: ${pluralize(cutRecords, "record")} from offset ${formatCount(nextOffset)} on, ` +
         `because ${place(cutAt)}.`,
     );
-  for (const file of best.log.corruptFiles)
+  }
+  for (const file of best.log.corruptFiles) {
     lines.push(
       `- CORRUPT: ${file}, of ${logText}. Its records cannot be read, ` +
         "and a named log may stay closed until you copy the file from a backup.",
     );
+  }
   return lines;
 }
 

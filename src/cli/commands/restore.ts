@@ -111,12 +111,13 @@ export const restore = defineCommand({
     const unread = unreadable.filter((path) => isShort || (wantsNewest && path > newest));
     if (lostState !== undefined) say(`warning: ${lostState.what}`);
     reportShortfall(restored, id === undefined ? unread : []);
-    if (lostState?.isCertain === true)
+    if (lostState?.isCertain === true) {
       throw invalidValue(
         "--to",
         "cuts off the only snapshot of the program's state",
         lostState.fix,
       );
+    }
   },
 });
 
@@ -152,10 +153,12 @@ function checkLog(
     if (to === undefined || "timestamp" in to || namesIn(backups.slice(-1)).length === 1) return;
     throw invalidValue("--to", "an offset belongs to one log: name it with --log", has);
   }
-  if (to === undefined)
+  if (to === undefined) {
     throw invalidValue("--log", "names the log that ends at --to", "all logs are restored");
-  if (!namesIn(backups).includes(log))
+  }
+  if (!namesIn(backups).includes(log)) {
     throw invalidValue("--log", `no backup has a log ${log}`, has);
+  }
 }
 
 function summaryOf(log: PlannedLog) {
@@ -201,10 +204,12 @@ function endsEarly({ endsAtPoint, isLater }: PlannedLog): boolean {
 
 function warnOfOffset({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAME): void {
   const log = logs.find((one) => one.name === name);
-  if (log?.endsAtPoint === true && log.contents.end.offset < offset)
+  if (log?.endsAtPoint === true && log.contents.end.offset < offset) {
     say(`offset ${offset} of the log ${name} lies within a batch, which is left out as a whole`);
-  if (logsOfTopic(logs, name).length > 1)
+  }
+  if (logsOfTopic(logs, name).length > 1) {
     say(`only ${name} ends at that offset: the other partitions of its topic are restored whole`);
+  }
 }
 
 /**
@@ -227,17 +232,21 @@ function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonl
     ...logs.filter(({ corruption }) => corruption !== undefined),
     ...leftOut.filter(({ isCorrupt }) => isCorrupt),
   ];
-  if (corrupt.length > 0)
+  if (corrupt.length > 0) {
     throw corruptionFound("a backup is corrupt or incomplete", [namesOf(corrupt)], next);
-  if (unread.length > 0)
+  }
+  if (unread.length > 0) {
     throw corruptionFound("another backup is corrupt, and may have more records", unread, next);
+  }
   const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
-  if (later.length > 0)
+  if (later.length > 0) {
     throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);
-  if (logs[0].isSetBack === true)
+  }
+  if (logs[0].isSetBack === true) {
     throw invalidValue(
       "--log",
       "the deleted log comes back only with an earlier state of the default log",
       next,
     );
+  }
 }

@@ -53,9 +53,11 @@ export const plan = defineCommand({
       { input, ...planned },
       textOf(input, planned, topicOption(args)),
     );
-    if (args.writeOut === "table")
-      for (const conflict of planned.conflicts)
+    if (args.writeOut === "table") {
+      for (const conflict of planned.conflicts) {
         say(withLogFlag(`note: ${conflict}`, chosenLog(args)));
+      }
+    }
   },
 });
 
@@ -183,10 +185,12 @@ export function planSegments(input: PlanInput) {
   const indexBytesPerNode = Math.ceil(held / entryBytes) * INDEX_ENTRY_BYTES;
   const bytesPerNode = held + indexBytesPerNode + segments * FOOTER_BYTES;
   const conflicts: string[] = [];
-  if (segmentBytes * 2 < atLeast.bytes)
+  if (segmentBytes * 2 < atLeast.bytes) {
     conflicts.push(`rolls more often than every ${MIN_ROLL_SECONDS} s: ${atMost.because}`);
-  if (atMost.bytes < MIN_SEGMENT_BYTES)
+  }
+  if (atMost.bytes < MIN_SEGMENT_BYTES) {
     conflicts.push(`the smallest segment is larger than asked for: ${atMost.because}`);
+  }
   return {
     segmentBytes,
     atMost,

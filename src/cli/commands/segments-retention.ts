@@ -42,14 +42,16 @@ export const retention = defineCommand({
   ],
   async run(args) {
     const { node: where, dryRun, retentionBytes, retentionMs, writeOut } = args;
-    if (where !== undefined && isPath(where))
+    if (where !== undefined && isPath(where)) {
       throw invalidValue("<node>", "a directory has no policy; name a node (n1)");
-    if (!dryRun && (retentionBytes ?? retentionMs) !== undefined)
+    }
+    if (!dryRun && (retentionBytes ?? retentionMs) !== undefined) {
       throw invalidValue(
         retentionBytes === undefined ? "--retention-ms" : "--retention-bytes",
         "is for --dry-run",
         "`balsa config set retention.bytes=…` changes it, and deletes what --dry-run shows",
       );
+    }
     const { segments } = await findSegments({ ...args, where });
     const current = await withLog(args, ({ admin }) => admin.settings());
     const settings: LogSettings = {

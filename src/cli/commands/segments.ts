@@ -33,11 +33,12 @@ export const list = defineCommand({
     ["segments list n3 --keys", "before an old key is removed"],
   ],
   async run(args) {
-    if (args.keys)
+    if (args.keys) {
       return printRows(args.writeOut, await neededKeys(args, args.where), [
         { header: "KEY", value: ({ keyId }) => keyId },
         { header: "LOGS", value: ({ logs }) => logs.join(",") },
       ]);
+    }
     const found = await findSegments(args);
     const isCompressed = found.segments.some(({ storedBytes }) => storedBytes !== undefined);
     const hasKeys = found.segments.some(({ keyIds = [] }) => keyIds.length > 0);
@@ -50,8 +51,9 @@ export const list = defineCommand({
       FILE_COLUMN,
     ];
     await printRows(args.writeOut, found.segments, columns);
-    if (args.writeOut === "table")
+    if (args.writeOut === "table") {
       for (const line of summaryOf(found)) say(withLogFlag(line, chosenLog(args)));
+    }
   },
 });
 
@@ -96,13 +98,15 @@ function summaryOf({ where, segments, live }: FoundSegments): readonly string[] 
     lines.push(`compressed: ${count(compressed)}, ${sizeText(bytes)} in ${stored}`);
   }
   const remote = segments.filter(({ state }) => state === "remote");
-  if (remote.length > 0)
+  if (remote.length > 0) {
     lines.push(`only in the remote storage: ${count(remote)}, ${sizeText(sizeOf(remote))}`);
+  }
   const deleted = segments.filter(({ reason }) => reason === "goes next");
   if (deleted.length > 0) lines.push(`being deleted: ${count(deleted)}`);
   const kept = segments.find(({ reason }) => reason !== "goes next" && reason !== "active");
-  if (kept?.reason !== undefined)
+  if (kept?.reason !== undefined) {
     lines.push(`kept by: ${kept.reason}: ${kept.explanation} (segment ${kept.baseOffset})`);
+  }
   return lines;
 }
 
@@ -155,8 +159,9 @@ export const info = defineCommand({
     const [largest] = found.toSorted((a, b) => entriesIn(b) - entriesIn(a));
     if (largest === undefined) {
       const start = live?.logStartOffset ?? 0;
-      if (base < start)
+      if (base < start) {
         throw invalidValue("<base>", `${base} was deleted: the log starts at ${start}`);
+      }
       const bases = segments.map(({ baseOffset }) => baseOffset).join(", ");
       throw invalidValue("<base>", `${where} has no segment ${base}`, `it has ${bases}`);
     }
@@ -181,8 +186,9 @@ function describe(where: string, segment: SegmentView): string {
     ["last time", timeOf(segment, segment.lastTimestamp)],
   ];
   if (segment.object) rows.push(["object", segment.object]);
-  if (storedBytes !== undefined)
+  if (storedBytes !== undefined) {
     rows.push(["on disk", `${storedBytes} (${ratioText(bytes, storedBytes)})`]);
+  }
   if (keyIds.length > 0) rows.push(["keys", keyIds.join(", ")]);
   if (reason !== undefined) {
     const at = goesAt === undefined ? "" : `at ${new Date(goesAt).toISOString()}, by its age, `;
@@ -211,8 +217,9 @@ export const trim = defineCommand({
     const { beforeOffset, yes } = args;
     await withLog(args, async (log) => {
       const { logStartOffset: start, highWatermark } = await log.offsets();
-      if (beforeOffset > highWatermark)
+      if (beforeOffset > highWatermark) {
         throw invalidValue("--before-offset", `${beforeOffset}: the log ends at ${highWatermark}`);
+      }
       const of = log.id === undefined ? "" : ` of ${log.name}`;
       if (beforeOffset > start && !yes) {
         const cost = keyHistoryWarning(await log.admin.settings());

@@ -65,8 +65,9 @@ export const matrix = defineCommand({
     const parts = partsOf(args);
     for (const { kind } of parts) {
       const numbers: number[] = [];
-      for (let number = 0; number < cellCount(await runner.image(kind), kind); number++)
+      for (let number = 0; number < cellCount(await runner.image(kind), kind); number++) {
         if (only.size > 0 ? only.has(number) : number % every === 0) numbers.push(number);
+      }
       total += numbers.length;
       results.set(kind, []);
       while (numbers.length > 0) batches.push({ kind, numbers: numbers.splice(0, BATCH) });
@@ -103,14 +104,16 @@ export const matrix = defineCommand({
     const object = { ...(more.length === 0 ? first?.count : byKind), cpuSeconds };
     const lines = counts.flatMap(({ kind, count }) => linesOf(kind, count));
     await printResult(writeOut, object, [...lines, `${cpuSeconds.toFixed(1)} s of CPU`].join("\n"));
-    for (const { flags, count } of counts)
-      if (count.failures[0] !== undefined)
+    for (const { flags, count } of counts) {
+      if (count.failures[0] !== undefined) {
         throw violated({
           check: "storage faults",
           name: "storage-faults",
           message: count.failures[0],
           replay: `balsa sim matrix ${flags}`,
         });
+      }
+    }
   },
 });
 
@@ -133,8 +136,9 @@ function partsOf(args: {
     ...(args.missing ? (["missing"] as const) : []),
   ];
   if (faults.length === 0) {
-    if (image !== "plain")
+    if (image !== "plain") {
       throw invalidValue("--image", "needs --flips, --cuts, --extents or --missing");
+    }
     const variants = variant === "all" ? VARIANTS : [variant];
     return variants.map((kind) => ({ kind, flags: `--variant ${kind}` }));
   }

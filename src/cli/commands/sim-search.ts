@@ -81,8 +81,9 @@ export const search = defineCommand({
     );
     const [first] = failures;
     if (first !== undefined) throw violated(first);
-    if (summary.unknown === summary.seeds)
+    if (summary.unknown === summary.seeds) {
       throw unknownVerdict([`none of ${summary.seeds} seeds had anything to check`]);
+    }
   },
 });
 

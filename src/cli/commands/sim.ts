@@ -102,7 +102,7 @@ export const replay = defineCommand({
     const { violations } = result;
     const object = { equal, lines, difference, violations, replay: command };
     await printResult(writeOut, object, text);
-    if (!equal)
+    if (!equal) {
       throw new Failure(
         EXIT.error,
         "INTERNAL",
@@ -110,6 +110,7 @@ export const replay = defineCommand({
           `  then: ${difference.expected}\n  now:  ${difference.actual}`,
         "the program has changed since, or something in it does not depend on the seed alone",
       );
+    }
     requireKept(result);
   },
 });
@@ -137,8 +138,9 @@ export const shrink = defineCommand({
         if (kept) say(`still fails with ${tried}`);
       },
     });
-    if (smallest === undefined)
+    if (smallest === undefined) {
       throw new Failure(EXIT.error, "INTERNAL", "nothing fails in this simulation");
+    }
     await writeFile(output, writeTrace(traceFileOf(smallest)));
     await makeDurable(output);
     const { faultsMs, skip } = smallest.options;

@@ -92,17 +92,19 @@ function filesOf(member: string | undefined, args: LogCommandArguments): Promise
     const { nodeId, index, checkpoints, damaged, transfers } = await admin.snapshots({ member });
     const { segments } = await admin.segments({ member: nodeId });
     const rows: Row[] = checkpoints.map((checkpoint) => ({ ...checkpoint, kind: "checkpoint" }));
-    for (const { file, lastIndex, bytes, state } of segments)
+    for (const { file, lastIndex, bytes, state } of segments) {
       if (state === "compacted") {
         const damage = corruptionOf(damaged.find((one) => one.file === file));
         rows.push({ kind: "compacted", file, index: lastIndex, bytes, damage });
       }
+    }
     // A manifest is listed only if it is corrupt, because the node then cannot list its files.
-    for (const found of damaged)
+    for (const found of damaged) {
       if (found.file.endsWith(".manifest")) {
         const damage = corruptionOf(found);
         rows.push({ kind: "manifest", file: found.file, index: null, bytes: 0, damage });
       }
+    }
     const at = index === 0 ? "no snapshot yet" : `the snapshot covers entries 1 to ${index}`;
     const replaced = replacedUpTo(index, segments);
     const kept = replaced < index ? [stillKeptText(nodeId, index, replaced)] : [];
@@ -139,15 +141,17 @@ export const info = defineCommand({
     const files = await snapshotFiles(nodeFileSystem, path);
     const isFile = /\.(?:checkpoint|manifest)$/.test(path);
     const found = isFile ? files[0] : files.findLast(({ kind }) => kind === "checkpoint");
-    if (found === undefined)
+    if (found === undefined) {
       throw new Failure(
         EXIT.error,
         "INVALID_ARGUMENT",
         `${path} has no checkpoint yet`,
         "one is written when a segment is sealed; `balsa segments roll` ends the active one",
       );
-    if (found.damage !== undefined)
+    }
+    if (found.damage !== undefined) {
       throw new Failure(EXIT.corruption, "CORRUPT", `${found.path}: ${found.damage}`);
+    }
     const { checkpoint, manifest } = found;
     const contents =
       checkpoint !== undefined

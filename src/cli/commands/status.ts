@@ -57,13 +57,14 @@ export const status = defineCommand({
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
     const leader = leaderOf(nodes);
     throwIfLost(leader === undefined ? nodes : [leader]);
-    if (leader === undefined)
+    if (leader === undefined) {
       throw new Failure(
         EXIT.noQuorum,
         "NO_QUORUM",
         "no node leads",
         "a majority of the nodes must be up and reach each other",
       );
+    }
   },
 });
 
@@ -160,8 +161,9 @@ export function statusText(nodes: Nodes, log?: string): string {
   ];
   const version = Math.max(...up.map(({ clusterVersion }) => clusterVersion));
   const supported = Math.min(...up.map(({ supportedVersion }) => supportedVersion));
-  if (up.length > 0 && supported > version)
+  if (up.length > 0 && supported > version) {
     parts.push(`VERSION ${version} (\`balsa upgrade\` raises it to ${supported} for good)`);
+  }
   const table = asTable(nodes, columnsFor(leaderOf(nodes)));
   return `${wrapped(parts)}${table}${withLogFlag(snapshotNote(leaderOf(nodes)), log)}`;
 }

@@ -88,8 +88,9 @@ export const tail = defineCommand({
     exitWhenReaderLeaves();
     checkGroup(args);
     checkLast(args);
-    if (args.format !== undefined && (args.writeOut === "json" || args.writeOut === "ndjson"))
+    if (args.format !== undefined && (args.writeOut === "json" || args.writeOut === "ndjson")) {
       say(`warning: --format decides how a record is printed, not -w ${args.writeOut}`);
+    }
     const startsAtEnd = (args.key ?? args.keyPrefix ?? args.group) === undefined;
     const from = parseFrom("-o", args.offset ?? (startsAtEnd ? "-10" : "start"));
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);
@@ -108,18 +109,20 @@ export const tail = defineCommand({
         fromNode === undefined
           ? args.endpoints
           : await addressOfNode("--from-node", fromNode, args);
-      if (count !== 0)
+      if (count !== 0) {
         await withLog(
           { ...args, endpoints, hasFixedEndpoints: fromNode !== undefined },
           async (log) => {
-            if (args.group !== undefined)
+            if (args.group !== undefined) {
               return printAsMember(log, args.group, from, { output, print }, args);
+            }
             for await (const batch of recordsFrom(log, from, until, args)) {
               for (const record of batch) print(record);
               await output.flush();
             }
           },
         );
+      }
     } catch (thrown) {
       // Close the array, so that the output before the error is valid JSON.
       if (isArray && output.hasElements) output.endArray();
@@ -140,12 +143,13 @@ function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
 /** @throws Failure if `--last` is given without `--key`, or together with `-o` or `--group` */
 function checkLast({ group, key, last, offset }: Arguments): void {
   if (last === undefined) return;
-  if (key === undefined)
+  if (key === undefined) {
     throw invalidValue(
       "--last",
       "it needs --key",
       `-o -${last} begins with the last ${last} of all keys`,
     );
+  }
   if (offset === undefined && group === undefined) return;
   const other = offset === undefined ? "--group" : "-o";
   throw invalidValue("--last", `${other} also says where to begin`, "leave out one of them");
@@ -159,8 +163,9 @@ function suggestLast(from: ReadFrom): void {
 
 /** Prints a hint if a tail with `-u` (until) is likely to show fewer records than expected. */
 function explainRange(from: ReadFrom, until: ReadUntil, isDefaultStart: boolean): void {
-  if (isDefaultStart)
+  if (isDefaultStart) {
     return say("without -o, only the last 10 records count; -o start prints all before -u");
+  }
   if (typeof from !== "object") return;
   const isReversed =
     "offset" in until
@@ -265,8 +270,9 @@ function reportSkipped(offsets: number): void {
 async function reportIfBeyond(log: Log, offset: number): Promise<void> {
   try {
     const { highWatermark } = await log.offsets();
-    if (offset > highWatermark)
+    if (offset > highWatermark) {
       say(`offset ${offset} is beyond the end: the next record gets offset ${highWatermark}`);
+    }
   } catch {
     // The tail itself reports problems with the cluster.
   }

@@ -133,15 +133,17 @@ class WatchedNode {
   }
 
   #take({ clockZeroUs, events, lastSeq = 0, recordingId }: TraceResponse): void {
-    if (recordingId === undefined)
+    if (recordingId === undefined) {
       throw new LogError("INVALID_ARGUMENT", "its release is too old for --messages", {
         hint: "upgrade the nodes, or leave out --messages to see their events",
       });
+    }
     if (recordingId === this.#recordingId) {
       this.#printer.dropped += lastSeq - this.#afterSeq - events.length;
       if (this.failure !== undefined) say(`watching ${this.name} again`);
-    } else if (this.failure !== undefined || this.#recordingId !== undefined)
+    } else if (this.failure !== undefined || this.#recordingId !== undefined) {
       say(`watching ${this.name} from now on; what it has sent meanwhile is missing`);
+    }
     this.failure = undefined;
     this.#recordingId = recordingId;
     this.#afterSeq = lastSeq;
@@ -154,8 +156,9 @@ class WatchedNode {
 
   #failed(error: LogError): void {
     if (error.code === "LOG_NOT_FOUND") throw error;
-    if (error.code !== this.failure?.code)
+    if (error.code !== this.failure?.code) {
       say(`warning: the messages that ${this.name} sends are not shown: ${error.message}`);
+    }
     this.failure = error;
     if (error.code !== "UNAVAILABLE") return;
     // A new connection finds a restarted node at once, whereas the old one would back off.

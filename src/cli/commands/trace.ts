@@ -75,21 +75,24 @@ export const trace = defineCommand({
   async run(args) {
     const { source, from, to } = args;
     const isOfFile = source !== undefined && isFile(source);
-    if (args.messages && (isOfFile || args.out !== undefined))
+    if (args.messages && (isOfFile || args.out !== undefined)) {
       throw invalidValue(
         "--messages",
         "watches running nodes, and neither reads a trace file nor writes one",
         "to keep the messages, redirect the output of `balsa trace --messages --json`",
       );
-    if (source !== undefined && args.out !== undefined)
+    }
+    if (source !== undefined && args.out !== undefined) {
       say(`warning: ${isOfFile ? "--out has no effect with a file" : "--out records all nodes"}`);
+    }
     if (isOfFile) return printFile(source, args);
-    if (from !== undefined || to !== undefined)
+    if (from !== undefined || to !== undefined) {
       throw invalidValue(
         "--from, --to",
         "are times of a trace file",
         "of running nodes: --last 5s",
       );
+    }
     if (args.out !== undefined) return record(args.out, args);
     await (args.messages ? printMessages(args) : printLive(args));
   },
@@ -141,9 +144,11 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
   if (args.follow) {
     say("Ctrl-C ends the recording");
     await Promise.race([recorder.written, new Promise<number>(onCtrlC)]);
-  } else
-    while (recorder.nodesTold < nodes.length)
+  } else {
+    while (recorder.nodesTold < nodes.length) {
       await Promise.race([recorder.written, sleep(LOOK_EVERY_MS)]);
+    }
+  }
   await recorder.end();
   say(`recorded; see it: balsa view ${shellWord(file)}`);
 }
@@ -206,12 +211,13 @@ export async function askTraces(
   const ask = (one: string) =>
     callNode(one, logService().Trace, { afterSeq: 0 }, timeoutMs, access);
   const asked = await Promise.allSettled(endpoints.map(ask));
-  for (const [at, answer] of asked.entries())
+  for (const [at, answer] of asked.entries()) {
     if (answer.status === "fulfilled") answers.push(answer.value);
     else {
       failure = LogError.from(answer.reason);
       say(withLogFlag(`balsa: no trace from ${endpoints[at]}: ${failure.message}`, logName));
     }
+  }
   if (answers.length === 0 && failure !== undefined) throw failure;
   return mergeTraces(answers);
 }

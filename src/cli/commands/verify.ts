@@ -59,9 +59,11 @@ export const verify = defineCommand({
     const remote = store && new RemoteScan(withDeadlines(store, systemScheduler));
     const checks = new Map<string, () => Promise<Verdict>>();
     const journals = new Journals(nodeFileSystem);
-    for (const path of paths)
-      for (const one of await logsIn(path, log))
+    for (const path of paths) {
+      for (const one of await logsIn(path, log)) {
         checks.set(one.path, () => verifyLog(one, path, journals, remote));
+      }
+    }
     const check = (path: string) => checks.get(path)?.() as Promise<Verdict>;
     const all = await printVerdicts(
       writeOut,
@@ -74,8 +76,9 @@ export const verify = defineCommand({
     const first = all.find(({ findings }) => findings.some(isCorruption));
     // All logs of a node report a problem of its journal.
     const places = [...new Set(corrupt.map(placeOf))];
-    if (next !== undefined)
+    if (next !== undefined) {
       throw corruptionFound(messageAbout(first?.log, "corruption"), places, next);
+    }
   },
 });
 
@@ -137,8 +140,9 @@ async function verdictOn(
 ): Promise<Verdict> {
   const counts = noCounts();
   const findings: VerifyFinding[] = [];
-  for await (const finding of verifyPath(nodeFileSystem, path, counts, journals))
+  for await (const finding of verifyPath(nodeFileSystem, path, counts, journals)) {
     findings.push(finding);
+  }
   // A corrupt log may refer to remote objects that later entries have released.
   const found = findings.some(isCorruption) ? undefined : await remoteReferences(path, journals);
   if (found === undefined) return { path, ok: !findings.some(isCorruption), counts, findings };

@@ -58,9 +58,9 @@ export const view = defineCommand({
     const own = file ?? listen ?? endpoints ?? process.env["BALSA_ENDPOINTS"];
     const known = own === undefined ? await pageOfSupervisor(procfile) : undefined;
     if (known !== undefined) return show(known, open);
-    if (file === undefined)
+    if (file === undefined) {
       await servePage(await liveSource(args, args.manageQueues), "live", open, listen);
-    else {
+    } else {
       const { openRecording } = await import("../page/recording.ts");
       const { source, shown } = await openRecording(file);
       await servePage(source, shown, open, listen);

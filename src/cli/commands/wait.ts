@@ -150,12 +150,18 @@ async function look(
     // This is a linearizable read, which only a ready leader with a majority can answer.
     const { highWatermark } = await log.offsets().catch((thrown: unknown) => {
       // A health check needs no right to read, and every node is known to follow this leader.
-      if (needsAllNodes(condition) && LogError.from(thrown).code === "PERMISSION_DENIED")
+      if (needsAllNodes(condition) && LogError.from(thrown).code === "PERMISSION_DENIED") {
         return leader;
+      }
       throw thrown;
     });
-    if (typeof condition === "object" && "offset" in condition && highWatermark < condition.offset)
+    if (
+      typeof condition === "object" &&
+      "offset" in condition &&
+      highWatermark < condition.offset
+    ) {
       return `the high watermark is ${highWatermark}`;
+    }
     const unlike =
       typeof condition === "object" && "role" in condition
         ? whyNot(condition, await log.admin.members(), nodes)
@@ -179,8 +185,9 @@ function whyNot(
   const found = members.find((one) => one.nodeId === nodeId);
   if (found === undefined) return `${nodeId} is not a member`;
   if (found.role !== role) return `${nodeId}: ${[found.role, noteOn(found)].join(", ")}`;
-  if (role === "voter" && nodes.some((one) => one.nodeId === nodeId && one.role === "nonVoter"))
+  if (role === "voter" && nodes.some((one) => one.nodeId === nodeId && one.role === "nonVoter")) {
     return `${nodeId} runs on another disk than the cluster knows`;
+  }
   return role === "voter" || found.catchUp?.close === true
     ? undefined
     : noteOn(found) || "no progress is known";
@@ -224,8 +231,9 @@ async function whyUnmetInOtherLogs(
       : topic === DEFAULT_LOG_NAME || namesOnePartition(topic);
   if (isAlone) return undefined;
   const { failure, logs } = await askLogsOnNodes(args.connection, ofFirst, args.timeout);
-  if (failure !== undefined && (needsAllNodes(condition) || logs.length === 0))
+  if (failure !== undefined && (needsAllNodes(condition) || logs.length === 0)) {
     return `the logs are not known: ${failure}`;
+  }
   const others = topic === undefined ? logs : partitionsOf(logs, topic).slice(1);
   // All logs are judged, so that each gets its goal in the same round.
   return others.flatMap((log) => {
@@ -239,8 +247,9 @@ function whyUnhealthy(
   leader: WireNodeStatus,
 ): string | undefined {
   for (const { nodeId, role, leaderId, clientAddress, error } of nodes) {
-    if (!["leader", "follower", "learner"].includes(role))
+    if (!["leader", "follower", "learner"].includes(role)) {
       return `${nodeId} is ${role}${error === "" ? "" : ` (${whyDown({ clientAddress, error })})`}`;
+    }
     if (leaderId !== leader.nodeId) return `${nodeId} does not follow ${leader.nodeId} yet`;
   }
   return undefined;

@@ -52,8 +52,9 @@ export const why = defineCommand({
   ],
   async run(args) {
     const { what, node = what } = args;
-    if (isAboutNode(args.question) && what !== undefined && node !== what)
+    if (isAboutNode(args.question) && what !== undefined && node !== what) {
       say(`warning: --node has no effect, because the question names the node ${what}`);
+    }
     const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const history = await historyOf(endpoints, args, await logAccess(args));
@@ -90,20 +91,23 @@ async function historyOf(
   const isKnown = (node: string) => history.at(node, history.endMs)?.process !== undefined;
   cluster.start();
   const endMs = performance.now() + timeoutMs;
-  while (!nodes.every(({ nodeId }) => isKnown(nodeId)) && performance.now() < endMs)
+  while (!nodes.every(({ nodeId }) => isKnown(nodeId)) && performance.now() < endMs) {
     await sleep(LOOK_EVERY_MS);
+  }
   const beginMs = history.endMs;
   await sleep(LISTENS_MS);
   const first = new Contacts(history, history.endMs);
   const limitMs = performance.now() + first.silenceLimitMs(first.leader);
-  while (!isSettled(new Contacts(history, history.endMs), beginMs) && performance.now() < limitMs)
+  while (!isSettled(new Contacts(history, history.endMs), beginMs) && performance.now() < limitMs) {
     await sleep(LOOK_EVERY_MS);
+  }
   cluster.close();
 
   const { running } = new Contacts(history, history.endMs);
   for (const { nodeId, address } of nodes) {
-    if (!running.includes(nodeId))
+    if (!running.includes(nodeId)) {
       say(`warning: ${nodeId} does not answer at ${address || "any known address"}`);
+    }
   }
   return history;
 }
@@ -127,19 +131,22 @@ function questionOf(
   history: SceneHistory,
 ): Question {
   const kind = QUESTIONS.find((known) => known === question);
-  if (kind === undefined)
+  if (kind === undefined) {
     throw invalidValue("<question>", `"${question}" is none of ${QUESTIONS.join(", ")}`);
+  }
   if (isAboutNode(kind)) return { kind, node: nodeNamed(what ?? node, history) };
-  if (what === undefined)
+  if (what === undefined) {
     throw invalidValue("[what]", `"why ${kind}" needs this argument`, `balsa why ${kind} --help`);
+  }
   if (kind === "segment") {
     const asked = nodeNamed(node, history);
     return { kind, node: asked, file: segmentNamed(what, asked, history) };
   }
   // The web UI writes an index as #120.
   const index = Number(what.replace(/^#/, ""));
-  if (!Number.isSafeInteger(index) || index < 1)
+  if (!Number.isSafeInteger(index) || index < 1) {
     throw invalidValue("[what]", `"${what}" is not an entry index`, "indexes start at 1");
+  }
   return { kind, node: nodeNamed(node, history), index };
 }
 

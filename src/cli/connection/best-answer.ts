@@ -28,8 +28,9 @@ export async function bestAnswer(
     (one) => one.status === "fulfilled" && one.value.nodes.some(leads),
   );
   const first = outcomes.findLast((one) => one.status === "fulfilled")?.value;
-  if (first === undefined)
+  if (first === undefined) {
     throw LogError.from(outcomes.findLast((one) => one.status === "rejected")?.reason);
+  }
   if (!knowsFewerMembers(first.nodes.find(leads), endpoints)) return first;
   const answers = await answersInTime(calls);
   const all = answers.flatMap(({ nodes }) => nodes);
@@ -52,10 +53,11 @@ export async function requireCurrent(
 ): Promise<void> {
   const node = await statuses.get(endpoint);
   if (node === undefined || !knowsFewerMembers(node, [...statuses.keys()])) return;
-  if ((await answersInTime([...statuses.values()])).some((other) => isSuperseded(node, other)))
+  if ((await answersInTime([...statuses.values()])).some((other) => isSuperseded(node, other))) {
     throw new LogError("UNAVAILABLE", `${endpoint} lacks a committed change of members`, {
       hint: "`balsa check` shows whether it runs on an old copy of its data directory",
     });
+  }
 }
 
 function leads({ role }: WireNodeStatus): boolean {

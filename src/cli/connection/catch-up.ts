@@ -20,8 +20,9 @@ export class CatchUp {
     if (leader.nodeId === nodeId) return undefined;
     const node = nodes.find((one) => one.nodeId === nodeId);
     const follows = node?.role === "follower" || node?.role === "learner";
-    if (!follows || node.leaderId !== leader.nodeId)
+    if (!follows || node.leaderId !== leader.nodeId) {
       return `${nodeId} does not follow ${leader.nodeId} yet`;
+    }
     // Beyond its commit index, a node may still have the entries of an earlier leader.
     const reached = Math.min(node.durableIndex, node.commitIndex);
     return reached < goal ? `${nodeId} has reached entry ${reached} of ${goal}` : undefined;

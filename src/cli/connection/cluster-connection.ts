@@ -51,11 +51,14 @@ export class ClusterConnection {
   /** Creates the connection of a command, and warns of flags and variables that have no effect. */
   static forCommand(args: IdentityArguments): ClusterConnection {
     // With a mistyped BALSA_ENDPOINTS, the command would silently go to the local cluster.
-    for (const { name, meaning } of variablesIn(process.env))
-      if (meaning.type === "unknown" && meaning.isMistyped)
+    for (const { name, meaning } of variablesIn(process.env)) {
+      if (meaning.type === "unknown" && meaning.isMistyped) {
         say(`balsa: ${name}: is ignored: ${meaning.message}`);
-    if (args.tlsKey !== undefined && !(args.tlsCa ?? args.tlsCert ?? process.env["BALSA_TLS_CA"]))
+      }
+    }
+    if (args.tlsKey !== undefined && !(args.tlsCa ?? args.tlsCert ?? process.env["BALSA_TLS_CA"])) {
       say("warning: --tls-key has no effect without --tls-ca and --tls-cert: TLS is not used");
+    }
     return new ClusterConnection(args);
   }
 
@@ -74,10 +77,12 @@ export class ClusterConnection {
     const cert = args.tlsCert ?? (BALSA_TLS_CERT || undefined);
     const key = args.tlsKey ?? (BALSA_TLS_KEY || undefined);
     const tokenFile = args.tokenFile ?? (BALSA_TOKEN_FILE || undefined);
-    if (ca === undefined && args.tlsCert !== undefined)
+    if (ca === undefined && args.tlsCert !== undefined) {
       throw invalidValue("--tls-cert", "needs --tls-ca, the authority of the cluster");
-    if (ca !== undefined && (cert === undefined) !== (key === undefined))
+    }
+    if (ca !== undefined && (cert === undefined) !== (key === undefined)) {
       throw invalidValue("--tls-cert", "a certificate and its --tls-key belong together");
+    }
     return {
       tls: ca === undefined ? undefined : { ca, cert, key },
       token: tokenFile === undefined ? undefined : this.#tokenFiles.tokenIn(tokenFile),

@@ -127,10 +127,11 @@ export async function askEveryLog(
   consistency: CatalogueConsistency = "linearizable",
 ): Promise<readonly LogRef[]> {
   const { hidden, logs } = await askLogs(args, consistency);
-  if (hidden > 0)
+  if (hidden > 0) {
     throw new LogError("PERMISSION_DENIED", `you have no right to ${hidden} of the logs`, {
       hint: "this command concerns all of them: it needs the right `read:*`",
     });
+  }
   return logs;
 }
 

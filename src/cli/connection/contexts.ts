@@ -36,8 +36,9 @@ export function readContexts(): Contexts {
   } catch {
     throw invalidValue(path, "is not valid JSON", hint);
   }
-  if (!Object.values(found.contexts).every(isContext))
+  if (!Object.values(found.contexts).every(isContext)) {
     throw invalidValue(path, "a context must be an object that maps flags to strings", hint);
+  }
   return found;
 }
 

@@ -40,8 +40,9 @@ async function endpointsOfProcfile(directory: string, text: string): Promise<rea
     const { addresses, joins, nodes } = await clientAddressesIn(text, directory);
     if (!addresses.every((one) => DEFAULT_ENDPOINTS.includes(one))) return addresses;
     // The other nodes may have the other default ports, and must be found while these are down.
-    if (addresses.length < nodes)
+    if (addresses.length < nodes) {
       throw new InvalidValue(`it has ${nodes} nodes, but shows only ${addresses.join(", ")}`);
+    }
     return joins ? DEFAULT_ENDPOINTS : addresses;
   } catch (thrown) {
     // Another tool may run these lines on the default ports, with variables that only it knows.

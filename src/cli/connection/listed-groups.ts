@@ -46,8 +46,9 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
   return withLog(inOnePartition(args), async (log, client) => {
     const groups = (await listGroups(log, client, given)).filter(isMeant);
     const isDefault = log.name === DEFAULT_LOG_NAME;
-    if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka)))
+    if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka))) {
       return { groups, notes: [] };
+    }
     const gaps: string[] = [];
     const logs = await client.logs.list({ timeoutMs: TIMEOUT_MS }).catch((thrown: unknown) => {
       gaps.push(`further partitions may be left out: ${LogError.from(thrown).message}`);
@@ -144,8 +145,9 @@ async function kafkaReaders(log: string, client: Client): Promise<readonly Consu
     return kafkaGroups.filter((group) => reads(group, log));
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
-    if (code !== "PERMISSION_DENIED")
+    if (code !== "PERMISSION_DENIED") {
       say(`warning: Kafka groups are left out, as the default log does not answer: ${message}`);
+    }
     return [];
   }
 }

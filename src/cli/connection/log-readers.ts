@@ -100,8 +100,9 @@ export async function askAllReaders(
     const failed = (thrown: unknown): undefined => {
       const { code, message } = LogError.from(thrown);
       const isExpected = code === "PERMISSION_DENIED" || code === "LOG_NOT_FOUND";
-      if (!isExpected && reasonOf(thrown) !== "nodeTooOld")
+      if (!isExpected && reasonOf(thrown) !== "nodeTooOld") {
         failure ??= `the log ${log.name} does not list them: ${message}`;
+      }
     };
     const [names, queues] = await Promise.all([
       callNode(address, Names, { local: true }, timeoutMs, access).catch(failed),

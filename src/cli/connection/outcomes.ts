@@ -12,10 +12,11 @@ export function outcomesUntil<T>(
       outcomes.push(outcome);
       if (isDecisive(outcome) || outcomes.length === calls.length) resolve([...outcomes]);
     };
-    for (const call of calls)
+    for (const call of calls) {
       call.then(
         (value) => add({ status: "fulfilled", value }),
         (reason: unknown) => add({ status: "rejected", reason }),
       );
+    }
   });
 }

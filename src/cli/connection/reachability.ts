@@ -109,24 +109,28 @@ export async function connectErrorText(
   withTls: boolean,
 ): Promise<LogError> {
   const { message, cause } = error;
-  if (isFailure(message, "refused"))
+  if (isFailure(message, "refused")) {
     return new LogError("UNAVAILABLE", `${endpoint}: ${REFUSED}`, { cause });
+  }
   const closed = isFailure(message, "closed", "reset") || reasonOf(error) === "closedInHandshake";
-  if (closed && !withTls && (await usesTls(endpoint)))
+  if (closed && !withTls && (await usesTls(endpoint))) {
     return new LogError("UNAVAILABLE", `${endpoint} uses TLS`, {
       hint: "name the authority of the cluster with --tls-ca or BALSA_TLS_CA",
       cause,
     });
-  if (closed && withTls)
+  }
+  if (closed && withTls) {
     return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
       hint: "is this the port for clients? The one for nodes refuses them",
       cause,
     });
-  if (closed)
+  }
+  if (closed) {
     return new LogError("UNAVAILABLE", `${endpoint} closes the connection`, {
       hint: "a forwarded port or a balancer does that when the node behind it is down",
       cause,
     });
+  }
   if (!isFailure(message, "otherProtocol")) return namingAddress(endpoint, error);
   return new LogError("UNAVAILABLE", `${endpoint} is not the client port of a Balsa node`, {
     hint: "the client ports of a local cluster are 7101 to 7103: `balsa cluster status`",

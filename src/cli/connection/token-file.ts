@@ -46,8 +46,9 @@ export function parseToken(path: string, text: string): string {
     const place = `${path}:${at + 1}`;
     if (token !== undefined) throw refusal(place, "a second line that is not a comment");
     if (/[^ -~]/.test(found)) throw refusal(place, "a token has only printable ASCII characters");
-    if (found.length > MAX_TOKEN_LENGTH)
+    if (found.length > MAX_TOKEN_LENGTH) {
       throw refusal(place, `a token has at most ${MAX_TOKEN_LENGTH} characters`);
+    }
     token = found.replace(/^Bearer +/i, "");
   }
   if (token === undefined) throw refusal(path, "there is no token in it");

@@ -32,12 +32,14 @@ export const onlyLogFlag = {
  */
 export async function logsIn(path: string, only?: string): Promise<readonly LogPlace[]> {
   const { findings, ready } = await storedLogs(nodeFileSystem, path);
-  for (const { file, what } of findings.filter(isCorruption))
+  for (const { file, what } of findings.filter(isCorruption)) {
     say(`warning: the log in ${file} is left out: ${what}`);
+  }
   const own = (await storedIdentity(nodeFileSystem, path))?.log?.name ?? DEFAULT_LOG_NAME;
   const all = [{ name: own, path }];
-  for (const log of ready)
+  for (const log of ready) {
     all.push({ name: log.identity?.log?.name ?? nameOf(log.path), path: log.path });
+  }
   if (only === undefined) return all;
   const named = all.filter(({ name }) => name === storedName(only));
   if (named.length > 0) return storedName(only) === only ? partitionsOf(all, only) : named;

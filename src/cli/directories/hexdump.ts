@@ -29,12 +29,16 @@ export interface DumpItem {
 /** Yields every byte of a file, or of a data directory, beside its meaning. */
 export async function* hexdumpOf(path: string, journals: Journals): AsyncIterable<DumpItem> {
   const isSnapshot = isSnapshotPath(path);
-  if (isSnapshot || (await holdsSnapshots(nodeFileSystem, path)))
-    for await (const structure of snapshotStructuresIn(nodeFileSystem, path))
+  if (isSnapshot || (await holdsSnapshots(nodeFileSystem, path))) {
+    for await (const structure of snapshotStructuresIn(nodeFileSystem, path)) {
       yield asItem(structure);
-  if (!isSnapshot)
-    for await (const structure of segmentStructuresIn(nodeFileSystem, path, journals))
+    }
+  }
+  if (!isSnapshot) {
+    for await (const structure of segmentStructuresIn(nodeFileSystem, path, journals)) {
       yield asItem(structure);
+    }
+  }
 }
 
 function asItem(structure: Structure): DumpItem {
@@ -58,12 +62,14 @@ function* linesOf({ kind, position, index, fields, payload, fault }: Structure):
   yield `${name} at ${position}, ${length} bytes${entry}${bad}`;
   for (const field of fields) yield fieldLine(field);
   const end = fields.at(-1);
-  if (payload.length > 0 && end !== undefined)
+  if (payload.length > 0 && end !== undefined) {
     yield* byteLines(payload.subarray(0, MAX_PAYLOAD_BYTES), end.position + end.bytes.length);
+  }
   // The payload is cut short, because its dump might exceed JavaScript's maximum string length.
   // Only a checkpoint (a saved copy of the log's state) can be that large.
-  if (payload.length > MAX_PAYLOAD_BYTES)
+  if (payload.length > MAX_PAYLOAD_BYTES) {
     yield `  … ${payload.length - MAX_PAYLOAD_BYTES} further bytes of the state are not shown`;
+  }
 }
 
 const LINE_BYTES = 16;

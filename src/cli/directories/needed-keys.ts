@@ -31,8 +31,9 @@ export async function neededKeys(
 ): Promise<readonly NeededKey[]> {
   const all = where !== undefined && isPath(where) ? await allIn(where) : await allOn(where, args);
   const needs = new Map<string, readonly string[]>();
-  for (const [name, keyIds] of all)
+  for (const [name, keyIds] of all) {
     for (const keyId of new Set(keyIds)) needs.set(keyId, [...(needs.get(keyId) ?? []), name]);
+  }
   return [...needs].map(([keyId, logs]) => ({ keyId, logs }));
 }
 
@@ -50,10 +51,11 @@ async function allIn(directory: string): Promise<KeysOfLogs> {
     const segments = await segmentsIn(path, journals);
     // A log that the cluster has lost may have the name of another one.
     const known = all.get(name) ?? [];
-    if (state !== undefined)
+    if (state !== undefined) {
       all.set(name, [...known, ...remoteKeys(state), ...keysIn(segments), ...stateKeys(state)]);
-    else if (segments.some(({ lastIndex }) => lastIndex > 0))
+    } else if (segments.some(({ lastIndex }) => lastIndex > 0)) {
       throw unreadable(`the state of ${log}`);
+    }
   }
   return all;
 }
@@ -74,8 +76,9 @@ function allOn(member: string | undefined, args: ClusterArguments): Promise<Keys
       if (!answer.stateKeys) oldNodes.add(answer.nodeId);
       all.set(name, [...keysIn(answer.segments), ...(answer.stateKeys?.keyIds ?? [])]);
     }
-    for (const nodeId of oldNodes)
+    for (const nodeId of oldNodes) {
       say(`warning: ${nodeId} lists only the keys of records: upgrade it before you remove a key`);
+    }
     return all;
   });
 }

@@ -45,8 +45,9 @@ const REACHED_AFTER_MS = 30_000;
 export const CHECKS: Readonly<Record<string, Check>> = {
   leader({ members, nodes, unconfirmed }) {
     const leader = leaderOf(nodes);
-    if (stoppingCorruptions(nodes).some(({ isLost }) => isLost))
+    if (stoppingCorruptions(nodes).some(({ isLost }) => isLost)) {
       return [critical("no node takes appends: the log is corrupt", SEE_CORRUPTION)];
+    }
     if (leader === undefined) {
       const down = nodes.filter(isDown).map(({ nodeId }) => nodeId);
       const voters = members.filter(({ role }) => role === "voter").map(({ nodeId }) => nodeId);
@@ -132,13 +133,14 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const without = rights.get(0);
     const found: Finding[] = [];
     rights.delete(0);
-    if (without !== undefined && hasAccessFile(cluster, without))
+    if (without !== undefined && hasAccessFile(cluster, without)) {
       found.push(
         critical(
           `the access file is missing at ${joinNames(without)}, so its rights do not hold there`,
           "start every node with the same `access.file`",
         ),
       );
+    }
     if (rights.size > 1) found.push(differing("access files", [...rights.values()]));
     if (authorities.length > 1) found.push(differing("authorities in `tls.ca`", authorities));
     return found.length > 0 || rights.size === 0 ? found : "the nodes enforce the same rights";
@@ -148,15 +150,17 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const isEmbedded = (page: MetricsPage) => page.has("balsa_embedded_state_lost");
     if (!pagesOf(cluster).some(([, page]) => isEmbedded(page))) return [];
     return ofMetrics(cluster, "no node has lost the state of its program", (nodeId, page) => {
-      if (!isEmbedded(page))
+      if (!isEmbedded(page)) {
         return [
           warning(
             `${nodeId} runs without the program: when it leads, nothing protects the state`,
             "start it by the program that the other nodes run",
           ),
         ];
-      if (valueIn(page, "balsa_embedded_state_lost") === 1)
+      }
+      if (valueIn(page, "balsa_embedded_state_lost") === 1) {
         return [critical(`${nodeId} cannot rebuild its state from the log`, LOST_STATE)];
+      }
       if (valueIn(page, "balsa_embedded_state_endangered") !== 1) return [];
       const what = `${nodeId} ignores retention and compaction, which would destroy the state`;
       return [warning(what, KEEP_ALL)];
@@ -173,10 +177,12 @@ export const CHECKS: Readonly<Record<string, Check>> = {
         if (share > 1) return [];
         const when = value > 0 ? `expires in ${ageText(value * 1000)}` : "has expired";
         const level = share > EXPIRES_NOW_SHARE ? warning : critical;
-        if (of === "authority")
+        if (of === "authority") {
           return [level(`the authority of ${nodeId} ${when}`, RENEW_AUTHORITY)];
-        if (of === "intermediate")
+        }
+        if (of === "intermediate") {
           return [level(`an intermediate authority of ${nodeId} ${when}`, RENEW_CHAIN)];
+        }
         return [level(`the certificate of ${nodeId} ${when}`, renewal(nodeId))];
       });
     });
@@ -237,20 +243,23 @@ function leadsBeside(
 /** Returns why a node does not take part in a log as it should, or undefined if it does. */
 function whyApart(node: WireNodeStatus, leader: string | undefined): Finding | undefined {
   const { leaderId, nodeId, role, waiting } = node;
-  if (isDown(node))
+  if (isDown(node)) {
     return warning(`${nodeId} does not answer: ${whyDown(node)}`, fixForDown(node, leader));
-  if (role === "waiting")
+  }
+  if (role === "waiting") {
     return warning(
       `${nodeId} does not take part: ${waiting}`,
       node.corruption ? SEE_CORRUPTION : SEE_LOG,
     );
-  if (role === "nonVoter")
+  }
+  if (role === "nonVoter") {
     return warning(
       `${nodeId} does not vote: its disk is not the one that the cluster knows`,
       leader === undefined
         ? "first there must be a leader"
         : `\`balsa members replace ${nodeId}\` lets it vote when it has the log`,
     );
+  }
   if (leader === undefined || leaderId === leader) return undefined;
   return warning(`${nodeId} does not follow ${leader}`, SHOW_ELECTIONS);
 }
@@ -407,9 +416,11 @@ export function judge(cluster: ClusterObservation, stop?: string): Findings {
     return result.map(({ cause: _, ...finding }) => ({ name, ...finding }));
   });
   // Readiness is reported only if nothing else is, because most causes have a more exact finding.
-  if (stop === undefined && !found.some(isFault))
+  if (stop === undefined && !found.some(isFault)) {
     found.push(...notReady(cluster).map((finding) => ({ name: "ready", ...finding })));
-  if (cluster.unseen !== undefined)
+  }
+  if (cluster.unseen !== undefined) {
     found.push({ name: "logs", ...unknown(`not all logs were checked: ${cluster.unseen}`) });
+  }
   return { cluster, found };
 }

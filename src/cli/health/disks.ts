@@ -26,11 +26,12 @@ export function diskFindings(nodeId: string, page: MetricsPage): readonly Findin
   const total = valueIn(page, "balsa_disk_total_inodes");
   if (free === undefined || total === undefined) return spaceFindings(nodeId, page, isLow);
   const left = `${nodeId} has ${formatCount(free)} inodes left of ${formatCount(total)}`;
-  if (isLow && lacksInodes({ inodes: { free, total } }))
+  if (isLow && lacksInodes({ inodes: { free, total } })) {
     return [
       critical(`${left}, too few to take appends`, FIX_INODES),
       ...spaceFindings(nodeId, page, false),
     ];
+  }
   const ofInodes = free < total * MIN_FREE_SHARE ? [warning(left, FIX_INODES)] : [];
   return [...spaceFindings(nodeId, page, isLow), ...ofInodes];
 }
@@ -42,13 +43,14 @@ function spaceFindings(nodeId: string, page: MetricsPage, isLow: boolean): reado
   // A node that is still waiting to join or form its cluster has not measured its free space yet.
   if (free === undefined) return [];
   const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
-  if (isLow)
+  if (isLow) {
     return [
       critical(
         `${room}, too little to take appends${largestLogs(page)}`,
         `${fixOf(page)}; ${WHEN_FULL}`,
       ),
     ];
+  }
   return free < total * MIN_FREE_SHARE ? [warning(`${room}${largestLogs(page)}`, fixOf(page))] : [];
 }
 

@@ -34,8 +34,9 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
     // The group has stopped either because its source log was deleted, or because that log has lost
     // records. A node reports the group's lag only while the source log is open on that node. So if
     // there is a lag, the source was not deleted.
-    if (groupMetric(sample, "balsa_group_lag") !== undefined)
+    if (groupMetric(sample, "balsa_group_lag") !== undefined) {
       return warning(`${stopped} its source has lost records`, seek);
+    }
     return warning(
       `${stopped} its source was deleted, or is not open`,
       `${listAdvice(group)}; if the source is deleted, ${deletionAdvice(group)}`,

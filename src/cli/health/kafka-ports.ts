@@ -5,8 +5,9 @@ import { isDown } from "./observed.ts";
 /** Any node may come to lead a log, and Kafka clients must then reach that node. */
 export const checkKafkaPorts: Check = ({ nodes }) => {
   const byAddress = new Map<string, readonly string[]>();
-  for (const { kafkaAddress = "", nodeId } of nodes.filter((node) => !isDown(node)))
+  for (const { kafkaAddress = "", nodeId } of nodes.filter((node) => !isDown(node))) {
     byAddress.set(kafkaAddress, [...(byAddress.get(kafkaAddress) ?? []), nodeId]);
+  }
   const closed = byAddress.get("");
   byAddress.delete("");
   if (byAddress.size === 0) return [];
@@ -18,7 +19,7 @@ export const checkKafkaPorts: Check = ({ nodes }) => {
         "give each node an `advertise.kafka` that leads to that node alone",
       ),
     );
-  if (closed !== undefined)
+  if (closed !== undefined) {
     found.push(
       warning(
         `the Kafka port is closed at ${joinNames(closed)}, so Kafka clients wait for the logs ` +
@@ -26,5 +27,6 @@ export const checkKafkaPorts: Check = ({ nodes }) => {
         "start every node with `listen.kafka`, or none",
       ),
     );
+  }
   return found.length > 0 ? found : "every node that answers has its own Kafka port";
 };

@@ -14,15 +14,19 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
   const names = members.map((one) => one.nodeId);
   const member = members.find((one) => one.nodeId === nodeId);
   // A named log does not need a node that it has not added yet, or has removed already.
-  if (member === undefined && name !== undefined && members.length > 0)
+  if (member === undefined && name !== undefined && members.length > 0) {
     return `${nodeId} is not a member`;
+  }
   const leader = leaderOf(nodes)?.nodeId;
-  if (leader === undefined)
+  if (leader === undefined) {
     return [critical("the log has stopped already: no node leads", "`balsa check` says more")];
-  if (member === undefined)
+  }
+  if (member === undefined) {
     throw invalidValue("--stop", `there is no node "${nodeId}"`, `nodes: ${names.join(", ")}`);
-  if (members.some(({ role }) => role !== "voter" && role !== "learner"))
+  }
+  if (members.some(({ role }) => role !== "voter" && role !== "learner")) {
     return [critical("the members are changing", "ask again when `balsa members list` is quiet")];
+  }
   if (member.role === "learner") return `${nodeId} does not vote: no append waits for it`;
   const voters = members.filter(({ role }) => role === "voter").map((one) => one.nodeId);
   const others = voters.filter((one) => one !== nodeId);
@@ -53,8 +57,9 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
   const ready = others.filter((one) => !problems.has(one));
   const needed = majorityOf(voters);
   const unseen = ready.filter((one) => metrics.get(one) instanceof LogError);
-  if (ready.length >= needed && ready.length - unseen.length < needed)
+  if (ready.length >= needed && ready.length - unseen.length < needed) {
     return [unchecked(unseen, metrics)];
+  }
   if (ready.length >= needed) {
     const spare = ready.length - unseen.length - needed;
     const more = spare === 0 ? "no other voter may fail meanwhile" : `${spare} more may fail`;

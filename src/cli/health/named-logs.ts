@@ -28,8 +28,9 @@ export function inEveryLog(check: Check): Check {
         else same.push(one);
       }
     }
-    if (byCause.size > 0 || typeof ofDefault !== "string")
+    if (byCause.size > 0 || typeof ofDefault !== "string") {
       return [...byCause.values()].map((all) => merged(all, named.length > 0));
+    }
     if (named.length === 0) return ofDefault;
     const more = named.length === 1 ? "the other log is" : `the ${named.length} other logs are`;
     return `${ofDefault}; ${more} well too`;

@@ -92,12 +92,14 @@ export async function askQueueFacts(
     return queue && queueDetailsOf(queue, answer);
   };
   const details = new Map<number, QueueDetails | LogError | undefined>();
-  for (const queue of queues)
-    if (queue.samples.some(({ name, value }) => NEED_DETAILS.includes(name) && value > 0))
+  for (const queue of queues) {
+    if (queue.samples.some(({ name, value }) => NEED_DETAILS.includes(name) && value > 0)) {
       details.set(
         queue.id,
         await detailsOf(queue).catch((thrown: unknown) => LogError.from(thrown)),
       );
+    }
+  }
   // The check `leader` reports a leader that does not answer.
   const answer = await callNode(address, adminService().GetSettings, {}, timeout, access).catch(
     () => undefined,

@@ -119,8 +119,9 @@ async function observeLogs(
       return [{ ...log, members: ofDefault.members, unconfirmed }];
     }
   };
-  for (let at = 0; at < logs.length; at += LOGS_AT_ONCE)
+  for (let at = 0; at < logs.length; at += LOGS_AT_ONCE) {
     named.push(...(await Promise.all(logs.slice(at, at + LOGS_AT_ONCE).map(observeLog))).flat());
+  }
   const queueFacts = await askQueueFacts({ nodes, metrics }, undefined, args);
   const held = await withBlockingConsumer(withLogNames(nodes, logs), undefined, args);
   return { nodes: withOddStates(held, metrics), ...ofDefault, metrics, queueFacts, named, unseen };

@@ -123,10 +123,14 @@ function windowAdvice(name: string | undefined, details: QueueDetails): readonly
     : largerWindowAdvice(name, window);
   const steps = [wider ?? "the window cannot grow, so spread the jobs over several logs"];
   if (parked > 0) steps.push(`\`balsa queue retry ${queue} --parked\` runs the parked jobs again`);
-  if (!isOld && jobs.some(({ attempt, dueTimestamp }) => attempt > 0 && dueTimestamp !== undefined))
+  if (
+    !isOld &&
+    jobs.some(({ attempt, dueTimestamp }) => attempt > 0 && dueTimestamp !== undefined)
+  ) {
     steps.push(
       `once their cause is gone, \`balsa queue retry ${queue} --failed\` runs the failed jobs now`,
     );
+  }
   return steps;
 }
 

@@ -14,8 +14,9 @@ export function printFailure(thrown: unknown, words: readonly string[], log?: Co
   if (wantsJson(words)) say(withLogFlag(asJson(report, log), log?.name));
   else for (const line of asText(report, log)) process.stderr.write(`${line}\n`);
   const isNodeBug = words[0] === "start" && report.code === "INTERNAL" && !wantsJson(words);
-  if ((isNodeBug || wantsStack(words)) && isError(thrown))
+  if ((isNodeBug || wantsStack(words)) && isError(thrown)) {
     say(withLogFlag(stackOf(thrown), log?.name));
+  }
   return report.exitCode;
 }
 

@@ -8,18 +8,20 @@ import { pluralize } from "./numbers.ts";
 export function triggeredText(snapshot: TriggeredSnapshot): string {
   const { index, cleanup } = snapshot;
   const ofState = stateLines(snapshot);
-  if (index === 0)
+  if (index === 0) {
     return ofState[0] ?? "took no snapshot and freed nothing: the log holds no record";
+  }
   const lines = cleanup === null ? [NOT_REPORTED] : cleanupLines(cleanup);
   return [...ofState, headline(snapshot), ...lines].join("\n");
 }
 
 function stateLines({ cleanup, state }: TriggeredSnapshot): readonly string[] {
-  if (state !== undefined && state !== null)
+  if (state !== undefined && state !== null) {
     return [
       `saved the program's state (${sizeText(state.bytes)}), ` +
         `and trimmed the records before offset ${state.offset}`,
     ];
+  }
   if (cleanup?.reason !== "embedded state") return [];
   return [
     `did NOT save the program's state: the leader ${cleanup.nodeId} runs an older Balsa, ` +
@@ -35,8 +37,9 @@ function headline({ index, offset, cleanup }: TriggeredSnapshot): string {
   const range = `entries 1 to ${index} (the records before offset ${offset})`;
   if (cleanup === null) return `asked for a snapshot that covers ${range}`;
   if (cleanup.snapshot === "taken") return `took a snapshot that covers ${range}`;
-  if (cleanup.snapshot === "unchanged")
+  if (cleanup.snapshot === "unchanged") {
     return `no record is new: the last snapshot already covers ${range}`;
+  }
   return `sealed ${range}, but took no snapshot: with remote storage, only retention takes one`;
 }
 
@@ -47,8 +50,9 @@ function cleanupLines(cleanup: SnapshotCleanup): readonly string[] {
   const facts: string[] = [];
   if (deletedSegments > 0) facts.push(`deleted ${segments(deletedSegments, cleanup.deletedBytes)}`);
   if (keptSegments > 0) facts.push(`keeps ${segments(keptSegments, cleanup.keptBytes)}`);
-  if (reason === "compacted")
+  if (reason === "compacted") {
     facts.push(`keeps ${sizeText(cleanup.compactedBytes)} of compacted records`);
+  }
   const amount = freedBytes === 0 ? "nothing" : sizeText(freedBytes);
   const freed = `${nodeId} freed ${amount}${reason === "in progress" ? " so far" : ""}`;
   if (facts.length === 0) return [`${freed}: ${explanation}`];

@@ -118,14 +118,16 @@ export class LiveSource implements ViewSource {
     if (verb === "find") return this.#find(node ?? "", value);
     const { verbs = [] } = this.#processes ?? {};
     if (verb === "append" && verbs.length > 0) return this.#append();
-    if (!verbs.includes(verb))
+    if (!verbs.includes(verb)) {
       throw new RequestError(
         403,
         `"${verb}" is not possible here: ${verbs.join(", ") || "only look"}`,
       );
+    }
     if (verb === "set") return this.#set(value);
-    if (node === undefined && verb !== "reconnect")
+    if (node === undefined && verb !== "reconnect") {
       throw new RequestError(400, `${verb} needs the name of a node`);
+    }
     await this.#processes?.run(verb, node);
   }
 
@@ -134,10 +136,12 @@ export class LiveSource implements ViewSource {
     const root = this.#processes?.dataDirectoryOf(node);
     const directory = root && this.#log ? namedLogPath(root, this.#log.id) : root;
     if (directory === undefined && "index" in subject) return this.#fetchEntry(node, subject.index);
-    if (directory === undefined)
+    if (directory === undefined) {
       throw new RequestError(404, `the files of ${node} are not on this machine`);
-    if (!/^[\w-]+\.(log|compacted)$/.test(file))
+    }
+    if (!/^[\w-]+\.(log|compacted)$/.test(file)) {
       throw new RequestError(400, `"${file}" is not a segment`);
+    }
     const { inspectSubject } = await import("../../storage/hexdump/structures.ts");
     const { nodeFileSystem } = await import("../../storage/node-file-system.ts");
     try {

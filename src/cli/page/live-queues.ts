@@ -39,12 +39,14 @@ export class LiveQueues implements QueueSource {
   }
 
   async act(log: string, action: QueueAction): Promise<void> {
-    if (!this.#mayChange)
+    if (!this.#mayChange) {
       throw new RequestError(403, "this web UI is read-only; `balsa view --manage-queues` is not");
+    }
     await this.#withAdmin(log, async (admin) => {
       const name = (await admin.queues(LIMIT)).find(({ id }) => id === action.queue)?.name;
-      if (name === undefined)
+      if (name === undefined) {
         throw new LogError("INVALID_ARGUMENT", `the log ${log} no longer has this queue`);
+      }
       await change(admin, name, action);
     });
   }
@@ -71,8 +73,9 @@ export class LiveQueues implements QueueSource {
 }
 
 function change(admin: Admin, name: string, action: QueueAction): Promise<unknown> {
-  if (!("jobs" in action))
+  if (!("jobs" in action)) {
     return action.verb === "pause" ? admin.pauseQueue(name, LIMIT) : admin.resumeQueue(name, LIMIT);
+  }
   const jobs = action.jobs === "parked" ? action.jobs : [action.jobs];
   return action.verb === "retry"
     ? admin.retryJobs(name, jobs, LIMIT)

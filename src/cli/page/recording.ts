@@ -44,15 +44,17 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
   if ((await stat(file).catch(() => undefined))?.isDirectory() === true) return openDirectory(file);
   const head = parseObject(await firstLineOf(file)) ?? {};
   const { balsaScene, balsaTest, balsaTrace, options, origin } = head;
-  if (balsaTest === 1 && Array.isArray(head["nodes"]))
+  if (balsaTest === 1 && Array.isArray(head["nodes"])) {
     return openTest(
       head as unknown as TestRecordingHead,
       await linesOf<RunEvent>(file, isRunEvent),
     );
+  }
   if (options !== undefined) return openSimulation(options as RunOptions);
   const shown = "recording";
-  if (balsaScene !== undefined)
+  if (balsaScene !== undefined) {
     return { source: { scene: async () => createReadStream(file) }, shown };
+  }
   if (balsaTrace !== undefined) {
     const events = await linesOf<TraceEvent>(file, ({ event }) => event !== undefined);
     return { source: sceneSource(sceneOfTrace(events, Date.parse(String(origin)))), shown };
@@ -80,7 +82,7 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
   const moments = parseMomentLog(readMomentLog(join(directory, MOMENTS_FILE)));
   const events = [...trace.events.map(runEventOf), ...moments].sort((a, b) => a.timeMs - b.timeMs);
   const [first, last] = [events[0], events.at(-1)];
-  if (first === undefined || last === undefined)
+  if (first === undefined || last === undefined) {
     throw invalidValue(
       directory,
       "is a directory without a recording",
@@ -88,6 +90,7 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
         "`directory` or of the flag --keep of a chaos run; " +
         "`balsa view` alone shows the running cluster",
     );
+  }
   const originMs = performance.timeOrigin + first.timeMs;
   return openTest(
     { nodes, originMs, endMs: last.timeMs - first.timeMs },

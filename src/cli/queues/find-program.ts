@@ -18,21 +18,24 @@ export function requireProgram(name: string, path = process.env["PATH"] ?? DEFAU
     invalidValue("<command>", `"${printable(name)}" ${why}`, hint);
   const files = placesOf(name, path).filter(isFile);
   const file = files.find(isExecutable);
-  if (file === undefined && files.length > 0)
+  if (file === undefined && files.length > 0) {
     throw refuse("is not executable", "allow that with chmod +x, or name its interpreter first");
+  }
   if (file === undefined) throw refuse("is not a program on this machine", adviceOnMissing(name));
   const isMissing = (one: string): boolean => !placesOf(one, path).some(isProgram);
   const missing = interpretersOf(file).find(isMissing);
-  if (missing !== undefined)
+  if (missing !== undefined) {
     throw refuse(
       `needs the interpreter "${printable(missing)}", which is not a program on this machine`,
       missing.endsWith("\r") ? "save it with Unix line endings" : "correct its first line",
     );
+  }
 }
 
 function adviceOnMissing(name: string): string {
-  if (/\s/.test(name))
+  if (/\s/.test(name)) {
     return "no shell splits it: give each word as an argument, or write sh -c 'COMMAND'";
+  }
   if (!name.includes("/") && isFile(name)) return "write ./ before a file in this folder";
   return "check its spelling, and PATH";
 }

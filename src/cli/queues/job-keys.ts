@@ -19,8 +19,9 @@ export async function readKeys(
     // Node 20 warns of a leak if more than ten reads share a signal.
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const range = { from: { offset }, to: offset + 1 };
-    for await (const { key } of source.tail({ ...range, consistency: "local", signal }))
+    for await (const { key } of source.tail({ ...range, consistency: "local", signal })) {
       if (key !== null) keys.set(offset, Buffer.from(key).subarray(0, KEY_BYTES));
+    }
   };
   const lacking = jobs.filter(({ key }) => key === undefined).slice(0, MAX_READS);
   await Promise.allSettled(lacking.map(read));

@@ -22,13 +22,15 @@ export function stopText(
   trimmed: number,
 ): { readonly why: string; readonly fix: string } {
   const accept = `\`balsa queue drop ${nameInCommand(name)} --lost\` accepts the loss`;
-  if (stop === "trimmed")
+  if (stop === "trimmed") {
     return {
       why: `retention or a trim has deleted ${pluralize(trimmed, "job")} that it had not done`,
       fix: `${accept}; then keep records for longer`,
     };
-  if (stop === "restored")
+  }
+  if (stop === "restored") {
     return { why: "a restore or a rescue has lost records that it had passed", fix: accept };
+  }
   const command = `\`balsa queue delete ${nameInCommand(name)}\``;
   return { why: "its source was deleted", fix: `${command} deletes it with its open jobs` };
 }
@@ -89,8 +91,9 @@ export function adviceOn(queue: QueueInfo): readonly string[] {
   if (paused) advice.push(`it is paused; ${pausedAdvice(name)}`);
   if (parked > 0) advice.push(`it has ${pluralize(parked, "parked job")}; ${parkedAdvice(name)}`);
   if (failing !== undefined) advice.push(`${failing}; ${FAILING_ADVICE}`);
-  if (overBudget && queue.lag > queue.running + queue.waiting + parked)
+  if (overBudget && queue.lag > queue.running + queue.waiting + parked) {
     advice.push(`it ${OVER_BUDGET}; ${BUDGET_ADVICE}`);
+  }
   return advice;
 }
 

@@ -46,8 +46,9 @@ function lastLines(lines: readonly string[], maxBytes: number): string | undefin
   const start = Math.max(0, lines.findLastIndex(isUnindentedText));
   const kept = [oneLine(lines.slice(start).join("\n"))];
   for (const line of lines.slice(0, start).filter(isUnindentedText).toReversed()) {
-    if (kept.length === MAX_MESSAGES || Buffer.byteLength([line, ...kept].join("; ")) > maxBytes)
+    if (kept.length === MAX_MESSAGES || Buffer.byteLength([line, ...kept].join("; ")) > maxBytes) {
       break;
+    }
     kept.unshift(line);
   }
   return joinedWithin(kept, "; ", maxBytes) || undefined;

@@ -130,10 +130,11 @@ export function reportLeftJobs(log: string | undefined, name: string, queue: Que
     new Failure(EXIT.unhealthy, "UNHEALTHY", `${left}, ${why}`, hint);
   if (paused) throw unhealthy("and is paused", pausedAdvice(name));
   if (parked > 0) throw unhealthy(`${parked} of them parked`, parkedAdvice(name));
-  if (lag > waiting)
+  if (lag > waiting) {
     throw unhealthy(
       `and delayed jobs leave no room for ${lag - waiting} of them`,
       overBudget ? BUDGET_ADVICE : largerWindowAdvice(name, window),
     );
+  }
   say(`balsa: ${messageAbout(log, left)} for later`);
 }

@@ -68,9 +68,10 @@ export class InputNotes {
    */
   firstLine(line: Buffer): void {
     const isLarge = line.length >= LARGE_ARRAY_BYTES && beginsArrayOfObjects(line);
-    if (isLarge || /^\[\r?$/.test(line.toString("latin1", 0, 3)))
+    if (isLarge || /^\[\r?$/.test(line.toString("latin1", 0, 3))) {
       this.#arrayNote =
         "the input looks like a JSON array, and is stored by lines: " + WITH_OBJECTS;
+    }
   }
 
   hasBothKeyDelimiters(isLiteral: boolean): void {
@@ -129,8 +130,9 @@ export async function* batchesOfLines(
   let lines = 0;
   const add = (line: Buffer): Generator<Batch> => {
     marks?.note(line);
-    if (lines === 0 && options.json === undefined && delimiter !== "none")
+    if (lines === 0 && options.json === undefined && delimiter !== "none") {
       options.notes?.firstLine(line);
+    }
     return gather.add(line, objects?.place ?? `line ${++lines}`);
   };
   try {
@@ -159,9 +161,10 @@ export async function* conditionalBatch(
   let bytes = 0;
   for await (const batch of batches) {
     all.push(...batch);
-    for (const input of batch as readonly Input[])
+    for (const input of batch as readonly Input[]) {
       bytes += recordSize(batchRecordOf({ ...input, value: input.value ?? undefined }));
-    if (all.length > MAX_BATCH_RECORDS || bytes > MAX_BATCH_BYTES)
+    }
+    if (all.length > MAX_BATCH_RECORDS || bytes > MAX_BATCH_BYTES) {
       throw new Failure(
         EXIT.invalidValue,
         "RECORD_TOO_LARGE",
@@ -169,6 +172,7 @@ export async function* conditionalBatch(
           `of at most ${MAX_BATCH_RECORDS} records and ${MAX_BATCH_BYTES} bytes`,
         "append it in parts, each with its own condition",
       );
+    }
   }
   if (all.length === 0) return;
   checkKeyCondition(all, lastKeyOffset);

@@ -64,8 +64,9 @@ function nextStep(
     const flag = sequence === undefined ? ` and --sequence ${firstSequence}` : "";
     return `${state}: to continue, repeat the command with the same input${flag}`;
   }
-  if (code === "CLUSTER_MISMATCH")
+  if (code === "CLUSTER_MISMATCH") {
     return `${state}: continue after the last one that \`balsa tail -e\` shows now`;
+  }
   if (unknown === 0) return `${state}: continue with record ${formatCount(written + 1)}`;
   const from = lastOffset === null ? "" : `-o ${lastOffset} `;
   return `${state}: continue after the last one that \`balsa tail ${from}-e\` shows`;
@@ -77,12 +78,14 @@ export function importWarning(
   { producer, sequence = knownEnd }: Numbering,
 ): string | undefined {
   const known = `the log knows "${producer}" up to sequence ${knownEnd - 1}`;
-  if (beyondInput > 0)
+  if (beyondInput > 0) {
     return (
       `the input has only ${pluralize(skipped, "record")}, but ${known}, so nothing was ` +
       "appended; if this is another input, give it another --producer"
     );
-  if (knownEnd > 0 && sequence > knownEnd && acknowledged > 0)
+  }
+  if (knownEnd > 0 && sequence > knownEnd && acknowledged > 0) {
     return `${known}, and the input began at ${sequence}: the numbers between are left out`;
+  }
   return undefined;
 }

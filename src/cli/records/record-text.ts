@@ -76,8 +76,9 @@ export function parseTemplate(text: string): readonly Part[] {
     }
   }
   flush();
-  if (!parts.some((part) => typeof part === "function"))
+  if (!parts.some((part) => typeof part === "function")) {
     throw badTemplate(`"${text}" prints nothing of a record`);
+  }
   return parts;
 }
 

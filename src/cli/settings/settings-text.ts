@@ -55,12 +55,13 @@ export function valueText(name: SettingName, value: LogSettings[SettingName]): s
 /** @throws Failure if the text is not `key=value` for a setting */
 export function assignment(text: string): readonly [SettingName, LogSettings[SettingName]] {
   const at = text.indexOf("=");
-  if (at <= 0)
+  if (at <= 0) {
     throw invalidValue(
       "<setting>",
       `"${text}" is not key=value`,
       "such as retention.bytes=1GiB, or retention.ms=unlimited",
     );
+  }
   const name = settingNamed(text.slice(0, at).trim());
   return [name, parseSetting(name, text.slice(at + 1).trim())];
 }

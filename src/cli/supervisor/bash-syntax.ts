@@ -123,9 +123,11 @@ const EXTENSIONS: readonly Extension[] = [
  * @throws InvalidValue
  */
 export async function checkSyntax(command: string, parts: readonly SyntaxNode[]): Promise<void> {
-  for (const { name, isUsedBy, probe, instead } of EXTENSIONS)
-    if (parts.some(isUsedBy) && (await failureOf("-c", probe)) !== undefined)
+  for (const { name, isUsedBy, probe, instead } of EXTENSIONS) {
+    if (parts.some(isUsedBy) && (await failureOf("-c", probe)) !== undefined) {
       throw new InvalidValue(`/bin/sh runs this line, and lacks bash's \`${name}\`: ${instead}`);
+    }
+  }
   // The shell finds the other extensions itself, such as arrays.
   const failure = await failureOf("-nc", command);
   if (failure !== undefined) throw new InvalidValue(`/bin/sh cannot read it: ${failure}`);

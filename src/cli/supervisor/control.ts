@@ -123,8 +123,9 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
       if (request === undefined) return void socket.destroy();
       socket.once("close", () => interruption.abort());
       const progress = (text: string): void => {
-        if (request.wantsProgress === true && socket.writable)
+        if (request.wantsProgress === true && socket.writable) {
           socket.write(`${JSON.stringify({ progress: text })}\n`);
+        }
       };
       void replyTo(request, handle, { signal: interruption.signal, progress }).then((reply) =>
         socket.end(`${JSON.stringify(reply)}\n`),
@@ -244,23 +245,25 @@ export async function requireAnswer(
   // Check that the supervisor (the process that runs the nodes) has failpoints enabled. A
   // supervisor of an older release would ignore `at`, and kill the node at once.
   const lacksFailpoints = request.at !== undefined && file?.failpoints !== true;
-  if (lacksFailpoints && (await findSupervisor(procfile)).kind === "running")
+  if (lacksFailpoints && (await findSupervisor(procfile)).kind === "running") {
     throw new Failure(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
       "--at needs `balsa cluster up --faults`",
       "stop the cluster, and start it that way or with `npm start`; the data stays",
     );
+  }
   // A supervisor (the process that runs the nodes) of an older release lacks `isolate` and `heal`.
   // It would also ignore `log`, and so act on the leader of the wrong log.
   const isNew = request.log !== undefined || request.verb === "isolate" || request.verb === "heal";
-  if (isNew && file?.proxies === undefined && (await findSupervisor(procfile)).kind === "running")
+  if (isNew && file?.proxies === undefined && (await findSupervisor(procfile)).kind === "running") {
     throw new Failure(
       EXIT.invalidValue,
       "INVALID_ARGUMENT",
       "the supervisor runs an earlier release, which lacks --log, isolate and heal",
       "run `balsa cluster down`, and then `balsa cluster up --faults`",
     );
+  }
   const answer = file && (await askSupervisor(file, request, requester));
   if (answer !== undefined) return answer;
   await requireNoOtherTool(procfile);

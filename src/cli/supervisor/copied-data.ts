@@ -56,13 +56,14 @@ export async function adoptCopiedData({ processes }: LocalCluster): Promise<void
   for (const { dataDirectory } of processes) {
     if (!(await hasCopiedLock(dataDirectory))) continue;
     const state = await stateIn(dataDirectory, new Journals(nodeFileSystem)).catch(() => undefined);
-    if (state === undefined || state.configuration !== undefined)
+    if (state === undefined || state.configuration !== undefined) {
       throw new Failure(
         EXIT.io,
         "IO",
         `${dataDirectory} is a copy from a running cluster, and its node may join that cluster`,
         "`balsa cluster up --fresh` deletes the copied data; to keep the records, restore a backup",
       );
+    }
     copies.push(dataDirectory);
   }
   for (const directory of copies) await rm(join(directory, LOCK_FILE));

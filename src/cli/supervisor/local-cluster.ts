@@ -94,8 +94,9 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
   // This is loaded late, because many commands import this module only for its flag.
   const { readNodeStart, startsNode } = await import("./shell-line.ts");
   const isForeign = text !== undefined && !commandsIn(text).some(startsNode);
-  if (isForeign && !isDefault)
+  if (isForeign && !isDefault) {
     throw misread(`${procfile}: no line starts a node`, "a line is such as `n1: balsa start …`");
+  }
   const lines =
     text === undefined || isForeign
       ? BUILT_IN
@@ -109,11 +110,12 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
         throw misread(`${line.place}: ${message}`, next);
       });
     const other = processes.find(({ dataDirectory }) => dataDirectory === node.dataDirectory);
-    if (other !== undefined)
+    if (other !== undefined) {
       throw misread(
         `${line.place}: ${other.name} and ${node.name} both use ${node.dataDirectory}`,
         "give each its own; a BALSA_DATA_DIR of this terminal counts for all nodes",
       );
+    }
     processes.push(node);
   }
   return { directory, processes, isProcfileForeign: isForeign, isBuiltIn: lines === BUILT_IN };
@@ -137,8 +139,9 @@ export async function clientAddressesIn(text: string, directory: string): Promis
     const flags = flagsIn(words);
     const path = resolve(folder, withHome(flags["config"] ?? environment["BALSA_CONFIG"] ?? ""));
     // Reading it would use up this command's own input, or wait for ever.
-    if (/^\/dev\/(stdin$|fd\/)/.test(path) || (await isPipe(path)))
+    if (/^\/dev\/(stdin$|fd\/)/.test(path) || (await isPipe(path))) {
       throw misread(`only the node can read ${path}`);
+    }
     const { listenClient, node } = (await loadConfig(flags, folder, environment)).config;
     const advertised = node.clientAddresses?.get(node.nodeId) ?? listenClient;
     // A node in a container is reached at the port that is forwarded to it.
@@ -186,10 +189,12 @@ export function parseProcfile(text: string, path: string): readonly ProcfileLine
     if (line.trim() === "" || line.trimStart().startsWith("#")) continue;
     const place = `${path}:${at + 1}`;
     const [, name, command] = LINE.exec(line) ?? [];
-    if (name === undefined || command === undefined)
+    if (name === undefined || command === undefined) {
       throw misread(`${place}: a line must be "name: command"`);
-    if (lines.some((other) => other.name === name))
+    }
+    if (lines.some((other) => other.name === name)) {
       throw misread(`${place}: "${name}" is there twice`);
+    }
     lines.push({ name, command: command.trim(), place });
   }
   if (lines.length === 0) throw misread(`${path}: it names no process`);
@@ -263,7 +268,7 @@ export async function requireFreePorts(
   givenUpBy?: NodeProcess,
 ): Promise<void> {
   const givenUp = (givenUpBy?.listening ?? []).map(([, address]) => portOf(address));
-  for (const { name, listening } of processes)
+  for (const { name, listening } of processes) {
     for (const [what, address] of listening) {
       if (givenUp.includes(portOf(address))) continue;
       const code = await bindError(address);
@@ -278,6 +283,7 @@ export async function requireFreePorts(
         `\`${tool}\` names it; or change that port wherever a config has it`,
       );
     }
+  }
 }
 
 function bindError(address: string): Promise<string | undefined> {

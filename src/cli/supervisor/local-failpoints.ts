@@ -75,8 +75,9 @@ export class LocalFailpoints {
     const giveUp = (exitCode: number, code: Failure["code"], when: string): void => {
       this.#journal.disarm(counter);
       const message = `${placeText(rule)} was not reached ${when}: ${counter.seen}`;
-      if (!hasFired)
+      if (!hasFired) {
         result.reject(new Failure(exitCode, code, message, "the failpoint is disarmed"));
+      }
     };
     const done = new AbortController();
     const onAbort = (signal: AbortSignal, run: () => void): void => {

@@ -81,16 +81,18 @@ export class LocalNetwork {
   #update(): Promise<void> {
     return this.#updates.run(async () => {
       const needsProxies = this.#isPermanent || this.#isolated.size > 0;
-      if (needsProxies)
+      if (needsProxies) {
         for (const [nodeId, peer] of this.#peers) await this.#links.add({ nodeId, peer });
+      }
       const { proxies } = this.#links;
       const isCut = ({ from, to }: PeerProxy) => this.isIsolated(from) || this.isIsolated(to);
       for (const proxy of proxies) this.#links.setCut(proxy.from, proxy.to, isCut(proxy));
       await this.#write(this.#isPermanent ? proxies : proxies.filter(isCut)).catch(
         (thrown: unknown) => {
           // A full disk must not keep a cluster without proxies from starting.
-          if (needsProxies)
+          if (needsProxies) {
             throw new Failure(EXIT.io, "IO", `cannot write ${this.#path}: ${messageOf(thrown)}`);
+          }
         },
       );
     });

@@ -143,15 +143,17 @@ export class NodeActions {
     { progress, signal }: Requester,
   ): Promise<string> {
     const { failpoints } = this.#supervisor;
-    if (failpoints === undefined || this.#supervisor.isStopping())
+    if (failpoints === undefined || this.#supervisor.isStopping()) {
       throw refusal("the cluster takes no failpoints now");
+    }
     const named = log === undefined || log === DEFAULT_LOG_NAME ? undefined : storedName(log);
     // Check that the log exists, but ignore any other error. The lookup fails if the cluster has no
     // majority, and a user may want to arm a failpoint just then, for the next election.
-    if (named !== undefined)
+    if (named !== undefined) {
       await this.resolve(named).catch((thrown: unknown) => {
         if (reportOf(thrown).code === "LOG_NOT_FOUND") throw thrown;
       });
+    }
     const [chosen] = nodes.includes("any") ? [] : await this.select(nodes, named);
     const action = verb === "pause" ? "pause" : "kill";
     const rule: FailpointRule = { moment, node: chosen?.spec.nodeId, log, skip, action };
@@ -183,21 +185,23 @@ export class NodeActions {
     const network = this.#network();
     const serving = (await this.#askStatus()).filter(({ role }) => role !== "down");
     const elsewhere = serving.find(({ nodeId }) => this.#supervisor.nodeOf(nodeId)?.isUp !== true);
-    if (elsewhere !== undefined)
+    if (elsewhere !== undefined) {
       throw refusal(
         `${elsewhere.nodeId} was started elsewhere, so its links cannot be cut`,
         "stop it there, give it a line in the Procfile, and run " +
           `\`balsa cluster restart ${elsewhere.nodeId}\``,
       );
+    }
     if (this.#nodes.length === 1) throw refusal("a single node has no links to cut");
     const chosen = await this.select(selectors);
     const fixed = serving.find(({ nodeId }) => network.hasSwitched(nodeId) === undefined);
-    if (fixed !== undefined)
+    if (fixed !== undefined) {
       throw refusal(
         `${fixed.nodeId} cannot switch its links, so no node was isolated`,
         "its line in the Procfile must pass the environment on; if it starts release 0.6.0, run " +
           "`balsa cluster down`, and then `balsa cluster up --proxies`",
       );
+    }
     const changed = chosen.filter(({ isIsolated }) => !isIsolated);
     const nodeIds = changed.map(({ spec }) => spec.nodeId);
     try {
@@ -281,11 +285,12 @@ export class NodeActions {
     renewed: Renewal,
     requester: Requester,
   ): Promise<readonly string[]> {
-    if (this.#isRolling)
+    if (this.#isRolling) {
       throw refusal(
         "a rolling restart is under way",
         "the cluster's output says what it waits for",
       );
+    }
     this.#isRolling = true;
     try {
       return await this.#roll(selectors, renewed, requester);
@@ -340,11 +345,12 @@ export class NodeActions {
     let where = "";
     while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();
-      if (awaited.isIsolated)
+      if (awaited.isIsolated) {
         throw refusal(
           `${name} is isolated and cannot catch up; the other nodes were not restarted`,
           "run `balsa cluster heal` first",
         );
+      }
       remind(`waiting for ${name} to catch up${where}`);
       const nodes = await this.#askStatus();
       if (hasCaughtUp({ id: DEFAULT_LOG.id, nodes })) {
@@ -366,8 +372,9 @@ export class NodeActions {
     let why: string | undefined;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();
-      for (const other of this.#nodes)
+      for (const other of this.#nodes) {
         if (other !== next) await this.#untilCaughtUp(other, requester);
+      }
       const now = await whyMembersChange(connection, this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
       if (now === undefined) return;
       if (why === undefined) this.#narrator.sayOf(next.name, `is restarted later: ${now}`);
@@ -415,21 +422,23 @@ export class NodeActions {
       if (selector === "all") for (const node of this.#nodes) chosen.add(node);
       else if (selector === "leader") {
         const { name, node } = await this.leader(log);
-        if (node === undefined)
+        if (node === undefined) {
           throw refusal(
             `${name} leads, and was started elsewhere`,
             "stop it there; or choose a node of `balsa cluster status`, and run " +
               "`balsa leader transfer --to NODE`",
           );
+        }
         chosen.add(node);
       } else {
         const node = this.#nodes.find(({ name }) => name === selector);
         const names = this.#nodes.map(({ name }) => name).join(", ");
-        if (node === undefined)
+        if (node === undefined) {
           throw refusal(
             `there is no node "${selector}" in this Procfile`,
             `nodes: ${names}; or leader, or all`,
           );
+        }
         chosen.add(node);
       }
     }
@@ -441,8 +450,9 @@ export class NodeActions {
    * its role.
    */
   async #servesUnseen(): Promise<boolean> {
-    for (const node of this.#nodes.filter((each) => isRunning(each) && !each.hasLogged))
+    for (const node of this.#nodes.filter((each) => isRunning(each) && !each.hasLogged)) {
       if ((await connectError(node.spec.listenClient)) === undefined) return true;
+    }
     return false;
   }
 

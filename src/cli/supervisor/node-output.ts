@@ -44,7 +44,7 @@ export class NodeLog {
   }
 
   async #writeWaiting(): Promise<void> {
-    for (let line = this.#waiting.shift(); line !== undefined; line = this.#waiting.shift())
+    for (let line = this.#waiting.shift(); line !== undefined; line = this.#waiting.shift()) {
       try {
         const gap = this.#lost === 0 ? "" : `${wrap(`${this.#lost} lines were lost here`)}\n`;
         await this.#append(`${gap}${line}\n`);
@@ -54,6 +54,7 @@ export class NodeLog {
         this.#lost++;
         this.#watch.failed(error);
       }
+    }
     this.#writing = undefined;
   }
 
@@ -90,12 +91,13 @@ export class NodeLog {
 
   /** Every file takes the name of the next older one; the oldest is replaced. */
   async #roll(): Promise<void> {
-    for (let age = NODE_LOGS_KEPT; age > 0; age--)
+    for (let age = NODE_LOGS_KEPT; age > 0; age--) {
       try {
         await rename(nodeLogPath(this.#directory, age - 1), nodeLogPath(this.#directory, age));
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
       }
+    }
   }
 }
 

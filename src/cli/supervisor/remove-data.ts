@@ -53,10 +53,11 @@ export function requireAsLastRun({ directory, processes, isProcfileForeign }: Lo
   for (const { name, dataDirectory, usesEnvironment } of processes) {
     const last = lastRun.get(name);
     if (last === dataDirectory) continue;
-    if (last !== undefined && (existsSync(last) || existsSync(dataDirectory)))
+    if (last !== undefined && (existsSync(last) || existsSync(dataDirectory))) {
       throw refusal(
         `${name} last ran on ${last}, but its line and variables now give ${dataDirectory}`,
       );
+    }
     if ((usesEnvironment || isProcfileForeign) && existsSync(dataDirectory)) {
       const source = usesEnvironment
         ? "may come from this terminal's variables"
@@ -85,8 +86,9 @@ export function requireNamedOrKnown(cluster: LocalCluster): void {
 export async function removeData({ processes }: LocalCluster): Promise<readonly string[]> {
   const present: string[] = [];
   for (const node of processes) if (await hasOwnData(node)) present.push(node.dataDirectory);
-  for (const directory of present)
+  for (const directory of present) {
     if (await hasCopiedLock(directory)) rmSync(join(directory, LOCK_FILE));
+  }
   const locks = [];
   try {
     for (const directory of present) locks.push(await nodeFileSystem.lock(directory));
@@ -94,12 +96,13 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
   } finally {
     for (const lock of locks) await lock.release();
   }
-  for (const directory of present)
+  for (const directory of present) {
     try {
       rmdirSync(directory);
     } catch {
       // A symbolic link, a mount point and a folder with a file such as `.gitkeep` stay.
     }
+  }
   return present;
 }
 
@@ -111,11 +114,13 @@ async function hasOwnData({ name, nodeId, dataDirectory, doubt }: NodeProcess): 
   if (foreign !== undefined) throw refusal(`${join(dataDirectory, foreign)} is not Balsa's`);
   const pair = await inspectPair(nodeFileSystem, dataDirectory, IDENTITY_FORMAT, names);
   const owner = winnerOf(pair)?.value.nodeId;
-  if (owner !== undefined && owner !== nodeId)
+  if (owner !== undefined && owner !== nodeId) {
     throw refusal(`${dataDirectory} belongs to ${owner}, not ${nodeId}`);
+  }
   // Other programs have a folder `log`, too. A node that never started has only its messages.
-  if (owner === undefined && !names.every((each) => /^(node\.ndjson|identity)/.test(each)))
+  if (owner === undefined && !names.every((each) => /^(node\.ndjson|identity)/.test(each))) {
     throw refusal(`${dataDirectory} has no valid identity file, so it may not be Balsa's`);
+  }
   return names.length > 0;
 }
 
@@ -131,8 +136,9 @@ async function empty(directory: string): Promise<void> {
   for (const name of [
     ...names.filter((each) => isData(each) && !identity.includes(each)),
     ...identity,
-  ])
+  ]) {
     rmSync(join(directory, name), { recursive: true, force: true });
+  }
 }
 
 function refusal(message: string): Failure {

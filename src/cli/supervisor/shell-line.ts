@@ -73,8 +73,9 @@ export async function readNodeStart(command: string, directory: string): Promise
   const wrappers = wordsOf(node).slice(0, at);
   const words = wordsOf(node).slice(at + 2);
   const open = words.find((word) => !isRepeatable(word));
-  if (open !== undefined)
+  if (open !== undefined) {
     throw new InvalidValue(`\`${source(open)}\` has no value until the line runs`);
+  }
   const steps = before.filter((part) => changesShell(part) && !conditional.has(part));
   const ofShell = node.prefix.filter((part) => part.type === "Assignment" && isRepeatable(part));
   const ofEnv = wrappers.filter((word) => ASSIGNMENT.test(word.text) && isRepeatable(word));
@@ -150,8 +151,9 @@ function splitAtNode(command: string): SplitLine {
   });
   for (const [at, part] of chain.entries()) {
     const node = part.type === "Pipeline" ? part.commands[0] : part;
-    if (node?.type === "Command" && isNode(node) && !conditional.has(part))
+    if (node?.type === "Command" && isNode(node) && !conditional.has(part)) {
       return { before: chain.slice(0, at), conditional, node, isLast: chain.at(-1) === node };
+    }
   }
   throw new InvalidValue(
     "`balsa start` must not be in quotes or brackets, behind `||`, or before `&`",

@@ -41,13 +41,14 @@ export class SupervisedCluster implements ChaosCluster {
   static async find(procfile: string): Promise<SupervisedCluster> {
     const { nodes } = await requireAnswer(procfile, { verb: "status", nodes: [] });
     const cutOff = nodes.find(({ isolated }) => isolated === true);
-    if (cutOff !== undefined)
+    if (cutOff !== undefined) {
       throw new Failure(
         EXIT.invalidValue,
         "INVALID_ARGUMENT",
         `${cutOff.name} is isolated, so the cluster could not recover from the faults`,
         "run `balsa cluster heal` first",
       );
+    }
     return new SupervisedCluster(procfile, nodes);
   }
 
@@ -70,8 +71,9 @@ export class SupervisedCluster implements ChaosCluster {
     const { nodes } = await this.#ask("status");
     const report = nodes.find((each) => each.nodeId === nodeId);
     if (report?.state !== "down") return;
-    if (!this.#mayBeDown.delete(nodeId))
+    if (!this.#mayBeDown.delete(nodeId)) {
       this.#exits.push({ nodeId, atMs: driverNowMs(), how: report.reason ?? "it is down" });
+    }
     await this.#ask("restart", nodeId);
   }
 
@@ -89,9 +91,11 @@ export class SupervisedCluster implements ChaosCluster {
 
   async trace(): Promise<readonly TraceEvent[]> {
     const trace = new NodeTrace();
-    for (const { nodeId, dataDirectory } of this.#reports)
-      for (const raw of readNodeLog(dataDirectory, this.#logStart.get(nodeId)))
+    for (const { nodeId, dataDirectory } of this.#reports) {
+      for (const raw of readNodeLog(dataDirectory, this.#logStart.get(nodeId))) {
         trace.add(nodeId, raw);
+      }
+    }
     return trace.events;
   }
 

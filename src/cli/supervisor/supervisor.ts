@@ -172,8 +172,9 @@ export class Supervisor {
       listenHttp === undefined ? [] : `http${tls ? "s" : ""}://${listenHttp}/metrics`,
     );
     const page = this.#page?.address;
-    if (!this.#announced)
+    if (!this.#announced) {
       this.#narrator.banner(leader, this.#cluster, this.#endpoints(), http, page);
+    }
     this.#announced = true;
     void this.#publish();
   }
@@ -216,8 +217,9 @@ export class Supervisor {
       if (node !== undefined) await this.#actions.untilItServes(node);
       return this.#answer([`${name} leads term ${term}`]);
     }
-    if (request.at !== undefined)
+    if (request.at !== undefined) {
       return this.#answer([await this.#actions.atMoment(request, request.at, requester)]);
+    }
     if (log === undefined) return this.#act(request, requester);
     const { partitions = 1 } = await this.#actions.resolve(log);
     const which = partitions > 1 ? `${exactName(log)}, one of ${partitions} partitions` : log;
@@ -237,8 +239,9 @@ export class Supervisor {
     }
     const specs = verb === "restart" ? await this.#readProcfile(request) : [];
     const renewed = (node: ManagedNode) => this.#renewed(node, specs);
-    if (verb === "restart" && request.rolling === true)
+    if (verb === "restart" && request.rolling === true) {
       return this.#answer(await this.#actions.restartRolling(request.nodes, renewed, requester));
+    }
     const lines: string[] = [];
     // `restart` without names restarts all nodes that are down.
     const chosen =
@@ -274,8 +277,9 @@ export class Supervisor {
 
   async #actForPage(verb: string, nodeId: string | undefined): Promise<void> {
     const node = nodeId === undefined ? undefined : this.#nodeOf(nodeId);
-    if (nodeId !== undefined && node === undefined)
+    if (nodeId !== undefined && node === undefined) {
       throw new RequestError(404, `${nodeId} was started elsewhere: only there can it be stopped`);
+    }
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
     // The user may click "reconnect" (`heal`) on a node that was not isolated itself. If such a

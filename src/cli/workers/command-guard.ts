@@ -43,6 +43,7 @@ const found = [...runs].flatMap(([run, group]) => (group ? Number(group) : group
 // To `kill`, the groups 0 and 1 mean the caller's own group and every process.
 const groups = [...new Set(found)].filter((group) => group > 1);
 const ended = groups.map((group) => endGroup(group, Number(cleanUpMs)));
-if (groups.length > 0)
+if (groups.length > 0) {
   process.stderr.write(`balsa: ${owner} is gone; ending its commands: ${groups.join(" ")}\n`);
+}
 await Promise.all(ended);

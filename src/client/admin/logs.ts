@@ -109,8 +109,9 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       try {
         const created = await callCluster(cluster, "change", "CreateLog", request, options);
         log.binding.resolved(created.id, created.partitions);
-        if (partitions > 1 && created.partitions === undefined)
+        if (partitions > 1 && created.partitions === undefined) {
           throw partitionsIgnored(name, partitions);
+        }
         checkSettingsKnown(name, changes, created);
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
@@ -136,12 +137,13 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       throw deletedLog(name);
     },
     async delete(name, options = {}) {
-      if (checkTopicName(name) === DEFAULT_LOG_NAME)
+      if (checkTopicName(name) === DEFAULT_LOG_NAME) {
         throw new LogError("INVALID_ARGUMENT", "the default log cannot be deleted", {
           hint:
             "`balsa segments trim --before-offset OFFSET --log default` deletes its older " +
             "records for good",
         });
+      }
       const id = await logIdOf(cluster.forLog(name, idIn(options)), options);
       await callCluster(cluster, "change", "DeleteLog", { id }, options).catch((thrown) => {
         // The log existed when this call began, so an earlier attempt or another client deleted it.

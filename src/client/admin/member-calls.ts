@@ -131,10 +131,11 @@ function addressOf(
   leader: string | null,
 ): string {
   const id = wanted ?? leader;
-  if (id === null)
+  if (id === null) {
     throw new LogError("NO_QUORUM", "no leader is known", {
       hint: "a majority of the nodes must be up; for segments or snapshots, name a member to ask",
     });
+  }
   const found = members.find((one) => one.id === id);
   const names = members.map((one) => one.id).join(", ");
   if (found === undefined) {

@@ -53,13 +53,13 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
       const name = UNLIMITED_SETTINGS.get(key);
       if (name === undefined) throw invalid(`${key} cannot be unlimited`);
       unlimited.push(name);
-    } else if (key === "minCleanableDirtyRatio")
+    } else if (key === "minCleanableDirtyRatio") {
       wire["minCleanableDirtyRatioMillionths"] = checked(
         key,
         Math.round(Number(value) * MILLION),
         value,
       );
-    else if (typeof value === "number") wire[key] = checked(key, value);
+    } else if (typeof value === "number") wire[key] = checked(key, value);
     else if (value !== undefined) wire[key] = checkedType(setting, value);
   }
   return { changes: wire, unlimited };
@@ -81,10 +81,12 @@ function checked(key: string, value: number, given: unknown = value): number {
 /** Rejects strings that Protobuf would misread: "1h" as 1, and "false" as true. */
 function checkedType({ kind, name: key }: Setting, value: string | boolean): string | boolean {
   const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
-  if ((kind === "duration" || kind === "size") && !/^\d+$/.test(String(value)))
+  if ((kind === "duration" || kind === "size") && !/^\d+$/.test(String(value))) {
     throw refusal(`give a number of ${kind === "duration" ? "milliseconds" : "bytes"}`);
-  if (kind === "switch" && String(value) !== String(Boolean(value)))
+  }
+  if (kind === "switch" && String(value) !== String(Boolean(value))) {
     throw refusal("give true or false");
+  }
   return value;
 }
 
@@ -98,16 +100,19 @@ export async function changeSettings(
   // All partitions of a topic share their settings, so a change to one partition is refused. Only
   // the client can check this for partition 0, because it sends the name `orders@0` as `orders`,
   // which the node takes for the whole topic.
-  if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name))
+  if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name)) {
     throw noOwnSettings(exactName(name));
+  }
   const request = toWireChanges(changes);
   if (request.changes?.retentionKeepUnprocessed) await keepUnprocessed(context, options);
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
   if (settings === null) throw new LogError("UNAVAILABLE", "the node answered without settings");
   const answered: Readonly<Record<string, unknown>> = { ...settings };
-  for (const [, setting] of featuresOf(changes))
-    if (answered[setting.name] === undefined)
+  for (const [, setting] of featuresOf(changes)) {
+    if (answered[setting.name] === undefined) {
       throw settingIgnored(shortKey(setting.key), "it has changed only the other settings");
+    }
+  }
   return fromWireSettings(settings);
 }
 
@@ -120,8 +125,9 @@ export async function changeSettings(
 async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
   const request = toWireChanges({ retentionKeepUnprocessed: true });
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
-  if (settings?.retentionKeepUnprocessed === undefined)
+  if (settings?.retentionKeepUnprocessed === undefined) {
     throw settingIgnored("retention.keep.unprocessed", "no setting has changed");
+  }
 }
 
 /**

@@ -98,8 +98,9 @@ export class ClusterBinding {
     if (!node?.clusterId) return;
     const found = node.clusterId;
     // An address learned from a node may lead somewhere else when used from this machine.
-    if (this.#clusterId === undefined && !endpoints.given.includes(address))
+    if (this.#clusterId === undefined && !endpoints.given.includes(address)) {
       throw new LogError("UNAVAILABLE", "no endpoint has named its cluster yet");
+    }
     this.#clusterId ??= found;
     const mismatch = clusterMismatch(found, this.#clusterId);
     if (mismatch !== undefined) throw mismatch;
@@ -158,9 +159,9 @@ export class ClusterBinding {
     }
     if (code === "NOT_LEADER" || code === "NO_QUORUM") this.#namedLeader = leader;
     else if (code !== "UNAVAILABLE" && code !== "TIMEOUT") return undefined;
-    else if (this.#reached.has(address) || this.#options.endpoints.given.includes(address))
+    else if (this.#reached.has(address) || this.#options.endpoints.given.includes(address)) {
       return undefined;
-    else this.#unreached.set(address, error);
+    } else this.#unreached.set(address, error);
     const named = this.#namedLeader;
     const cause = named === undefined ? undefined : this.#unreached.get(named);
     if (named === undefined || cause === undefined) return undefined;

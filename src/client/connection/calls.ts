@@ -153,8 +153,9 @@ export async function callCluster<Name extends UnaryName>(
         maybeDone ||= isChange && isSent && (error.outcome === "unknown" || isOver);
         // A change is not retried if the leader has answered with an error that a retry would not
         // fix. That includes ABORTED, which here means that a leadership transfer has failed.
-        if (isChange && !isOver && (isFinal(error) || error.code === "ABORTED"))
+        if (isChange && !isOver && (isFinal(error) || error.code === "ABORTED")) {
           throw binding.failed(address, error);
+        }
         await retries.after(address, error, scope.signal);
       }
     }
@@ -222,9 +223,10 @@ export const CALL_OPTIONS: Names<CallOptions> = { signal: true, timeoutMs: true 
  * @throws LogError INVALID_ARGUMENT if `timeoutMs` is not a valid duration
  */
 export function checkCallOptions({ signal, timeoutMs }: CallOptions): void {
-  if (timeoutMs !== undefined && !(timeoutMs >= 0))
+  if (timeoutMs !== undefined && !(timeoutMs >= 0)) {
     throw new LogError("INVALID_ARGUMENT", `timeoutMs is ${shownOption(timeoutMs)}`, {
       hint: "give milliseconds, 0 or more",
     });
+  }
   if (signal?.aborted === true) throw abortError(signal.reason);
 }

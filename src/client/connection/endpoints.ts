@@ -89,8 +89,9 @@ export class Endpoints {
 
   /** Moves on to the next member after a failure at `address`. */
   avoid(address: string): void {
-    if (address === this.anyMember())
+    if (address === this.anyMember()) {
       this.#members.next = (this.#members.next + 1) % this.#members.addresses.length;
+    }
   }
 
   /** Sends later reads to the member at `address`. */

@@ -61,8 +61,9 @@ export class LogBinding {
   resolved(id: LogId, partitions = 1): void {
     if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
     if (this.isResolved) return;
-    if (id === DEFAULT_LOG.id)
+    if (id === DEFAULT_LOG.id) {
       throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
+    }
     this.#id = id;
     this.#partitions = partitions;
     this.#onResolved?.(partitions);
@@ -97,8 +98,9 @@ export class LogBinding {
    */
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
-    if (error.code !== "LOG_NOT_FOUND")
+    if (error.code !== "LOG_NOT_FOUND") {
       return errorAbout(this.name, this.#cluster.failed(address, error));
+    }
     if (reasonOf(error) !== "deletedLogId") return errorAbout(this.name, error);
     return copyError(error, { message: deletedLog(this.name).message });
   }

@@ -45,11 +45,13 @@ export interface RetryPolicy {
  */
 export function retryPolicy(options: RetryOptions | false | undefined): RetryPolicy {
   const { maxElapsedMs = 30_000, initialMs = 20, maxMs = 500 } = options || {};
-  for (const [name, value] of Object.entries({ maxElapsedMs, initialMs, maxMs }))
-    if (!(value >= 0))
+  for (const [name, value] of Object.entries({ maxElapsedMs, initialMs, maxMs })) {
+    if (!(value >= 0)) {
       throw new LogError("INVALID_ARGUMENT", `retry.${name} is ${shownOption(value)}`, {
         hint: "give milliseconds, 0 or more",
       });
+    }
+  }
   const { maxElapsedMs: maxOutageMs = Number.POSITIVE_INFINITY } = options || {};
   return { enabled: options !== false, maxElapsedMs, maxOutageMs, initialMs, maxMs };
 }

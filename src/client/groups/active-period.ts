@@ -80,8 +80,9 @@ function offsetsOf(records: Processed): Span {
   let first = Infinity;
   let next = 0;
   for (const record of all) {
-    if (!Number.isSafeInteger(record?.offset))
+    if (!Number.isSafeInteger(record?.offset)) {
       throw noRecord(all === records ? `an array with ${kindOf(record)}` : kindOf(record));
+    }
     first = Math.min(first, record.offset);
     next = Math.max(next, record.offset + 1);
   }
@@ -107,8 +108,9 @@ export function checkAppendable(turn: ActivePeriod<unknown>, { first, next }: Sp
   // The log has nothing of an unsent append, so its records may be divided in another way.
   if (turn.givenUp === undefined ? first < failed : next === failed) return;
   const { unsent = [] } = turn;
-  if (next > failed && !unsent.includes(next))
+  if (next > failed && !unsent.includes(next)) {
     turn.unsent = [...unsent, next].sort((one, other) => one - other);
+  }
   throw undecided(failed);
 }
 

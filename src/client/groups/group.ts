@@ -254,10 +254,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
     ended: AbortSignal,
     itemsOf: (tail: TailIterator<V>) => AsyncIterable<Item>,
   ): AsyncGenerator<Item, void, void> {
-    if (this.#loopEnd !== undefined)
+    if (this.#loopEnd !== undefined) {
       throw new LogError("INVALID_ARGUMENT", "the group is already being read", {
         hint: "call client.group again for a second member",
       });
+    }
 
     using scope = new Scope().follow(this.#reading.signal).follow(ended);
     const { signal } = scope;
@@ -390,8 +391,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
   async seek(from: From, options: CallOptions = {}): Promise<void> {
     this.#context.mistakes?.checkOptions("group.seek()", options, CALL_OPTIONS);
-    if (typeof from === "object")
+    if (typeof from === "object") {
       this.#context.mistakes?.checkOptions("group.seek()", from, FROM_NAMES);
+    }
     checkSeekIsGiven(from);
     checkFrom(from);
     using scope = openScope(this.#context, options);
@@ -429,8 +431,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * loop runs first.
    */
   #leaveIfStopped(): void {
-    if (this.#reading.signal.aborted && this.#loopEnd === undefined && this.#left === undefined)
+    if (this.#reading.signal.aborted && this.#loopEnd === undefined && this.#left === undefined) {
       this.#context.scheduler.defer(() => void this.#leave());
+    }
   }
 
   /** Commits according to `autoCommit`, and leaves the group. Never rejects. */
@@ -506,8 +509,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
         return onSkipped?.(offsets);
       },
       onUndecodable: async (record, error) => {
-        if (onUndecodable === undefined)
+        if (onUndecodable === undefined) {
           throw undecodable(this.#context, this.#name, record, error);
+        }
         if (!this.#member.isActive) await this.#rejoined(turn);
         if (turn !== this.#turn) return;
         deliver(turn, record);
@@ -597,11 +601,12 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { next } = span;
     let maybeWritten = false;
     try {
-      if (runAtMs !== undefined && !this.#delayLimit.allows(runAtMs))
+      if (runAtMs !== undefined && !this.#delayLimit.allows(runAtMs)) {
         await within(
           signal,
           this.#delayLimit.check(runAtMs, () => !signal.aborted),
         );
+      }
       const isCorrected = isRelative && runAtMs !== undefined;
       const batch = isCorrected ? this.#delayLimit.corrected(given.batch, runAtMs) : given.batch;
       const results = { ...given, batch };

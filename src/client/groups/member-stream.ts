@@ -164,8 +164,9 @@ export class MemberStream {
   #receive({ active, committed, warning }: JoinGroupResponse, group: string): void {
     if (this.#life.signal.aborted) return;
     this.heardMs = this.#context.clock.nowMs();
-    if (warning !== undefined)
+    if (warning !== undefined) {
       this.#context.mistakes?.report(`the group ${JSON.stringify(group)}`, warning, () => warning);
+    }
     if (active !== null) {
       this.#opened = active;
       this.#activated(active);

@@ -36,11 +36,13 @@ export function checkProducerOptions(options: {
   readonly codec?: { readonly encode: unknown } | undefined;
 }): void {
   const example = 'client.producer({ name: "importer" })';
-  if (!isObject(options))
+  if (!isObject(options)) {
     throw invalid(`the options of the producer are ${kindOf(options)}`, example);
+  }
   const { name, codec } = options;
-  if (name !== undefined && typeof name !== "string")
+  if (name !== undefined && typeof name !== "string") {
     throw invalid(`the name of the producer is ${kindOf(name)}, not a string`, example);
+  }
   checkCodec(codec ?? undefined, "encode");
 }
 
@@ -57,13 +59,16 @@ export function checkCodec(codec: unknown, needed: "encode" | "decode"): void {
 /** @throws LogError INVALID_ARGUMENT */
 export function checkAppendOptions(options: unknown): void {
   const example = "append({ key, value, headers }, { sequence, expect, signal, timeoutMs })";
-  if (!isObject(options) || isBytes(options))
+  if (!isObject(options) || isBytes(options)) {
     throw invalid(`the options of the append are ${kindOf(options)}`, example);
+  }
   const { key, value, headers, signal } = options as Record<string, unknown>;
-  if ((key ?? value ?? headers) !== undefined)
+  if ((key ?? value ?? headers) !== undefined) {
     throw invalid("key, value and headers belong to the record, not to the options", example);
-  if (signal !== undefined && !("aborted" in Object(signal)))
+  }
+  if (signal !== undefined && !("aborted" in Object(signal))) {
     throw invalid(`the signal is ${kindOf(signal)}`, "give an AbortSignal: controller.signal");
+  }
 }
 
 /** @throws LogError INVALID_ARGUMENT if an argument that has no default is missing */

@@ -163,8 +163,9 @@ export interface SentBatch {
 export function markWritten(batch: SentBatch, maybe: boolean): void {
   if (!maybe && batch.unproven === true) return;
   batch.maybeWritten = maybe;
-  for (const append of batch.appends)
+  for (const append of batch.appends) {
     if (append.state !== "settled") append.state = maybe ? "sent" : "unsent";
+  }
 }
 
 interface Waiter extends Deferred<void> {
@@ -358,8 +359,9 @@ export class AppendBuffer {
     if (batch === undefined) return;
     this.#remove(batch);
     const isPlaced = index > 0;
-    if (isPlaced)
+    if (isPlaced) {
       this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + batch.recordCount);
+    }
     let next = offset;
     this.#outcomes.answered(batch);
     for (const append of batch.appends) {
@@ -415,9 +417,9 @@ export class AppendBuffer {
    */
   dropAbandoned(): void {
     for (const batch of this.#sent.values()) {
-      if (batch.appends.every(({ state }) => state === "settled"))
+      if (batch.appends.every(({ state }) => state === "settled")) {
         this.reject(batch, new LogError("ABORTED", "its callers gave up"));
-      else if (batch.expect !== undefined) return;
+      } else if (batch.expect !== undefined) return;
     }
   }
 
@@ -428,9 +430,11 @@ export class AppendBuffer {
    * number was used twice.
    */
   rejectOvertaken(): void {
-    for (const batch of this.#sent.values())
-      if (batch.expect !== undefined && batch.sequence < this.#overtakenBelow)
+    for (const batch of this.#sent.values()) {
+      if (batch.expect !== undefined && batch.sequence < this.#overtakenBelow) {
         this.reject(batch, overtakenError());
+      }
+    }
   }
 
   /**
@@ -449,8 +453,9 @@ export class AppendBuffer {
 
   /** Yields every append that is not settled, oldest first. */
   *unsettled(): Generator<PendingAppend> {
-    for (const { appends } of this.#sent.values())
+    for (const { appends } of this.#sent.values()) {
       for (const append of appends) if (append.state !== "settled") yield append;
+    }
     for (let i = this.#head; i < this.#queue.length; i++) {
       const append = this.#queue[i] as PendingAppend;
       if (append.state !== "settled") yield append;

@@ -260,7 +260,7 @@ export class AppendStream {
       const { term, sequences, offsets, indexes } = acks;
       const duplicates = new Set(acks.duplicates);
       this.#acknowledged = true;
-      for (let i = 0; i < sequences.length; i++)
+      for (let i = 0; i < sequences.length; i++) {
         this.#buffer.acknowledge(
           sequences[i] as number,
           offsets[i] as number,
@@ -268,6 +268,7 @@ export class AppendStream {
           indexes[i] as number,
           duplicates.has(sequences[i] as number),
         );
+      }
     }
     for (const failure of failures) this.#fail(failure);
     this.#count();

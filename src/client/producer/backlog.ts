@@ -86,8 +86,9 @@ export class Backlog {
     // Slow answers count as overload only if the backlog grows. If the callers await each answer
     // before their next call, the backlog stays the same size.
     const hasGrown = measuredMs > slowMs && queued > slow.queued * GROWTH;
-    if (hasGrown && queued > (slow.work / measuredMs) * timeoutMs)
+    if (hasGrown && queued > (slow.work / measuredMs) * timeoutMs) {
       this.#noteOverload(nowMs, timeoutMs);
+    }
   }
 
   /** Records that a call that began at `sinceMs` has timed out. */

@@ -53,8 +53,9 @@ export function conditionIn(
   mistakes: UsageWarnings | undefined,
 ): AppendExpectation | undefined {
   const condition = givenCondition(call, options, inputs[0], mistakes);
-  if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[]))
+  if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[])) {
     mistakes?.report(call, "several keys", () => ONLY_FIRST_KEY);
+  }
   return condition;
 }
 
@@ -75,8 +76,9 @@ function givenCondition(
     const hasKey = ((first as { readonly key?: unknown } | undefined)?.key ?? null) !== null;
     const name = hasKey || ifOffset === null ? "lastKeyOffset" : "nextOffset";
     if (ifOffset !== null) checkOffset("ifOffset", ifOffset);
-    if (condition[name] !== undefined && condition[name] !== ifOffset)
+    if (condition[name] !== undefined && condition[name] !== ifOffset) {
       throw invalid(`ifOffset and expect.${name} differ`, "they mean the same: give one of them");
+    }
     return { ...condition, [name]: ifOffset };
   }
   if (condition.nextOffset !== undefined || condition.lastKeyOffset !== undefined) return condition;
@@ -96,8 +98,9 @@ function withoutCondition(name: "expect" | "ifOffset"): string {
 function checkedExpectation(expect: AppendExpectation): AppendExpectation {
   if (typeof expect !== "object") throw invalid(`expect is ${kindOf(expect)}`, EXAMPLE);
   for (const [name, offset] of Object.entries(expect) as [string, unknown][]) {
-    if (name !== "nextOffset" && name !== "lastKeyOffset")
+    if (name !== "nextOffset" && name !== "lastKeyOffset") {
       throw invalid(`there is no condition "${name}"`, EXAMPLE);
+    }
     if (offset === undefined || (offset === null && name === "lastKeyOffset")) continue;
     checkOffset(`expect.${name}`, offset);
   }

@@ -48,14 +48,16 @@ const EXAMPLE = "write { delayMs: 60_000 } or { runAt: date }";
 export function runAtIn(options: DelayOptions, clock: Clock): number | undefined {
   for (const name in options) {
     const isMisspelt = !(name in DELAY_OPTIONS) && OTHER_NAMES.test(name);
-    if (isMisspelt && Reflect.get(options, name) !== undefined)
+    if (isMisspelt && Reflect.get(options, name) !== undefined) {
       throw invalid(`an append has no option "${name}"`, EXAMPLE);
+    }
   }
   const { delayMs, runAt } = options;
   if (delayMs === undefined) return runAt === undefined ? undefined : checkedTime(runAt, clock);
   if (runAt !== undefined) throw invalid("both delayMs and runAt are given", "give one of them");
-  if (typeof delayMs === "number" && delayMs >= 0 && delayMs <= MAX_JOB_DELAY_MS)
+  if (typeof delayMs === "number" && delayMs >= 0 && delayMs <= MAX_JOB_DELAY_MS) {
     return Math.ceil(clock.wallMs() + delayMs);
+  }
   throw invalid(
     `delayMs is ${kindOf(delayMs)}`,
     "give a number of milliseconds from 0 up to a year; runAt takes a time, also a past one",
@@ -135,7 +137,7 @@ export class DelayLimit {
     const { binding, clock, closing, policy } = this.#context;
     const delayMs = runAtMs - clock.wallMs();
     let keptMs: number | undefined;
-    while (keptMs === undefined)
+    while (keptMs === undefined) {
       try {
         this.#asking ??= this.#ask().finally(() => (this.#asking = undefined));
         keptMs = await this.#asking;
@@ -143,6 +145,7 @@ export class DelayLimit {
         const mayRetry = policy.enabled && !closing.aborted && isTransient(LogError.from(thrown));
         if (!mayRetry || !isWaiting()) throw thrown;
       }
+    }
     if (delayMs >= keptMs) throw errorAbout(binding.name, beyondRetention(delayMs, keptMs));
   }
 

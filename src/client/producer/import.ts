@@ -179,8 +179,9 @@ class Import {
         const known = Math.min(read.length, this.#stillKnown);
         this.#skipped += known;
         if (known === read.length) continue;
-        if (this.#skipped > 0 && this.#options.expectLastKeyOffset !== undefined)
+        if (this.#skipped > 0 && this.#options.expectLastKeyOffset !== undefined) {
           throw partlyKnown();
+        }
         await this.#nextTurn();
         if (signal.aborted) throw signal.reason;
         this.#send(known === 0 ? read : read.slice(known));
@@ -193,7 +194,7 @@ class Import {
   async #openName(): Promise<void> {
     const { signal } = this.#reading;
     const { onOutage } = this.#options;
-    while (this.#knownEnd === undefined)
+    while (this.#knownEnd === undefined) {
       try {
         this.#knownEnd = ((await within(signal, this.#producer.lastSequence)) ?? -1) + 1;
       } catch (thrown) {
@@ -202,6 +203,7 @@ class Import {
         onOutage(error);
         await sleep(this.#options.scheduler, REOPEN_MS, signal);
       }
+    }
     this.#firstSequence ??= this.#knownEnd;
   }
 
@@ -225,8 +227,9 @@ class Import {
       const earlyMs = this.#startedMs + (this.#sent / recordsPerSecond) * 1000 - clock.nowMs();
       if (earlyMs > 1) await sleep(scheduler, earlyMs, signal);
     }
-    while (this.#pending[0] !== undefined && this.#producer.bufferedBytes >= maxBufferedBytes)
+    while (this.#pending[0] !== undefined && this.#producer.bufferedBytes >= maxBufferedBytes) {
       await within(signal, this.#pending[0]);
+    }
   }
 
   #send(batch: Batch): void {
@@ -315,7 +318,8 @@ async function* each(batches: AsyncIterable<Batch> | Iterable<Batch>): AsyncGene
 
 function sizeOf(batch: Batch): BatchSize {
   let valueBytes = 0;
-  for (const { value } of batch)
+  for (const { value } of batch) {
     valueBytes += typeof value === "string" ? Buffer.byteLength(value) : (value?.length ?? 0);
+  }
   return { records: batch.length, valueBytes };
 }

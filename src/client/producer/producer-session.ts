@@ -230,9 +230,9 @@ export class ProducerSession {
       this.#lastFailure = undefined;
       this.#sender.pipelinesConditions = this.#mayPipelineConditions && opened.pipelinesConditions;
       if (this.#mayPipelineConditions) this.#buffer.rejectOvertaken();
-      if (this.#mayPipelineConditions && !opened.pipelinesConditions)
+      if (this.#mayPipelineConditions && !opened.pipelinesConditions) {
         await this.#resendInSteps(stream, scope.signal);
-      else this.#resend(stream, this.#unwritten());
+      } else this.#resend(stream, this.#unwritten());
       this.#sender.stream = stream;
       this.#sender.schedule();
       // Close the stream when it becomes idle. If it stayed open and broke much later, the producer
@@ -289,10 +289,11 @@ export class ProducerSession {
       if (error.code === "PRODUCER_FENCED") this.#end(error);
       throw error;
     });
-    if (this.#producerId !== 0 && opened.producerId !== this.#producerId)
+    if (this.#producerId !== 0 && opened.producerId !== this.#producerId) {
       throw new LogError("SEQUENCE_CONFLICT", `the log has forgotten what "${name}" appended`, {
         hint: "make a new producer, and compare its lastSequence with what was to be written",
       });
+    }
     if (this.#producerId === 0) this.#buffer.continueAt(opened.nextSequence);
     this.#producerId = opened.producerId;
     this.#epoch = opened.producerEpoch;
@@ -327,8 +328,9 @@ export class ProducerSession {
     const from = Math.max(this.#buffer.acknowledgedEnd, this.#barrier);
     const search = { producerId: this.#producerId, from, barrier };
     try {
-      for await (const found of committedAppends(channel, search, signal))
+      for await (const found of committedAppends(channel, search, signal)) {
         this.#buffer.acknowledge(found.sequence, found.offset, found.term, found.index);
+      }
     } catch (thrown) {
       const error = LogError.from(thrown);
       if (error.code !== "OFFSET_TRIMMED") throw error;
@@ -340,8 +342,9 @@ export class ProducerSession {
       // That part of the log is gone. Only batches that were certainly not written are sent again.
       const message = "the log was trimmed before the append's outcome could be read";
       const lost = copyError(error, { message, outcome: "unknown", hint: undefined });
-      for (const batch of this.#buffer.sent())
+      for (const batch of this.#buffer.sent()) {
         if (batch.maybeWritten) this.#buffer.reject(batch, lost);
+      }
     }
     for (const batch of this.#buffer.sent()) markWritten(batch, false);
   }

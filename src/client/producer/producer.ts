@@ -312,8 +312,9 @@ export class LogProducer<V> implements Producer<V> {
     };
     if (signal !== undefined) this.#followSignal(append, signal);
     this.#buffer.push(append);
-    if (runAtMs !== undefined)
+    if (runAtMs !== undefined) {
       void this.#holdUntilChecked(append, runAtMs, options.delayMs !== undefined);
+    }
     this.#setTimer(append.deadlineMs);
     this.#session.wake();
     this.#sender.schedule();
@@ -371,10 +372,11 @@ export class LogProducer<V> implements Producer<V> {
   #checkedSequence(sequence: number | undefined): number | undefined {
     const isNumbered = sequence !== undefined;
     if (isNumbered && this.#name === undefined) throw needsName("sequences");
-    if ((this.#isNumbered ?? isNumbered) !== isNumbered)
+    if ((this.#isNumbered ?? isNumbered) !== isNumbered) {
       throw new LogError("INVALID_ARGUMENT", "some appends have a sequence and others have none", {
         hint: "give one to each append, or to none",
       });
+    }
     if (!isNumbered || sequence === this.#failed.lowest) return sequence;
     const free = sequence < this.#nextSequence ? this.#lowestFree() : 0;
     const lowest = Math.min(free, this.#failed.lowest ?? free);
@@ -427,8 +429,9 @@ export class LogProducer<V> implements Producer<V> {
     const why =
       this.#stopped ??
       new LogError("ABORTED", `the append with sequence ${sequence} failed: ${error.message}`);
-    for (const later of [...this.#buffer.unsettled()])
+    for (const later of [...this.#buffer.unsettled()]) {
       if (later.serial > serial) this.#giveUp(later, why);
+    }
     this.#rejecting = false;
   }
 
@@ -442,8 +445,9 @@ export class LogProducer<V> implements Producer<V> {
    */
   #lowestFree(): number {
     let lowest = this.#lowestSequence;
-    for (const { recordCount, sequence = 0 } of this.#buffer.unsettled())
+    for (const { recordCount, sequence = 0 } of this.#buffer.unsettled()) {
       lowest = Math.max(lowest, sequence + recordCount);
+    }
     return lowest;
   }
 
@@ -509,10 +513,12 @@ export class LogProducer<V> implements Producer<V> {
     const last = this.#session.lastFailure;
     const sent = append.state === "sent";
     const bySignal = this.#context.clock.nowMs() < append.deadlineMs;
-    if (why.code === "TIMEOUT")
+    if (why.code === "TIMEOUT") {
       this.#backlog.timedOut(this.#buffer.bytes, append.sinceMs, bySignal);
-    if (!sent && why.code === "TIMEOUT" && last !== undefined)
+    }
+    if (!sent && why.code === "TIMEOUT" && last !== undefined) {
       return this.#buffer.giveUp(append, abandonedCallError(why, last));
+    }
     const hint = sent
       ? "it may still be written: read from the last acknowledged offset on to find out"
       : "it was never sent";
@@ -531,8 +537,9 @@ export class LogProducer<V> implements Producer<V> {
 /** Returns an acknowledgement for each record of a batch. */
 function acksFrom({ offset, term, index, duplicate }: AppendAck, count: number): AppendAck[] {
   const acks: AppendAck[] = [];
-  for (let at = 0; at < count; at++)
+  for (let at = 0; at < count; at++) {
     acks.push({ offset: offset < 0 ? offset : offset + at, term, index, duplicate });
+  }
   return acks;
 }
 

@@ -49,8 +49,9 @@ export class DeadLetters {
         const message = `the dead letter cannot be written: ${error.message}`;
         // This error becomes the job's error, of which the queue stores only the message. The
         // advice therefore goes into the message, and not into the error's `hint`.
-        if (error.code === "LOG_NOT_FOUND")
+        if (error.code === "LOG_NOT_FOUND") {
           throw new LogError(error.code, `${message}; ${AFTER_DELETION}`);
+        }
         if (!isTransient(error)) throw copyError(error, { message });
         await retries.pause(error, signal);
         signal.throwIfAborted();

@@ -42,10 +42,12 @@ export class JobRunner<V> {
     const { id } = job;
     const { deadLetters, handler } = this.#settings;
     try {
-      if (!id.dead)
+      if (!id.dead) {
         return { id, results: this.#encode(await handler(new DecodedJob(job, this.#codec))) };
-      if (deadLetters === undefined)
+      }
+      if (deadLetters === undefined) {
         throw new LogError("INVALID_ARGUMENT", "the worker has no log for dead letters");
+      }
       return { id, results: NO_RESULTS, letterOffset: await deadLetters.append(job) };
     } catch (thrown) {
       const verdict = verdictOf(thrown);
@@ -92,15 +94,17 @@ export class JobRunner<V> {
     // A handler should throw RetryLater or GiveUp. If it returns one, that is treated as a throw.
     if (verdictOf(returned) !== undefined) throw returned as Error;
     if (!this.#settings.hasResults) {
-      if (looksLikeResults(returned))
+      if (looksLikeResults(returned)) {
         this.#warn("results", "ignores the returned records, because the queue has no source.");
+      }
       return NO_RESULTS;
     }
-    if (!Array.isArray(returned))
+    if (!Array.isArray(returned)) {
       throw invalid(
         `the handler returned ${kindOf(returned)}, not an array of records`,
         "return [{ key, value }] to append results, or return nothing",
       );
+    }
     if (returned.length === 0) return NO_RESULTS;
     try {
       return encodeInputs(returned, this.#resultCodec, this.#context.mistakes);

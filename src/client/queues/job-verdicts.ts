@@ -59,8 +59,9 @@ function mark(error: Error, verdict: Verdict): void {
 }
 
 function checkedDelay(delayMs: unknown): number {
-  if (typeof delayMs === "number" && delayMs >= 0 && delayMs <= MAX_JOB_DELAY_MS)
+  if (typeof delayMs === "number" && delayMs >= 0 && delayMs <= MAX_JOB_DELAY_MS) {
     return Math.ceil(delayMs);
+  }
   throw invalid(
     `the delay of RetryLater is ${kindOf(delayMs)}, not a number of milliseconds from 0 to a year`,
     "write new RetryLater(60_000), or new RetryLater(Math.max(0, time - Date.now()))",

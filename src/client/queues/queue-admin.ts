@@ -188,8 +188,9 @@ export function createQueueAdmin(
   return {
     async queues(options = {}) {
       const answer = await ask({}, options);
-      if (answer.queues.length === 0 && answer.unconfirmed === true)
+      if (answer.queues.length === 0 && answer.unconfirmed === true) {
         throw about(notKnown("whether the log has queues"));
+      }
       return answer.queues.map((queue) => queueInfoOf(queue, answer));
     },
     describeQueue,
@@ -241,8 +242,9 @@ async function describe(
     const details = queueDetailsOf(found, answer);
     return isFromOldNode(details) ? pageOf(details, options, clock.wallMs()) : details;
   }
-  if (answer.unconfirmed === true)
+  if (answer.unconfirmed === true) {
     throw errorAbout(binding.name, notKnown(`whether there is a queue ${JSON.stringify(name)}`));
+  }
   const others = (await ask({}, options)).queues.flatMap((other) => other.name ?? []);
   throw errorAbout(binding.name, unknownQueue(name, nearest(name, others)));
 }
@@ -297,8 +299,9 @@ async function retry(
   } catch (thrown) {
     // A leader of an older release ignores `delayed` and `failed`, and answers INVALID_ARGUMENT
     // because the request seems to select no job. That case gets a clearer error.
-    if (!(which.delayed || which.failed) || LogError.from(thrown).code !== "INVALID_ARGUMENT")
+    if (!(which.delayed || which.failed) || LogError.from(thrown).code !== "INVALID_ARGUMENT") {
       throw thrown;
+    }
     const found = await describeQueue(queue, { ...options, maxJobs: 1 }).catch(() => undefined);
     if (found === undefined || !isFromOldNode(found)) throw thrown;
     throw errorAbout(context.binding.name, earlierNode("retries only parked jobs"));
@@ -388,18 +391,20 @@ async function confirmedQueues(
 function settingsOf(changes: QueueChanges): Settings {
   rejectUnknownOptions("changeQueue()", changes, CHANGES);
   const { rate, window } = changes;
-  if (rate === undefined && window === undefined)
+  if (rate === undefined && window === undefined) {
     throw invalid("changeQueue() has nothing to change", "give window, rate or both");
+  }
   checkRange("window", window, 1, MAX_QUEUE_WINDOW);
   if (rate === undefined) return { window };
   if (rate === null) return { window, rate: { jobs: 0, perMs: 0 } };
   rejectUnknownOptions("changeQueue()", rate, RATE, "rate.");
   const { jobs, perMs } = rate;
-  if (jobs === undefined || perMs === undefined)
+  if (jobs === undefined || perMs === undefined) {
     throw invalid(
       "a rate needs jobs and perMs",
       "write { jobs: 10, perMs: 1000 }, or null for no limit",
     );
+  }
   checkRange("rate.jobs", jobs, 1, MAX_RATE_JOBS);
   checkRange("rate.perMs", perMs, 1, MAX_RATE_PERIOD_MS);
   return { window, rate: { jobs, perMs } };

@@ -98,11 +98,12 @@ const WORK_OPTIONS: Names<WorkOptions> = {
 
 /** @throws LogError INVALID_ARGUMENT */
 export function checkQueueArguments<V>(name: unknown, options: QueueOptions<V>): void {
-  if (typeof name !== "string" || name === "")
+  if (typeof name !== "string" || name === "") {
     throw invalid(
       `the name of the queue is ${name === "" ? "empty" : kindOf(name)}`,
       'write log.queue("billing", { source, order, codec })',
     );
+  }
   refuseMisplaced("queue()", options, WORK_OPTIONS, "queue.work(handler, options)");
   rejectUnknownOptions("queue()", options, QUEUE_OPTIONS);
   const { codec, from, source, window } = options;
@@ -114,11 +115,12 @@ export function checkQueueArguments<V>(name: unknown, options: QueueOptions<V>):
 
 /** @throws LogError INVALID_ARGUMENT */
 export function checkWorkArguments(handler: unknown, options: WorkOptions): void {
-  if (typeof handler !== "function")
+  if (typeof handler !== "function") {
     throw invalid(
       `the handler is ${kindOf(handler)}, not a function`,
       "write queue.work(async (job) => { … }, { concurrency: 16 })",
     );
+  }
   refuseMisplaced("work()", options, QUEUE_OPTIONS, "log.queue(name, options)");
   rejectUnknownOptions("work()", options, WORK_OPTIONS);
   checkRange("concurrency", options.concurrency, 1, MAX_OPEN_JOBS);
@@ -133,20 +135,23 @@ export function checkWorkArguments(handler: unknown, options: WorkOptions): void
   checkType("onNotice", options.onNotice, "function", "give (message) => { … }");
   checkType("workerName", options.workerName, "string", "give a string");
   const { signal } = options;
-  if (signal !== undefined && !("aborted" in Object(signal)))
+  if (signal !== undefined && !("aborted" in Object(signal))) {
     throw invalid(`the signal is ${kindOf(signal)}`, "give an AbortSignal: controller.signal");
+  }
 }
 
 /** Refuses an option that belongs to the other of the two calls. */
 function refuseMisplaced(call: string, given: unknown, others: AnyNames, otherCall: string): void {
   const name = Object.keys(others).find((one) => Object(given)[one] !== undefined);
-  if (name !== undefined)
+  if (name !== undefined) {
     throw invalid(`${call} has no option "${name}"`, `it belongs in ${otherCall}`);
+  }
 }
 
 function checkType(name: string, value: unknown, type: string, hint: string): void {
-  if (value !== undefined && typeof value !== type)
+  if (value !== undefined && typeof value !== type) {
     throw invalid(`${name} is ${kindOf(value)}, not a ${type}`, hint);
+  }
 }
 
 function checkNumber(name: string, value: unknown, max: number, hint: string): void {

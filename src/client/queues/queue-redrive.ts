@@ -88,8 +88,9 @@ const LETTERS_AT_ONCE = 1000;
 export function checkRedriveOptions(options: RedriveOptions): void {
   rejectUnknownOptions("redriveQueue()", options, REDRIVE_OPTIONS);
   const { dryRun = false, from } = options;
-  if (typeof dryRun !== "boolean")
+  if (typeof dryRun !== "boolean") {
     throw invalid(`dryRun is ${kindOf(dryRun)}`, "give true or false");
+  }
   checkFrom(from);
 }
 
@@ -111,11 +112,12 @@ export class Redrive {
 
   constructor(context: ClientContext, name: string, queue: QueueInfo, options: RedriveOptions) {
     const { source } = queue;
-    if (source === null || source === "")
+    if (source === null || source === "") {
       throw errorAbout(
         context.binding.name,
         source === null ? deletedSource(name, "queue") : hiddenSource(),
       );
+    }
     this.#context = context;
     this.#source = source === undefined ? context : context.forLog(source);
     this.#name = name;
@@ -193,13 +195,14 @@ export class Redrive {
     };
     let sourceMs: number | undefined;
     let count = 0;
-    for await (const letters of this.#letters(log, log.first, log.end))
+    for await (const letters of this.#letters(log, log.first, log.end)) {
       if (this.#options.dryRun === true) count += letters.length;
       else if (letters.length > 0) {
         sourceMs = await this.#waitUntilAfter(letters, sourceMs ?? (await askSourceMs()));
         this.#hasSent = true;
         count += (await Promise.all(letters.map(send))).filter(Boolean).length;
       }
+    }
     return count;
   }
 

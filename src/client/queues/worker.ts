@@ -133,8 +133,9 @@ export class Worker<V> {
    */
   #leaveOutdatedStream(): void {
     const stream = this.#stream;
-    if (stream?.isJoined === true && stream.join.deadLettersId !== this.#settings.deadLettersId)
+    if (stream?.isJoined === true && stream.join.deadLettersId !== this.#settings.deadLettersId) {
       this.#cancelAbandoned = stream.abandon(NEW_SETTINGS);
+    }
   }
 
   get #isDone(): boolean {
@@ -146,8 +147,9 @@ export class Worker<V> {
     const { maxElapsedMs } = this.#context.policy;
     if (this.#maxOutageMs > maxElapsedMs) this.#retries.setTimeLimit(maxElapsedMs);
     this.#stream?.stop();
-    if (this.#isDone && this.#stream === undefined)
+    if (this.#isDone && this.#stream === undefined) {
       this.#life.end(new LogError("CLOSED", "the worker is stopped"));
+    }
     this.#limitLastWait();
   }
 
@@ -187,9 +189,9 @@ export class Worker<V> {
       const stays = wasJoined && reason.code === "UNAVAILABLE" && reason.leader === undefined;
       const end = retries.failed(stays ? undefined : address, reason);
       if (end !== undefined) return end;
-      if (wasJoined)
+      if (wasJoined) {
         this.#outage = new Outage(this.#context, reason, (text) => this.#runner.notify(text));
-      else if (this.#outage !== undefined) this.#outage.cause = retries.last ?? reason;
+      } else if (this.#outage !== undefined) this.#outage.cause = retries.last ?? reason;
       if (!stays) address = retries.address;
       await retries.pause(reason, this.#life.signal);
     }
@@ -249,8 +251,9 @@ export class Worker<V> {
 
   #checkVerdict({ giveUp, retryAfterMs }: JobOutcome): void {
     if (giveUp === true) this.#warnIfLeaderIgnores("counts GiveUp as an ordinary failure");
-    if (retryAfterMs !== undefined)
+    if (retryAfterMs !== undefined) {
       this.#warnIfLeaderIgnores("counts RetryLater as an ordinary failure");
+    }
   }
 
   #warnIfLeaderIgnores(effect: string): void {

@@ -60,8 +60,9 @@ export class LinearizableGets {
     const answer = await callCluster(this.#context, "read", "Get", request, options);
     this.#answeredMs = clock.nowMs();
     // An older node does not report the leader, and does not support this stream.
-    if (followsClosely && answer.leader !== undefined)
+    if (followsClosely && answer.leader !== undefined) {
       this.#open(answer.leader || endpoints.anyMember());
+    }
     return answer;
   }
 

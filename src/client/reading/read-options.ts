@@ -115,12 +115,14 @@ const BATCHES_OPTIONS: Names<BatchesOptions> = { maxRecords: true };
 /** @throws LogError INVALID_ARGUMENT */
 export function checkBatchesOptions({ mistakes }: ClientContext, options: BatchesOptions): void {
   const example = "batches({ maxRecords: 100 })";
-  if (typeof options !== "object" || options === null)
+  if (typeof options !== "object" || options === null) {
     throw invalid(`the options of batches are ${kindOf(options)}`, example);
+  }
   mistakes?.checkOptions("batches()", options, BATCHES_OPTIONS);
   const { maxRecords = 1 } = options;
-  if (!Number.isSafeInteger(maxRecords) || maxRecords < 1)
+  if (!Number.isSafeInteger(maxRecords) || maxRecords < 1) {
     throw invalid(`maxRecords is ${kindOf(maxRecords)}`, `give 1, 2, 3 …: ${example}`);
+  }
 }
 
 const TIME_HINT = "give a Date, or whole milliseconds since 1970";
@@ -129,33 +131,39 @@ const TIME_HINT = "give a Date, or whole milliseconds since 1970";
 export function checkTailOptions<V>(options: TailOptions<V>): void {
   const { from, key, to = "end", maxBytes = 1 } = options;
   checkTo(to);
-  if (!(maxBytes >= 1 && maxBytes <= MAX_BATCH_BYTES))
+  if (!(maxBytes >= 1 && maxBytes <= MAX_BATCH_BYTES)) {
     throw new LogError("INVALID_ARGUMENT", `maxBytes is ${shownOption(maxBytes)}`, {
       hint: `give 1 to ${MAX_BATCH_BYTES}`,
     });
+  }
   checkReadOptions(options);
   if (!isLastOfKey(from)) return checkFrom(from);
   count("from.lastOfKey", from.lastOfKey);
-  if (key === undefined || key === null)
+  if (key === undefined || key === null) {
     throw invalid("from.lastOfKey needs a key", "give key too, or from: { last } for all keys");
+  }
 }
 
 function checkTo(to: NonNullable<TailOptions["to"]>): void {
   if (to === "end") return;
   if (typeof to === "number") return count("to", to);
-  if (typeof to !== "object" || to === null || !("timestamp" in to))
+  if (typeof to !== "object" || to === null || !("timestamp" in to)) {
     throw invalid(`to is ${shownOption(to)}`, 'give an offset as a number, "end" or { timestamp }');
+  }
   const surplus = ["offset", "last"].find((name) => name in to);
-  if (surplus !== undefined)
+  if (surplus !== undefined) {
     throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
+  }
   const { timestamp } = to;
   checkTime("to.timestamp", timestamp);
   // Null, "" and a timestamp in seconds are refused. They would be read as times in 1970, so the
   // tail would end without a record.
-  if (typeof timestamp !== "number" && !isDate(timestamp))
+  if (typeof timestamp !== "number" && !isDate(timestamp)) {
     throw invalid(`to.timestamp is ${shownOption(timestamp)}`, TIME_HINT);
-  if (looksLikeSeconds(timestamp))
+  }
+  if (looksLikeSeconds(timestamp)) {
     throw invalid(`to.timestamp is ${Number(timestamp)}, which looks like seconds`, TIME_HINT);
+  }
 }
 
 /**
@@ -176,15 +184,17 @@ export function timeOf(place: TailOptions["from" | "to"]): number | undefined {
 export function checkReadOptions<V>(options: ReadOptions<V>): void {
   checkCodec(options.codec, "decode");
   const key: unknown = options.key ?? "";
-  if (typeof key !== "string" && !isBytes(key))
+  if (typeof key !== "string" && !isBytes(key)) {
     throw invalid(`key is ${kindOf(key)}`, "give a string or bytes: convert it with String()");
+  }
   const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
   for (const [name, type] of Object.entries(types)) {
     const given = typeof options[name as keyof typeof types];
-    if (given !== "undefined" && given !== type)
+    if (given !== "undefined" && given !== type) {
       throw new LogError("INVALID_ARGUMENT", `${name} has the type ${given}`, {
         hint: `give a ${type}`,
       });
+    }
   }
 }
 
@@ -204,10 +214,11 @@ export function keyFilter({
 }: Pick<ReadOptions, "key" | "keyPrefix">): KeyFilter | undefined {
   const hasItsPrefix = (record: LogRecord) =>
     keyPrefix === undefined || hasPrefix(record, keyPrefix);
-  if (key === undefined || key === null)
+  if (key === undefined || key === null) {
     return keyPrefix === undefined
       ? undefined
       : { prefix: Buffer.from(keyPrefix), has: hasItsPrefix };
+  }
   const bytes = Buffer.from(key);
   const wanted = readKey(bytes);
   const isWanted = (found: LogRecord["key"]) =>
@@ -230,8 +241,9 @@ function hasPrefix({ key }: LogRecord, prefix: string): boolean {
 export function checkFrom(from: From = "start"): void {
   if (from === "start" || from === "end") return;
   const hint = 'give "start", "end", { offset }, { timestamp } or { last }';
-  if (typeof from !== "object" || from === null)
+  if (typeof from !== "object" || from === null) {
     throw invalid(`from is ${shownOption(from)}`, hint);
+  }
   if ("offset" in from) count("from.offset", from.offset);
   else if ("last" in from) count("from.last", from.last);
   else if ("timestamp" in from) checkTime("from.timestamp", from.timestamp);
@@ -274,8 +286,9 @@ export function startOffset(
     const nowMs = context.clock.wallMs();
     // If the log has a record at or after the requested time, that time is not in the future. It
     // only seems so because the local clock is behind.
-    if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer))
+    if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer)) {
       return answer;
+    }
     throw invalid(
       `the time ${timeText(atTimestamp)} is in the future: it is now ${timeText(nowMs)}`,
       "a group or a queue needs an offset, which that time does not have yet: " +

@@ -77,8 +77,9 @@ export class ReadWindow {
   }
 
   #leave(signal: AbortSignal, sinceMs: number, { hasSignal }: TimeLimit): void {
-    if (signal.aborted && LogError.from(signal.reason).code === "TIMEOUT")
+    if (signal.aborted && LogError.from(signal.reason).code === "TIMEOUT") {
       this.#backlog.timedOut(this.#unanswered, sinceMs, hasSignal);
+    }
     if (--this.#unanswered > 0) return;
     // No read is running or waiting, so any overload is over. The limit on concurrent reads returns
     // to its maximum.
@@ -86,8 +87,9 @@ export class ReadWindow {
   }
 
   #shrink(): void {
-    for (; this.#slots > Math.max(SLOTS.least, this.#inFlight); this.#slots--)
+    for (; this.#slots > Math.max(SLOTS.least, this.#inFlight); this.#slots--) {
       this.#permits.overdraw();
+    }
   }
 
   #answered(sinceMs: number, { timeoutMs }: TimeLimit): void {

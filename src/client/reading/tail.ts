@@ -238,8 +238,9 @@ export class TailIterator<V> implements Tail<V> {
    * error.
    */
   #throwUnlessStopped(thrown: unknown, ended: AbortSignal): void {
-    if (ended.aborted || this.#closing.signal.aborted || this.#options.signal?.aborted === true)
+    if (ended.aborted || this.#closing.signal.aborted || this.#options.signal?.aborted === true) {
       return;
+    }
     throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
   }
 
@@ -247,10 +248,11 @@ export class TailIterator<V> implements Tail<V> {
     signal: AbortSignal,
     ended: AbortSignal,
   ): AsyncGenerator<LogRecord<V>[], void, void> {
-    if (this.#iterating)
+    if (this.#iterating) {
       throw new LogError("INVALID_ARGUMENT", "the tail is already being read", {
         hint: "make another tail for a second loop",
       });
+    }
     this.#iterating = true;
     const { codec } = this.#options;
     try {
@@ -531,13 +533,15 @@ export class TailIterator<V> implements Tail<V> {
       if (timestamp >= (endMs ?? Infinity)) this.#end = Math.min(this.#end ?? Infinity, baseOffset);
       const to = this.#end ?? Infinity;
       if (baseOffset >= to) return;
-      if (baseOffset > position && baseOffset > compactedTo)
+      if (baseOffset > position && baseOffset > compactedTo) {
         throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
           hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
         });
+      }
       if (timestamp >= (this.#startMs ?? 0)) this.#startMs = undefined;
-      if (this.#startMs === undefined)
+      if (this.#startMs === undefined) {
         addRecords(records, frame, { from: position, to }, codecs.bytes, this.#options.headersOf);
+      }
       position = baseOffset + recordCount;
     }
   }
@@ -549,14 +553,16 @@ export class TailIterator<V> implements Tail<V> {
   async #lookUp(options: CallOptions): Promise<void> {
     const { from = "start", needsDeletions, to } = this.#options;
     if (this.#isHistory) this.#position ??= 0;
-    if (!isLastOfKey(from))
+    if (!isLastOfKey(from)) {
       this.#position ??= await offsetOf(from, (atTimestamp) =>
         this.#offsets(options, { atTimestamp, needsDeletions }),
       );
+    }
     if (typeof to === "number") this.#end ??= to;
     else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);
-    else if (to === "end" && (this.#keys?.key === undefined || isLastOfKey(from)))
+    else if (to === "end" && (this.#keys?.key === undefined || isLastOfKey(from))) {
       this.#end ??= (await this.#offsets(options)).highWatermark;
+    }
     if (isLastOfKey(from)) this.#position ??= await this.#startOfLast(from.lastOfKey, options);
   }
 

@@ -190,10 +190,11 @@ export class KeyValueView<V> implements View<V> {
   }
 
   async put(key: string, value: V, options?: ChangeOptions): Promise<AppendAck> {
-    if (value === null)
+    if (value === null) {
       throw new LogError("INVALID_ARGUMENT", `the value of ${JSON.stringify(key)} is null`, {
         hint: "del deletes a key",
       });
+    }
     warnOfFurtherPartitions(this.#context, "writes to");
     return this.#append(key, value, options);
   }
@@ -251,8 +252,9 @@ export class KeyValueView<V> implements View<V> {
       onTrimmed: "skip-to-start",
     });
     try {
-      for await (const { key, value, offset } of tail)
+      for await (const { key, value, offset } of tail) {
         if (typeof key === "string" && value !== null) yield [key, value, offset];
+      }
       // A stopped tail ends without an error, but the list of entries would be incomplete.
       if (stop.error !== undefined) throw stop.error;
     } catch (thrown) {
@@ -276,11 +278,13 @@ export class KeyValueView<V> implements View<V> {
       needsDeletions: !isFromFirst,
     });
     try {
-      for await (const { key, value, offset } of tail)
-        if (typeof key === "string")
+      for await (const { key, value, offset } of tail) {
+        if (typeof key === "string") {
           yield value === null
             ? { type: "del", key, value: null, offset }
             : { type: "put", key, value, offset };
+        }
+      }
     } catch (thrown) {
       if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
       throw errorAbout(this.#context.binding.name, copyError(thrown, { hint: LIST_AGAIN }));
@@ -336,8 +340,9 @@ export class KeyValueView<V> implements View<V> {
 
   /** Returns `key`. @throws LogError INVALID_ARGUMENT if it is outside the view's prefix */
   #own(key: string): string {
-    if (typeof key !== "string")
+    if (typeof key !== "string") {
       throw invalid(`the key is ${kindOf(key)}, not a string`, "convert it with String()");
+    }
     if (key.startsWith(this.#prefix)) return key;
     throw new LogError(
       "INVALID_ARGUMENT",

@@ -34,8 +34,9 @@ export function reportPartitions(
   partitions: number,
   use: PartitionUse,
 ): void {
-  if (partitions > 1)
+  if (partitions > 1) {
     mistakes.report(`the log ${topic}`, "partitions", () => usesOnlyFirst(topic, partitions, use));
+  }
 }
 
 /**

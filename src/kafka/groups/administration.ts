@@ -88,8 +88,9 @@ export const listGroups: Handler<typeof LIST_GROUPS> = async (context, request, 
   const log = context.node.defaultLog;
   // Clients ask again after this code. An empty list would say that there are no groups.
   const unknown = { error: "COORDINATOR_LOAD_IN_PROGRESS", groups: [] } as const;
-  if (context.coordination.running === undefined && log.healthy)
+  if (context.coordination.running === undefined && log.healthy) {
     return { error: "NONE", groups: [] };
+  }
   const [hasState, hasType] = [filterOf(request.states), filterOf(request.types)];
   try {
     const groups = [...(await knownGroups(context, call))]
@@ -164,8 +165,9 @@ export const deleteGroups: Handler<typeof DELETE_GROUPS> = async (context, reque
       call.session.administered("ForgetName", "PERMISSION_DENIED");
       throw deniedGroup();
     }
-    if (coordinator.groups.has(group))
+    if (coordinator.groups.has(group)) {
       throw new KafkaError("NON_EMPTY_GROUP", "the group has members");
+    }
     const failure = await coordinator.positions.forget(group).catch((why) => LogError.from(why));
     call.session.administered("ForgetName", failure?.code ?? "OK");
     // Another caller has just deleted the group.

@@ -59,8 +59,9 @@ export class Coordination {
     if (term === this.#running?.term) return;
     this.#running?.end();
     this.#running = undefined;
-    if (term !== undefined)
+    if (term !== undefined) {
       this.#running = new RunningCoordinator(this.#ports, term, log.replica().cursors.kafkaGroups);
+    }
   }
 }
 
@@ -195,8 +196,9 @@ export class RunningCoordinator implements KafkaMemberships {
     if (this.#hasEnded) return;
     // The changed groups are stored in the background. A failure can be ignored here, because any
     // response that depends on a change first calls `store` again and waits for it.
-    for (const group of this.#core.takeChanged())
+    for (const group of this.#core.takeChanged()) {
       this.store(group).catch(this.#ports.node.defaultLog.unexpected);
+    }
     const atMs = this.#core.wakeMs;
     if (atMs >= (this.#timer?.atMs ?? Infinity)) return;
     this.#timer?.cancel();

@@ -149,8 +149,9 @@ export class Coordinator {
       case "heartbeat":
         return hear(nowMs, group, request, "PreparingRebalance");
       case "commit":
-        if (group.members.size === 0 && request.generation < 0 && request.memberId === "")
+        if (group.members.size === 0 && request.generation < 0 && request.memberId === "") {
           return "NONE";
+        }
         // Members commit before they join again, so the old generation lasts until all have joined.
         return hear(nowMs, group, request, "CompletingRebalance");
       case "leave": {
@@ -174,8 +175,9 @@ export class Coordinator {
   }
 
   #refusalOfJoin(group: Group, memberId: string, profile: MemberMetadata): Verdict | undefined {
-    if (profile.sessionMs < MIN_KAFKA_SESSION_MS || profile.sessionMs > MAX_KAFKA_SESSION_MS)
+    if (profile.sessionMs < MIN_KAFKA_SESSION_MS || profile.sessionMs > MAX_KAFKA_SESSION_MS) {
       return "INVALID_SESSION_TIMEOUT";
+    }
     const known = group.members.get(memberId);
     const identity = group.identify({ memberId, instanceId: profile.instanceId });
     if (memberId !== "" && identity !== "NONE") return identity;

@@ -41,8 +41,9 @@ export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): voi
 export function forgettingDeletedTopics<A extends Api>(handler: Handler<A>): Handler<A> {
   return async (context, request, call) => {
     const answer = await handler(context, request, call);
-    if (context.coordination.running !== undefined)
+    if (context.coordination.running !== undefined) {
       forgetDeletedTopics(call, await knownTopics(context));
+    }
     return answer;
   };
 }

@@ -178,8 +178,9 @@ export class Group implements GroupView {
       this.hasChanged = true;
     }
     if (this.phase !== "Stable") return;
-    for (const member of this.members.values())
+    for (const member of this.members.values()) {
       this.#release(nowMs, member, { verdict: "NONE", assignment: member.assignment });
+    }
   }
 
   remove(nowMs: number, id: string): void {
@@ -196,8 +197,9 @@ export class Group implements GroupView {
    * This method does not set `hasChanged`, because the deletion or the seek stores the change.
    */
   reset(nowMs: number): void {
-    for (const member of this.members.values())
+    for (const member of this.members.values()) {
       this.#release(nowMs, member, { verdict: "UNKNOWN_MEMBER_ID" });
+    }
     this.members.clear();
   }
 
@@ -246,8 +248,9 @@ export class Group implements GroupView {
 
   #rebalance(nowMs: number): void {
     if (this.phase === "PreparingRebalance") return;
-    for (const member of this.members.values())
+    for (const member of this.members.values()) {
       this.#release(nowMs, member, { verdict: "REBALANCE_IN_PROGRESS" });
+    }
     this.#beginRound(nowMs, "PreparingRebalance");
   }
 

@@ -62,16 +62,19 @@ async function coordinatorFor(
     return { error, message, id: NO_BROKER, host: "", port: -1 };
   };
   // Clients retry for ever after most other codes.
-  if (keyType !== GROUP_KEY)
+  if (keyType !== GROUP_KEY) {
     return refusal("TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "Balsa has no transactions");
-  if (call.rights.length === 0)
+  }
+  if (call.rights.length === 0) {
     return refusal("GROUP_AUTHORIZATION_FAILED", call.fault ?? "the caller has no rights");
+  }
   const brokers = await context.brokers.list();
   const leaderId = context.node.defaultLog.status().raft?.leaderId;
   if (leaderId === undefined) return refusal("COORDINATOR_NOT_AVAILABLE", DURING_ELECTION);
   const broker = brokers.get(leaderId);
-  if (broker === undefined)
+  if (broker === undefined) {
     return refusal("COORDINATOR_NOT_AVAILABLE", "the default log has no leader with a Kafka port");
+  }
   return { error: "NONE", message: null, ...broker };
 }
 
@@ -83,8 +86,9 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
   try {
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, group, call);
-    if (knownClusterVersion(context.node) < SINCE_VERSION.kafka)
+    if (knownClusterVersion(context.node) < SINCE_VERSION.kafka) {
       throw new KafkaError("UNSUPPORTED_VERSION", "groups need `balsa upgrade`, which is final");
+    }
     const known = checkedMember(coordinator, request, topics, call);
     const profile = profileOf(request, known, topics, call);
     // Any member may become the leader, and then assigns the topics of all.
@@ -154,8 +158,9 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
     const own = { protocolType: protocolTypeOf(view), protocol: view?.protocol ?? null };
     const isCurrent = view?.generation === request.generation && view.members.has(request.memberId);
     const differs = (field: keyof typeof own) => (request[field] || own[field]) !== own[field];
-    if (isCurrent && (differs("protocolType") || differs("protocol")))
+    if (isCurrent && (differs("protocolType") || differs("protocol"))) {
       requireAccepted("INCONSISTENT_GROUP_PROTOCOL");
+    }
     const assignments = request.assignments.map(({ memberId, assignment }) => {
       return { memberId, assignment: new Uint8Array(assignment) };
     });
@@ -187,8 +192,9 @@ export const leaveGroup: Handler<typeof LEAVE_GROUP> = async (context, request, 
     // An admin tool may identify a static member by its instance id alone.
     const idOf = ({ instanceId, memberId }: (typeof named)[number]): string =>
       memberId || (staticMember(view, instanceId)?.id ?? "");
-    for (const memberId of new Set(named.map(idOf)))
+    for (const memberId of new Set(named.map(idOf))) {
       checkedMember(coordinator, { group, memberId }, topics, call);
+    }
     const members = named.map((one) => ({
       ...one,
       error: coordinator.decide({ type: "leave", group, ...one, memberId: idOf(one) }),

@@ -136,8 +136,9 @@ export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, reque
     const coordinator = coordinatorOf(context, group, call);
     const view = coordinator.groups.get(group);
     if (view === undefined && found.length === 0) throw unknownGroup();
-    if (protocolTypeOf(view) !== CONSUMER)
+    if (protocolTypeOf(view) !== CONSUMER) {
       throw new KafkaError("NON_EMPTY_GROUP", "the group has members that are not consumers");
+    }
     const subscribed = new Set(subscribedTopics(view));
     const offsets = new Map<LogId, undefined>();
     const checked = mapPartitions(request.topics, (index, topic): Checked => {

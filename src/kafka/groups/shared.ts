@@ -52,8 +52,9 @@ export function coordinatorOf(
   call: KafkaCall,
 ): RunningCoordinator {
   if (call.rights.length === 0) throw deniedGroup();
-  if (!isGroupName(group))
+  if (!isGroupName(group)) {
     throw new KafkaError("INVALID_GROUP_ID", "the name is empty or too long");
+  }
   const { running } = coordination;
   if (running === undefined) throw notCoordinator();
   return running;

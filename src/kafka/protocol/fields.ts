@@ -61,8 +61,9 @@ export class Writer {
   /** Makes room for `count` bytes, and returns where they begin. It may replace `bytes`. */
   take(count: number): number {
     if (this.at + count > this.bytes.length) {
-      if (this.at + count > this.#maxBytes)
+      if (this.at + count > this.#maxBytes) {
         throw new KafkaError("INVALID_REQUEST", "the answer to the request is too large");
+      }
       const larger = Buffer.allocUnsafe(Math.min(this.#maxBytes, 2 * this.bytes.length + count));
       this.bytes.copy(larger, 0, 0, this.at);
       this.bytes = larger;
@@ -313,8 +314,9 @@ export function struct<Fields extends Record<string, Field<unknown>>>(
       return value as Struct<Fields>;
     },
     write(writer, value, version) {
-      for (const [name, field] of entries)
+      for (const [name, field] of entries) {
         field.write(writer, (value as Record<string, unknown>)[name], version);
+      }
       taggedFields.write(writer, undefined, version);
     },
   };

@@ -86,8 +86,9 @@ export interface StoredBatch extends Omit<KafkaBatch, "records">, BatchTime {
  */
 export function translateBatches(batches: readonly StoredBatch[]): Buffer {
   let room = 0;
-  for (const { payload, recordCount } of batches)
+  for (const { payload, recordCount } of batches) {
     room += HEADER_BYTES + payload.length + recordCount * MAX_RECORD_GROWTH;
+  }
   const bytes = Buffer.allocUnsafe(room);
   let at = 0;
   for (const batch of batches) {
@@ -174,19 +175,24 @@ function seal(view: DataView): void {
  */
 export function openBatch(records: Uint8Array): SealedBatch {
   const bytes = Buffer.from(records.buffer, records.byteOffset, records.length);
-  if (bytes.length > MAGIC_AT && bytes[MAGIC_AT] !== MAGIC)
+  if (bytes.length > MAGIC_AT && bytes[MAGIC_AT] !== MAGIC) {
     throw new KafkaError("UNSUPPORTED_VERSION", "the records have a format of Kafka before 0.11");
+  }
   const size = bytes.length < HEADER_BYTES ? 0 : bytes.readInt32BE(8) + AFTER_LENGTH;
-  if (size < HEADER_BYTES || size > bytes.length)
+  if (size < HEADER_BYTES || size > bytes.length) {
     throw new KafkaError("CORRUPT_MESSAGE", "the batch is cut off");
-  if (bytes.readUInt32BE(CRC_AT) !== crc32c(viewOf(bytes), ATTRIBUTES_AT, size - ATTRIBUTES_AT))
+  }
+  if (bytes.readUInt32BE(CRC_AT) !== crc32c(viewOf(bytes), ATTRIBUTES_AT, size - ATTRIBUTES_AT)) {
     throw new KafkaError("CORRUPT_MESSAGE", "the checksum of the batch is wrong");
+  }
   const attributes = bytes.readInt16BE(ATTRIBUTES_AT);
-  if ((attributes & TRANSACTION_BITS) !== 0)
+  if ((attributes & TRANSACTION_BITS) !== 0) {
     throw new KafkaError("INVALID_RECORD", "the batch is part of a transaction");
+  }
   const codec = CODECS[attributes & CODEC_BITS];
-  if (codec === undefined)
+  if (codec === undefined) {
     throw new KafkaError("UNSUPPORTED_COMPRESSION_TYPE", "the batch has an unknown codec");
+  }
   const baseOffset = readInt64(bytes, 0);
   return {
     baseOffset,

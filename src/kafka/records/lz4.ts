@@ -23,16 +23,19 @@ export function* decodeLz4(bytes: Uint8Array, maxBytes: number): Decoding {
   output.reserve(contentSize ?? 0);
   for (let length = input.number(4); length !== 0; length = input.number(4)) {
     const block = input.take(length % STORED);
-    if (flags & BLOCK_CHECKSUMS && input.number(4) !== xxhash32(block))
+    if (flags & BLOCK_CHECKSUMS && input.number(4) !== xxhash32(block)) {
       throw corrupt("the checksum of a block is wrong");
+    }
     if (length >= STORED) output.append(block, 0, block.length);
     else decodeBlock(new Input(block), output, flags & INDEPENDENT_BLOCKS ? output.length : 0);
     yield;
   }
-  if (flags & CONTENT_CHECKSUM && input.number(4) !== xxhash32(output.written()))
+  if (flags & CONTENT_CHECKSUM && input.number(4) !== xxhash32(output.written())) {
     throw corrupt("the checksum of the content is wrong");
-  if (contentSize !== undefined && contentSize !== output.length)
+  }
+  if (contentSize !== undefined && contentSize !== output.length) {
     throw corrupt(`it announces ${contentSize} bytes, but has ${output.length}`);
+  }
   if (!input.isAtEnd) throw corrupt("bytes follow the end of the frame");
   return output.written();
 }
@@ -62,8 +65,9 @@ function decodeBlock(block: Input, output: BoundedOutput, windowStart: number): 
     output.append(block.bytes, start, block.at);
     if (block.isAtEnd) return;
     const distance = block.byte() + 256 * block.byte();
-    if (distance === 0 || distance > output.length - windowStart)
+    if (distance === 0 || distance > output.length - windowStart) {
       throw corrupt("a match begins outside the data");
+    }
     output.repeat(distance, MIN_MATCH + extended(token & 15, block));
   }
 }

@@ -83,8 +83,9 @@ function checkTime(time: number): number {
 
 function readHeaders(reader: RecordReader, count: number): RecordHeader[] {
   reader.headers += count;
-  if (reader.headers > MAX_BATCH_HEADERS)
+  if (reader.headers > MAX_BATCH_HEADERS) {
     throw new KafkaError("MESSAGE_TOO_LARGE", "the batch has too many headers");
+  }
   const headers: RecordHeader[] = [];
   while (headers.length < count) {
     const name = textOf(reader.viewOfNext(reader.count()));

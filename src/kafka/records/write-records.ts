@@ -87,8 +87,9 @@ class Pair {
   #skipRepeatedTime(reader: ProtoReader): boolean {
     const { at, bytes } = reader;
     const length = this.#lastTimeLength;
-    for (let i = 0; i < length; i++)
+    for (let i = 0; i < length; i++) {
       if (bytes[at + i] !== bytes[this.#lastTimeAt + i]) return false;
+    }
     reader.at += length;
     return length > 0;
   }

@@ -24,10 +24,12 @@ export function xxhash32(bytes: Uint8Array): number {
     hash = rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18);
   }
   hash = (hash + length) | 0;
-  for (; at + 4 <= length; at += 4)
+  for (; at + 4 <= length; at += 4) {
     hash = Math.imul(rotate(hash + Math.imul(view.getInt32(at, true), PRIME_3), 17), PRIME_4);
-  for (; at < length; at++)
+  }
+  for (; at < length; at++) {
     hash = Math.imul(rotate(hash + Math.imul(view.getUint8(at), PRIME_5), 11), PRIME_1);
+  }
   hash = Math.imul(hash ^ (hash >>> 15), PRIME_2);
   hash = Math.imul(hash ^ (hash >>> 13), PRIME_3);
   return (hash ^ (hash >>> 16)) >>> 0;

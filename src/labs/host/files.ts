@@ -15,15 +15,17 @@ export function openDisk(directory: string): Disk {
     read(name, position, length) {
       // A torn header may ask for any position and length.
       const bytes = new Uint8Array(Math.max(0, Math.min(length, size(name) - position)));
-      if (bytes.length > 0)
+      if (bytes.length > 0) {
         withFile(pathOf(name), O_RDONLY, (file) => fs.readSync(file, bytes, { position }));
+      }
       return bytes;
     },
     write(name, position, bytes) {
       withFile(pathOf(name), O_RDWR | O_CREAT, (file) => {
         let done = 0;
-        while (done < bytes.length)
+        while (done < bytes.length) {
           done += fs.writeSync(file, bytes, done, bytes.length - done, position + done);
+        }
       });
     },
     truncate: (name, length) => fs.truncateSync(pathOf(name), length),

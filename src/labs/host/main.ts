@@ -75,8 +75,9 @@ serve(addresses.get(id) ?? "", {
       const details = `a command may have at most ${MAX_TEXT_BYTES} bytes as JSON`;
       return answer({ code: grpc.status.INVALID_ARGUMENT, details });
     }
-    if (replica.status().role !== "leader")
+    if (replica.status().role !== "leader") {
       return answer({ code: grpc.status.FAILED_PRECONDITION, details: `${id} does not lead` });
+    }
     const command = commandOf(text);
     // Like a message, the answer waits until Raft's current call has been saved.
     machine.waiting.set(command, () => queueMicrotask(() => answer(null, {})));

@@ -72,8 +72,9 @@ export class Replica {
         const peer = nodes.get(to);
         if (peer === undefined) throw new Error(`host.send knows no node "${to}"`);
         // Raft repeats what is lost, so no message need wait for a peer.
-        if (this.#reaches(to) && peer.isReady())
+        if (this.#reaches(to) && peer.isReady()) {
           this.#outbox.push({ peer, json: JSON.stringify(message) });
+        }
       },
       apply: (index, command) => machine.apply(index, command),
       restore: (index, state) => {

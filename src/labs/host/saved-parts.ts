@@ -21,8 +21,9 @@ export function snapshotIndexOf({ snapshot }: Pick<Parts, "snapshot">): number {
 /** `saved.log` does not say at which index it begins, so this counts back from `lastIndex`. */
 export function split(saved: Saved, lastIndex: number): Parts {
   // Without type checks, a solution can save a text or an array, which has no parts.
-  if (typeof saved !== "object" || Array.isArray(saved))
+  if (typeof saved !== "object" || Array.isArray(saved)) {
     return { termAndVote: null, snapshot: null, entries: [], added: saved };
+  }
   const { term, vote, ...added } = saved;
   const snapshot = snapshotIndexOf(saved) > 0 ? saved.snapshot : null;
   if (snapshot !== null) added.snapshot = null;
@@ -33,8 +34,9 @@ export function split(saved: Saved, lastIndex: number): Parts {
 }
 
 export function join({ termAndVote, snapshot, entries, added }: Parts): Saved | null {
-  if (termAndVote === null)
+  if (termAndVote === null) {
     return isDeepStrictEqual(added, NOTHING_ADDED) ? null : (added as Saved);
+  }
   const saved = { ...termAndVote, ...added };
   if (snapshot !== null) saved.snapshot = snapshot;
   if (entries.length > 0) saved.log = [...added.log, ...entries];

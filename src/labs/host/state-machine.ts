@@ -10,8 +10,9 @@ export class StateMachine {
   readonly waiting = new Map<string, () => void>();
 
   apply(index: number, command: string | null): void {
-    if (index !== this.lastApplied + 1)
+    if (index !== this.lastApplied + 1) {
       throw new Error(`host.apply got entry ${index}, but needs entry ${this.lastApplied + 1}`);
+    }
     this.lastApplied = index;
     if (command === null) return;
     this.texts.push(command.slice(command.indexOf(" ") + 1));

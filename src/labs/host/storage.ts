@@ -70,8 +70,9 @@ function writeSnapshotFile({ disk, old, next }: Change): void {
 function switchToSnapshot({ log, disk, old, next }: Change): void {
   if (snapshotIndexOf(next) === snapshotIndexOf(old)) return;
   log.saveSnapshot(snapshotIndexOf(next), snapshotFileOf(next));
-  for (const name of disk.list())
+  for (const name of disk.list()) {
     if (name.startsWith("snapshot-") && name !== snapshotFileOf(next)) disk.remove(name);
+  }
 }
 
 /** Only after the cut and the snapshot does the log end where the new entries belong. */
@@ -79,8 +80,9 @@ function appendEntries({ log, old, next }: Change): void {
   const records = next.entries.slice(countStored(old, next)).map((entry) => {
     return { key: "entry", value: JSON.stringify(entry) };
   });
-  if (records.some(({ value }) => Buffer.byteLength(value) > MAX_VALUE_BYTES))
+  if (records.some(({ value }) => Buffer.byteLength(value) > MAX_VALUE_BYTES)) {
     throw new Error(`host.save got an entry of more than ${MAX_VALUE_BYTES} bytes`);
+  }
   while (records.length > 0) log.append(records.splice(0, MAX_BATCH));
 }
 
@@ -146,8 +148,9 @@ export class Storage {
 function readParts(log: Log, disk: Disk): Parts {
   const pointer = log.snapshot();
   const snapshot = pointer ? readJson<Snapshot>(disk, pointer.state) : null;
-  if (pointer && snapshot === null)
+  if (pointer && snapshot === null) {
     throw new Error(`the log's snapshot names the file "${pointer.state}", which is missing`);
+  }
   const entries: Entry[] = [];
   for (let offset = pointer?.offset ?? 0; offset < log.nextOffset(); offset++) {
     const value = log.read(offset)?.value;

@@ -38,12 +38,13 @@ function missingSync(steps: Steps, { changeAt, crashAt, isName, operation }: Har
   const guilt = `When the power failed, no ${sync} had made ${operation.label} durable.`;
   const endAt = steps.findIndex((step, at) => at > changeAt && endsCall(step));
   // A kill came before the call could sync, so the duty has passed to the next start.
-  if (changeAt >= 0 && endAt < crashAt && steps[endAt]?.kind === "kill")
+  if (changeAt >= 0 && endAt < crashAt && steps[endAt]?.kind === "kill") {
     return {
       step: steps[endAt + 1],
       guilt: `This start relies on what the killed process left in the cache. ${guilt}`,
       mark: `does not make ${operation.label} durable`,
     };
+  }
   return { step: steps[changeAt], guilt, mark: "not durable when the power failed" };
 }
 
@@ -73,12 +74,13 @@ function incompleteWrite(steps: Steps, { changeAt, crashAt, operation }: Harm): 
   const { file, range } = steps[changeAt]?.touched ?? {};
   const call = steps.slice(0, changeAt).findLast(({ kind }) => kind === "call");
   const cause = `The power can fail during ${operation.label}, before any sync.`;
-  if (call?.text.startsWith("append(") && (range?.[0] ?? 0) >= sizeBefore(steps, changeAt, file))
+  if (call?.text.startsWith("append(") && (range?.[0] ?? 0) >= sizeBefore(steps, changeAt, file)) {
     return {
       step: steps[crashAt + 1],
       guilt: `${cause} This start must detect an incomplete write, and discard it.`,
       mark: `mishandles the incomplete write to "${file}"`,
     };
+  }
   return {
     step: steps[changeAt],
     guilt: `${cause} Write a temporary file and rename it, or let openLog do without these bytes.`,

@@ -116,8 +116,9 @@ export class LabDisk {
   #write(name: string, position: number, bytes: Uint8Array): void {
     checkName("write", name);
     checkNumber("write", "position", position, MAX_FILE_BYTES);
-    if (!types.isUint8Array(bytes))
+    if (!types.isUint8Array(bytes)) {
       throw new Misuse(`disk.write needs a Uint8Array, but got ${shown(bytes).slice(0, 40)}`);
+    }
     checkNumber("write", "end (position + length)", position + bytes.length, MAX_FILE_BYTES);
     const label = `write("${name}", ${position}, ${bytes.length} bytes)`;
     if (this.directory.get(name) === undefined) {
@@ -130,8 +131,9 @@ export class LabDisk {
     }
     const operation = { number: ++this.changes, label };
     // The student may use the buffer again.
-    if (bytes.length > 0)
+    if (bytes.length > 0) {
       this.#file("write", name).write(operation, new Uint8Array(bytes), position);
+    }
     this.writtenBytes += bytes.length;
     this.#listener.changed(operation, { file: name, range: [position, position + bytes.length] });
   }

@@ -46,8 +46,9 @@ export function explore(
   for (const [at, call] of calls.entries()) {
     const later = calls.slice(at + 1).filter(({ type }) => type === "compact");
     if (call.type !== "compact" || later.length < 2) continue;
-    for (const moment of ofCalls[at] ?? [])
+    for (const moment of ofCalls[at] ?? []) {
       found ??= runner.attempt(() => compactAgain(runner, moment, later));
+    }
   }
   return found;
 }
@@ -59,8 +60,9 @@ export function explore(
 function compactAgain(runner: Runner, at: CrashPoint, compactions: readonly Call[]): void {
   const incarnation = runner.boot(at.crashed(KILL));
   incarnation.open();
-  for (const moment of compactions.flatMap((call) => incarnation.take(call)))
+  for (const moment of compactions.flatMap((call) => incarnation.take(call))) {
     runner.boot(moment.crashed(KILL)).open();
+  }
 }
 
 function recover(

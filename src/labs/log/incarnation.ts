@@ -131,8 +131,9 @@ export class Incarnation {
     };
     recorder?.add("call", "openLog()", this.disk.directory);
     const log = this.#run("openLog", () => program.start("openLog", start, print));
-    if (typeof log !== "object" || log === null)
+    if (typeof log !== "object" || log === null) {
       throw new Violation("Interface", `openLog returns ${shown(log)}, and not the log.`);
+    }
     this.#log = log;
     return this.#returned();
   }
@@ -220,10 +221,12 @@ export class Incarnation {
 
   #brokenBy(thrown: unknown, name: string): Violation {
     const { compiled } = this.#options.program;
-    if (thrown instanceof Misuse)
+    if (thrown instanceof Misuse) {
       return new Violation("Interface", `${thrown.message}${placeOf(compiled, thrown)}.`);
-    if (thrown instanceof MissingFile)
+    }
+    if (thrown instanceof MissingFile) {
       return new Violation("No Exception", `${thrown.message}${placeOf(compiled, thrown)}.`);
+    }
     return new Violation(
       "No Exception",
       `${name} ${printable(failureOf(compiled, thrown).problem)}.`,

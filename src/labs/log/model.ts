@@ -35,8 +35,9 @@ export const NOTHING: LogModel = {
 export function legal(call: Call, { minEnd: end, snapshots, before }: LogModel): Call {
   if (call.type === "append") return call;
   const covered = snapshots[0]?.offset ?? 0;
-  if (call.type === "saveSnapshot")
+  if (call.type === "saveSnapshot") {
     return { ...call, offset: Math.max(call.offset, covered + 1, before) };
+  }
   const lowest = call.type === "compact" ? before : Math.max(before, covered);
   return { ...call, offset: Math.max(lowest, Math.min(call.offset, end)) };
 }
@@ -48,8 +49,9 @@ export function promisesOf(call: Call, old: LogModel): readonly [LogModel, LogMo
     return [during, endingAt(during, during.records.length)];
   }
   const { offset } = call;
-  if (call.type === "truncateFrom")
+  if (call.type === "truncateFrom") {
     return [{ ...old, minEnd: offset }, endingAt(old, offset, "truncateFrom")];
+  }
   if (call.type === "compact") {
     const compacted = { ...old, before: offset };
     return [compacted, compacted];
@@ -88,15 +90,17 @@ export function inspect(ask: Ask, promised: LogModel, hasSnapshots: boolean): Lo
   const snapshot = hasSnapshots ? checkSnapshot(ask("snapshot"), promised) : undefined;
   const end = checkEnd(ask, promised, snapshot?.offset ?? 0);
   const first = hasSnapshots ? offsetOf(ask, "firstOffset") : 0;
-  if (first > end)
+  if (first > end) {
     throw new Violation(
       "Interface",
       `firstOffset() is ${first}, above nextOffset(), which is ${end}.`,
     );
+  }
   const now = endingAt({ ...promised, snapshots: [snapshot] }, end);
   const newest = new Map<string, number>();
-  for (const [offset, record] of now.records.slice(0, now.before).entries())
+  for (const [offset, record] of now.records.slice(0, now.before).entries()) {
     if (record !== undefined) newest.set(record.key, offset);
+  }
   /** For each key, the offset of the last record that the log has shown, if that has a value. */
   const values = new Map<string, number | undefined>();
   for (let offset = 0; offset <= end + 1; offset++) {
@@ -144,11 +148,13 @@ function offsetOf(ask: Ask, name: "nextOffset" | "firstOffset"): number {
 }
 
 function checkSnapshot(answer: unknown, { snapshots }: LogModel): Snapshot | undefined {
-  if (answer === null)
+  if (answer === null) {
     throw new Violation("Interface", "snapshot() returns null, where it must return undefined.");
+  }
   const { offset, state } = (answer ?? {}) as Partial<Snapshot>;
-  for (const one of snapshots)
+  for (const one of snapshots) {
     if (one ? one.offset === offset && one.state === state : answer === undefined) return one;
+  }
   const allowed = snapshots.map((one) => answerText(one)).join(" or ");
   throw new Violation(
     "Whole Snapshot",
@@ -159,10 +165,12 @@ function checkSnapshot(answer: unknown, { snapshots }: LogModel): Snapshot | und
 function checkEnd(ask: Ask, { records, minEnd, dropped }: LogModel, covered: number): number {
   const end = offsetOf(ask, "nextOffset");
   const is = `nextOffset() is ${end}`;
-  if (end < covered)
+  if (end < covered) {
     throw new Violation("Durability", `${is}, although the snapshot covers all below @${covered}.`);
-  if (end < minEnd)
+  }
+  if (end < minEnd) {
     throw new Violation("Durability", `${is}, although the log has promised all below @${minEnd}.`);
+  }
   const latest = Math.max(records.length, covered);
   if (end <= latest) return end;
   const extra = extraText(peek(ask, latest), latest, dropped);
@@ -193,8 +201,9 @@ function checkRecord(
   if (isRight && offset >= first) return record;
   const returns = `read(${offset}) returns ${answerText(answer)}`;
   if (isRight) throw new Violation("Interface", `${returns}, although firstOffset() is ${first}.`);
-  if (typeof key !== "string" || (typeof value !== "string" && value !== null))
+  if (typeof key !== "string" || (typeof value !== "string" && value !== null)) {
     throw new Violation("Interface", `${returns}, which is neither { key, value } nor undefined.`);
+  }
   const truth = record ? `${recordText(record)} was appended there` : "there is no such record";
   const looksRight = record && recordText(record) === answerText(answer);
   const detail = looksRight ? differenceOf({ key, value }, record) : "";
@@ -222,17 +231,19 @@ function checkMissing(
   const isCovered = offset < (snapshot?.offset ?? 0);
   if (isCovered && offset < first) return;
   const gone = goneText(record, offset);
-  if (offset >= before && isCovered)
+  if (offset >= before && isCovered) {
     throw new Violation("No Gap", `The record ${gone}, although firstOffset() is ${first}.`);
+  }
   if (offset >= before) {
     const why = offset < first ? "no snapshot covers it" : "the log has promised it";
     throw new Violation("Durability", `The record ${gone}, although ${why}.`);
   }
-  if (record.value !== null)
+  if (record.value !== null) {
     throw new Violation(
       "Newest Stays",
       `${gone}, although it is its key's newest below @${before}.`,
     );
+  }
   if (olderValue === undefined && (snapshot === undefined || isCovered)) return;
   const where =
     olderValue === undefined ? "may be in the snapshot" : `at @${olderValue} is readable`;
@@ -244,8 +255,9 @@ function checkMissing(
 
 export function answerText(answer: unknown): string {
   const { key, value } = (answer ?? {}) as Partial<LogRecord>;
-  if (typeof key === "string" && (typeof value === "string" || value === null))
+  if (typeof key === "string" && (typeof value === "string" || value === null)) {
     return recordText({ key, value });
+  }
   const text = visible(shown(answer));
   return text.length > 140 ? `${text.slice(0, 140)}…` : text;
 }

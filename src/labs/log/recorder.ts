@@ -69,8 +69,9 @@ export class Recorder {
   #hasRoom(what: keyof typeof MAX_SHOWN): boolean {
     if (this.isPaused) return false;
     const count = this.#shown[what]++;
-    if (count === MAX_SHOWN[what])
+    if (count === MAX_SHOWN[what]) {
       this.add("note", `This call makes more ${what === "looks" ? "reads" : what} than are shown.`);
+    }
     return count < MAX_SHOWN[what];
   }
 }

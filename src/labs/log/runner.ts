@@ -46,8 +46,9 @@ export class Runner {
       if (finishes(fromStart, () => this.#incarnation?.running?.beganMs, limitMs)) return undefined;
       throw (this.#incarnation as Incarnation).endless;
     } catch (thrown) {
-      if (thrown instanceof Violation)
+      if (thrown instanceof Violation) {
         return { broken: thrown, steps: this.#incarnation?.steps ?? [] };
+      }
       throw thrown;
     }
   }

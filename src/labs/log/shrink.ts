@@ -85,8 +85,9 @@ function joined(steps: readonly Step[], at: number): Step[] | undefined {
 }
 
 function smaller(step: Step): Step[] {
-  if ("offset" in step && step.offset > 0)
+  if ("offset" in step && step.offset > 0) {
     return [step.offset >> 1, step.offset - 1].map((offset) => ({ ...step, offset }));
+  }
   if (step.type !== "append" || step.records.length === 1) return [];
   return step.records.map((_, at) => ({ ...step, records: step.records.toSpliced(-1 - at, 1) }));
 }

@@ -35,8 +35,9 @@ export function storyOf(steps: readonly DiskStep[], blame: Blame | undefined): s
     const isRoutine = at === 0 || head.text.startsWith("append(");
     // Only a call after which all answers were right has this answer.
     const hasPassed = body.at(-1)?.text.startsWith("returns;") && next?.kind === "call";
-    if (isRoutine && hasPassed && !body.some((step) => step === blame?.step))
+    if (isRoutine && hasPassed && !body.some((step) => step === blame?.step)) {
       return foldedLines(head, body);
+    }
     const shown = next === undefined ? body : body.filter((step) => !isLook(step));
     return [textOf(head, blame), ...bodyLines(shown, blame).map((line) => `  ${line}`)];
   });

@@ -25,10 +25,12 @@ export class Arrivals {
     this.#newest.set(`${from}>${to}`, Math.max(newest, number));
     const sent = `it was sent at ${secondsOf(sentMs)}`;
     const marks = firstMs === undefined ? {} : { repeated: `it came at ${secondsOf(firstMs)} too` };
-    if ((JSON.parse(json) as Message).term < term)
+    if ((JSON.parse(json) as Message).term < term) {
       return { ...marks, late: `${sent}, and ${to} is in term ${term} by now` };
-    if (number < newest)
+    }
+    if (number < newest) {
       return { ...marks, late: `${sent}, and a newer message from ${from} has overtaken it` };
+    }
     const asked = request && (JSON.parse(request.json) as Message);
     const upTo = asked?.type === "InstallSnapshot" ? asked.snapshot?.lastIncludedIndex : Infinity;
     if (upTo < snapshotIndex) {

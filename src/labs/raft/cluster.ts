@@ -206,8 +206,9 @@ export class Cluster {
   #violationOf(thrown: unknown, { node, name }: Call): Violation {
     const { compiled } = this.#program;
     if (thrown instanceof Violation) return thrown;
-    if (thrown instanceof Misuse)
+    if (thrown instanceof Misuse) {
       return new Violation("Interface", `${thrown.message}${placeOf(compiled, thrown)}.`, node);
+    }
     const { problem } = failureOf(compiled, thrown);
     return new Violation("No Exception", `On ${node}, ${name} ${problem}.`, node);
   }
@@ -248,8 +249,9 @@ export class Cluster {
         if (snapshot) this.#note(() => this.safety.savedSnapshot(id, snapshot));
       },
       apply: (index, command) => {
-        if (machine.isUp && this.hasLog)
+        if (machine.isUp && this.hasLog) {
           this.#note(() => this.stateMachines.apply(id, index, command));
+        }
       },
       restore: (index, state) => {
         if (!machine.isUp) return;
@@ -276,8 +278,9 @@ export class Cluster {
   #send(machine: Machine, to: string, message: Message): void {
     const { id } = machine;
     if (!this.ids.includes(to)) throw new Misuse(`host.send knows no node ${shown(to)}`);
-    if (typeof message?.type !== "string" || !isCount(message.term))
+    if (typeof message?.type !== "string" || !isCount(message.term)) {
       throw new Misuse(`A message needs a type and a term, but host.send got ${shown(message)}`);
+    }
     checkJson("send", message);
     const packet = this.network.send(id, to, message);
     this.recorder?.sent(packet);
@@ -295,8 +298,9 @@ export class Cluster {
   }
 
   #setTimer(machine: Machine, delayMs: number): void {
-    if (!Number.isFinite(delayMs) || delayMs < 0)
+    if (!Number.isFinite(delayMs) || delayMs < 0) {
       throw new Misuse(`host.setTimer needs a number of milliseconds, not ${shown(delayMs)}`);
+    }
     const cause = this.recorder && `times out: it set its timer at ${secondsOf(this.time.nowMs)}`;
     const timer = (isEarly = false): void => {
       if (machine.timer !== timer) return;
@@ -315,8 +319,9 @@ export function leads({ isUp, state }: Machine): boolean {
 
 /** JSON would silently turn a Map or a Set into an empty object. */
 function checkJson(name: string, value: object): void {
-  if (Object.values(value).some((field) => field instanceof Map || field instanceof Set))
+  if (Object.values(value).some((field) => field instanceof Map || field instanceof Set)) {
     throw new Misuse(`host.${name} makes a copy as JSON, so use an array for each Map or Set`);
+  }
 }
 
 /** Whether the message grants or refuses a real vote, and not a pre-vote (thesis, section 9.6). */

@@ -63,8 +63,9 @@ export class Network {
   /** Delivers what was held back, also across a partition. */
   release(): void {
     this.#holding.clear();
-    for (const packet of this.#held.splice(0))
+    for (const packet of this.#held.splice(0)) {
       this.#time.plan(this.#random.next() * MIN_DELAY_MS, () => this.#arrive(packet, undefined));
+    }
   }
 
   send(from: string, to: string, message: Message): Packet {
@@ -113,8 +114,9 @@ export class Network {
   }
 
   #count({ from, sentMs, type }: Packet): void {
-    if (sentMs >= this.#second.endMs)
+    if (sentMs >= this.#second.endMs) {
       this.#second = { endMs: sentMs + 1000, sentBefore: this.sentMessages };
+    }
     if (++this.sentMessages - this.#second.sentBefore <= MAX_MESSAGES_PER_SECOND) return;
     const message =
       `The nodes have sent ${MAX_MESSAGES_PER_SECOND} messages within a second, ` +

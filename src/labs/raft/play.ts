@@ -60,8 +60,9 @@ function take(cluster: Cluster, step: Step): void {
     case "awaitCommit":
       return awaitCommit(cluster, cluster.machine(step.node));
     case "propose":
-      for (const machine of step.node ? [cluster.machine(step.node)] : cluster.machines)
+      for (const machine of step.node ? [cluster.machine(step.node)] : cluster.machines) {
         for (let count = 0; count < step.count && leads(machine); count++) cluster.propose(machine);
+      }
       return;
     case "partition":
       return cluster.partition(step.side);

@@ -18,8 +18,9 @@ export class Program extends StudentProgram {
 
   createNode(start: Start, print: (values: unknown[]) => void): RaftNode {
     const node = this.start("createNode", start, print) as RaftNode | undefined;
-    if (typeof node?.status !== "function")
+    if (typeof node?.status !== "function") {
       throw new Misuse("createNode must return a node with the function `status`");
+    }
     return node;
   }
 }

@@ -57,8 +57,9 @@ export class Recorder {
     ]);
     const requests = told.flatMap(({ packet }) => (packet && this.#requests.get(packet)) ?? []);
     const causes = new Map<number, EventRecord[]>();
-    for (const invocation of new Set([...told, ...requests]))
+    for (const invocation of new Set([...told, ...requests])) {
       causes.set(invocation.at, [...(causes.get(invocation.at) ?? []), ...causeOf(invocation)]);
+    }
     return [
       ...this.#records.flatMap((record, at) => [...(causes.get(at) ?? []), record]),
       ...(causes.get(this.#records.length) ?? []),
@@ -98,8 +99,9 @@ export class Recorder {
     if (
       this.#invocation?.packet !== undefined &&
       packet.type === `${this.#invocation.packet.type}Result`
-    )
+    ) {
       this.#requests.set(packet, this.#invocation);
+    }
   }
 
   followed(node: string): void {
@@ -211,22 +213,26 @@ export class Recorder {
   #tellChanges(node: string, before: NodeState, now: NodeState): void {
     const { role, term, commitIndex, snapshotIndex } = now;
     if (role !== before.role || term !== before.term) {
-      if (role === "leader" && before.role === "leader")
+      if (role === "leader" && before.role === "leader") {
         this.tell(node, `goes on leading, now in term ${term}`);
-      else if (role === "leader") this.#event(node, "election.won", {}, term);
+      } else if (role === "leader") this.#event(node, "election.won", {}, term);
       // A follower's vote has named the new term already.
-      else if (role === "candidate" || role !== before.role || !this.#invocation?.hasSteps)
+      else if (role === "candidate" || role !== before.role || !this.#invocation?.hasSteps) {
         this.tell(node, `is a ${role} in term ${term}`);
+      }
     }
     const removed = firstRemoved(before, now);
-    if (removed !== undefined)
+    if (removed !== undefined) {
       this.fault(node, `deletes ${spanText(removed, lastIndexOf(before))}`);
-    if (snapshotIndex !== before.snapshotIndex)
+    }
+    if (snapshotIndex !== before.snapshotIndex) {
       this.tell(node, `has a snapshot in place of ${spanText(1, snapshotIndex)}`);
+    }
     const added = Math.max(removed ?? lastIndexOf(before) + 1, snapshotIndex + 1);
     if (added <= lastIndexOf(now)) this.tell(node, `appends ${spanText(added, lastIndexOf(now))}`);
-    if (commitIndex > before.commitIndex)
+    if (commitIndex > before.commitIndex) {
       this.tell(node, `commits ${spanText(before.commitIndex + 1, commitIndex)}`);
+    }
   }
 
   #event(node: string | undefined, event: string, told: TraceFacts, term?: number): void {

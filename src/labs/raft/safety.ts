@@ -93,16 +93,18 @@ export class Safety {
     if (now.log !== before.log) this.#checkMatching(node, before, now);
     if (hasStarted || removed !== undefined) this.#checkLoss(node, now, hasStarted);
     const checked = Math.max(before.commitIndex, now.snapshotIndex);
-    for (let index = checked + 1; index <= now.commitIndex; index++)
+    for (let index = checked + 1; index <= now.commitIndex; index++) {
       this.#checkCommit(node, now, index);
+    }
   }
 
   #checkElection(node: string, now: NodeState): void {
     const { term } = now;
     const wins = `${node} becomes the leader of term ${term}`;
     const rival = this.#leaders.get(term) ?? node;
-    if (rival !== node)
+    if (rival !== node) {
       throw new Violation("Election Safety", `${wins}, which ${rival} has won already.`, node);
+    }
     this.#leaders.set(term, node);
     this.ledTerm = Math.max(this.ledTerm, term);
     this.voted(node, term, node);
@@ -133,16 +135,19 @@ export class Safety {
       const first = this.#written.get(key) ?? { node, entry, previousTerm };
       this.#written.set(key, first);
       const difference = differenceOf({ node, entry, previousTerm }, first);
-      if (difference !== undefined)
+      if (difference !== undefined) {
         throw new Violation("Log Matching", `Entry ${index} ${difference}.`, node, index);
+      }
     }
   }
 
   #checkLoss(node: string, now: NodeState, hasStarted: boolean): void {
     const loses = hasStarted ? "restarts without" : "deletes";
-    for (const [index, { entry }] of this.#committed)
-      if (!holds(now, index, entry))
+    for (const [index, { entry }] of this.#committed) {
+      if (!holds(now, index, entry)) {
         this.#requireMajority(node, `${loses} the committed`, index, entry);
+      }
+    }
   }
 
   #checkCommit(node: string, now: NodeState, index: number): void {
@@ -180,8 +185,9 @@ export class Safety {
 }
 
 function differenceOf({ node, entry, previousTerm }: Written, first: Written): string | undefined {
-  if (!isSameEntry(entry, first.entry))
+  if (!isSameEntry(entry, first.entry)) {
     return `is ${entryText(entry)} on ${node}, but was ${entryText(first.entry)} on ${first.node}`;
+  }
   const isKnown = previousTerm !== undefined && first.previousTerm !== undefined;
   if (!isKnown || previousTerm === first.previousTerm) return undefined;
   return (

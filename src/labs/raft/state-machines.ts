@@ -58,8 +58,9 @@ export class StateMachines {
   restore(node: string, index: number, state: string): void {
     const restores = `${node} restores a snapshot up to entry ${shown(index)}`;
     const last = this.lastApplied(node);
-    if (index < last)
+    if (index < last) {
       throw new Violation("Apply Order", `${restores}, but has applied entry ${last}.`, node);
+    }
     if (!(index <= this.#applied.length) || state !== this.stateAt(index)) {
       const message = `${restores}, but no state machine had the state ${shown(state)} there.`;
       throw new Violation("State Machine Safety", message, node);
@@ -87,8 +88,9 @@ export class StateMachines {
 
   #objectionTo(index: number, command: string | null): string | undefined {
     const first = this.#applied[index - 1];
-    if (first !== undefined && first.command !== command)
+    if (first !== undefined && first.command !== command) {
       return `where ${first.node} has applied ${commandText(first.command)}`;
+    }
     if (command === null) return undefined;
     if (!this.#commands.has(command)) return "which no client has proposed (a no-op is null)";
     const earlier = this.#commands.get(command) ?? index;

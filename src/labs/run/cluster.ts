@@ -102,8 +102,9 @@ export class Member {
     } catch (thrown) {
       const { code, details } = thrown as ServiceError;
       if (code === CODES.FAILED_PRECONDITION) return false;
-      if (code === CODES.INVALID_ARGUMENT)
+      if (code === CODES.INVALID_ARGUMENT) {
         throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", details);
+      }
       throw unavailable(`${this.name} has not acknowledged the command`, "it may still commit");
     }
   }
@@ -135,8 +136,9 @@ export class Cluster {
       const all = await Promise.all(linked.map((member) => member.status()));
       const term = Math.max(...all.map((status) => status?.term ?? 0));
       const at = all.findIndex((status) => status?.role === "leader" && status.term === term);
-      if (at < 0 && linked.length < 2)
+      if (at < 0 && linked.length < 2) {
         throw unavailable("there is no leader, because a majority is down or isolated");
+      }
       return linked[at];
     });
   }

@@ -113,7 +113,8 @@ export function problemsOf(
     if (lost.length > 0) problems.push(`${name} has LOST ${share}, first "${lost[0]}".`);
     if (applied.size < texts.length) problems.push(`${name} has applied a command twice.`);
   }
-  if (new Set([...lists.values()].map((texts) => JSON.stringify(texts))).size > 1)
+  if (new Set([...lists.values()].map((texts) => JSON.stringify(texts))).size > 1) {
     problems.push("The nodes have not applied the same commands in the same order.");
+  }
   return problems;
 }

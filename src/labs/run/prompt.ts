@@ -102,18 +102,21 @@ async function append(cluster: Cluster, text: string): Promise<string> {
 }
 
 async function fill(cluster: Cluster, count: string): Promise<string> {
-  if (!/^[1-9]\d{0,3}$/.test(count))
+  if (!/^[1-9]\d{0,3}$/.test(count)) {
     throw badUsage("fill needs a number from 1 to 9999", "for example: fill 60");
+  }
   const texts = Array.from({ length: Number(count) }, (_, at) => `filler ${at + 1}`);
-  while (texts.length > 0)
+  while (texts.length > 0) {
     await Promise.all(texts.splice(0, FILL_AT_ONCE).map((text) => cluster.append(text)));
+  }
   return `commands acknowledged: ${count}`;
 }
 
 async function propose(cluster: Cluster, words: string): Promise<string> {
   const [, name = "", text] = /^(\S+)\s+(.+)$/s.exec(words) ?? [];
-  if (text === undefined)
+  if (text === undefined) {
     throw badUsage("propose needs a node and a text", "for example: propose n1 hello");
+  }
   const member = await find(cluster, name);
   if (!member.process.isUp) return `${member.name} is down`;
   try {

@@ -21,8 +21,9 @@ import { prompt, say } from "./prompt.ts";
 /** @param labs the folder of the working copies, if it is not the default */
 export async function run(labs: string | undefined, options: ClusterOptions): Promise<boolean> {
   const { kills, isFresh, unchecked } = options;
-  if (labs !== undefined && !(existsSync(labs) && statSync(labs).isDirectory()))
+  if (labs !== undefined && !(existsSync(labs) && statSync(labs).isDirectory())) {
     throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", `--dir: there is no folder ${labs}`);
+  }
   const home = join(labs ?? packagePath("labs"), "own-cluster");
   // Kills begin without data, and leave alone what the student has appended.
   const folder = kills === undefined ? home : join(home, "kills");
@@ -39,8 +40,9 @@ export async function run(labs: string | undefined, options: ClusterOptions): Pr
     const authors = authorsOf(solutions);
     const hasSurvived = await runNodes(folder, (cluster) => killUnderLoad(cluster, kills, authors));
     const untried = LABS.filter((lab) => isOurs(solutions[lab]));
-    for (const lab of untried)
+    for (const lab of untried) {
       say(`Your ${lab} did NOT run, so this result says nothing about it.`);
+    }
     // A student whose files were all replaced has passed nothing.
     const hasFiles = WHOLE_LABS.some((lab) => new WorkingCopy(lab, labs).read() !== undefined);
     return hasSurvived && !(hasFiles && untried.length === LABS.length);

@@ -122,8 +122,9 @@ const RETENTION: Scenario = {
     const kept = segmentsOf(cluster).reduce((sum, { bytes }) => sum + bytes, 0);
     const sizes = `the log has ${kept} bytes, and retention.bytes is ${RETENTION_BYTES}`;
     const deleted = client.orders[logStartOf(cluster) - 1];
-    if (deleted === undefined || segmentsOf(cluster)[0]?.firstIndex === 1)
+    if (deleted === undefined || segmentsOf(cluster)[0]?.firstIndex === 1) {
       throw new DamageFound(`Order 1 is never deleted, so the disk will fill: ${sizes}.`, FOCUS);
+    }
     if (kept >= RETENTION_BYTES) return;
     throw new DamageFound(`${damageOf(deleted, "is deleted too early")}. Now ${sizes}.`, FOCUS);
   },

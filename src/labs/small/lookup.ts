@@ -17,10 +17,12 @@ function among(keys: readonly number[], target: number): [number, KeyAt, number]
 function guarded(count: number, keyAt: KeyAt): KeyAt {
   let reads = 0;
   return (position) => {
-    if (!Number.isInteger(position) || position < 0 || position >= count)
+    if (!Number.isInteger(position) || position < 0 || position >= count) {
       throw new RangeError(`keyAt(${position}): there is no such position among ${count} keys`);
-    if (++reads > MAX_READS)
+    }
+    if (++reads > MAX_READS) {
       throw new RangeError(`more than ${MAX_READS} keys were read: use a binary search`);
+    }
     return keyAt(position);
   };
 }

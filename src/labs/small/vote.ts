@@ -23,8 +23,9 @@ export const VOTE: Lab = {
       // Pre-votes leave one candidate for a term, unless that one is slow to store its own vote.
       prepare({ hosts }) {
         const path = new RegExp(HARD_STATE_FILE);
-        for (const { disk } of hosts)
+        for (const { disk } of hosts) {
           disk.fault({ operation: "sync", path, effect: "slow", delayMs: 120, times: Infinity });
+        }
       },
     },
   ],

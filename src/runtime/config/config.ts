@@ -52,8 +52,9 @@ function parseDirectory(text: string): string {
 
 function parseFile(text: string): string {
   if (text === "") throw new InvalidValue("needs the path of a file");
-  if (/\n|-----BEGIN/.test(text))
+  if (/\n|-----BEGIN/.test(text)) {
     throw new InvalidValue("needs the path of a file, not its content");
+  }
   return parsePath(text);
 }
 
@@ -102,12 +103,14 @@ function choice<Known extends string>(known: readonly Known[]): Parse<Known> {
 
 function parseRange(text: string): { readonly minMs: number; readonly maxMs: number } {
   const [low = "", high, ...rest] = text.split("-");
-  if (rest.length > 0)
+  if (rest.length > 0) {
     throw new InvalidValue(`${quoted(text)} is not a range such as 500ms-1000ms`);
+  }
   const minMs = parseDurationMs(low);
   const maxMs = high === undefined ? 2 * minMs : parseDurationMs(high);
-  if (minMs < 10 || maxMs <= minMs)
+  if (minMs < 10 || maxMs <= minMs) {
     throw new InvalidValue(`${quoted(text)} must rise, from 10ms or more: 500ms-1000ms`);
+  }
   return { minMs, maxMs };
 }
 
@@ -121,8 +124,9 @@ function parserOf(setting: Setting): Parse<unknown> {
   if (setting.kind === "ratio") return parseRatio;
   if (setting.kind === "choice") return choice(setting.choices);
   const [min, max] = setting.range;
-  if (setting.kind === "duration")
+  if (setting.kind === "duration") {
     return duration(min, max, setting.key.endsWith(".ms") ? "ms" : undefined);
+  }
   // Retention keeps at least one segment.
   return bytes(setting.name === "retentionBytes" ? MIN_SEGMENT_BYTES : min, Math.min(max, 2 ** 50));
 }
@@ -275,8 +279,9 @@ function withPaths(
     const { value, origin = "" } = given.get(key) ?? {};
     if ((kind !== "path" && kind !== "file") || typeof value !== "string") continue;
     expanded.set(key, { value: withHome(value, environment["HOME"]), origin });
-    if (/^~[^/]|\$[{A-Z]/.test(value))
+    if (/^~[^/]|\$[{A-Z]/.test(value)) {
       notices.push({ origin, message: `${key} is used as it is written: only ~/ is expanded` });
+    }
   }
   return expanded;
 }
@@ -405,55 +410,70 @@ function crossCheck(
   const { node, kafka } = config;
   const { nodeId, voters, clientAddresses } = node;
   const clients = Object.entries(settings["cluster.clients"] ?? {});
-  if (node.join === undefined && !voters.includes(nodeId))
+  if (node.join === undefined && !voters.includes(nodeId)) {
     refuse("cluster.voters", `this node, ${nodeId}, is not among them (${voters.join(", ")})`);
+  }
   const missing = voters.filter((voter) => !clientAddresses.has(voter));
-  if (missing.length > 0 && voters.includes(nodeId))
+  if (missing.length > 0 && voters.includes(nodeId)) {
     refuse("cluster.clients", `no client address for ${missing.join(", ")}`);
+  }
   const founders = new Set(voters);
   const unknown = clients.map(([name]) => name).filter((name) => !founders.has(name));
-  if (unknown.length > 0 && missing.length === 0 && node.join === undefined)
+  if (unknown.length > 0 && missing.length === 0 && node.join === undefined) {
     refuse("cluster.clients", `${unknown.join(", ")} is not among cluster.voters`);
+  }
   const all = [...Object.values(settings["cluster.voters"] ?? {}), ...clientAddresses.values()];
-  if (node.join !== undefined)
-    for (const [key, where] of Object.entries(advertised(settings)))
-      if (!isReachable(where))
+  if (node.join !== undefined) {
+    for (const [key, where] of Object.entries(advertised(settings))) {
+      if (!isReachable(where)) {
         refuse(key, `others cannot find this node at ${where}: name its host, and a fixed port`);
+      }
+    }
+  }
   const first = new Map(all.map((one, at) => [one, at] as const).toReversed());
   const twice = all.find((one, at) => portOf(one) !== 0 && first.get(one) !== at);
   if (twice !== undefined) refuse("cluster.voters", `${twice} is used twice`);
   const conflict = badCombination(logSettingsOf(settings));
   if (conflict !== undefined) refuse(settingByName(conflict.key).key, conflict.message);
-  if (node.settings.remoteStorageEnable && settings["remote.storage.location"] === undefined)
+  if (node.settings.remoteStorageEnable && settings["remote.storage.location"] === undefined) {
     refuse("log.remote.storage.enable", "remote.storage.location is missing: where to?");
-  if (node.heartbeatIntervalMs * 2 > node.electionTimeoutMsMin)
+  }
+  if (node.heartbeatIntervalMs * 2 > node.electionTimeoutMsMin) {
     refuse("raft.heartbeat-interval", "must be at most half of raft.election-timeout's lower end");
+  }
   const listening = listenAddresses(config);
   // The ports for clients and peers come first. They are among `all`, which is checked above.
   for (const [at, [key, where]] of listening.entries()) {
     const isTaken = listening.slice(0, at).some(([, other]) => overlap(where, other));
-    if (at >= 2 && (isTaken || (portOf(where) !== 0 && all.includes(where))))
+    if (at >= 2 && (isTaken || (portOf(where) !== 0 && all.includes(where)))) {
       refuse(key, `${where} is used twice`);
+    }
   }
   const unreachable = kafkaProblem(settings, kafka, all);
   if (unreachable !== undefined) refuse(...unreachable);
   const collision = kafka && brokerCollision(voters);
   if (collision !== undefined) refuse("listen.kafka", `${collision}; rename one of these nodes`);
   const secured = TLS_KEYS.filter((key) => settings[key] !== undefined);
-  for (const key of TLS_KEYS)
-    if (secured.length > 0 && !secured.includes(key))
+  for (const key of TLS_KEYS) {
+    if (secured.length > 0 && !secured.includes(key)) {
       refuse(key, `is missing: TLS needs ${TLS_KEYS.join(", ")} together`);
-  if (settings["encryption.key.file"] && settings["encryption.key.command"])
+    }
+  }
+  if (settings["encryption.key.file"] && settings["encryption.key.command"]) {
     refuse("encryption.key.command", "is not used together with encryption.key.file: give one");
-  if (!settings["listen.insecure"] && secured.length === 0)
-    for (const [key, where] of listening)
-      if (!isLoopback(where))
+  }
+  if (!settings["listen.insecure"] && secured.length === 0) {
+    for (const [key, where] of listening) {
+      if (!isLoopback(where)) {
         refuse(
           key,
           `other machines can reach ${hostOf(where)} and nothing is encrypted; ` +
             "set tls.cert, tls.key and tls.ca (`balsa certs create` makes the files), " +
             "or add --insecure (listen.insecure: true) if that network is trusted",
         );
+      }
+    }
+  }
   return problems;
 }
 

@@ -45,15 +45,17 @@ export function parseEncryptionKeys(where: string, text: string): PayloadCipher 
     const key = line.replace(/#.*/, "").trim().toLowerCase();
     if (key === "") continue;
     const place = `${where}:${at + 1}`;
-    if (!KEY.test(key))
+    if (!KEY.test(key)) {
       throw invalid(`${place}: a key must have ${2 * KEY_BYTES} hex digits; ${NEXT_STEP}`);
+    }
     const other = keys.get(key);
     if (other !== undefined) throw invalid(`${place}: the key of line ${other} again`);
     keys.set(key, at + 1);
   }
   if (keys.size === 0) throw invalid(`${where}: there is no key in it; ${NEXT_STEP}`);
-  if (keys.size > MAX_KEYS)
+  if (keys.size > MAX_KEYS) {
     throw invalid(`${where}: ${keys.size} keys; the limit is ${MAX_KEYS}, so remove unused ones`);
+  }
   return aesCipher([...keys.keys()].map((key) => Buffer.from(key, "hex")));
 }
 
@@ -64,8 +66,9 @@ async function outputOf(command: string): Promise<string> {
     return stdout;
   } catch (thrown) {
     const { code, killed, stderr = "" } = thrown as ExecException;
-    if (String(code) === "ERR_CHILD_PROCESS_STDIO_MAXBUFFER")
+    if (String(code) === "ERR_CHILD_PROCESS_STDIO_MAXBUFFER") {
       throw invalid(`encryption.key.command printed more than ${MAX_TEXT_FILE_BYTES >> 20} MiB`);
+    }
     const how = killed === true ? "did not end within 30 seconds" : `failed with exit code ${code}`;
     const said = withoutSecrets(stderr.trim().split("\n", 1)[0] ?? "");
     throw invalid(`encryption.key.command ${how}${said === "" ? "" : `: ${said}`}`);

@@ -44,8 +44,9 @@ export function parseDurationMs(text: string, bareUnit?: "ms"): number {
   const trimmed = text.trim();
   if (bareUnit === "ms" && /^\d+$/.test(trimmed)) return safe(Number(trimmed), text);
   const parts = [...trimmed.matchAll(DURATION_PART)];
-  if (parts.length === 0 || parts.map((part) => part[0]).join("") !== trimmed)
+  if (parts.length === 0 || parts.map((part) => part[0]).join("") !== trimmed) {
     throw new InvalidValue(`${quoted(text)} is not a duration such as 250ms, 5s, 1m30s or 7d`);
+  }
   let totalMs = 0;
   for (const [, count = "", word = ""] of parts) {
     const unit = (word === "ms" ? word : word[0]) as keyof typeof DURATION_UNITS_MS;
@@ -64,8 +65,9 @@ export function parseSizeBytes(text: string): number {
   const letter = prefix.toUpperCase();
   // Kubernetes writes `Mi` for `MiB`, so both are accepted.
   const name = binary === undefined ? unit : `${letter}iB`;
-  if (count !== "" && Object.hasOwn(SIZE_UNITS, name))
+  if (count !== "" && Object.hasOwn(SIZE_UNITS, name)) {
     return safe(Math.round(Number(count) * (SIZE_UNITS[name] ?? 1)), text);
+  }
   const choice =
     letter === "" ? "" : `: write ${letter}iB (powers of 1024) or ${letter}B (of 1000)`;
   throw new InvalidValue(`${quoted(text)} is not a size such as 65536, 64KiB or 8MiB${choice}`);
@@ -86,8 +88,9 @@ export function parseInteger(text: string): number {
  */
 export function parseRatio(text: string): number {
   const value = Number(text);
-  if (!/^(?:\d+|\d*\.\d+)$/.test(text.trim()) || value > 1)
+  if (!/^(?:\d+|\d*\.\d+)$/.test(text.trim()) || value > 1) {
     throw new InvalidValue(`${quoted(text)} is not a share between 0 and 1, such as 0.5`);
+  }
   return value;
 }
 
@@ -107,8 +110,9 @@ export function parseChoice<Known extends string>(known: readonly Known[], text:
   const words = text.split(",").map((word) => word.trim().toLowerCase());
   const sorted = words.toSorted().join(",");
   const found = known.find((one) => one.toLowerCase() === sorted);
-  if (found === undefined)
+  if (found === undefined) {
     throw new InvalidValue(`${quoted(text)} is none of ${known.join(" | ")}`);
+  }
   return found;
 }
 
@@ -163,8 +167,9 @@ export function parseName(text: string): string {
 /** Checks `host:port` or `[v6]:port`; port 0 asks for a free one. @throws InvalidValue */
 export function parseAddress(text: string): string {
   const match = /^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/.exec(text.trim());
-  if (match === null || Number(match[2]) > 65_535)
+  if (match === null || Number(match[2]) > 65_535) {
     throw new InvalidValue(`${quoted(text)} is not an address such as 127.0.0.1:7101`);
+  }
   return text.trim();
 }
 
@@ -180,8 +185,9 @@ export function parseAddressList(text: string): Readonly<Record<string, string>>
   const pairs: Record<string, string> = {};
   for (const item of text.split(",")) {
     const [name = "", address = "", ...rest] = item.split("=").map((part) => part.trim());
-    if (name === "" || address === "" || rest.length > 0 || name === "__proto__")
+    if (name === "" || address === "" || rest.length > 0 || name === "__proto__") {
       throw new InvalidValue(`${quoted(item)} is not a pair such as n1=127.0.0.1:7201`);
+    }
     if (Object.hasOwn(pairs, name)) throw new InvalidValue(`${quoted(name)} is there twice`);
     pairs[name] = address;
   }

@@ -130,13 +130,14 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
     if (meaning.type === "setting") {
       const other = values.get(meaning.key);
       if (other === undefined) values.set(meaning.key, { value, origin });
-      else if (!agrees(meaning.key, other.value, value))
+      else if (!agrees(meaning.key, other.value, value)) {
         problems.push({ origin, message: `${other.origin} sets ${meaning.key} too; keep one` });
-    } else if (meaning.type === "noEffect")
+      }
+    } else if (meaning.type === "noEffect") {
       notices.push({ origin, message: `has no effect: ${meaning.reason}` });
-    else if (meaning.type === "foreign")
+    } else if (meaning.type === "foreign") {
       notices.push({ origin, message: `is ignored: unknown variable, ${meaning.advice}` });
-    else if (meaning.isMistyped) problems.push({ origin, message: meaning.message });
+    } else if (meaning.isMistyped) problems.push({ origin, message: meaning.message });
     // This is only a notice, because scripts have their own variables, such as BALSA_VERSION.
     else notices.push({ origin, message: `is ignored: ${meaning.message}` });
   }
@@ -160,8 +161,9 @@ function readFile(path: string, text: string, { problems, notices }: Findings) {
     const origin = `${path}:${line}`;
     const problem = (message: string) => void problems.push({ origin, message });
     const meaning = meaningInFile(name, node.type === "text" ? node.text : "");
-    if (meaning?.type === "noEffect")
+    if (meaning?.type === "noEffect") {
       return void notices.push({ origin, message: `"${name}" has no effect: ${meaning.reason}` });
+    }
     if (meaning?.type === "setting") {
       const { key } = meaning;
       const other = values.get(key);
@@ -184,11 +186,12 @@ function readFile(path: string, text: string, { problems, notices }: Findings) {
         return problem(`"${key}" ${error.message}`);
       }
     }
-    if (node.type === "map" && (isSection(name) || hasAdvice(name, node)))
+    if (node.type === "map" && (isSection(name) || hasAdvice(name, node))) {
       for (const [key, inner] of node.entries) visit(`${name}.${key}`, inner);
-    else if (!isSection(name)) problem(unknownKey(name, node));
-    else if (node.type !== "empty")
+    } else if (!isSection(name)) problem(unknownKey(name, node));
+    else if (node.type !== "empty") {
       problem(`"${name}" is a section: its keys go below it, indented`);
+    }
   };
   for (const [key, entry] of topEntries(path, text)) visit(key, entry);
   return values;
@@ -265,8 +268,9 @@ function plain(node: YamlNode, kind: ConfigKey["kind"]): RawValue {
  */
 function textOf({ text, number }: YamlNode & { type: "text" }, kind: ConfigKey["kind"]): string {
   if (number === undefined || String(number) === text) return text;
-  if (kind === "path" || kind === "file")
+  if (kind === "path" || kind === "file") {
     throw new InvalidValue(`is a number for YAML: write "${text}" or "${number}", in quotes`);
+  }
   return String(number);
 }
 

@@ -79,12 +79,14 @@ export function parseYaml(text: string): YamlNode {
     const [error] = errors;
     if (error !== undefined) throw syntaxMistake(text, lineAt(error.pos[0]), error.code);
     const tag = warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
-    if (tag !== undefined)
+    if (tag !== undefined) {
       throw new YamlMistake(lineAt(tag.pos[0]), "tags (!name) have no meaning here; use quotes");
+    }
     const node = new TreeBuilder(lineAt).build(contents, 1);
     if (node.type === "empty") continue;
-    if (found.type !== "empty")
+    if (found.type !== "empty") {
       throw new YamlMistake(node.line, "a second document begins; remove the line with ---");
+    }
     found = node;
   }
   return found;
@@ -96,8 +98,9 @@ export function parseYaml(text: string): YamlNode {
  */
 function syntaxMistake(text: string, line: number, code: ErrorCode): YamlMistake {
   const written = text.split("\n")[line - 1] ?? "";
-  if (written.includes("\u00A0"))
+  if (written.includes("\u00A0")) {
     return new YamlMistake(line, "has a no-break space; YAML needs a plain one");
+  }
   if (written.startsWith("```")) return new YamlMistake(line, "remove the ``` of Markdown");
   return new YamlMistake(line, SYNTAX_MISTAKES[code] ?? "is not valid YAML");
 }
@@ -109,10 +112,12 @@ function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
   let count = 0;
   for (const lexeme of new Lexer().lex(text)) {
     yield* parser.next(lexeme);
-    if (parser.stack.length > MAX_YAML_DEPTH)
+    if (parser.stack.length > MAX_YAML_DEPTH) {
       throw mistake(`is nested more than ${MAX_YAML_DEPTH} deep`);
-    if (++count > MAX_YAML_TOKENS)
+    }
+    if (++count > MAX_YAML_TOKENS) {
       throw mistake(`the file has more than ${MAX_YAML_TOKENS} words and signs`);
+    }
   }
   yield* parser.end();
 }
@@ -132,8 +137,9 @@ class TreeBuilder {
     const line = this.#lineAt(parsed.range[0]);
     if (isAlias(parsed)) {
       const named = this.#anchors.get(parsed.source);
-      if (named === undefined)
+      if (named === undefined) {
         throw new YamlMistake(line, "an alias (*name) has no anchor above it; a text needs quotes");
+      }
       this.#count(named.length, line);
       return named.node;
     }
@@ -145,31 +151,35 @@ class TreeBuilder {
   }
 
   #content(parsed: ParsedNode, line: number): YamlNode {
-    if (isSeq(parsed))
+    if (isSeq(parsed)) {
       return { type: "list", line, items: parsed.items.map((item) => this.build(item, line)) };
+    }
     if (isMap(parsed)) {
       const entries = new Map<string, YamlEntry>();
       for (const pair of parsed.items) {
         const key = this.build(pair.key, line);
         if (key.type !== "text") throw new YamlMistake(key.line, "a key must be a name");
         const other = entries.get(key.text);
-        if (other !== undefined)
+        if (other !== undefined) {
           throw new YamlMistake(key.line, `the key of line ${other.line} is there twice`);
+        }
         entries.set(key.text, { line: key.line, value: this.build(pair.value, key.line) });
       }
       return { type: "map", line, entries };
     }
     if (!isScalar(parsed) || parsed.value === null) return { type: "empty", line };
     const { source: text, value } = parsed;
-    if (text.includes("\uFFFD"))
+    if (text.includes("\uFFFD")) {
       throw new YamlMistake(line, "is not UTF-8; save the file as UTF-8");
+    }
     return { type: "text", line, text, number: typeof value === "number" ? value : undefined };
   }
 
   #count(length: number, line: number): void {
     this.#length += length;
-    if (this.#length > MAX_YAML_LENGTH)
+    if (this.#length > MAX_YAML_LENGTH) {
       throw new YamlMistake(line, `aliases expand to more than ${MAX_YAML_LENGTH >> 20} MiB`);
+    }
   }
 }
 
@@ -202,8 +212,9 @@ export function parseYamlAs<Content>(
 
 function plainOf(node: YamlNode): unknown {
   if (node.type === "list") return node.items.map(plainOf);
-  if (node.type === "map")
+  if (node.type === "map") {
     return Object.fromEntries([...node.entries].map(([key, { value }]) => [key, plainOf(value)]));
+  }
   return node.type === "text" ? node.text : "";
 }
 
@@ -214,12 +225,14 @@ function mistakeOf(
 ): YamlMistake {
   // An unknown key is reported first, because a typo also explains why the right key is missing.
   const issue = issues.find(({ code }) => code === "unrecognized_keys") ?? issues[0];
-  if (issue === undefined || tree.type === "text" || tree.type === "list")
+  if (issue === undefined || tree.type === "text" || tree.type === "list") {
     return new YamlMistake(tree.line, "is not `key: value`; is this the right file?");
+  }
   const shown = issue.path.filter((part) => keys.includes(String(part))).join(".");
   const place = shown === "" ? "" : `${shown}: `;
-  if (issue.code !== "unrecognized_keys")
+  if (issue.code !== "unrecognized_keys") {
     return new YamlMistake(lineOf(tree, issue.path), place + issue.message);
+  }
   const [unknown = ""] = issue.keys;
   const meant = keys.includes(unknown) ? undefined : nearest(unknown, keys);
   const advice = meant === undefined ? `; ${issue.message}` : `, did you mean "${meant}"?`;

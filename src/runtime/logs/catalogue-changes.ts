@@ -93,12 +93,13 @@ export class CatalogueChanges implements CatalogueApi {
       const { logs, name } = topicWithId(replica.state.catalogue, id);
       const last = logs[partitions - 1];
       if (last !== undefined && hasToken(last, token)) return;
-      if (partitions <= logs.length)
+      if (partitions <= logs.length) {
         throw new LogError(
           "INVALID_ARGUMENT",
           `the number of partitions can only grow, and the log ${name} has ${logs.length}`,
           { hint: "give the number that it should have afterwards" },
         );
+      }
       requireFeature(replica, "partitions");
       checkRoom(replica, partitions - logs.length);
       checkToken(token);
@@ -171,9 +172,10 @@ export class CatalogueChanges implements CatalogueApi {
       const replica = await this.#confirmedLeader();
       const planned: NewLog[] = [];
       const later: WaitingCreation[] = [];
-      for (const call of calls)
+      for (const call of calls) {
         if (later.length > 0 || !canShareEntry(planned, call, replica)) later.push(call);
         else planned.push(...this.#plan(call, replica));
+      }
       calls = calls.filter((call) => !later.includes(call));
       this.#creations.unshift(...later);
       if (planned.length > 0) await this.#add(planned, replica);
@@ -235,13 +237,15 @@ export class CatalogueChanges implements CatalogueApi {
     if (
       checkTopicName(name) === DEFAULT_LOG_NAME ||
       catalogue.logs.some((log) => log.name === name)
-    )
+    ) {
       throw new LogError("LOG_EXISTS", `the log ${name} exists already`, {
         hint: `\`balsa log describe ${logAsLastWord(name)}\` shows it`,
       });
+    }
     requireFeature(replica, "logs");
-    if (partitions < 1)
+    if (partitions < 1) {
       throw new LogError("INVALID_ARGUMENT", `a log has at least 1 partition, not ${partitions}`);
+    }
     if (partitions > 1 || !isEarlyLogName(name)) requireFeature(replica, "partitions");
     checkRoom(replica, partitions);
     const settings = this.#settingsWith(changes, replica.state.clusterVersion);
@@ -285,8 +289,9 @@ function canShareEntry(
 }
 
 function checkToken(token: string | undefined): void {
-  if (token !== undefined && !isLogId(`1-${token}`))
+  if (token !== undefined && !isLogId(`1-${token}`)) {
     throw new LogError("INVALID_ARGUMENT", "the token is not 16 hex digits");
+  }
 }
 
 function hasToken({ id }: NamedLog, token: string | undefined): boolean {
@@ -310,7 +315,7 @@ function topicWithId(
 function checkRoom(replica: Replica, added: number): void {
   const present = replica.state.catalogue.logs.length + 1;
   if (present + added > MAX_EARLY_LOGS) requireFeature(replica, "partitions");
-  if (present + added > MAX_LOGS)
+  if (present + added > MAX_LOGS) {
     throw new LogError(
       "INVALID_ARGUMENT",
       `a cluster has at most ${MAX_LOGS} logs, the default log and all partitions included; ` +
@@ -321,6 +326,7 @@ function checkRoom(replica: Replica, added: number): void {
           "`balsa log delete NAME`",
       },
     );
+  }
 }
 
 function namedOf({ id, name }: NamedLog): NamedLog {

@@ -69,8 +69,9 @@ export class ClosedLog implements LogApi {
     return {
       isClosed: true,
       received: (from, { message }) => {
-        if (message.type === "AppendEntries")
+        if (message.type === "AppendEntries") {
           this.#heard = { leader: from, atMs: this.#defaultLog.context.clock.nowMs() };
+        }
         return undefined;
       },
       streamOpened: () => undefined,
@@ -177,8 +178,9 @@ export class ClosedLog implements LogApi {
       "a rescue keeps the log (docs/guide/troubleshooting.md#a-log-is-closed); " +
       `or delete ${whole} and all its records: \`balsa log delete ${logAsLastWord(topic)}\``;
     if (!canBecomeNonVoter(this.#defaultLog)) return withoutOthers;
-    if (this.#leader === undefined)
+    if (this.#leader === undefined) {
       return `start the other nodes, and ask again; if they cannot lead this log, ${withoutOthers}`;
+    }
     return (
       `stop ${nodeId} if \`balsa check --stop ${nodeId}\` agrees, move ${folder} ` +
       `out of its data directory, start it, and run \`balsa members replace ${nodeId}\`; it gets ` +

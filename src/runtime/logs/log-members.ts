@@ -68,8 +68,9 @@ export class LogMembers {
     return logs.flatMap((log) => {
       const replica = this.#named.find(log.id)?.recoveredReplica;
       const { voters = [] } = replica?.core.status().configuration.membership ?? {};
-      if (replica !== undefined && voters.length > 0)
+      if (replica !== undefined && voters.length > 0) {
         return isDone(replica, nodeId, cluster) ? [] : [log.name];
+      }
       // This node has no entries of the log yet, so it knows only the log's founders.
       return !isLeaving && hasFounded(log, nodeId, cluster) ? [] : [log.name];
     });
@@ -96,12 +97,14 @@ export class LogMembers {
     const defaultReplica = this.#defaultLog.replica();
     const replicas = this.#named.all().flatMap((log) => log.recoveredReplica ?? []);
     const behind = replicas.filter((replica) => !isSettled(replica, cluster));
-    for (const replica of behind)
+    for (const replica of behind) {
       if (this.#next(replica) !== undefined) this.#change(replica, () => this.#step(replica));
+    }
     const { leaving = [] } = cluster;
     const gone = leaving.find((nodeId) => this.#awaitedIn(cluster, nodeId).length === 0);
-    if (gone !== undefined && defaultReplica.proposals.open)
+    if (gone !== undefined && defaultReplica.proposals.open) {
       this.#change(defaultReplica, () => this.#drop(gone));
+    }
     const isChanging = behind.length > 0 || leaving.length > 0;
     this.#lookAfter(isChanging ? CHANGING_EVERY_MS : SETTLED_EVERY_MS);
   }

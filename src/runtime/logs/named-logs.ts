@@ -186,8 +186,9 @@ export class NamedLogs {
    */
   catalogueChanged(): void {
     this.#wakeWaiters();
-    if (this.#started && this.#working === undefined && this.#followed !== this.#catalogue)
+    if (this.#started && this.#working === undefined && this.#followed !== this.#catalogue) {
       this.#work(() => this.#follow());
+    }
   }
 
   /** Handles the catalogue that another member reported in a handshake. */
@@ -229,8 +230,9 @@ export class NamedLogs {
 
   /** @param changed the only log that has changed. If omitted, any log may have changed. */
   #wakeWaiters(changed?: LogId): void {
-    for (const { id, resolve } of this.#leaderWaiters)
+    for (const { id, resolve } of this.#leaderWaiters) {
       if ((changed === undefined || changed === id) && !this.#lacksLeader(id)) resolve();
+    }
   }
 
   get #catalogue(): Catalogue {
@@ -319,8 +321,9 @@ export class NamedLogs {
     const directories = this.#directories;
     this.#followed = catalogue;
     const displaced = this.#listed().filter((id) => this.#isDisplaced(id));
-    if (displaced.length > (directories.list.displaced?.length ?? 0))
+    if (displaced.length > (directories.list.displaced?.length ?? 0)) {
       await directories.markDisplaced(displaced);
+    }
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
     this.#avoidLeadingDefaultLog();
     await this.#detachJournal();
@@ -342,8 +345,9 @@ export class NamedLogs {
     await this.#inTurns([...byId.keys()], async (id) => {
       // Space may run low while the earlier logs are being created. The remaining logs are then
       // skipped, and are created when the disk has room again.
-      if (!this.#isDiskLow)
+      if (!this.#isDiskLow) {
         await this.#openLog(id, this.#foundingOf(byId.get(id) as LogDescriptor));
+      }
     });
   }
 
@@ -357,8 +361,9 @@ export class NamedLogs {
   }
 
   async #detachJournal(): Promise<void> {
-    for (const id of this.#inJournal)
+    for (const id of this.#inJournal) {
       if (!this.#stopped && (await this.#directories.detachJournal(id))) this.#inJournal.delete(id);
+    }
     if (this.#inJournal.size > 0 && !this.#isDiskLow && !this.#stopped) this.#followLater();
   }
 
@@ -396,8 +401,9 @@ export class NamedLogs {
     // corrupt, the error is ignored, because work in progress is expected to find the files closed
     // or gone. But a disk failure halts the node even if the log was shut down as corrupt.
     const isOfDisk = thrown instanceof IoError && corruptionIn(thrown) === undefined;
-    if (isOpen || (isOfDisk && this.#closed.has(log.id)))
+    if (isOpen || (isOfDisk && this.#closed.has(log.id))) {
       this.#host.fail(asFatal(thrown, log.name));
+    }
   }
 
   /**
@@ -485,8 +491,9 @@ export class NamedLogs {
   /** Lets the newly opened logs make their first contact (a handshake) with the other nodes. */
   #announce(): void {
     this.#cancelAnnouncement?.();
-    for (const { context, validation } of this.#unannounced.splice(0))
+    for (const { context, validation } of this.#unannounced.splice(0)) {
       if (!context.stopped.aborted) validation.handshakes.start();
+    }
   }
 
   #foundingOf(log: LogDescriptor): InitialIdentity {
@@ -512,8 +519,9 @@ export class NamedLogs {
     const { name, preferred } = directory.log;
     const { cluster } = directory.identity.current;
     const settings = settingsOf(directory.log.settings);
-    if (cluster === undefined || typeof settings === "string")
+    if (cluster === undefined || typeof settings === "string") {
       throw new CorruptionError(`${directory.path} does not say how its log began`);
+    }
     const { members, options } = this.#defaultLog.context;
     const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;

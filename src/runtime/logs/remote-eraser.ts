@@ -67,8 +67,9 @@ export class RemoteEraser {
     try {
       for (const id of erasing) await this.#erase(this.#store, id);
     } catch (thrown) {
-      if (thrown instanceof LogError && delayText(thrown) !== this.delay && !this.#stopped)
+      if (thrown instanceof LogError && delayText(thrown) !== this.delay && !this.#stopped) {
         tracer.trace("remote.delayed", { reason: delayText(thrown) });
+      }
       throw thrown;
     }
     this.#task.pause(LOOK_EVERY_MS);
@@ -85,8 +86,9 @@ export class RemoteEraser {
     const token = await new Fence(store, clusterId, DEFAULT_LOG.id).tokenAbove(state);
     if (token !== undefined) throw new LogError("UNAVAILABLE", fencedText(store, token));
     const folder = objectFolder(clusterId, id);
-    for (const object of await store.list(folder))
+    for (const object of await store.list(folder)) {
       if (isObjectOf(folder, segmentObjectOf(object)) && !this.#stopped) await store.delete(object);
+    }
     if (this.#stopped) return;
     if (emptiedMs === undefined) this.#emptiedMs.set(id, context.clock.nowMs());
     else await proposals.appendMaintenance([{ control: "erasedLog", id }]);

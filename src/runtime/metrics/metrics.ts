@@ -168,12 +168,14 @@ export function withNamedLogs(
   ofLogs: ReadonlyMap<string, readonly MetricFamily[]>,
 ): readonly MetricFamily[] {
   const merged = new Map(ofNode.map((one) => [one.name, { ...one, samples: [...one.samples] }]));
-  for (const [log, families] of ofLogs)
+  for (const [log, families] of ofLogs) {
     for (const family of families) {
       const all = merged.get(family.name) ?? { ...family, samples: [] };
       merged.set(family.name, all);
-      for (const one of family.samples)
+      for (const one of family.samples) {
         all.samples.push({ ...one, labels: { log, ...one.labels } });
+      }
     }
+  }
   return [...merged.values()];
 }

@@ -48,8 +48,9 @@ export class TraceMetrics {
     };
     const histogram = (name: string, help: string) =>
       metrics.histogram(`balsa_${name}`, help, DURATION_BOUNDS_SECONDS);
-    for (const [event, [name, help]] of Object.entries(COUNTED))
+    for (const [event, [name, help]] of Object.entries(COUNTED)) {
       this.#counters.set(event, counter(name, help));
+    }
     const reasons = ["retention", "compaction"];
     const results = ["done", "refused"];
     const [sent, received] = ["snapshot_install_sent_total", "snapshot_install_received_total"];
@@ -94,9 +95,9 @@ export class TraceMetrics {
       const direction = facts["to"] === undefined ? this.#received : this.#sent;
       direction.add(1, { result: "refused" });
     } else if (event === "compaction.started") this.#compactionStartedMs = time;
-    else if (event === "compaction.finished")
+    else if (event === "compaction.finished") {
       this.#compacting.observe((time - this.#compactionStartedMs) / 1000);
-    else if (event === "stream.closed") this.#streams.add(1, { peer: String(facts["peer"]) });
+    } else if (event === "stream.closed") this.#streams.add(1, { peer: String(facts["peer"]) });
     else if (event === "disk.low") this.#diskLow = 1;
     else if (event === "disk.recovered") this.#diskLow = 0;
   }

@@ -75,8 +75,9 @@ export class ClusterBootstrap {
       else if (options.join === undefined || next === last) waiting(next);
       last = next;
       if (this.#stopped) return undefined;
-      if (identity.current.cluster?.formed !== true)
+      if (identity.current.cluster?.formed !== true) {
         await this.#pause(options.join === undefined ? ASK_EVERY_MS : JOIN_EVERY_MS);
+      }
     }
   }
 
@@ -178,8 +179,9 @@ function confirm(
   replies: readonly Handshake[],
 ): ClusterIdentity | string {
   const same = replies.filter((reply) => reply.identity.clusterId === cluster.clusterId);
-  if (same.some((reply) => reply.formed) || same.length === voters.length - 1)
+  if (same.some((reply) => reply.formed) || same.length === voters.length - 1) {
     return { ...cluster, formed: true };
+  }
   const seen = new Set(same.map((reply) => reply.identity.nodeId));
   const missing = cluster.voters.filter((voter) => !seen.has(voter.nodeId)).length - 1;
   return `waiting for ${missing} more of ${voters.join(", ")} to join the new cluster`;
@@ -206,11 +208,13 @@ export function joinCluster(
     return `waiting for a cluster to join: ${tried.join("; ")}`;
   }
   const { clientAddress, identity, members = [], standing } = member;
-  if (identity.nodeId === nodeId)
+  if (identity.nodeId === nodeId) {
     return `waiting for another name: the cluster has a node ${nodeId}; choose a new --node-id`;
+  }
   const endpoints = clientAddress === undefined ? "" : ` --endpoints ${clientAddress}`;
-  if (standing !== "unreached")
+  if (standing !== "unreached") {
     return `waiting to be added: run \`balsa members add ${nodeId} ${peerAddress}${endpoints}\``;
+  }
   const known = members.find((one) => one.nodeId === nodeId)?.peerAddress;
   const update = `balsa members update ${nodeId} ${peerAddress}${endpoints}`;
   return (
@@ -227,22 +231,25 @@ export function joinCluster(
 function shortErrorText(error: string): string {
   if (isFailure(error, "refused")) return REFUSED;
   if (isFailure(error, "unknownHost")) return "no such host";
-  if (isFailure(error, "otherProtocol"))
+  if (isFailure(error, "otherProtocol")) {
     return "not the peer port of a member (7201 to 7203 in a local cluster)";
-  if (isFailure(error, "closed"))
+  }
+  if (isFailure(error, "closed")) {
     return "it closed the connection; if the cluster uses TLS, this node needs certificates, too";
+  }
   return error;
 }
 
 function adopt(voters: readonly NodeId[], member: Handshake): ClusterIdentity {
   const names = member.voters.map((voter) => voter.nodeId).sort();
-  if (names.join() !== voters.join())
+  if (names.join() !== voters.join()) {
     throw new FatalError(
       "config",
       `${member.identity.nodeId} belongs to a cluster of ${names.join(", ")}, but this node is ` +
         `configured with ${voters.join(", ")}: make cluster.voters the same on every node, ` +
         `or start a node that is new in it with --join instead`,
     );
+  }
   return clusterOf(member);
 }
 

@@ -211,8 +211,9 @@ export class Handshakes {
     this.#meet(peer, schedule, sent, timeoutMs)
       .then(async (answer) => {
         schedule.resend = undefined;
-        if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2)
+        if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2) {
           schedule.timeout.reset();
+        }
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);

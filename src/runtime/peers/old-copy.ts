@@ -29,8 +29,9 @@ export class OldCopyDetector {
     const { identity, voters: founders } = answer;
     if (identity.clusterId === undefined) return answer;
     if (clusterId === identity.clusterId && knowsDisks(theirs, founders)) {
-      if ((theirs.committedConfiguration ?? 0) >= (this.#witness?.committedConfiguration ?? 1))
+      if ((theirs.committedConfiguration ?? 0) >= (this.#witness?.committedConfiguration ?? 1)) {
         this.#witness = theirs;
+      }
       this.#check().catch(this.#log.context.fail);
       return answer;
     }
@@ -54,11 +55,12 @@ export class OldCopyDetector {
     this.#isChecking = true;
     // A leader that was just deposed lacks entries too, but no majority confirms it.
     const isConfirmed = await replica.reader.gate.pass().then(() => true, this.#log.unexpected);
-    if (isConfirmed === true && lacksIt() && !context.stopped.aborted)
+    if (isConfirmed === true && lacksIt() && !context.stopped.aborted) {
       await this.#proven(
         `it lacks the change of members that ${nodeId} has committed as entry ` +
           `${committedConfiguration} of log ${this.#log.name}`,
       );
+    }
     this.#isChecking = false;
   }
 }

@@ -147,11 +147,12 @@ export class PeerValidation {
     if (peer.nodeId === nodeId) return `two nodes call themselves ${nodeId}`;
     if (cluster === undefined) return `${nodeId} has not joined a cluster yet`;
     if (peer.clusterId === undefined) return `${peer.nodeId} has not joined a cluster yet`;
-    if (peer.clusterId !== cluster.clusterId)
+    if (peer.clusterId !== cluster.clusterId) {
       return (
         `${peer.nodeId} belongs to another cluster ` +
         `(${peer.clusterId}, not ${cluster.clusterId})`
       );
+    }
     return versionRefusal(peer, this.clusterVersion);
   }
 
@@ -179,8 +180,9 @@ export class PeerValidation {
     // any other log, the peer starts the handshake as soon as it has opened that log.
     if (!this.#context.policy.managesCluster) return;
     // A new process may have another client address, and it waits to hear that it was reached.
-    if (!answered || !this.#hasAnswered(peer) || !this.marks.isSettled(nodeId))
+    if (!answered || !this.#hasAnswered(peer) || !this.marks.isSettled(nodeId)) {
       this.handshakes.soon(nodeId);
+    }
   }
 
   /**
@@ -202,8 +204,9 @@ export class PeerValidation {
   handshakeAnswered(theirs: Handshake): Promise<void> {
     const { identity: peer, term = 0 as Term } = theirs;
     const { members } = this.#context;
-    if (members.isMember(peer.nodeId))
+    if (members.isMember(peer.nodeId)) {
       this.#answers.set(peer.nodeId, { ...theirs, at: members.peerAddress(peer.nodeId) });
+    }
     if (this.refusal(peer) !== undefined) return Promise.resolve();
     this.heard(peer, true);
     this.#context.budgets.peerDelays.heard(peer.nodeId, theirs.lostPercent);
@@ -248,8 +251,9 @@ export class PeerValidation {
     const { members } = this.#context;
     const before = this.#reviewed;
     this.#reviewed = members.peers;
-    for (const [peer, { at }] of this.#answers)
+    for (const [peer, { at }] of this.#answers) {
       if (!members.isMember(peer) || members.peerAddress(peer) !== at) this.#answers.delete(peer);
+    }
     for (const peer of members.peers) {
       // A node that is added again may be another machine.
       if (!before.includes(peer)) {

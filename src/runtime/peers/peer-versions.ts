@@ -19,12 +19,14 @@ export function versionRefusal(peer: PeerIdentity, clusterVersion: number): stri
 export function upgradeProblem(
   peerIdentities: ReadonlyMap<NodeId, PeerIdentity | undefined>,
 ): string | undefined {
-  for (const [peer, identity] of peerIdentities)
-    if (versionOf(identity) < CLUSTER_VERSION)
+  for (const [peer, identity] of peerIdentities) {
+    if (versionOf(identity) < CLUSTER_VERSION) {
       return (
         `${peer} has not shown that it knows cluster version ${CLUSTER_VERSION}: ` +
         "start a newer Balsa there"
       );
+    }
+  }
   return undefined;
 }
 

@@ -190,9 +190,9 @@ export class SlowLinkDetector {
     } while (!hasPassed(LASTING_MS));
     const isFast = (peer: NodeId): boolean => reports.some((one) => one?.fastPeers.includes(peer));
     this.#fast = { peers: peers.filter(isFast), sinceMs: startMs };
-    if (reports.some((report) => report?.wasSlow))
+    if (reports.some((report) => report?.wasSlow)) {
       this.#blameLoadUntilMs = clock.nowMs() + SLOW_DURATION_MS_MIN;
-    else this.#markSlow();
+    } else this.#markSlow();
   }
 
   #markSlow(): void {

@@ -38,14 +38,16 @@ export class AppendMoments {
 
   /** Must be called before the core learns of the sync. */
   synced(index: LogIndex): void {
-    for (const { facts, isOwn } of takeUpTo(this.#unsynced, index))
+    for (const { facts, isOwn } of takeUpTo(this.#unsynced, index)) {
       this.#failpoint(isOwn ? "append.leaderSynced" : "append.followerSynced", facts);
+    }
   }
 
   /** Must be called before the entries are applied, because applying them answers the clients. */
   committed(index: LogIndex): void {
-    for (const { facts } of takeUpTo(this.#uncommitted, index))
+    for (const { facts } of takeUpTo(this.#uncommitted, index)) {
       this.#failpoint("append.committed", facts);
+    }
   }
 
   /**

@@ -58,14 +58,16 @@ export class Applier {
   recovered({ changes, droppedUpTo }: Pick<RestoredState, "changes" | "droppedUpTo">): void {
     this.#changes.drop(droppedUpTo);
     for (const frame of changes) this.#changes.add(frame);
-    for (const { state, lastIndex } of this.#context.log.segments())
+    for (const { state, lastIndex } of this.#context.log.segments()) {
       if (state !== "active") this.#segmentEnded(lastIndex);
+    }
   }
 
   /** Must be called before entries are appended to the log. */
   appending(frames: FrameBlock): void {
-    for (let at = 0; at < frames.count; at++)
+    for (let at = 0; at < frames.count; at++) {
       if (changesState(frames.header(at))) this.#changes.add(frames.frame(at));
+    }
     if (frames.header(frames.count - 1).segmentFirstIndex < frames.header(0).index) return;
     for (let at = 0; at < frames.count; at++) {
       const { index, segmentFirstIndex } = frames.header(at);
@@ -98,8 +100,9 @@ export class Applier {
   /** Continues applying after a corrupt entry has been repaired. */
   repaired(frame: Frame): void {
     const { header } = frame;
-    if (header.index > this.#context.state.appliedIndex && changesState(header))
+    if (header.index > this.#context.state.appliedIndex && changesState(header)) {
       this.#changes.add(frame);
+    }
     this.resume();
   }
 
@@ -129,8 +132,9 @@ export class Applier {
   #segmentEnded(index: LogIndex): void {
     const { appliedIndex } = this.#context.state;
     if (index > appliedIndex) this.#ends.push(index);
-    else if (index === appliedIndex && index > 0)
+    else if (index === appliedIndex && index > 0) {
       this.#checkpoints.captured(index, this.#context.state.image());
+    }
   }
 
   #advance(): void {
@@ -139,13 +143,15 @@ export class Applier {
     if (index <= state.appliedIndex) return;
     if (state.appliedIndex < this.#changes.droppedUpTo) return this.#applyFromLog(index, term);
     const nextOffset = log.offsetAfter(index);
-    if (typeof nextOffset === "number")
+    if (typeof nextOffset === "number") {
       return this.#reach(index, term, nextOffset, this.#changes.take(index));
+    }
     this.#continueAfter(nextOffset, (offset) => {
       // `#changes` has a memory limit, and may have evicted unapplied entries during the read.
       // Those must be read from the log first, so nothing is applied here in that case.
-      if (state.appliedIndex >= this.#changes.droppedUpTo)
+      if (state.appliedIndex >= this.#changes.droppedUpTo) {
         this.#reach(index, term, offset, this.#changes.take(index));
+      }
     });
   }
 

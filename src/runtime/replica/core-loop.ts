@@ -101,8 +101,9 @@ export class CoreLoop implements Core {
 
   #step(nowMs: number, event: RaftEvent, payload: EventPayload = NO_PAYLOAD): void {
     const effects = this.#raft.step(nowMs, event);
-    if (event.type === "entriesPersisted")
+    if (event.type === "entriesPersisted") {
       this.#context.budgets.syncs.synced(this.#raft.lastWriteMs);
+    }
     this.#observer?.(event, effects, this.#raft.status());
     for (const effect of effects) this.#run(effect, payload);
     payload.processed?.();

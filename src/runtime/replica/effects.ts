@@ -151,8 +151,9 @@ export class Effects implements Sender {
   #trace(effect: EffectOf<"trace">): void {
     const { core, failpoint, tracer } = this.#context;
     tracer.add(effect);
-    if (effect.event === "election.won")
+    if (effect.event === "election.won") {
       failpoint?.("election.won", { term: core.status().currentTerm });
+    }
   }
 
   #rest(effect: EffectOf<"rest">): void {
@@ -186,15 +187,18 @@ export class Effects implements Sender {
     const { peers: before, membership: old } = members;
     members.changed({ index, membership });
     for (const peer of before) if (!members.peers.includes(peer)) transport.closeStreams(peer);
-    for (const peer of members.peers)
+    for (const peer of members.peers) {
       core.post({ type: "peerAdmitted", peer, admitted: validation.marks.isAdmitted(peer) });
+    }
     // If this node was removed, no other disk has taken its place, so the core gets no event.
-    if (membersOf(membership).has(nodeId))
+    if (membersOf(membership).has(nodeId)) {
       core.post({ type: "peerAdmitted", peer: nodeId, admitted: validation.marks.ownDiskIsVoter });
+    }
     // The event is not traced if only an address has changed, which is common.
     const facts = memberFacts(membership);
-    if (JSON.stringify(facts) !== JSON.stringify(memberFacts(old)))
+    if (JSON.stringify(facts) !== JSON.stringify(memberFacts(old))) {
       tracer.trace("members.changed", { index, ...facts });
+    }
   }
 
   #appendEntries(

@@ -148,7 +148,7 @@ function versionRefusal(
   rights: readonly string[],
 ): LogError | undefined {
   if (needed <= version) return undefined;
-  if (!isStateVersion(needed))
+  if (!isStateVersion(needed)) {
     return new LogError(
       "INVALID_ARGUMENT",
       `the header ${NEEDS_HEADER} is too large for a version`,
@@ -156,6 +156,7 @@ function versionRefusal(
         hint: "give the stateVersion of the program that understands the record",
       },
     );
+  }
   if (grants(rights, "read", DEFAULT_LOG_NAME)) return undefined;
   return new LogError(
     "INVALID_ARGUMENT",

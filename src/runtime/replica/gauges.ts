@@ -258,8 +258,9 @@ function offsetAfter(log: ReplicaStatistics["log"], index: LogIndex): number {
   const holding = segments.find(({ firstIndex, lastIndex }) => {
     return firstIndex <= index && index <= lastIndex;
   });
-  if (holding?.state === "sealed")
+  if (holding?.state === "sealed") {
     return index === holding.lastIndex ? holding.nextOffset : holding.baseOffset;
+  }
   if (holding === undefined && index < log.tail.last.index) return segments[0]?.baseOffset ?? 0;
   const offset = log.offsetAfter(index);
   return typeof offset === "number" ? offset : (holding?.baseOffset ?? 0);

@@ -48,8 +48,9 @@ export class KeyRetirement {
   get missingKeys(): string | undefined {
     const { clock, encryption, replay, state } = this.#context;
     const isMissing = (keyId: string): boolean => encryption?.keyIds.includes(keyId) !== true;
-    if (!replay.isOver || !state.encryptionKeys.some(({ keyId }) => isMissing(keyId)))
+    if (!replay.isOver || !state.encryptionKeys.some(({ keyId }) => isMissing(keyId))) {
       return undefined;
+    }
     if (clock.nowMs() < this.#readableAtMs + SEARCH_EVERY_MS) return undefined;
     const missing = stateKeys(state).filter(isMissing).join(" and the key ");
     if (missing !== "") return `it lacks the key ${missing} for stored names, metadata or errors`;

@@ -68,8 +68,9 @@ export class LeaderDuties {
     // This no-op gets a timestamp of the old period, so the log shows how long that period lasted.
     this.#append(["noop"]);
     const controls: MaintenanceEntry[] = [{ control: "time" }];
-    if (state.clusterVersion >= SINCE_VERSION.delayedJobs && state.queues.all().length > 0)
+    if (state.clusterVersion >= SINCE_VERSION.delayedJobs && state.queues.all().length > 0) {
       controls.push({ control: "shiftQueues", fromMs: time.nowMs(log.tail.timestamp) });
+    }
     this.#append(controls, this.#timeJumped);
   }
 
@@ -86,8 +87,9 @@ export class LeaderDuties {
   #updateVersion(): void {
     const { defaultLog, state } = this.#context;
     const version = defaultLog?.clusterVersion();
-    if (this.#proposals.open && version !== undefined && version > state.clusterVersion)
+    if (this.#proposals.open && version !== undefined && version > state.clusterVersion) {
       this.#append([{ control: "version", version }]);
+    }
   }
 
   /** Appends the entries. If they are refused or lost, the next check appends them again. */

@@ -74,11 +74,12 @@ export class Leadership {
   refusal(reason: RejectReason = "notLeader"): LogError {
     const stop = this.role === "leader" ? this.stoppedBy : this.lostEntry;
     if (stop !== undefined) return stop;
-    if (reason === "backpressure")
+    if (reason === "backpressure") {
       return new LogError("BACKPRESSURE", "too many bytes wait for a majority", {
         term: this.term,
         hint: "send again a little later, or send less at a time",
       });
+    }
     if (reason === "membersChanging") {
       const { latestChange } = this.#members;
       const which = latestChange === "" ? "" : `: ${latestChange}`;
@@ -87,17 +88,19 @@ export class Leadership {
         hint: "it ends by itself when a majority has it; try again",
       });
     }
-    if (reason === "transferring")
+    if (reason === "transferring") {
       return new LogError("UNAVAILABLE", "the leadership is being transferred", {
         term: this.term,
         hint: "try again",
       });
-    if (reason === "leaderNotReady" || this.role === "leader")
+    }
+    if (reason === "leaderNotReady" || this.role === "leader") {
       return new LogError("UNAVAILABLE", "the leader of this term is not ready yet", {
         retryAfterMs: this.#starting?.retryAfterMs,
         term: this.term,
         hint: "its first entry waits for a majority; try again",
       });
+    }
     if (this.leaderId === undefined) return this.noQuorum();
     const leader = this.#address(this.leaderId);
     const at = leader === undefined ? "" : `, at ${leader}`;

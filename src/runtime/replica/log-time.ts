@@ -111,8 +111,9 @@ export class LogTime {
     const { clock, members } = this.#context;
     if (clock.nowMs() - this.#askedMs < ASK_EVERY_MS) return;
     this.#askedMs = clock.nowMs();
-    for (const peer of members.peers)
+    for (const peer of members.peers) {
       if (!this.#counts(this.#others.get(peer))) void this.#ask(peer);
+    }
   }
 
   /**
@@ -206,8 +207,9 @@ export class LogTime {
       originMs = Math.max(originMs, lastOriginMs);
       // Time has passed since the last entry, so the log time moves forward. It does not move
       // beyond the time that the previous leader sent, because that would be a jump.
-      if (agreed !== undefined)
+      if (agreed !== undefined) {
         originMs = Math.max(originMs, Math.min(agreed, this.#earlierOriginMs ?? agreed));
+      }
       this.#compared = agreed !== undefined;
     }
     const apartMs = Math.abs((agreed ?? 0) - Math.max(originMs, lastOriginMs));

@@ -64,8 +64,9 @@ export class PeerMessages {
     const { clockMs } = message;
     if (clockMs !== undefined && message.message.type === "AppendEntries") time.received(clockMs);
     else if (clockMs !== undefined) time.heard(from, clockMs);
-    if (message.message.type === "AppendEntries" && message.message.term >= leader.term)
+    if (message.message.type === "AppendEntries" && message.message.term >= leader.term) {
       this.#heardOfCommit(message.message.leaderCommit);
+    }
     // The message is dropped. The leader sends the entries again, as after any lost message.
     if (!this.#hasRoomFor(message)) return undefined;
     if (rest.isLateAnswer(from, message.message, leader.term)) return undefined;
@@ -90,8 +91,9 @@ export class PeerMessages {
     this.#leaderCommit.first ||= index;
     // A lower index replaces a higher one. Otherwise, one message with a wrong, very high commit
     // index would make this node seem to lag forever.
-    if (this.#unappliedCommit.index <= state.appliedIndex || index < this.#unappliedCommit.index)
+    if (this.#unappliedCommit.index <= state.appliedIndex || index < this.#unappliedCommit.index) {
       this.#unappliedCommit = { index, sinceMs: clock.nowMs() };
+    }
   }
 
   #hasRoomFor({ frames }: PeerMessage): boolean {
@@ -124,8 +126,9 @@ export class PeerMessages {
         fail(thrown);
         return undefined;
       }
-      if (thrown instanceof DivergenceError)
+      if (thrown instanceof DivergenceError) {
         this.confirmations.confirmDivergence(from, thrown.entry);
+      }
       refused(thrown.message);
     }
     return refusal;

@@ -109,12 +109,13 @@ export function addQueueGauges(
     "1 if an operator has paused a queue.",
     ofEach(({ queue }) => Number(queue.settings.paused)),
   );
-  for (const [name, help, valueOf] of LEADER_GAUGES)
+  for (const [name, help, valueOf] of LEADER_GAUGES) {
     gauge(
       name,
       `${help}; reported by the leader.`,
       ofEach((one) => one.atLeader && valueOf(one.atLeader, one)),
     );
+  }
 }
 
 type Read = (queues: readonly QueueStatistics[]) => readonly Series[];
@@ -179,7 +180,8 @@ function holdsJobsBack(status: QueueStatus, { nowMs, queue, range }: QueueStatis
   const running = jobs.held.size;
   if (places === 0 || running * 2 > places) return false;
   if (running === 0 && jobs.parked > 0) return true;
-  for (const { delayMs, holder, sinceMs } of jobs.values())
+  for (const { delayMs, holder, sinceMs } of jobs.values()) {
     if (holder === undefined && Math.max(delayMs, nowMs - sinceMs) >= BLOCKED_AFTER_MS) return true;
+  }
   return false;
 }

@@ -47,15 +47,17 @@ export function receiveFrames(
   { message, frames, prevChain }: PeerMessage,
   log: Pick<WriteAheadLog, "endAt" | "tail">,
 ): ReceivedMessage {
-  if (message.type !== "AppendEntries" || frames.length === 0)
+  if (message.type !== "AppendEntries" || frames.length === 0) {
     return { message, frames: undefined };
+  }
   const [first] = frames;
   const bytes = first !== undefined && frames.length === 1 ? first : Buffer.concat(frames);
   const parsed = parseBlock(bytes, prevChain);
   if (parsed.count === 0) return { message, frames: undefined };
   const { index } = parsed.header(0);
-  if (index !== message.prevLogIndex + 1)
+  if (index !== message.prevLogIndex + 1) {
     throw corrupt(`entry ${index} comes after entry ${message.prevLogIndex}`);
+  }
   const configurations = checkContents(parsed);
   checkPlace(parsed, message, prevChain, log);
   // The fields are copied one by one. With a spread, V8 would give each message a different shape
@@ -99,8 +101,9 @@ function checkContents(frames: FrameBlock): readonly Configuration[] | undefined
       checkControl(frame);
       const configuration = configurationIn(frame);
       if (configuration !== undefined) (configurations ??= []).push(configuration);
-    } else if (recordsIn(frames, at) !== recordCount)
+    } else if (recordsIn(frames, at) !== recordCount) {
       throw corrupt(`entry ${index} holds another number of records than it says`);
+    }
   }
   return configurations;
 }
@@ -110,8 +113,9 @@ function recordsIn(frames: FrameBlock, at: number): number {
 }
 
 function checkEncrypted({ index, payloadLength, recordCount }: FrameHeader): void {
-  if (payloadLength <= ENCRYPTION_BYTES || recordCount < 1 || recordCount > MAX_BATCH_RECORDS)
+  if (payloadLength <= ENCRYPTION_BYTES || recordCount < 1 || recordCount > MAX_BATCH_RECORDS) {
     throw corrupt(`entry ${index} cannot be an encrypted batch`);
+  }
 }
 
 /**

@@ -186,8 +186,9 @@ export class Replica implements ReplicaApi {
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
     // A configuration was committed if another one follows it.
-    for (const committed of [this.state.configuration, ...restored.configurations.slice(0, -1)])
+    for (const committed of [this.state.configuration, ...restored.configurations.slice(0, -1)]) {
       this.#noteMembership(committed);
+    }
     this.#applier.recovered(restored);
   }
 
@@ -612,8 +613,9 @@ export class Replica implements ReplicaApi {
   #endReplayIfCaughtUp(): void {
     const { leader, log, members, replay } = this.#context;
     // A node that was cut off passes through old members again, long after its start.
-    if (leader.role === "leader" || log.tail.last.index >= this.messages.leaderCommit)
+    if (leader.role === "leader" || log.tail.last.index >= this.messages.leaderCommit) {
       members.caughtUp();
+    }
     if (replay.isOver || (leader.role !== "leader" && !this.messages.hasCaughtUp)) return;
     replay.isOver = true;
     this.#forgetRemovedDisks();
@@ -626,8 +628,9 @@ export class Replica implements ReplicaApi {
   #followCorruption(): void {
     const { leader, tracer, unrepaired } = this.#context;
     const found = unrepaired.status();
-    if (found !== undefined && found.what !== this.#unrepaired)
+    if (found !== undefined && found.what !== this.#unrepaired) {
       tracer.trace("entry.unrepaired", { reason: found.what, fix: found.fix });
+    }
     this.#unrepaired = found?.what;
     const { stopError } = unrepaired;
     if (stopError?.message === leader.stoppedBy?.message) return;
@@ -680,8 +683,9 @@ export class Replica implements ReplicaApi {
 
   #forgetRemovedDisks(): void {
     const { fail, replay, state, validation } = this.#context;
-    if (replay.isOver && state.configuration !== undefined)
+    if (replay.isOver && state.configuration !== undefined) {
       validation.marks.membersCommitted(state.configuration.membership).catch(fail);
+    }
   }
 
   /** Until an entry names the members and their disks, they are those that founded the cluster. */
@@ -699,8 +703,9 @@ export class Replica implements ReplicaApi {
   #restore({ start, state: image }: Checkpoint, keepSuffix: boolean): void {
     const { core, state, unrepaired } = this.#context;
     const { last, nextOffset } = start;
-    if (!keepSuffix || state.appliedIndex < last.index)
+    if (!keepSuffix || state.appliedIndex < last.index) {
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
+    }
     this.#noteMembership(state.configuration);
     if (!keepSuffix) this.#applier.reset();
     if (!keepSuffix) this.#context.appendMoments?.truncated(0);
@@ -762,6 +767,7 @@ class LogEvents implements LogListener {
 }
 
 function traceCorrupt(tracer: Tracer, entries: readonly FaultyEntry[]): void {
-  for (const { index, term: ofTerm, file, position } of entries)
+  for (const { index, term: ofTerm, file, position } of entries) {
     tracer.trace("entry.damaged", { index, ofTerm, file, position });
+  }
 }

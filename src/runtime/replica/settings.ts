@@ -138,8 +138,9 @@ export class Settings implements SettingsApi {
       // Look up partition 0 by name only if this log is in the cluster's list of logs. If it is
       // not, its topic was deleted or is not known here yet, and the name may belong to another
       // topic.
-      if (logs.some(({ id }) => id === logRef.id))
+      if (logs.some(({ id }) => id === logRef.id)) {
         this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
+      }
     }
     return this.#partitionZeroId === undefined ? undefined : neighbour(this.#partitionZeroId);
   }

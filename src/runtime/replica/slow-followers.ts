@@ -59,8 +59,9 @@ export class SlowFollowers {
     // The follower has received a snapshot before. If it is now offered a newer one, it has failed
     // to catch up. A second offer of the same snapshot means nothing, because the follower may
     // still be installing it.
-    if (follower.snapshot !== undefined && index > follower.snapshot.index)
+    if (follower.snapshot !== undefined && index > follower.snapshot.index) {
       follower.needsAnother = true;
+    }
   }
 
   refused(to: NodeId, { code }: LogError): void {
@@ -90,8 +91,9 @@ export class SlowFollowers {
     const { lastIndex, peers } = core.status();
     const sinceMs = clock.nowMs() - FOLLOWER_LIVE_MS;
     const live = peers.filter(({ lastContactMs = sinceMs }) => lastContactMs > sinceMs);
-    for (const peer of this.#followers.keys())
+    for (const peer of this.#followers.keys()) {
       if (!live.some((one) => one.peer === peer)) this.#forget(peer);
+    }
     for (const peer of live) this.#observe(peer, lastIndex);
     return [...this.#followers.values()].some(({ snapshot }) => snapshot !== undefined);
   }

@@ -66,8 +66,9 @@ export class StaggeredTimeouts implements Timeouts {
     // Post an event before acting on the timeout. Any event tells the Raft core how long this node
     // was stalled, and the core may then extend the election deadline.
     if (leader.role !== "leader" && this.#isDue) core.post({ type: "woken" });
-    if (leader.role === "leader" || !this.#isDue)
+    if (leader.role === "leader" || !this.#isDue) {
       return core.post({ type: "timedOut", ...(early && { early }) });
+    }
     const waitMs = this.#gate.waitMs();
     if (waitMs < 1) return this.#getInLine();
     // Postpone the campaign, but check again after at most one election timeout. A leader may be

@@ -33,9 +33,9 @@ export function completeTopics(
       const log = byNumber.get(partition);
       const name = partitionName(topic, partition);
       id = log?.id ?? takeIdBefore(id, taken, created);
-      if (log !== undefined && isKept(log))
+      if (log !== undefined && isKept(log)) {
         kept.push({ ...log, name, formerName: isNewest ? undefined : log.name });
-      else emptied.push({ id, name, why: log?.why ?? "no directory has it", sibling });
+      } else emptied.push({ id, name, why: log?.why ?? "no directory has it", sibling });
     }
   }
   const isLost = (log: KeptLog | LeftOutLog): log is LeftOutLog =>

@@ -60,8 +60,9 @@ export function carriedControls({ controls }: Cut, state: LogState, end: Offset)
   return controls
     .toSorted((one, other) => rank(one) - rank(other))
     .flatMap((one): Control[] => {
-      if (one.control === "trim")
+      if (one.control === "trim") {
         return [{ ...one, logStartOffset: Offset(Math.min(one.logStartOffset, end)) }];
+      }
       if (one.control !== "uploaded") return [one];
       // The announcement is built again, because it may be the corrupt entry.
       const { firstIndex, object } = one.segment;
@@ -86,12 +87,13 @@ export async function unfinishedCut({ log, place, ports }: OpenedLog): Promise<C
   if (!(await exists(ports.fileSystem, path))) return undefined;
   const text = Buffer.from(await readWhole(ports.fileSystem, path)).toString();
   const [checksum, json = ""] = text.split("\n");
-  if (checksum !== String(crc32(json)))
+  if (checksum !== String(crc32(json))) {
     throw new FatalError(
       "corruption",
       `${path} is corrupt; next: rescue the copy that you made of this directory; or delete the ` +
         "file, which gives up the newest uploads, trims and settings of this log",
     );
+  }
   const cut = JSON.parse(json) as Omit<Cut, "controls"> & { readonly controls: string[] };
   if (termAt(log.terms(), cut.last.index) === cut.last.term) return undefined;
   return { ...cut, controls: cut.controls.map((one) => decodeControl(Buffer.from(one))) };

@@ -43,8 +43,9 @@ function whyOldCopy(
     const mark = witness.disks?.marks.get(survivor.nodeId);
     if (mark === undefined || mark.diskId !== disk?.diskId) continue;
     const held = disks?.before.get(nodeId) ?? disks?.beforeUnknown;
-    if (mark.forgot !== undefined || (held !== undefined && isBehind(held, mark)))
+    if (mark.forgot !== undefined || (held !== undefined && isBehind(held, mark))) {
       return `it is an old copy: ${path} knows a later state of this disk`;
+    }
   }
   return undefined;
 }

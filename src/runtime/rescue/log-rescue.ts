@@ -93,9 +93,11 @@ export class LogRescue {
       // log, but it can run without any of the others.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
       const forks: TrialStart[] = [];
-      for (const one of trials)
-        if (one.history?.hasConflict === true || (await hasOtherHistory(one, opened.log)))
+      for (const one of trials) {
+        if (one.history?.hasConflict === true || (await hasOtherHistory(one, opened.log))) {
           forks.push(one);
+        }
+      }
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
       const why = rankingReason(best, rest[0]?.survivor);
@@ -129,8 +131,9 @@ export class LogRescue {
    * other copies, it first takes its entries from the journal, which the next start deletes.
    */
   async move(from: string, rename: () => Promise<string>): Promise<void> {
-    for (const place of this.#others)
+    for (const place of this.#others) {
       if (place.path === from) await flushJournalEntries(this.#ports, place);
+    }
     const to = await rename();
     this.#others = this.#others.map((one) => (one.path === from ? { ...one, path: to } : one));
   }
@@ -204,8 +207,9 @@ async function repairFromCopies(
 ): Promise<RepairedLog> {
   const beside: OpenedLog[] = [];
   try {
-    if (corrupt.length > 0 || lacksCheckpoint)
+    if (corrupt.length > 0 || lacksCheckpoint) {
       for (const place of others) beside.push(await openOnOverlay(ports, place));
+    }
     if (lacksCheckpoint) await repairCheckpoint(opened, beside);
     return await repairEntries(
       opened,

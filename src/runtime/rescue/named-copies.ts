@@ -154,8 +154,9 @@ function whyLost(trials: readonly TrialStart[]): string {
 export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDescriptor {
   const { identity, path } = rescue.place;
   const settings = settingsOf(identity.log?.settings ?? {});
-  if (typeof settings === "string")
+  if (typeof settings === "string") {
     throw new FatalError("corruption", `${path} does not say how its log began`);
+  }
   const { firstChain, initialVersion, voters } = newCluster(identity.cluster, "", node);
   const clusterVersion = initialVersion ?? FIRST_CLUSTER_VERSION;
   return { id, name, voters, preferred: [], settings, clusterVersion, firstChain };

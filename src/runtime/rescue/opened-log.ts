@@ -64,8 +64,9 @@ async function openDirectory(
   { identity, path, journal: storedJournal }: LogPlace,
 ): Promise<LogDirectory> {
   const { log, nodeId } = identity;
-  if (log === undefined)
+  if (log === undefined) {
     return openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true, storedJournal });
+  }
   const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
   const space = new DirectorySpace(fileSystem, path, DEFAULT_SPACE_MARKS);
   const found = { identity: { current: identity }, hardStatePair, unused: false, notes: [] };

@@ -92,12 +92,13 @@ async function copyFiles(
   isWanted: (name: string) => boolean,
 ): Promise<void> {
   await fileSystem.makeDirectory(to);
-  for (const name of ((await fileSystem.list(from)) ?? []).filter(isWanted))
+  for (const name of ((await fileSystem.list(from)) ?? []).filter(isWanted)) {
     await withFile(fileSystem, join(from, name), "read", (source) =>
       withFile(fileSystem, join(to, name), "create", async (target) => {
         await copyBytes(source, target, 0, await source.size());
         await target.sync();
       }),
     );
+  }
   await fileSystem.syncDirectory(to);
 }

@@ -186,12 +186,13 @@ async function unsealBefore(
   const { file, lastIndex, storedBytes } = sealed;
   const last = await log.locateEntry(lastIndex);
   const isWhole = unreadable.every((one) => one.file !== file);
-  if (entry.index <= lastIndex || last === undefined || storedBytes !== undefined || !isWhole)
+  if (entry.index <= lastIndex || last === undefined || storedBytes !== undefined || !isWhole) {
     throw new FatalError(
       "corruption",
       `${corruptText(place, entry)}, and the log cannot end there; next: name more directories, ` +
         "leave this one out, or restore a backup",
     );
+  }
   await data.checkpoints.prune((index) => index !== lastIndex);
   await data.close();
   const path = join(join(place.path, LOG_DIRECTORY), file);
@@ -209,8 +210,9 @@ async function giveUpCommit(opened: OpenedLog, from: LogIndex): Promise<void> {
   await data.hardState.update({ committed: undefined });
   await data.close();
   const files = new SegmentFiles(ports.fileSystem, join(place.path, LOG_DIRECTORY));
-  for (const { file, lastIndex } of log.segments())
+  for (const { file, lastIndex } of log.segments()) {
     if (lastIndex >= from) await forgetCommit(files, file.replace(/\.log$/, ""), from);
+  }
   Object.assign(opened, await openLog(ports, place));
 }
 

@@ -189,9 +189,11 @@ export class Rescue {
     const { best } = main.choice;
     const { path } = best;
     const clusterId = randomHex(random, CLUSTER_ID_BYTES);
-    for (const other of this.survivors)
-      if (other !== best)
+    for (const other of this.survivors) {
+      if (other !== best) {
         await retire(fileSystem, other.path, goneOnWithout(other, best, clusterId));
+      }
+    }
     await retire(fileSystem, path, "its rescue was interrupted; next: run `balsa rescue` again");
     let hasLogs: true | undefined;
     const { nodeId, diskId } = await main.renew(main.place, async (node) => {
@@ -317,9 +319,11 @@ function remoteWarnings({ name, remote }: LogChoice & { readonly name: string })
 
 function gapWarnings({ kept, main }: Decided): readonly string[] {
   const names = new Map<string, readonly string[]>();
-  for (const { name, rescue } of [{ ...DEFAULT_LOG, rescue: main }, ...kept])
-    for (const { gap } of rescue.choice.survivors)
+  for (const { name, rescue } of [{ ...DEFAULT_LOG, rescue: main }, ...kept]) {
+    for (const { gap } of rescue.choice.survivors) {
       if (gap !== undefined) names.set(gap, [...(names.get(gap) ?? []), name]);
+    }
+  }
   return [...names].map(
     ([gap, logs]) =>
       `${gap}. That node may have acknowledged newer records of ${logs.join(", ")}; they are ` +

@@ -59,20 +59,25 @@ export function cutWarnings(
 ): readonly string[] {
   if (cut === undefined) return [];
   const warnings: string[] = [];
-  if (cut.unknown > 0)
+  if (cut.unknown > 0) {
     warnings.push(
       `corrupt entries without records are dropped (${cut.unknown}), so a setting, a trim, a ` +
         "change of the key or the deletion of a log may be undone",
     );
-  if (cut.undoesReaders)
+  }
+  if (cut.undoesReaders) {
     warnings.push("its groups, queues and named producers go back to their state before the cut");
-  if (cut.objects.length > 0)
+  }
+  if (cut.objects.length > 0) {
     warnings.push(`keep the remote objects from ${cut.objects[0]} on, which have lost records`);
-  for (const { history, survivor } of trials)
-    if (history !== undefined && history.firstIndex > cut.at.index)
+  }
+  for (const { history, survivor } of trials) {
+    if (history !== undefined && history.firstIndex > cut.at.index) {
       warnings.push(
         `${survivor.path} does not need the corrupt entry and ends at offset ` +
           `${survivor.log?.nextOffset}, so a rescue without the best copy may keep more`,
       );
+    }
+  }
   return warnings;
 }

@@ -21,8 +21,9 @@ export class SalvagedJournal extends StoredJournal {
     log: JournaledLog,
     use: JournalUse,
   ): Promise<UnflushedGroups | undefined> {
-    if (await this.isDetached(log, use))
+    if (await this.isDetached(log, use)) {
       this.#gaps.set(log.path, `${this.path}: a log was copied here without its own journal`);
+    }
     const left = await super.groupsOf(log, use);
     if (left === undefined) return undefined;
     const faultAt = (last: number): undefined => {

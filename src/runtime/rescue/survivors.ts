@@ -200,10 +200,12 @@ function isUsable(survivor: Survivor): survivor is UsableSurvivor {
 export function rankingReason({ log }: UsableSurvivor, next: UsableSurvivor | undefined): string {
   if (next === undefined) return "the only usable one";
   const [ours, theirs] = [log.last, next.log.last];
-  if (ours.term !== theirs.term)
+  if (ours.term !== theirs.term) {
     return `it ends in term ${ours.term}, that of ${next.path} in term ${theirs.term}`;
-  if (ours.index !== theirs.index)
+  }
+  if (ours.index !== theirs.index) {
     return `it ends with entry ${ours.index}, that of ${next.path} with entry ${theirs.index}`;
+  }
   const isCleaner = countCorrupt(log) < countCorrupt(next.log);
   return `that of ${next.path} has the same entries${isCleaner ? ", and more corruption" : ""}`;
 }

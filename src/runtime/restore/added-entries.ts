@@ -98,12 +98,14 @@ export function addedEntries(
   // A trim is needed in two cases. The trim that deleted the first segments may lie after the
   // restored end. And with remote storage, the log refers to objects of the old cluster, which may
   // have been deleted.
-  if (firstOffsetOf(log) > logStartOffset || remote !== undefined)
+  if (firstOffsetOf(log) > logStartOffset || remote !== undefined) {
     controls.push({ control: "trim", logStartOffset: Offset(firstOffsetOf(log)) });
+  }
   const isPartition = logsOfTopic(plan.logs, log.name).length > 1;
   if (settings !== undefined && (keepAll || isPartition)) {
-    if (isPartition && log.state.clusterVersion < clusterVersion)
+    if (isPartition && log.state.clusterVersion < clusterVersion) {
       controls.push({ control: "version", version: clusterVersion });
+    }
     const wanted = isPartition ? log.settings : settings;
     controls.push({ control: "settings", settings: keepAll ? unlimited(wanted) : wanted });
   }
@@ -164,12 +166,16 @@ export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readon
     const inForce = logsOfTopic(logs, name).length > 1 ? settings : state.settings;
     const { retentionMs = Number.POSITIVE_INFINITY } = inForce ?? {};
     let bytes = 0;
-    if (inForce !== undefined && deletes(inForce))
-      for (const file of manifest?.files ?? [])
+    if (inForce !== undefined && deletes(inForce)) {
+      for (const file of manifest?.files ?? []) {
         if (file.lastTimestamp + retentionMs < wallMs) bytes += file.bytes;
-    for (const [at, { file, footer }] of segments.entries())
-      if (Math.min(footer.lastTimestamp, end.timestamp) + retentionMs < wallMs)
+      }
+    }
+    for (const [at, { file, footer }] of segments.entries()) {
+      if (Math.min(footer.lastTimestamp, end.timestamp) + retentionMs < wallMs) {
         bytes += at === segments.length - 1 ? activeBytes : file.bytes;
+      }
+    }
     if (bytes === 0 || end.offset === state.logStartOffset) return [];
     return (
       `${sizeText(bytes)} of the log ${name} are older than retention.ms ` +

@@ -25,8 +25,9 @@ export async function beforeDeletion(
   for (const log of backups.flatMap((backup) => logOf(backup, DEFAULT_LOG.id) ?? [])) {
     let found: { readonly point: RestorePoint | undefined } | undefined;
     const read = await readCopy(place, log, undefined, ({ catalogue }, entry) => {
-      if (hasDeleted(catalogue, id))
+      if (hasDeleted(catalogue, id)) {
         found ??= { point: entry && { timestamp: entry.timestamp, index: entry.index - 1 } };
+      }
     }).catch(corruptionOf);
     if (found !== undefined && !(read instanceof FatalError)) return found.point;
   }
@@ -41,8 +42,9 @@ export function lostChanges(
 ): readonly string[] {
   const { offset } = part.contents.end;
   const lost = offset < whole.contents.end.offset ? [`the records from offset ${offset} on`] : [];
-  if (visibleState(part, topic) !== visibleState(whole, topic))
+  if (visibleState(part, topic) !== visibleState(whole, topic)) {
     lost.push("later trims, or changes of its settings, groups or queues, or of Kafka groups");
+  }
   return lost;
 }
 

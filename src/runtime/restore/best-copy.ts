@@ -229,8 +229,9 @@ async function withBeginning(
     const before = one.log;
     if (!lacksBeginning(part) || before.end.offset <= part.state.logStartOffset) break;
     try {
-      if (before.start.offset > part.state.logStartOffset)
+      if (before.start.offset > part.state.logStartOffset) {
         fault ??= await whyIncomplete(place, one);
+      }
       if (!reaches(before, to) || !(await hasRecordsBefore(place, before, part))) continue;
       if (before.end.index < log.start.index) {
         earlier ??= one;
@@ -346,10 +347,12 @@ function undatedTexts({ state }: RestoredPart, earlier?: RestoredPart): readonly
   const { logStartOffset: start, settings } = state;
   const { logStartOffset: startBefore = 0, settings: before } = earlier?.state ?? {};
   const texts: string[] = [];
-  if (start > startBefore)
+  if (start > startBefore) {
     texts.push(`any records before offset ${start} that were removed only after that point`);
-  if (settings && hasRetention(settings) && !(before && areSameSettings(before, settings)))
+  }
+  if (settings && hasRetention(settings) && !(before && areSameSettings(before, settings))) {
     texts.push("its settings at that point: without --keep-all, a LATER retention may apply");
+  }
   return texts;
 }
 

@@ -49,12 +49,13 @@ export async function historiesOf(
 
 async function fits(place: BackupPlace, backup: Backup, history: Collected): Promise<boolean> {
   if (backup.clusterId !== history.clusterId) return false;
-  for (const log of logsOf(backup))
+  for (const log of logsOf(backup)) {
     for (const other of new Set(history.copies.get(log.id))) {
       // Releases up to 0.4.0 could copy a lagging node, so the newer copy may be shorter.
       const [shorter, longer] = log.end.index <= other.end.index ? [log, other] : [other, log];
       if (!mayContinue(longer, shorter) || (await predates(place, longer, shorter))) return false;
     }
+  }
   return true;
 }
 

@@ -44,8 +44,9 @@ async function* uncutEntries(place: BackupPlace, log: PlannedLog): AsyncIterable
   try {
     const stored = await readStoredLog(place.fileSystem, place.folder, copy);
     const segments = stored.segments.filter(({ footer }) => footer.lastIndex > contents.end.index);
-    for await (const frame of entriesIn(place, { segments, end: copy.end }, "all"))
+    for await (const frame of entriesIn(place, { segments, end: copy.end }, "all")) {
       if (frame.header.index > contents.end.index) yield frame;
+    }
   } catch (thrown) {
     // Corruption after the restore point must not prevent the restore.
     corruptionOf(thrown);

@@ -40,11 +40,12 @@ export async function omittedLogs(
   const { checkpoint, segments } = await readStoredLog(place.fileSystem, place.folder, log, found);
   let last = (checkpoint && decodeStateImage(checkpoint.state).catalogue) ?? EMPTY_CATALOGUE;
   let atTime = last;
-  for (const segment of segments)
+  for (const segment of segments) {
     for (const { control, timestamp } of await changesOf(place, segment)) {
       last = applyCatalogue(last, control);
       if (timestamp <= createdBy) atTime = last;
     }
+  }
   const { logs = [], missing = [], deleted = [] } = backup;
   const mentioned = new Set([...logs, ...missing].map(({ id }) => id).concat(deleted));
   const omitted = last.logs.filter(({ id }) => !mentioned.has(id) && findLog(atTime.logs, id));
@@ -60,8 +61,9 @@ async function changesOf(place: BackupPlace, segment: StoredSegment): Promise<re
   const changes: Change[] = [];
   for await (const frame of changesIn(place, { segments: [segment], end: endOf(segment.footer) })) {
     const control = checkControl(frame);
-    if (control !== undefined && belongsTo(control, "catalogue"))
+    if (control !== undefined && belongsTo(control, "catalogue")) {
       changes.push({ control, timestamp: frame.header.timestamp });
+    }
   }
   cache.set(segment.file.sha256, changes);
   return changes;

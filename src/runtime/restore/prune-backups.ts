@@ -58,28 +58,33 @@ export async function planPruning(
 ): Promise<Pruned & { readonly paths: readonly string[] }> {
   const { backups, corrupt } = await listBackups(fileSystem, folder);
   const [unread] = corrupt;
-  if (unread !== undefined)
+  if (unread !== undefined) {
     throw new FatalError(
       "corruption",
       `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
     );
+  }
   const place = { fileSystem, folder, verified: new Map() };
   const why = whyNoNewest(folder, await historiesOf(place, backups));
-  if (why !== undefined)
+  if (why !== undefined) {
     throw new FatalError("config", `${why}; nothing was deleted; next: ${SEPARATE_HISTORIES}`);
+  }
   const chosen = keptOf(backups);
   const kept = new Set(chosen);
   const substitutes = new Substitutes(place, backups);
-  for (const backup of chosen.length < backups.length ? chosen : [])
+  for (const backup of chosen.length < backups.length ? chosen : []) {
     for (const other of await substitutes.of(backup)) {
-      if (!kept.has(other))
+      if (!kept.has(other)) {
         notes.push(`the backup ${other.id} stays, because ${backup.id} is corrupt or incomplete`);
+      }
       kept.add(other);
     }
+  }
   const paths = await unusedPaths(fileSystem, folder, [...kept]);
   let bytes = 0;
-  for (const path of paths)
+  for (const path of paths) {
     bytes += await withFile(fileSystem, path, "read", (file) => file.size());
+  }
   const going = backups.filter((backup) => !kept.has(backup));
   return { backups: going, files: paths.length, bytes, paths };
 }
@@ -121,8 +126,9 @@ class Substitutes {
     backups: readonly Backup[],
     accepts: (faulty: readonly string[]) => boolean,
   ): Promise<Backup | undefined> {
-    for (const backup of backups.toReversed())
+    for (const backup of backups.toReversed()) {
       if (accepts(await this.#faultyIn(backup))) return backup;
+    }
     return undefined;
   }
 
@@ -133,13 +139,16 @@ class Substitutes {
     const ids: string[] = [];
     for (const { id } of [DEFAULT_LOG, ...namedLogsOf([backup])]) {
       const log = logOf(backup, id);
-      if (log === undefined || (await faultOfCopy(this.#place, { backup, log }, this.#found)))
+      if (log === undefined || (await faultOfCopy(this.#place, { backup, log }, this.#found))) {
         ids.push(id);
+      }
     }
     // A log that seems younger than the backup counts too, so that no deletion relies on a clock.
-    if (!ids.includes(DEFAULT_LOG.id))
-      for (const { id } of await omittedLogs(this.#place, backup, undefined, this.#found))
+    if (!ids.includes(DEFAULT_LOG.id)) {
+      for (const { id } of await omittedLogs(this.#place, backup, undefined, this.#found)) {
         ids.push(id);
+      }
+    }
     this.#faultyLogs.set(backup, ids);
     return ids;
   }

@@ -63,8 +63,9 @@ export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
   const { fileSystem, nodes, dryRun = false, keepAll = false, wallMs = 0 } = options;
   for (const { path } of dryRun ? [] : nodes) {
     const [name] = ((await fileSystem.list(path)) ?? []).filter((one) => one !== "lost+found");
-    if (name !== undefined)
+    if (name !== undefined) {
       throw new FatalError("config", `${path} is not empty (${name}): nothing was changed`);
+    }
   }
   const plan = await planRestore(options);
   const notes = [
@@ -73,11 +74,12 @@ export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
     ...readerWarnings(plan),
   ];
   const other = given.backups.findLast((one) => one.clusterId !== options.backups[0]?.clusterId);
-  if (other !== undefined)
+  if (other !== undefined) {
     notes.push(
       `warning: ${options.folder} also has earlier backups of the cluster ${other.clusterId}, ` +
         `which are not used; --backup ${other.id} restores the last one`,
     );
+  }
   const lostState = options.to && (await lostStateOf(options, plan.logs[0]));
   const clusterId = dryRun ? undefined : await writeCluster(options, plan);
   return { ...plan, notes, lostState, clusterId };

@@ -71,11 +71,12 @@ export interface RestorePlan {
  */
 export async function planRestore(request: RestoreRequest): Promise<RestorePlan> {
   const why = whyNoNewest(request.folder, await historiesOf(request, request.backups));
-  if (why !== undefined)
+  if (why !== undefined) {
     throw new FatalError(
       "config",
       `${why}; next: choose one with --backup ID, or ${SEPARATE_HISTORIES}`,
     );
+  }
   const backups = await withOmissions(request, request.backups);
   return new Planner({ verified: new Map(), ...request, backups }).run();
 }
@@ -149,8 +150,9 @@ class Planner {
     const all = [...inBackups, ...catalogue.logs.filter(({ id }) => !planned.has(id))];
     const topics = topicsOverTime(all).map((topic) => this.#wholeTopic(topic, planned, chosen));
     const kept = this.#withOwnNames(topics, chosen);
-    for (const log of catalogue.logs)
+    for (const log of catalogue.logs) {
       if (!kept.some(({ id }) => id === log.id)) this.#leaveOut(log, NOT_IN_BACKUP);
+    }
     const logs = [main, ...kept] as const;
     this.#refuseUnlessUseful(logs, chosen);
     return { logs, leftOut: [...this.#leftOut.values()].sort(byCreation) };
@@ -167,17 +169,20 @@ class Planner {
       const log = topic.find((one) => one.name === name);
       return log === undefined ? [] : { ...log, ofTopic: topic.map(({ id }) => id) };
     });
-    for (const log of named.length > 1 && "timestamp" in to ? named.toReversed() : [])
+    for (const log of named.length > 1 && "timestamp" in to ? named.toReversed() : []) {
       for (const id of log.ofTopic) {
         const found = await findBestCopy(this.#request, backups, id, to);
-        if (found !== undefined && !(found instanceof FatalError) && reachesPoint(found))
+        if (found !== undefined && !(found instanceof FatalError) && reachesPoint(found)) {
           return log;
+        }
       }
-    if (named.length === 0 && name !== undefined && name !== DEFAULT_LOG.name)
+    }
+    if (named.length === 0 && name !== undefined && name !== DEFAULT_LOG.name) {
       throw new FatalError(
         "config",
         `no backup of the last cluster has a log ${name}; next: choose one with --backup ID`,
       );
+    }
     return named.at(-1) ?? { ...DEFAULT_LOG, ofTopic: [DEFAULT_LOG.id] };
   }
 
@@ -195,11 +200,13 @@ class Planner {
     const { backups, to } = this.#request;
     const isNamed = chosen !== undefined && chosen.id !== DEFAULT_LOG.id;
     let found = await this.#find(backups, DEFAULT_LOG, isNamed ? undefined : to);
-    if (isNamed && typeof found !== "string" && hasDeleted(found.state.catalogue, chosen.id))
+    if (isNamed && typeof found !== "string" && hasDeleted(found.state.catalogue, chosen.id)) {
       found = await this.#beforeDeletionOf(chosen, found);
+    }
     const log = { ...DEFAULT_LOG, isYounger: false, settings: DEFAULT_LOG_SETTINGS };
-    if (typeof found === "string")
+    if (typeof found === "string") {
       return { ...log, ...emptyCopy(), missing: [`all its records: ${found}`], corruption: found };
+    }
     return { ...log, ...found };
   }
 
@@ -369,12 +376,13 @@ class Planner {
     for (const logs of topics.toReversed().sort((one, other) => rank(one) - rank(other))) {
       const other = kept.find(({ name }) => name === logs[0]?.name);
       const fits = kept.length + logs.length < limit;
-      for (const log of logs)
+      for (const log of logs) {
         if (other !== undefined) {
           const age = byCreation(other, log) < 0 ? "an earlier" : "a later";
           this.#leaveOut(log, `${age} log of this name had it at that point, and is restored`);
         } else if (fits) kept.push(log);
         else this.#leaveOut(log, `a cluster has at most ${limit} logs`);
+      }
     }
     return kept.sort(byCreation);
   }

@@ -36,11 +36,12 @@ export function bodyDecoder(contentEncoding = ""): Decoder {
 async function* undeclared(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let isFirst = true;
   for await (const chunk of withHead(chunks, 3)) {
-    if (isFirst && beginsLikeGzip(chunk))
+    if (isFirst && beginsLikeGzip(chunk)) {
       throw invalid(
         "the body is compressed with gzip, but the request does not say so",
         "add -H 'Content-Encoding: gzip'; with 'identity' the bytes are stored as they are",
       );
+    }
     isFirst = false;
     yield chunk;
   }
@@ -104,8 +105,9 @@ class Inflater implements Disposable {
 
   #counted(part: Buffer): Buffer {
     this.decodedBytes += part.length;
-    if (this.decodedBytes <= Math.max(FREE_BYTES, MAX_EXPANSION * this.#zlib.bytesWritten))
+    if (this.decodedBytes <= Math.max(FREE_BYTES, MAX_EXPANSION * this.#zlib.bytesWritten)) {
       return part;
+    }
     throw new LogError(
       "RECORD_TOO_LARGE",
       `the compressed body grows to more than ${MAX_EXPANSION} times its size`,

@@ -46,8 +46,9 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
     new LogError("EXPECTATION_FAILED", message, {
       hint: `?producer=NAME writes each line once; ${CONDITIONS_HINT}`,
     });
-  if ((headers["if-match"] ?? "*") !== "*")
+  if ((headers["if-match"] ?? "*") !== "*") {
     throw failed("If-Match cannot hold, because records have no entity tags");
+  }
   if (headers["if-none-match"] !== "*") return true;
   if (method !== "POST") return false;
   throw failed("If-None-Match: * does not hold, because the log exists");

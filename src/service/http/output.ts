@@ -88,8 +88,9 @@ export class RecordOutput {
    * skipped record as an event id. A client that reconnects then resumes after that offset.
    */
   writePosition(): void {
-    if (this.#scheduler !== undefined && this.#passed !== undefined)
+    if (this.#scheduler !== undefined && this.#passed !== undefined) {
       this.#response.write(this.#heartbeat());
+    }
   }
 
   /** An id moves the reader of a quiet key on, so that retention does not overtake its position. */

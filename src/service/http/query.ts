@@ -36,11 +36,13 @@ export function queryOf(request: IncomingMessage): Query {
   const key = keyIn(query);
   const from = positionIn(query.get("from") ?? "start", last, key !== undefined);
   const limit = Number(query.get("limit") ?? Number.POSITIVE_INFINITY);
-  if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit)))
+  if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit))) {
     throw invalid(`limit: "${query.get("limit")}" is not a number of records`, "limit=100");
+  }
   const consistency = query.get("consistency") ?? "linearizable";
-  if (consistency !== "linearizable" && consistency !== "local")
+  if (consistency !== "linearizable" && consistency !== "local") {
     throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
+  }
   const to = endIn(query.get("to"));
   const startMs = timeIn(query.get("from"));
   const warning = zoneWarning(query);
@@ -126,8 +128,9 @@ export function appendQueryOf(request: IncomingMessage): AppendQuery {
   const known = ["producer", "key", NEXT_OFFSET, LAST_KEY_OFFSET, "format", KEY_FIELD];
   const query = parametersOf(request, known);
   const header = Object.keys(request.headers).find((name) => CONDITION_HEADER.test(name));
-  if (header !== undefined)
+  if (header !== undefined) {
     throw invalid(`the header ${header} is not a condition`, CONDITIONS_HINT);
+  }
   const producer = query.get("producer") ?? undefined;
   return { producer, key: keyIn(query), condition: conditionIn(query), objects: objectsIn(query) };
 }
@@ -136,16 +139,18 @@ function objectsIn(query: URLSearchParams): AppendQuery["objects"] {
   const format = query.get("format");
   const keyField = query.get(KEY_FIELD) ?? undefined;
   if (format === null && keyField === undefined) return undefined;
-  if (format !== null && format !== "objects")
+  if (format !== null && format !== "objects") {
     throw invalid(
       `format: "${format}" is not known`,
       `${OBJECTS_PARAMETER} stores each JSON object whole, from lines or from an array`,
     );
-  if (query.has("key"))
+  }
+  if (query.has("key")) {
     throw invalid(
       "the parameter key is for lines of text, and the body is JSON",
       `${KEY_FIELD}=NAME takes the key of each object from its field NAME`,
     );
+  }
   return { keyField };
 }
 
@@ -179,20 +184,24 @@ export function parametersOf(
 ): URLSearchParams {
   const query = url.replace(/^[^?]*/, "");
   // The parser would replace invalid UTF-8, so two different names could become the same.
-  for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi))
-    if (!isUtf8(Buffer.from(escaped.replaceAll("%", ""), "hex")))
+  for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi)) {
+    if (!isUtf8(Buffer.from(escaped.replaceAll("%", ""), "hex"))) {
       throw invalid(`${escaped} in the address is not UTF-8`, "ü is %C3%BC, and % is %25");
+    }
+  }
   const given = new URLSearchParams(query);
   for (const name of new Set(given.keys())) {
-    if (name === "log")
+    if (name === "log") {
       throw invalid('there is no parameter "log"', "the path names the log: /logs/NAME/records");
+    }
     if (!known.includes(name)) {
       const meant = nearest(name, known);
       const guess = meant === undefined ? "" : `did you mean ${meant}? There are `;
       throw invalid(`there is no parameter "${name}" here`, guess + known.join(", "));
     }
-    if (new Set(given.getAll(name)).size > 1)
+    if (new Set(given.getAll(name)).size > 1) {
       throw invalid(`the parameter "${name}" has several values`, "give one");
+    }
   }
   return given;
 }

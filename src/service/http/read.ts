@@ -106,17 +106,19 @@ class HttpRead {
     if (warnings !== "") this.#response.setHeader("balsa-warning", warnings);
     if (this.#follows && consistency === "linearizable") calls.needLeader(this.#signal);
     const start = await this.#findStart();
-    if (!this.#follows && start.from > start.highWatermark)
+    if (!this.#follows && start.from > start.highWatermark) {
       throw new LogError(
         "OFFSET_BEYOND_END",
         `offset ${start.from} is past the end ${start.highWatermark}`,
         { hint: "an event stream waits for it: -H 'Accept: text/event-stream'" },
       );
+    }
     if (!this.#follows) this.#end = Math.min(this.#end, start.highWatermark);
     this.#position = start.from;
     // A browser's `EventSource` reconnects whenever a stream ends. Status 204 tells it to stop.
-    if (this.#follows && isResumed && start.from >= this.#end)
+    if (this.#follows && isResumed && start.from >= this.#end) {
       return void this.#response.writeHead(204, SAFE_HEADERS).end();
+    }
     while (this.#follows && this.#endMs !== undefined) {
       // A timer ends the stream at the time `to`, because the log may never get a later record that
       // would end it.
@@ -169,7 +171,7 @@ class HttpRead {
       }
     };
     try {
-      for await (const records of pages)
+      for await (const records of pages) {
         if (this.#response.headersSent) yield records;
         else {
           const text = Buffer.from(output.textOf(records));
@@ -177,6 +179,7 @@ class HttpRead {
           share.queued(text.length);
           if (share.unsentBytes > MAX_HELD_BYTES || !readers.mayHoldBack) await release();
         }
+      }
     } catch (thrown) {
       // The client is to get the records before a corrupt one, in an answer that breaks off.
       if (held.length > 0 && LogError.from(thrown).code === "CORRUPT") await release();
@@ -191,8 +194,9 @@ class HttpRead {
     const { from: wanted, key } = this.#query;
     const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key };
     for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
-      if (wanted === "start" && from > 0 && message.keyIndexed === true)
+      if (wanted === "start" && from > 0 && message.keyIndexed === true) {
         throw lostBeginning(from, `from=${from}`);
+      }
       // The headers are not sent before the first record, so that an error can still set the
       // status.
       const hasNone = message.records.length === 0;
@@ -239,8 +243,9 @@ class HttpRead {
   async #findStart(): Promise<ReadStart> {
     const { consistency, from: wanted, key, to } = this.#query;
     const [context, signal] = [this.#context, this.#signal];
-    if (wanted === "newest" && to === undefined)
+    if (wanted === "newest" && to === undefined) {
       return startAtNewest(context, key as Buffer, consistency, signal);
+    }
     const { reader } = context.log.replica();
     const { logStartOffset, highWatermark } = await this.#findEnd();
     const at = (from: number): ReadStart => ({ first: [], from, highWatermark });

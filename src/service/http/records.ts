@@ -147,8 +147,9 @@ export class HttpRecords {
 
   /** Ends the requests whose callers have lost their right. */
   endRefused(): void {
-    for (const [response, call] of this.#open)
+    for (const [response, call] of this.#open) {
       if (this.#options.access?.refusal(call, call.log) !== undefined) response.destroy();
+    }
   }
 
   /** Serves one request. It never rejects. */
@@ -163,8 +164,9 @@ export class HttpRecords {
     let exchange: Exchange = { request, response, log };
     try {
       checkMethod(request);
-      if (method === "OPTIONS")
+      if (method === "OPTIONS") {
         return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
+      }
       const call = this.#admit(exchange, connection);
       await this.#options.takeTurn();
       const context = await this.#contextOf(exchange, call);
@@ -175,9 +177,9 @@ export class HttpRecords {
       const isByCertificate = connection.caller?.name !== undefined && !headers.authorization;
       const isRelayable = !isByCertificate;
       exchange = { ...exchange, context, upload, isRelayable };
-      if (upload === undefined)
+      if (upload === undefined) {
         await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
-      else await this.#append(exchange, context, upload);
+      } else await this.#append(exchange, context, upload);
     } catch (thrown) {
       (exchange.context ?? this.#options.context).log.unexpected(LogError.from(thrown));
       await this.#refuse(exchange, visibleError(thrown));
@@ -203,12 +205,14 @@ export class HttpRecords {
     let id = await idOfLog(context.node, log, consistency, { rights });
     const isOther = () => expected.some((given) => given !== undefined && given !== idIfNamed(id));
     // A node that is behind may still have an earlier log of this name.
-    if (isOther() && consistency === "local")
+    if (isOther() && consistency === "local") {
       id = await idOfLog(context.node, log, "linearizable", { rights });
-    if (isOther() && id === DEFAULT_LOG.id)
+    }
+    if (isOther() && id === DEFAULT_LOG.id) {
       throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
         hint: "/records is the default log; a named one is at /logs/NAME/records",
       });
+    }
     if (isOther()) {
       const { hint, message } = deletedLog(log);
       throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
@@ -222,10 +226,11 @@ export class HttpRecords {
     const { headers, method } = request;
     const { access, keep, maxRequests, scheme } = this.#options;
     const foreign = crossSiteRefusal(headers, scheme, (name) => this.#isOwnName(name));
-    if (foreign !== undefined)
+    if (foreign !== undefined) {
       throw new LogError("PERMISSION_DENIED", foreign.message, {
         hint: "records are not for pages of other sites; ask the node by its address",
       });
+    }
     const { Append, Tail } = logService();
     const call = {
       path: (method === "POST" ? Append : Tail).path,
@@ -408,8 +413,9 @@ export class HttpRecords {
       error instanceof HttpError ? error : { status: STATUS_OF_CODE[code], headers: {} };
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
     if (retryable || TEMPORARY.has(status)) response.setHeader("retry-after", "1");
-    if (kindOf(request) === "event streams" && TEMPORARY.has(status))
+    if (kindOf(request) === "event streams" && TEMPORARY.has(status)) {
       return postponeEvents(response, answer);
+    }
     this.#answer(request, response, status, answer);
   }
 

@@ -65,10 +65,11 @@ export class Relay implements Disposable {
     const { tls } = options;
     const { host, hostname } = new URL(url);
     const isLocal = isLoopback(`${hostname}:0`);
-    if (tls === undefined && headers.authorization !== undefined && !isLocal)
+    if (tls === undefined && headers.authorization !== undefined && !isLocal) {
       throw new LogError("UNAVAILABLE", `a token reaches the leader at ${host} only over TLS`, {
         hint: "give the nodes certificates",
       });
+    }
     const passed = Object.entries(headers).filter(([name]) => !OWN_HEADERS.test(name));
     // Without TLS, a leader of release 0.7 refuses the name of its peer host.
     if (tls === undefined) passed.push(["host", advertised ?? host]);

@@ -88,9 +88,9 @@ export async function startHttp(
     normalizeTarget(request);
     const connection = connectionOf.get(request.socket);
     const name = logOfUrl(request.url);
-    if (connection === undefined || name === undefined)
+    if (connection === undefined || name === undefined) {
       void pageOf(node, request).then((page) => send(request, response, page));
-    else void records.serve(request, response, connection, name);
+    } else void records.serve(request, response, connection, name);
   };
   const server = createServer(serve).on("checkContinue", serve);
   server.on("checkExpectation", (request, response) =>
@@ -160,8 +160,9 @@ class Arrivals {
     const most = this.count + MAX_AWAITED_ARRIVALS;
     const endOfTurn = () => new Promise<void>((resolve) => systemScheduler.defer(resolve));
     await endOfTurn();
-    for (let seen = -1; this.count > seen && this.count < most; await endOfTurn())
+    for (let seen = -1; this.count > seen && this.count < most; await endOfTurn()) {
       seen = this.count;
+    }
     this.#settled = undefined;
   }
 }
@@ -185,8 +186,9 @@ async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage
   const [path = "/"] = url.split("?", 1);
   const page = PAGES.get(method === "OPTIONS" && path === "*" ? "/" : path);
   if (page === undefined) return text(404, `no such page; there are ${paths()}`);
-  if (!PAGE_METHODS.includes(method))
+  if (!PAGE_METHODS.includes(method)) {
     return text(405, `this page is only read; records are appended at ${RECORDS.join(" and ")}`);
+  }
   try {
     return await page(node);
   } catch (thrown) {

@@ -92,12 +92,13 @@ export class Upload {
     const { "content-type": contentType = "" } = headers;
     const { type, parameters } = mediaTypeIn(contentType);
     // `curl -F` adds its boundary to any type that the user gives.
-    if (type.startsWith("multipart/") || parameters.has("boundary"))
+    if (type.startsWith("multipart/") || parameters.has("boundary")) {
       throw new HttpError(415, {
         code: "INVALID_ARGUMENT",
         message: "the body is multipart, whose boundaries and headers would become records",
         hint: "send the file itself as the body: curl --data-binary @FILE, not -F",
       });
+    }
     const charset = parameters.get("charset") ?? "utf-8";
     this.#handlers = handlers;
     this.#isForm = type === FORM_TYPE;
@@ -105,11 +106,12 @@ export class Upload {
     this.#warnings = new Set(ignoredHeaders(headers));
     if (query.objects !== undefined) this.#json = new JsonObjects(query.objects.keyField);
     else if (/json/i.test(contentType)) this.#json = new JsonRecords(OBJECTS_PARAMETER);
-    if (this.#json !== undefined && query.key !== undefined)
+    if (this.#json !== undefined && query.key !== undefined) {
       throw invalid(
         "the parameter key is for lines of text, and the body is JSON",
         'write {"key":…,"value":…} in each line, or send the values with Content-Type: text/plain',
       );
+    }
     this.#name = query.producer;
     this.#key = query.key;
     this.#runAtMs = runAtIn(headers, handlers.context.clock.wallMs());
@@ -160,8 +162,9 @@ export class Upload {
   /** Appends the whole body. */
   async append(body: AsyncIterable<Buffer>): Promise<void> {
     if (this.#runAtMs !== undefined) await this.#checkDelay(this.#runAtMs);
-    for await (const chunk of this.#json === undefined ? body : asUtf8(body))
+    for await (const chunk of this.#json === undefined ? body : asUtf8(body)) {
       for (const line of this.#splitter.split(chunk)) if (this.#take(line)) await this.#send();
+    }
     await this.#end();
   }
 
@@ -182,11 +185,16 @@ export class Upload {
     const warning =
       "the log knows more lines under this name, so nothing was appended; " +
       "if this is another input, give it another name";
-    if (this.#records > 0 && beyondInput > 0)
+    if (this.#records > 0 && beyondInput > 0) {
       this.#written = { ...this.#written, beyondInput, warning };
+    }
     // A shipper that has nothing to send may send an empty array.
-    if (this.#records > 0 || (this.#splitter instanceof ObjectSplitter && this.#splitter.hasArray))
+    if (
+      this.#records > 0 ||
+      (this.#splitter instanceof ObjectSplitter && this.#splitter.hasArray)
+    ) {
       return;
+    }
     throw new LogError("INVALID_ARGUMENT", "the request has no records", {
       hint: "each line of its body is one: curl --data-binary @FILE",
     });
@@ -194,11 +202,12 @@ export class Upload {
 
   /** Adds a body that has no line end. The request does not show whether `curl -d` removed them. */
   #takeWhole(body: Buffer): void {
-    if (this.#isForm)
+    if (this.#isForm) {
       this.#warnings.add(
         `the body has no line end, so it is one record, stored as it came. ${JOINED_LINES}. ` +
           "Content-Type: text/plain ends this warning; application/json reads a key and a value",
       );
+    }
     try {
       this.#take(body);
     } catch (thrown) {
@@ -220,8 +229,9 @@ export class Upload {
       return false;
     }
     const size = recordSize(record);
-    if (size > MAX_RECORD_BYTES)
+    if (size > MAX_RECORD_BYTES) {
       throw tooLarge(`${place} makes a record of ${size} bytes; the limit is ${MAX_RECORD_BYTES}`);
+    }
     if (this.#condition !== undefined) this.#checkOneBatch();
     this.#batch.push(record);
     this.#batchBytes += size;
@@ -234,17 +244,19 @@ export class Upload {
 
   /** @throws LogError unless the next record is written together with all earlier ones */
   #checkOneBatch(): void {
-    if (this.#written.records > 0)
+    if (this.#written.records > 0) {
       throw invalid(
         "the producer has appended a part of the lines before, so they cannot be one batch",
         "give each request with a condition its own producer name, or none",
       );
-    if (this.#isFull)
+    }
+    if (this.#isFull) {
       throw new LogError(
         "RECORD_TOO_LARGE",
         `a request with a condition is one batch of at most ${BATCH_RECORDS} lines and 1 MiB`,
         { hint: "send smaller requests, each with its own condition" },
       );
+    }
   }
 
   #recordIn(line: Buffer, place: string): BatchRecord | undefined {
@@ -255,11 +267,12 @@ export class Upload {
     this.#marks.note(line);
     const charset = this.#otherCharset;
     // Some clients declare Latin-1 for all text, which makes no difference if the text is ASCII.
-    if (charset !== undefined && (!isAscii(line) || line.includes(0)))
+    if (charset !== undefined && (!isAscii(line) || line.includes(0))) {
       this.#warnings.add(
         `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +
           `convert it first with iconv -f ${charset} -t UTF-8`,
       );
+    }
     return withRunAt({ key: this.#key, value: line, headers: [] }, this.#runAtMs);
   }
 
@@ -267,8 +280,9 @@ export class Upload {
     const { context, pending, rights } = this.#handlers;
     const recordCount = this.#batch.length;
     const { expectLastKeyOffset, expectNoKey } = this.#condition ?? {};
-    if ((expectLastKeyOffset ?? expectNoKey) !== undefined)
+    if ((expectLastKeyOffset ?? expectNoKey) !== undefined) {
       checkKeyCondition(this.#batch, expectLastKeyOffset ?? null);
+    }
     const batch = encodeRecordBatch(this.#batch);
     this.#batch = [];
     this.#batchBytes = 0;

@@ -25,8 +25,9 @@ export function faultCountsOf({ options, past, strikes }: RunResult): FaultCount
 
 export function addFaultCounts(one: FaultCounts, other: FaultCounts): FaultCounts {
   const sum = { ...one };
-  for (const [name, row] of Object.entries(other))
+  for (const [name, row] of Object.entries(other)) {
     sum[name] = rowOf((column) => (one[name]?.[column] ?? 0) + row[column]);
+  }
   return sum;
 }
 

@@ -70,7 +70,7 @@ async function endSooner(best: Best, attempt: Attempt): Promise<void> {
 }
 
 async function leaveOutFaults(best: Best, attempt: Attempt): Promise<void> {
-  for (let size = Math.ceil(best().injections / 2); size >= 1; size = Math.floor(size / 2))
+  for (let size = Math.ceil(best().injections / 2); size >= 1; size = Math.floor(size / 2)) {
     for (let first = 1; first <= best().injections; first += size) {
       const { skip } = best().options;
       const group = Array.from({ length: size }, (_, i) => first + i);
@@ -78,4 +78,5 @@ async function leaveOutFaults(best: Best, attempt: Attempt): Promise<void> {
       const wider = [...new Set([...skip, ...group])].sort((a, b) => a - b);
       await attempt({ skip: wider }, `no faults ${first} to ${first + size - 1}`);
     }
+  }
 }

@@ -29,8 +29,9 @@ export function readTrace(text: string): TraceFile {
   const [head = "", ...lines] = text.split("\n");
   if (lines.at(-1) === "") lines.pop();
   const found = parseObject(head);
-  if (found?.["balsaTrace"] !== FORMAT)
+  if (found?.["balsaTrace"] !== FORMAT) {
     throw new Error(`the first line is not that of a trace of format ${FORMAT}`);
+  }
   const { options, violations } = found as unknown as TraceFile;
   // A trace that was recorded from real nodes has no options.
   const wrong = found["options"] === undefined ? undefined : wrongField(found);
@@ -75,12 +76,14 @@ export function firstDifference(
   actual: readonly string[],
 ): { readonly line: number; readonly expected: string; readonly actual: string } | undefined {
   const length = Math.max(expected.length, actual.length);
-  for (let at = 0; at < length; at++)
-    if (expected[at] !== actual[at])
+  for (let at = 0; at < length; at++) {
+    if (expected[at] !== actual[at]) {
       return {
         line: at + 1,
         expected: expected[at] ?? "(the end)",
         actual: actual[at] ?? "(the end)",
       };
+    }
+  }
   return undefined;
 }

@@ -62,9 +62,11 @@ function check(record: RunRecord, found: Findings): void {
 /** Returns the highest log start offset of any trim that a node has applied. */
 function trimmedOffset({ trace }: RunRecord): number {
   let furthest = 0;
-  for (const event of trace)
-    if (event.event === "log.trimmed")
+  for (const event of trace) {
+    if (event.event === "log.trimmed") {
       furthest = Math.max(furthest, factOf(event, "logStartOffset") ?? 0);
+    }
+  }
   return furthest;
 }
 
@@ -76,12 +78,14 @@ export const phantom = defineCheck({
   check(record, found) {
     const log = finalLog(record);
     if (log === undefined) return;
-    for (const [at, value] of log.values.entries())
-      if (value !== undefined && log.numbers[at] === NOBODY)
+    for (const [at, value] of log.values.entries()) {
+      if (value !== undefined && log.numbers[at] === NOBODY) {
         found.add(`${value} is at ${log.start + at}, and no client appended it`, {
           offset: log.start + at,
           nodes: [log.nodeId],
         });
+      }
+    }
     readTooEarly(record, log, found);
   },
 });
@@ -92,12 +96,13 @@ function readTooEarly({ reads, appends }: RunRecord, log: FinalLog, found: Findi
     forEachValue(read, (value, offset) => {
       const append = appends[log.appendAt(offset)];
       if (append === undefined || append.invokedMs <= settledMs) return;
-      if (value === log.valueAt(offset))
+      if (value === log.valueAt(offset)) {
         found.add(`${value} was read before it was appended`, {
           operations: [append, read],
           offset,
           timeMs: settledMs,
         });
+      }
     });
   }
 }
@@ -169,12 +174,13 @@ export const duplicate = defineCheck({
       const offset = log.start + at;
       const earlier = seenAt[number] ?? Number.NaN;
       const append = record.appends[appendOf[number] ?? NOBODY];
-      if (!Number.isNaN(earlier))
+      if (!Number.isNaN(earlier)) {
         found.add(`${log.values[at]} is at ${earlier} and again at ${offset}`, {
           operations: append === undefined ? [] : [append],
           offset,
           nodes: [log.nodeId],
         });
+      }
       seenAt[number] = offset;
     }
   },
@@ -204,21 +210,24 @@ function checkLog(log: ReadLog, found: Findings): void {
   const [first] = entries;
   if (first === undefined) return;
   const end = Math.max(snapshotEnd, compactedTo);
-  if (first.baseOffset > end)
+  if (first.baseOffset > end) {
     found.add(`${nodeId} begins at ${first.baseOffset}; its snapshot ends before ${end}`, {
       offset: end,
       nodes: [nodeId],
     });
+  }
   let next = { index: first.index, offset: first.baseOffset };
   for (const { index, baseOffset, values } of entries) {
-    if (index !== next.index)
+    if (index !== next.index) {
       found.add(`${nodeId}: index ${index} after ${next.index - 1}`, { index, nodes: [nodeId] });
-    if (baseOffset !== next.offset)
+    }
+    if (baseOffset !== next.offset) {
       found.add(`${nodeId}: entry ${index} has offset ${baseOffset}, not ${next.offset}`, {
         index,
         offset: next.offset,
         nodes: [nodeId],
       });
+    }
     next = { index: index + 1, offset: baseOffset + values.length };
   }
 }
@@ -229,12 +238,13 @@ function checkCompacted({ nodeId, entries, compactedTo = 0 }: ReadLog, found: Fi
   for (const { baseOffset, values } of entries) {
     if (baseOffset >= compactedTo) return;
     const end = baseOffset + values.length;
-    if (baseOffset < next || end > compactedTo)
+    if (baseOffset < next || end > compactedTo) {
       found.add(
         `${nodeId}: its compacted log, up to ${compactedTo}, has [${baseOffset}, ${end}) ` +
           `where ${next} may come`,
         { offset: baseOffset, nodes: [nodeId] },
       );
+    }
     next = end;
   }
 }
@@ -299,14 +309,16 @@ function checkEnd(read: ReadOperation, log: FinalLog, found: Findings): void {
   if (read.answer === undefined) return;
   const { highWatermark, values } = read.answer;
   const facts = { operations: [read], offset: highWatermark, nodes: [read.nodeId] };
-  if (highWatermark > log.end)
+  if (highWatermark > log.end) {
     found.add(`a read returned high watermark ${highWatermark}; the log ends at ${log.end}`, facts);
-  else if (isWithinBatch(log, highWatermark))
+  } else if (isWithinBatch(log, highWatermark)) {
     found.add(`a read returned high watermark ${highWatermark}, within a batch`, facts);
-  if (values.length > 0 && endOfRead(read) > highWatermark)
+  }
+  if (values.length > 0 && endOfRead(read) > highWatermark) {
     found.add(
       `a read returned records up to ${endOfRead(read)}, past the high watermark ` +
         `${highWatermark}`,
       facts,
     );
+  }
 }

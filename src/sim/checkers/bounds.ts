@@ -29,15 +29,17 @@ export const bounds = defineCheck({
 
 function checkSamples({ bounds: measured }: RunRecord, found: Findings): void {
   if (measured === undefined) return;
-  for (const { nodeId, timeMs, held } of measured.samples)
+  for (const { nodeId, timeMs, held } of measured.samples) {
     for (const [name, amount] of Object.entries(held)) {
       const limit = measured.limits[name as Bounded];
-      if (limit !== undefined && amount > limit)
+      if (limit !== undefined && amount > limit) {
         found.add(`${nodeId} has ${amount} ${name}; its limit is ${limit}`, {
           timeMs,
           nodes: [nodeId],
         });
+      }
     }
+  }
 }
 
 /** These events may occur only after a fault of the node's disk. */
@@ -52,12 +54,14 @@ const UNPROVOKED: ReadonlySet<TraceEventName> = new Set<TraceEventName>([
  * identity.
  */
 function checkRefusals({ trace }: RunRecord, found: Findings): void {
-  for (const { event, node, time, facts } of trace)
-    if (event === "peer.refused" && facts["message"] !== undefined)
+  for (const { event, node, time, facts } of trace) {
+    if (event === "peer.refused" && facts["message"] !== undefined) {
       found.add(`${node} refuses ${facts["message"]} of ${facts["peer"]}: ${facts["reason"]}`, {
         timeMs: time,
         nodes: [node, String(facts["peer"])],
       });
+    }
+  }
 }
 
 /**
@@ -138,11 +142,12 @@ export const retention = defineCheck({
     if (watched === undefined) return;
     for (const trim of watched.trims) checkTrim(trim, watched, found);
     for (const size of watched.sizes) checkSize(size, found);
-    for (const { nodeId, object, timeMs } of watched.early ?? [])
+    for (const { nodeId, object, timeMs } of watched.early ?? []) {
       found.add(`${nodeId} deletes ${object}, which its log still names`, {
         timeMs,
         nodes: [nodeId],
       });
+    }
   },
 });
 
@@ -164,11 +169,12 @@ export const unprocessedKept = defineCheck({
     watched === undefined ? ["the run did not record what was trimmed"] : [],
   check({ programs, retention: watched }, found) {
     if (watched === undefined) return;
-    for (const { log, offset, timeMs } of programs?.kafka?.unreadTrims ?? [])
+    for (const { log, offset, timeMs } of programs?.kafka?.unreadTrims ?? []) {
       found.add(`${log} loses offset ${offset}, which a stopped Kafka group has not read`, {
         offset,
         timeMs,
       });
+    }
     for (const trim of watched.trims) {
       const { logStartOffset, nodeId, timeMs, unprocessed: offset = logStartOffset } = trim;
       if (offset >= logStartOffset || wasRequested(trim, watched)) continue;
@@ -209,15 +215,17 @@ function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
 
 function checkSize(size: LogSize, found: Findings): void {
   const { nodeId, timeMs, bytes, oldestBytes, retentionBytes, waiting } = size;
-  if (retentionBytes !== undefined && oldestBytes > 0 && bytes - oldestBytes >= retentionBytes)
+  if (retentionBytes !== undefined && oldestBytes > 0 && bytes - oldestBytes >= retentionBytes) {
     found.add(
       `${nodeId} keeps ${bytes} bytes; without the oldest ${oldestBytes} there would still be ` +
         `more than retention.bytes, ${retentionBytes}`,
       { timeMs, nodes: [nodeId] },
     );
-  if (waiting > 0)
+  }
+  if (waiting > 0) {
     found.add(`${nodeId} does not compact ${waiting} segments that a snapshot covers`, {
       timeMs,
       nodes: [nodeId],
     });
+  }
 }

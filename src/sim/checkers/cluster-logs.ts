@@ -29,8 +29,9 @@ export class ClusterLogs {
       const first = factOf(event, "first");
       const last = factOf(event, "last");
       const ofTerm = factOf(event, "ofTerm");
-      if (first !== undefined && last !== undefined && ofTerm !== undefined)
+      if (first !== undefined && last !== undefined && ofTerm !== undefined) {
         this.forNode(event.node).append(first, last, ofTerm);
+      }
     } else if (event.event === "log.truncated") {
       const from = factOf(event, "from");
       if (from !== undefined) this.forNode(event.node).cut(from);

@@ -85,11 +85,12 @@ function isCompacted({ logs, reads }: RunRecord): boolean {
 
 function stretchOf({ nodeId, entries, snapshotEnd = 0, compactedTo = 0 }: ReadLog): Stretch {
   const values = new Map<number, string>();
-  for (const { baseOffset, values: held } of entries)
+  for (const { baseOffset, values: held } of entries) {
     for (const [i, value] of held.entries()) {
       const offset = baseOffset + i;
       if (offset >= snapshotEnd && offset < compactedTo) values.set(offset, value);
     }
+  }
   const facts = { nodes: [nodeId] };
   const atMs = undefined;
   return { from: snapshotEnd, to: compactedTo, compactedTo, values, atMs, who: nodeId, facts };
@@ -120,13 +121,13 @@ function checkStretch(stretch: Stretch, { keyed, stay, keepsLast, found }: Known
     if (key !== undefined && atMs !== undefined && keyed.mayBeWritten(key, atMs)) continue;
     const mustStay = stay || (keepsLast && offset === compactedTo - 1);
     const deleted = !mustStay && (deletes || (key !== undefined && keyed.mayBeDeleted(key)));
-    if (!deleted)
+    if (!deleted) {
       found.add(
         `${who} has not ${value}, acknowledged at ${offset}, and no newer record of its key ` +
           `below ${compactedTo}, where its compacted log ends`,
         { ...facts, offset },
       );
-    else if (deletes && key !== undefined) checkOlder(record, key, stretch, { keyed, found });
+    } else if (deletes && key !== undefined) checkOlder(record, key, stretch, { keyed, found });
   }
 }
 
@@ -137,12 +138,14 @@ function checkOlder(
   { values, who, facts }: Stretch,
   { keyed, found }: Pick<Known, "keyed" | "found">,
 ): void {
-  for (const [offset, value] of values)
-    if (offset < gone.offset && keyed.keyOf(value) === key)
+  for (const [offset, value] of values) {
+    if (offset < gone.offset && keyed.keyOf(value) === key) {
       found.add(`${who} has ${value} at ${offset}, and not ${gone.value}, which deletes it`, {
         ...facts,
         offset,
       });
+    }
+  }
 }
 
 /**
@@ -150,7 +153,7 @@ function checkOlder(
  * within an entry, only one of them may have its records before the log start (seed 209334).
  */
 function checkPairs(logs: readonly ReadLog[], keyed: KeyedRecords, found: Findings): void {
-  for (const [at, one] of logs.entries())
+  for (const [at, one] of logs.entries()) {
     for (const other of logs.slice(at + 1)) {
       const { compactedTo = 0, snapshotEnd = 0 } = one;
       if (compactedTo === 0 || compactedTo !== other.compactedTo) continue;
@@ -158,6 +161,7 @@ function checkPairs(logs: readonly ReadLog[], keyed: KeyedRecords, found: Findin
       compare([one, newestOf(one, keyed)], [other, newestOf(other, keyed)], keyed, found);
       compare([other, newestOf(other, keyed)], [one, newestOf(one, keyed)], keyed, found);
     }
+  }
 }
 
 type Newest = readonly [ReadLog, ReadonlyMap<string, { offset: number; value: string }>];
@@ -218,27 +222,31 @@ class KeyedRecords {
 
   constructor({ appends, logs, reads }: RunRecord) {
     const found = new Map<number, KeyedRecord & { readonly key: string | undefined }>();
-    for (const { values, keys, deletes, outcome, offset, invokedMs } of appends)
+    for (const { values, keys, deletes, outcome, offset, invokedMs } of appends) {
       for (let i = 0; i < values.length; i++) {
         const [value, key] = [values[i] ?? "", keys?.[i]];
         const record = { key, deletes: deletes?.[i] === true };
         this.#of.set(value, record);
-        if (outcome === "acknowledged" && offset !== undefined)
+        if (outcome === "acknowledged" && offset !== undefined) {
           found.set(offset + i, { value, offset: offset + i, ...record });
-        else if (outcome === "unknown" && key !== undefined)
+        } else if (outcome === "unknown" && key !== undefined) {
           this.#maybe.set(key, [
             ...(this.#maybe.get(key) ?? []),
             { invokedMs, deletes: record.deletes },
           ]);
+        }
       }
+    }
     this.acknowledged = [...found.values()].sort(byOffset);
     const seen = (value: string, offset: number): void => {
       const record = this.#of.get(value) ?? { key: undefined, deletes: false };
       if (!found.has(offset)) found.set(offset, { value, offset, ...record });
     };
-    for (const { entries } of logs)
-      for (const { baseOffset, values } of entries)
+    for (const { entries } of logs) {
+      for (const { baseOffset, values } of entries) {
         for (let i = 0; i < values.length; i++) seen(values[i] ?? "", baseOffset + i);
+      }
+    }
     for (const read of reads) forEachValue(read, seen);
     for (const { key, ...record } of [...found.values()].sort(byOffset)) {
       if (key === undefined) continue;

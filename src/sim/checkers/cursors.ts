@@ -13,8 +13,9 @@ export const conditions = defineCheck({
     const offsets = finalLog(record)?.offsets(record.appends) ?? [];
     for (const [position, append] of record.appends.entries()) {
       const { expectedOffset, offset = offsets[position] ?? Number.NaN, values } = append;
-      if (expectedOffset === undefined || Number.isNaN(offset) || offset === expectedOffset)
+      if (expectedOffset === undefined || Number.isNaN(offset) || offset === expectedOffset) {
         continue;
+      }
       found.add(`${values[0]} expected offset ${expectedOffset} and is at ${offset}`, {
         operations: [append],
         offset,
@@ -40,14 +41,17 @@ export const names = defineCheck({
     const { names: tables = [] } = record;
     const [first, ...others] = tables;
     if (log === undefined || first === undefined) return;
-    for (const table of others)
-      if (table.appliedIndex === first.appliedIndex && textOf(table) !== textOf(first))
+    for (const table of others) {
+      if (table.appliedIndex === first.appliedIndex && textOf(table) !== textOf(first)) {
         found.add(`${first.nodeId} knows ${textOf(first)}, and ${table.nodeId} ${textOf(table)}`, {
           nodes: [first.nodeId, table.nodeId],
         });
-    for (const { kind, name, next } of first.names)
+      }
+    }
+    for (const { kind, name, next } of first.names) {
       if (kind === "producer") checkInputs(record, log, name, next, found);
       else if (kind === "group" && name === GROUP_NAME) checkResults(record, log, next, found);
+    }
     for (const named of record.namedLogs?.logs ?? []) checkSourced(record, log, named, found);
   },
 });
@@ -85,17 +89,19 @@ function checkInputs(
     // deleted it.
     else if (before !== undefined && before.offset >= log.compactedTo) missing.push(append);
   }
-  for (const append of missing)
+  for (const append of missing) {
     found.add(`${name} has passed ${append.values[0]}, which is not in the log`, {
       operations: [append],
     });
+  }
 }
 
 /** Checks that every source record below the group's position has a result. */
 function checkResults(record: RunRecord, log: FinalLog, position: number, found: Findings): void {
   const results = resultsIn(record, log, (client) => client === GROUP_NAME);
-  for (const offset of inputsOf(log, firstIntact(record, log), position))
+  for (const offset of inputsOf(log, firstIntact(record, log), position)) {
     if (!results.has(offset)) found.add(`the group ${passed(log, offset)}`, { offset });
+  }
 }
 
 /**
@@ -119,8 +125,9 @@ function checkSourced(
   const sent = new Set(record.appends.flatMap((one) => (isGroup(one.client) ? one.sequence : [])));
   const mayBeGone = (input: number) => intact > 0 && sent.has(input) && input < Math.min(...kept);
   const add = (what: string) => found.add(`the group of ${titleOf(named)} ${what}`);
-  for (const offset of inputsOf(source, firstIntact(ofSource, source), group.next))
+  for (const offset of inputsOf(source, firstIntact(ofSource, source), group.next)) {
     if (!results.has(offset) && !mayBeGone(offset)) add(passed(source, offset));
+  }
   if (group.next > source.end) add(`is at ${group.next}, and its source ends at ${source.end}`);
 }
 
@@ -147,8 +154,9 @@ function firstIntact({ logs }: RunRecord, log: FinalLog): number {
 }
 
 function* inputsOf(source: FinalLog, from: number, until: number): Iterable<number> {
-  for (let offset = from; offset < until; offset++)
+  for (let offset = from; offset < until; offset++) {
     if (source.valueAt(offset)?.startsWith(`${GROUP_SOURCE}-`) === true) yield offset;
+  }
 }
 
 function passed(source: FinalLog, offset: number): string {

@@ -32,19 +32,23 @@ export const oldCopies = defineCheck({
     "forks the history, the conflict is reported, and no node goes on serving beside its cluster.",
   skips: withoutDisks,
   check({ disks, trace }, found) {
-    for (const { log, nodeId, timeMs, witness } of disks?.unnoticed ?? [])
+    for (const { log, nodeId, timeMs, witness } of disks?.unnoticed ?? []) {
       found.add(
         `an older copy of ${nodeId}'s disk passes the handshake of the log ${log} with ` +
           `${witness}, which had met a later start`,
         { timeMs, nodes: [nodeId, witness] },
       );
+    }
     if (disks?.fork === undefined) return;
     const logs = new ClusterLogs();
     for (const event of trace) logs.follow(event);
-    for (const leader of disks.fork.filter(({ acknowledges }) => acknowledges))
-      for (const node of disks.fork)
-        if (node !== leader && leader.voters.includes(node.nodeId))
+    for (const leader of disks.fork.filter(({ acknowledges }) => acknowledges)) {
+      for (const node of disks.fork) {
+        if (node !== leader && leader.voters.includes(node.nodeId)) {
           checkVoter(leader, node, logs, found);
+        }
+      }
+    }
   },
 });
 
@@ -56,15 +60,17 @@ function checkVoter(
 ): void {
   const { knownCommit: index, nodeId } = voter;
   const nodes = [nodeId, leader.nodeId];
-  if (voter.acknowledges)
+  if (voter.acknowledges) {
     found.add(`${nodeId} acknowledges appends beside its leader ${leader.nodeId}`, { nodes });
+  }
   const ofLeader = logs.forNode(leader.nodeId);
   const terms = [logs.forNode(nodeId).termAt(index), ofLeader.termAt(index)];
   const differs = !terms.includes(undefined) && terms[0] !== terms[1];
-  if ((differs || index > ofLeader.lastIndex) && !voter.reportsProblem && !leader.reportsProblem)
+  if ((differs || index > ofLeader.lastIndex) && !voter.reportsProblem && !leader.reportsProblem) {
     found.add(
       `${nodeId} has committed an entry ${index} that its leader ${leader.nodeId} lacks, and ` +
         "neither reports a problem",
       { index, nodes },
     );
+  }
 }

@@ -41,8 +41,9 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
     if (event.event === "members.changed") disks.changed(members.forNode(node), event.time);
     if (!synced.has(node)) synced.set(node, new SyncedEntries());
     if (event.event === "peer.forgot") forgetful.add(inItsTerm(event, event.facts["peer"]));
-    if (SYNCING.has(event.event) && !disks.isWiped(node, event.time))
+    if (SYNCING.has(event.event) && !disks.isWiped(node, event.time)) {
       followSyncs(event, synced.get(node), logs.forNode(node), faults, found);
+    }
     if (event.event !== "append.acknowledged") continue;
     const index = factOf(event, "upTo");
     if (index === undefined) continue;
@@ -80,8 +81,9 @@ function followSyncs(
   const term = log.termAt(before) ?? termUpTo;
   if (log.lastIndex >= before && term >= termUpTo) return;
   if ((log.termAt(log.lastIndex) ?? 0) > lastTerm) return;
-  if (typeof event.facts["terms"] !== "string" || isExempt(faults, "lost entries", node, time))
+  if (typeof event.facts["terms"] !== "string" || isExempt(faults, "lost entries", node, time)) {
     return;
+  }
   const what =
     log.lastIndex < before
       ? `entries up to ${log.lastIndex}, and had synced up to ${before}`
@@ -104,8 +106,9 @@ function checkProvenTwice({ trace }: RunRecord, found: Findings): void {
     const what = `in term ${term} that ${String(facts["peer"])} forgot`;
     const times = (proofs.get(`${node} ${what}`) ?? 0) + 1;
     proofs.set(`${node} ${what}`, times);
-    if (times === 2)
+    if (times === 2) {
       found.add(`${node} learns again ${what}: it still counts`, { timeMs: time, nodes: [node] });
+    }
   }
 }
 
@@ -122,8 +125,9 @@ function checkForgotten({ trace, faults = [] }: RunRecord, found: Findings): voi
         : `${peer} lacks what it acknowledged, up to entry ${matchIndex}`;
     const hasLostLog = ({ atMs, wipedLog }: Fault) => atMs <= time && wipedLog?.nodeId === peer;
     if (event === "disk.forgot" && faults.some(hasLostLog)) continue;
-    if (!isExempt(faults, "lost entries", peer, time))
+    if (!isExempt(faults, "lost entries", peer, time)) {
       found.add(message, { timeMs: time, nodes: [peer] });
+    }
   }
 }
 
@@ -142,9 +146,11 @@ class Disks {
   }
 
   changed({ electorates }: SeenMembers, timeMs: number): void {
-    for (const { wiped = [] } of this.#faults)
-      for (const node of wiped)
+    for (const { wiped = [] } of this.#faults) {
+      for (const node of wiped) {
         if (!electorates.some((voters) => voters.includes(node))) this.#removedMs.set(node, timeMs);
+      }
+    }
   }
 
   isWiped(node: NodeId, timeMs: number): boolean {

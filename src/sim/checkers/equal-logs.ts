@@ -28,7 +28,7 @@ export const divergence = defineCheck({
 });
 
 function checkLog({ nodeId, entries }: ReadLog, log: FinalLog, found: Findings): void {
-  for (const { baseOffset, values } of entries)
+  for (const { baseOffset, values } of entries) {
     for (let i = 0; i < values.length; i++) {
       const offset = baseOffset + i;
       const twin = log.valueAt(offset);
@@ -38,6 +38,7 @@ function checkLog({ nodeId, entries }: ReadLog, log: FinalLog, found: Findings):
         nodes: [nodeId, log.nodeId],
       });
     }
+  }
 }
 
 /** Checks that no offset was acknowledged twice. */
@@ -48,11 +49,12 @@ function checkAcknowledgements({ appends }: RunRecord, found: Findings): void {
   let before: AppendOperation | undefined;
   for (const append of inOrder(given, ({ offset }) => offset ?? 0)) {
     const offset = append.offset ?? 0;
-    if (before !== undefined && (before.offset ?? 0) + before.values.length > offset)
+    if (before !== undefined && (before.offset ?? 0) + before.values.length > offset) {
       found.add(`${before.values[0]} and ${append.values[0]} were both given offset ${offset}`, {
         operations: [before, append],
         offset,
       });
+    }
     before = append;
   }
 }
@@ -60,15 +62,18 @@ function checkAcknowledgements({ appends }: RunRecord, found: Findings): void {
 /** Compares the reads with each other. The check `dirty-read` compares them with the log. */
 function checkReads({ reads }: RunRecord, log: FinalLog, found: Findings): void {
   const strange = new Map<number, Set<string>>();
-  for (const read of reads)
+  for (const read of reads) {
     forEachValue(read, (value, offset) => {
       if (offset >= log.start && value !== log.valueAt(offset)) strange.set(offset, new Set());
     });
+  }
   if (strange.size === 0) return;
   for (const read of reads) forEachValue(read, (value, offset) => strange.get(offset)?.add(value));
-  for (const [offset, values] of strange)
-    if (values.size > 1)
+  for (const [offset, values] of strange) {
+    if (values.size > 1) {
       found.add(`reads returned ${[...values].join(" and ")} at offset ${offset}`, { offset });
+    }
+  }
 }
 
 export const prefix = defineCheck({
@@ -81,8 +86,9 @@ export const prefix = defineCheck({
   ],
   check(record, found) {
     logPairs(record.logs, (entry, twin, nodes) => {
-      if (entry.baseOffset === twin.baseOffset && entry.values.length === twin.values.length)
+      if (entry.baseOffset === twin.baseOffset && entry.values.length === twin.values.length) {
         return;
+      }
       found.add(
         `entry ${entry.index} holds offsets ${rangeOf(entry)} on ${nodes[0]} and ` +
           `${rangeOf(twin)} on ${nodes[1]}`,
@@ -102,10 +108,11 @@ function checkSealed({ sealed }: RunRecord, found: Findings): void {
   for (const segment of sealed) {
     const twin = known.get(segment.file);
     if (twin === undefined) known.set(segment.file, segment);
-    else if (twin.sha256 !== segment.sha256)
+    else if (twin.sha256 !== segment.sha256) {
       found.add(`sealed ${segment.file} differs between ${twin.nodeId} and ${segment.nodeId}`, {
         nodes: [twin.nodeId, segment.nodeId],
       });
+    }
   }
 }
 
@@ -120,12 +127,13 @@ export const chain = defineCheck({
   ],
   check({ logs, trace }, found) {
     logPairs(logs, (entry, twin, nodes) => {
-      if (entry.chain !== twin.chain)
+      if (entry.chain !== twin.chain) {
         found.add(
           `entry ${entry.index} has chain ${entry.chain} on ${nodes[0]} and ${twin.chain} on ` +
             nodes[1],
           { index: entry.index, nodes },
         );
+      }
     });
     const written = new Map<string, { readonly node: string; readonly chain: number }>();
     for (const event of trace) {
@@ -136,12 +144,13 @@ export const chain = defineCheck({
       const entry = `${index}@${term}`;
       const twin = written.get(entry);
       if (twin === undefined) written.set(entry, { node: event.node, chain: ofEntry });
-      else if (twin.chain !== ofEntry)
+      else if (twin.chain !== ofEntry) {
         found.add(
           `entry ${index} of term ${term} was written with chain ${twin.chain} by ${twin.node} ` +
             `and ${ofEntry} by ${event.node}`,
           { index, term, timeMs: event.time, nodes: [twin.node, event.node] },
         );
+      }
     }
   },
 });

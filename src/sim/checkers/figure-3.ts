@@ -24,12 +24,13 @@ export const electionSafety = defineCheck({
       if (event !== "election.won") continue;
       const earlier = winners.get(term);
       winners.set(term, earlier ?? node);
-      if (earlier !== undefined && earlier !== node)
+      if (earlier !== undefined && earlier !== node) {
         found.add(`${earlier} and ${node} both win term ${term}`, {
           term,
           timeMs: time,
           nodes: [earlier, node],
         });
+      }
     }
   },
 });
@@ -53,17 +54,19 @@ export const leaderAppendOnly = defineCheck({
       const overwrites =
         event.event === "entry.appended" && first !== undefined && first <= lastIndex;
       if (event.event === "leader.repairing") repairing.add(node);
-      if (event.event === "entry.appended" || LEADERSHIP_ENDS.has(event.event))
+      if (event.event === "entry.appended" || LEADERSHIP_ENDS.has(event.event)) {
         repairing.delete(node);
+      }
       const deletes = event.event === "log.truncated" && !repairing.has(node);
       if (event.event === "election.won") leading.set(node, term);
       else if (LEADERSHIP_ENDS.has(event.event)) leading.delete(node);
-      else if (led !== undefined && (overwrites || deletes))
+      else if (led !== undefined && (overwrites || deletes)) {
         found.add(
           `${node} leads term ${led} and ${overwrites ? "overwrites" : "deletes"} entries from ` +
             `${first ?? factOf(event, "from")} on; its log ends at ${lastIndex}`,
           { term: led, timeMs: time, nodes: [node] },
         );
+      }
       logs.follow(event);
     }
   },
@@ -133,8 +136,9 @@ function historyOf({ trace }: RunRecord): {
   for (const event of trace) {
     logs.follow(event);
     const { node, term, time } = event;
-    if (event.event === "election.won")
+    if (event.event === "election.won") {
       elected.push({ node, term, timeMs: time, log: logs.forNode(node).copy() });
+    }
     if (event.event !== "entry.committed") continue;
     const [index, ofTerm] = [factOf(event, "index"), factOf(event, "ofTerm")];
     if (index === undefined || ofTerm === undefined) continue;
@@ -191,13 +195,13 @@ function checkLog(log: ReadLog, begins: Map<number, Beginning>, found: Findings)
   for (const [at, { index, term }] of entries.entries()) {
     const before = entries[at - 1]?.term;
     if (before === undefined || before === term) continue;
-    if (before > term)
+    if (before > term) {
       found.add(`${node}: entry ${index} of term ${term} follows one of term ${before}`, {
         index,
         term,
         nodes: [node],
       });
-    else compare(term, { node, index, before }, begins, found);
+    } else compare(term, { node, index, before }, begins, found);
   }
 }
 
@@ -209,12 +213,13 @@ function compare(
 ): void {
   const there = begins.get(term);
   if (there === undefined) begins.set(term, here);
-  else if (there.index !== here.index || there.before !== here.before)
+  else if (there.index !== here.index || there.before !== here.before) {
     found.add(
       `term ${term} begins at ${here.index} after an entry of term ${here.before} on ` +
         `${here.node}, and at ${there.index} after one of term ${there.before} on ${there.node}`,
       { index: here.index, term, nodes: [there.node, here.node] },
     );
+  }
 }
 
 export const stateMachineSafety = defineCheck({
@@ -229,12 +234,13 @@ export const stateMachineSafety = defineCheck({
   check(record, found) {
     checkApplied(record, found);
     logPairs(record.logs, (entry, twin, nodes) => {
-      if (entry.term !== twin.term)
+      if (entry.term !== twin.term) {
         found.add(
           `entry ${entry.index} is of term ${entry.term} on ${nodes[0]} and of term ` +
             `${twin.term} on ${nodes[1]}`,
           { index: entry.index, nodes },
         );
+      }
     });
   },
 });
@@ -253,8 +259,9 @@ function checkApplied({ trace }: RunRecord, found: Findings): void {
     logs.follow(event);
     if (event.event !== "entry.committed" && event.event !== "entry.applied") continue;
     const [index, ofTerm] = [factOf(event, "index"), factOf(event, "ofTerm")];
-    if (index !== undefined && ofTerm !== undefined)
+    if (index !== undefined && ofTerm !== undefined) {
       agree(agreed, event, { index, ofTerm, log: logs.forNode(event.node) }, found);
+    }
   }
 }
 
@@ -272,15 +279,17 @@ function agree(
   const index = Math.min(here.index, lastIndex);
   const known = here.index <= lastIndex ? agreed.log.termAt(index) : lastTerm;
   const own = here.index <= lastIndex ? here.ofTerm : here.log.termAt(lastIndex);
-  if (known !== undefined && own !== undefined && known !== own && known >= 0)
+  if (known !== undefined && own !== undefined && known !== own && known >= 0) {
     found.add(
       `${node} has ${event === "entry.applied" ? "applied" : "committed"} entry ${index} of term ` +
         `${own}, and ${agreed.by} one of term ${known}`,
       { index, term: own, timeMs: time, nodes: [agreed.by, node] },
     );
+  }
   if (here.index <= lastIndex) return;
-  for (const { term, first, last } of here.log.runs(lastIndex + 1, here.index))
+  for (const { term, first, last } of here.log.runs(lastIndex + 1, here.index)) {
     agreed.log.append(first, last, term);
+  }
   if (agreed.log.lastIndex < here.index) agreed.log.append(here.index, here.index, here.ofTerm);
   agreed.by = node;
 }

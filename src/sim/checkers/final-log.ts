@@ -64,8 +64,9 @@ export class FinalLog {
     this.#placeAcknowledged(appends);
     for (let at = 0; at < values.length; at++) {
       const value = values[at];
-      if (value !== undefined && this.numbers[at] === NOBODY)
+      if (value !== undefined && this.numbers[at] === NOBODY) {
         this.numbers[at] = appended.numberOf(value) ?? NOBODY;
+      }
     }
   }
 
@@ -94,9 +95,11 @@ export class FinalLog {
       const append = appends[position];
       if (append?.outcome !== "acknowledged" || append.offset === undefined) continue;
       const first = this.#appended.firstOf[position] ?? 0;
-      for (let i = 0; i < append.values.length; i++)
-        if (this.valueAt(append.offset + i) === append.values[i])
+      for (let i = 0; i < append.values.length; i++) {
+        if (this.valueAt(append.offset + i) === append.values[i]) {
           this.numbers[append.offset + i - this.start] = first + i;
+        }
+      }
     }
   }
 
@@ -120,8 +123,9 @@ export function finalLog(record: RunRecord): FinalLog | undefined {
   const built = known.get(record);
   if (built !== undefined) return built;
   let longest: ReadLog | undefined;
-  for (const log of record.logs)
+  for (const log of record.logs) {
     if (longest === undefined || isFurther(log, longest)) longest = log;
+  }
   if (longest === undefined) return undefined;
   const log = new FinalLog(longest, record.appends, appendedValues(record));
   known.set(record, log);
@@ -173,12 +177,13 @@ class AppendedValues {
     }
     this.appendOf = new Int32Array(count);
     let number = 0;
-    for (let at = 0; at < appends.length; at++)
+    for (let at = 0; at < appends.length; at++) {
       for (const value of appends[at]?.values ?? []) {
         this.appendOf[number] = at;
         this.#numbers.set(value, number++);
         if (this.#numbers.size < number) this.repeated ??= value;
       }
+    }
   }
 
   /** Returns the number of a value, or undefined if no client appended it. */

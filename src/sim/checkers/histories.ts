@@ -37,8 +37,9 @@ function checkDelivered(read: HistoryRead, changes: readonly KeyChange[], found:
   let next = read.from;
   for (const { offset, value } of read.records) {
     const appendedAt = offsets.get(value);
-    if (offset < next || (appendedAt !== offset && appendedAt !== Infinity))
+    if (offset < next || (appendedAt !== offset && appendedAt !== Infinity)) {
       found.add(`${titleOf(read)} wrongly has ${value} at ${offset}`, { offset });
+    }
     next = offset + 1;
   }
 }
@@ -54,8 +55,9 @@ function checkComplete(read: HistoryRead, changes: readonly KeyChange[], found: 
   for (const { offset, operation, value } of changes) {
     const { outcome, settledMs = Infinity } = operation;
     const wasKnown = end !== undefined && outcome === "acknowledged" && settledMs < invokedMs;
-    if (offset >= from && (offset < passed || wasKnown) && !delivered.has(offset))
+    if (offset >= from && (offset < passed || wasKnown) && !delivered.has(offset)) {
       found.add(`${titleOf(read)} lacks ${value} at ${offset}`, { offset, timeMs: invokedMs });
+    }
   }
 }
 
@@ -74,8 +76,9 @@ function checkAppend(
     ({ offset, operation }) =>
       offset > (lastKeyOffset ?? -1) && operation.invokedMs <= (append.settledMs ?? Infinity),
   );
-  if (!mayBeTrimmed && !mayHaveChanged)
+  if (!mayBeTrimmed && !mayHaveChanged) {
     found.add(`${append.values[0]} was refused, although ${titleOf(read)} had not changed`, {
       timeMs: append.invokedMs,
     });
+  }
 }

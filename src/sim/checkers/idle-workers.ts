@@ -174,8 +174,9 @@ function checkDeaths(
   const dead = [...jobs.values()].filter(
     ({ offset, releases }) => !failed.has(offset) && releases.some(isDead),
   );
-  if (dead[0] !== undefined)
+  if (dead[0] !== undefined) {
     found.add(`${dead.length} of ${jobs.size} jobs are dead, and failed on no healthy worker`, {
       offset: dead[0].offset,
     });
+  }
 }

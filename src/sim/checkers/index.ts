@@ -38,8 +38,9 @@ const notEmpty = defineCheck({
   sentence: "An append was acknowledged: without one, a run proves nothing.",
   skips: () => [],
   check(record, found) {
-    if (record.mayBeEmpty !== true && !hasAcknowledged(record))
+    if (record.mayBeEmpty !== true && !hasAcknowledged(record)) {
       found.add("no append was acknowledged");
+    }
   },
 });
 
@@ -54,11 +55,12 @@ const nonces = defineCheck({
   skips: ({ repeatedNonces }) =>
     repeatedNonces === undefined ? ["the run did not record nonces"] : [],
   check({ repeatedNonces = [] }, found) {
-    for (const { nodeId, offset } of repeatedNonces)
+    for (const { nodeId, offset } of repeatedNonces) {
       found.add(`${nodeId} encrypts offset ${offset} with a nonce that was used before`, {
         offset,
         nodes: [nodeId],
       });
+    }
   },
 });
 

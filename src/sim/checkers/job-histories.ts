@@ -118,24 +118,31 @@ function replayDeal(queue: QueueHistory, deal: Deal, entry: CommittedEntry): voi
     misfits.push(`entry ${entry.index} ${verb} job ${offset}, which is not open`);
     return [];
   };
-  for (const [how, offsets] of Object.entries(deal.close) as [CloseReason, readonly number[]][])
-    for (const job of offsets.flatMap((offset) => openJob(offset, "closes")))
+  for (const [how, offsets] of Object.entries(deal.close) as [CloseReason, readonly number[]][]) {
+    for (const job of offsets.flatMap((offset) => openJob(offset, "closes"))) {
       close(job, how, entry);
-  for (const release of deal.release)
-    for (const job of openJob(release.offset, "releases"))
+    }
+  }
+  for (const release of deal.release) {
+    for (const job of openJob(release.offset, "releases")) {
       job.releases.push({ ...release, entry, turn: endTurn(job, entry) });
+    }
+  }
   replayOpening(queue, deal, entry);
-  for (const { holder, offsets } of deal.give)
-    for (const job of offsets.flatMap((offset) => openJob(offset, "deals")))
+  for (const { holder, offsets } of deal.give) {
+    for (const job of offsets.flatMap((offset) => openJob(offset, "deals"))) {
       give(queue, job, holder, entry);
+    }
+  }
 }
 
 function replayOpening(queue: QueueHistory, deal: Deal, entry: CommittedEntry): void {
   const { jobs, misfits, settings } = queue;
-  for (const offset of deal.open.filter((one) => one < queue.next || one >= deal.next))
+  for (const offset of deal.open.filter((one) => one < queue.next || one >= deal.next)) {
     misfits.push(
       `entry ${entry.index} opens job ${offset}, although the queue is at ${queue.next}`,
     );
+  }
   for (; queue.next < Math.max(deal.next, deal.lostTo ?? 0); queue.next++) {
     const job = { offset: queue.next, turns: [], releases: [] };
     jobs.set(job.offset, job);
@@ -143,18 +150,21 @@ function replayOpening(queue: QueueHistory, deal: Deal, entry: CommittedEntry): 
     else if (!deal.open.includes(job.offset)) close(job, "compacted", entry);
   }
   const parked = { step: "park", delayMs: 0, failures: 0, crashes: 0, isOpening: true } as const;
-  for (const offset of deal.open.filter((_, at) => typeof deal.runAt?.[at] === "string"))
+  for (const offset of deal.open.filter((_, at) => typeof deal.runAt?.[at] === "string")) {
     jobs.get(offset)?.releases.push({ ...parked, offset, entry, turn: undefined });
+  }
   const { window = 0 } = settings.at(-1) ?? {};
   if (deal.open.length === 0 || jobs.size <= window) return;
-  if ([...jobs.values()].filter(({ closed }) => closed === undefined).length > window)
+  if ([...jobs.values()].filter(({ closed }) => closed === undefined).length > window) {
     misfits.push(`entry ${entry.index} opens jobs beyond the window of ${window}`);
+  }
 }
 
 function give(queue: QueueHistory, job: JobHistory, holder: Holder, given: CommittedEntry): void {
   const { step } = job.releases.at(-1) ?? {};
-  if (endTurn(job, given) !== undefined || step === "park")
+  if (endTurn(job, given) !== undefined || step === "park") {
     queue.misfits.push(`entry ${given.index} deals job ${job.offset}, which is held or parked`);
+  }
   const buries = step === "bury";
   const attempt = (job.turns.at(-1)?.attempt ?? 0) + (buries ? 0 : 1);
   job.turns.push({ attempt, holder, buries, given });

@@ -31,15 +31,17 @@ function checkRunAt(judged: CheckedQueue, { offset, releases, turns }: JobHistor
   const { add, queue } = judged;
   const { committedMs = 0, runAt = 0 } = queue.source[offset] ?? {};
   const [[release], [turn]] = [releases, turns];
-  if (release?.isOpening === true && runAt !== null && runAt < release.entry.timestamp + NEAR_MS)
+  if (release?.isOpening === true && runAt !== null && runAt < release.entry.timestamp + NEAR_MS) {
     add(`entry ${release.entry.index} parks job ${offset}, whose time is right`, offset);
+  }
   // If the job was parked (set aside) before its first run, its start time is not checked. Such a
   // job runs only when an operator retries it, and may then run at once.
   if (turn === undefined || (release !== undefined && release.turn === undefined)) return;
   const { index, timeMs, timestamp } = turn.given;
   if (runAt === null) add(`entry ${index} deals job ${offset}, whose time is wrong`, offset);
-  else if (timestamp < runAt && !hasJumped(judged, committedMs, timeMs))
+  else if (timestamp < runAt && !hasJumped(judged, committedMs, timeMs)) {
     add(`entry ${index} deals job ${offset} ${runAt - timestamp} ms before its time`, offset);
+  }
 }
 
 function checkDelays(judged: CheckedQueue, { offset, releases, turns }: JobHistory): void {
@@ -50,13 +52,15 @@ function checkDelays(judged: CheckedQueue, { offset, releases, turns }: JobHisto
     const hasOutcome = error !== undefined && crashes + failures === faults;
     faults = crashes + failures;
     // Random jitter may make the delay up to twice as long as the handler asked for.
-    if (askedMs !== undefined && hasOutcome && (delayMs < askedMs || delayMs > 2 * askedMs))
+    if (askedMs !== undefined && hasOutcome && (delayMs < askedMs || delayMs > 2 * askedMs)) {
       add(`job ${offset} is put off for ${delayMs} ms instead of ${askedMs}`, offset);
+    }
   }
   for (const { given } of turns) {
     const release = releases.findLast(({ entry }) => entry.index <= given.index);
-    if (release !== undefined && isSooner(judged, release.entry, given, release.delayMs))
+    if (release !== undefined && isSooner(judged, release.entry, given, release.delayMs)) {
       add(`entry ${given.index} deals job ${offset} in its delay of ${release.delayMs} ms`, offset);
+    }
   }
 }
 
@@ -73,8 +77,9 @@ function checkPace(judged: CheckedQueue): void {
     const excess = own
       .slice(rate.jobs)
       .find((start, first) => isSooner(judged, own[first] as CommittedEntry, start, rate.perMs));
-    if (excess !== undefined)
+    if (excess !== undefined) {
       add(`entry ${excess.index} exceeds the rate of ${rate.jobs} jobs in ${rate.perMs} ms`);
+    }
   }
 }
 

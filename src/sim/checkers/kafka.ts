@@ -45,9 +45,11 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
   // coordinator may not know them. An early loss of membership is therefore a finding only if no
   // disk ran low before it.
   const lowMs = trace.find(({ event }) => event === "disk.low")?.time ?? Infinity;
-  for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? [])
-    if (timeMs < lowMs)
+  for (const { client, timeMs } of programs?.kafka?.earlyDismissals ?? []) {
+    if (timeMs < lowMs) {
       found.add(`${client} lost its membership before its session was over`, { timeMs });
+    }
+  }
   if (unfinished !== undefined) found.add(`after the faults, ${unfinished}`);
 }
 

@@ -45,11 +45,12 @@ function checkLeader(traced: TraceEvent, leaders: Map<number, Leader>, found: Fi
   const known = leaders.get(term);
   if (known === undefined) leaders.set(term, { leader, reportedBy: node });
   // Two winners of one term are left to the check `election-safety`.
-  else if (known.leader !== leader && !(won && known.leader === known.reportedBy))
+  else if (known.leader !== leader && !(won && known.leader === known.reportedBy)) {
     found.add(
       `${node} says that ${leader} leads term ${term}; ${known.reportedBy} says ${known.leader}`,
       { term, timeMs: time, nodes: [known.reportedBy, node] },
     );
+  }
 }
 
 function checkProgress(
@@ -71,8 +72,9 @@ function checkProgress(
     const earlier = before?.incarnation;
     // A node that lost its hard state begins again as a non-voter.
     const corrupt = isExempt(faults, "lost hard state", node, time);
-    if (earlier !== undefined && incarnation !== undefined && incarnation <= earlier && !corrupt)
+    if (earlier !== undefined && incarnation !== undefined && incarnation <= earlier && !corrupt) {
       reportFall("incarnation", earlier, incarnation);
+    }
     processes.set(node, { incarnation, term, committed: 0, applied: 0 });
     return;
   }

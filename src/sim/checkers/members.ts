@@ -125,11 +125,12 @@ export const members = defineCheck({
         event.event === "node.halted" &&
         facts["kind"] === "removed" &&
         !removals.mayEnd(node, time)
-      )
+      ) {
         found.add(`${node} ends because it was removed, and it was not`, {
           timeMs: time,
           nodes: [node],
         });
+      }
       if (event.event === "entry.committed") {
         committed.set(node, factOf(event, "index") ?? 0);
         removals.committed(logs.forNode(node), event);
@@ -141,12 +142,13 @@ export const members = defineCheck({
       removals.named(after);
       if (!leading.has(node)) continue;
       if (after.index <= before.index) continue;
-      if (before.index > (committed.get(node) ?? 0))
+      if (before.index > (committed.get(node) ?? 0)) {
         found.add(
           `${node} changes the members with entry ${after.index}, and entry ${before.index}, ` +
             "which changed them before, is not committed",
           { index: after.index, timeMs: time, nodes: [node] },
         );
+      }
       compare(before, after, event, found);
     }
   },
@@ -196,10 +198,12 @@ class Removals {
     const { index } = seen;
     if (index === 0 || index > (factOf(event, "index") ?? 0)) return;
     const names = namesIn(seen);
-    for (const [name, before] of this.#absentAt)
+    for (const [name, before] of this.#absentAt) {
       if (!names.has(name)) this.#absentAt.set(name, Math.max(before, index));
-    if (names.has(event.node) && index >= (this.#present.get(event.node)?.index ?? 0))
+    }
+    if (names.has(event.node) && index >= (this.#present.get(event.node)?.index ?? 0)) {
       this.#present.set(event.node, { index, timeMs: event.time });
+    }
   }
 
   /** Whether the node was removed, and its disk does not know that it was added again. */
@@ -225,12 +229,13 @@ function compare(
   const meet = before.electorates.some((some) =>
     after.electorates.some((others) => majoritiesMeet(some, others)),
   );
-  if (!meet)
+  if (!meet) {
     found.add(
       `${node} replaces the voters ${textOf(before)} by ${textOf(after)} with entry ` +
         `${after.index}: two majorities may have no common voter`,
       facts,
     );
+  }
   const stay = new Set(before.electorates.flat());
   for (const voter of new Set(after.electorates.flat())) {
     const [old, disk] = [before.disks.get(voter), after.disks.get(voter)];

@@ -38,13 +38,15 @@ export const ownLog = defineCheck({
     const records = new Map(record.namedLogs.logs.map((log) => [titleOf(log), log.record]));
     records.set(DEFAULT_LOG_NAME, record);
     const owners = new Map<string, string>();
-    for (const [title, { appends }] of records)
+    for (const [title, { appends }] of records) {
       for (const { values } of appends) for (const value of values) owners.set(value, title);
-    for (const [title, ofLog] of records)
+    }
+    for (const [title, ofLog] of records) {
       for (const value of new Set(valuesSeenIn(ofLog))) {
         const owner = owners.get(value) ?? title;
         if (owner !== title) found.add(`${value} was appended to ${owner}, and is in ${title}`);
       }
+    }
   },
 });
 
@@ -79,10 +81,11 @@ function checkRequests({ changes, logs }: NamedLogsRecord, found: Findings): voi
     const mayGo = possible.some(
       ({ kind, id, invokedMs }) => kind === "delete" && id === log.id && invokedMs <= deletedMs,
     );
-    if (!mayGo)
+    if (!mayGo) {
       found.add(`${titleOf(log)} is deleted, and no request can have done so`, {
         timeMs: deletedMs,
       });
+    }
   }
 }
 
@@ -92,15 +95,19 @@ function checkHeld(held: HeldLogs, { changes, logs }: NamedLogsRecord, found: Fi
   const hasDeletion = (id: LogId, outcomes: readonly string[]) =>
     changes.some((one) => one.kind === "delete" && one.id === id && outcomes.includes(one.outcome));
   const created = changes.flatMap(({ kind, id }) => (kind === "create" && id) || []);
-  for (const id of new Set([...created, ...logs.map((log) => log.id)]))
-    if (!listed.includes(id) && !hasDeletion(id, ["acknowledged", "unknown"]))
+  for (const id of new Set([...created, ...logs.map((log) => log.id)])) {
+    if (!listed.includes(id) && !hasDeletion(id, ["acknowledged", "unknown"])) {
       add(`does not list the log ${id}, which nobody has deleted`);
-  for (const id of listed)
+    }
+  }
+  for (const id of listed) {
     if (hasDeletion(id, ["acknowledged"])) add(`lists the deleted log ${id}`);
     else if (!open.some((log) => log.id === id)) add(`has no replica of the log ${id}`);
+  }
   for (const { id } of open) if (!listed.includes(id)) add(`runs the deleted log ${id}`);
-  for (const id of stored ?? [])
+  for (const id of stored ?? []) {
     if (!listed.includes(id)) add(`keeps the directory of the deleted log ${id}`);
+  }
 }
 
 export const logMembers = defineCheck({
@@ -115,26 +122,30 @@ export const logMembers = defineCheck({
       checkFounders(log, found);
       checkLeaving(record, log, found);
     }
-    for (const { members, nodeId, open } of record.namedLogs?.held ?? [])
+    for (const { members, nodeId, open } of record.namedLogs?.held ?? []) {
       for (const { id, members: ofLog } of open) {
         const add = (what: string) => found.add(`on ${nodeId} ${what}`, { nodes: [nodeId] });
-        if (ofLog.roles !== members.roles)
+        if (ofLog.roles !== members.roles) {
           add(`the log ${id} has ${ofLog.roles}, and the default log has ${members.roles}`);
-        else if (ofLog.votes !== members.votes)
+        } else if (ofLog.votes !== members.votes) {
           add(`the disk counts in only one of the default log and the log ${id}`);
+        }
       }
+    }
   },
 });
 
 function checkFounders(log: NamedLogRecord, found: Findings): void {
   const [first, ...later] = log.record.trace.filter(({ event }) => event === "log.created");
   const expected = first?.facts["founders"];
-  for (const { facts, node, time } of later)
-    if (facts["founders"] !== expected)
+  for (const { facts, node, time } of later) {
+    if (facts["founders"] !== expected) {
       found.add(`${node} begins ${titleOf(log)} with ${facts["founders"]}, not ${expected}`, {
         timeMs: time,
         nodes: [node],
       });
+    }
+  }
 }
 
 /**
@@ -182,8 +193,9 @@ function committedMembers({
     const index = factOf(event, "index") ?? 0;
     const [seen] = logs.since(event.node, index);
     if (seen === undefined || seen.index > index) continue;
-    if (seen.index > (committed.at(-1)?.index ?? 0))
+    if (seen.index > (committed.at(-1)?.index ?? 0)) {
       committed.push({ ...seen, fromMs: event.time });
+    }
   }
   return committed;
 }

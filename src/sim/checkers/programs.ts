@@ -44,16 +44,19 @@ function checkDelivery(
   for (const { offset, value } of records) {
     if (offset < next) return found.add(`${client} got ${offset} after ${next - 1}`, { offset });
     const missed = firstRecord(record, log, Math.max(next, logStart), offset);
-    if (missed !== undefined)
+    if (missed !== undefined) {
       return found.add(`${client} never got ${log.valueAt(missed)}`, { offset: missed });
+    }
     const inLog = log.valueAt(offset);
-    if (offset >= log.start && !log.isHole(offset) && inLog !== value)
+    if (offset >= log.start && !log.isHole(offset) && inLog !== value) {
       return found.add(`${client} got ${value} at ${offset}, where ${inLog} is`, { offset });
+    }
     next = offset + 1;
   }
   const missing = next - from - records.length;
-  if (skipped !== undefined && skipped !== missing)
+  if (skipped !== undefined && skipped !== missing) {
     found.add(`${client} missed ${missing} records, and its tail reports ${skipped}`);
+  }
 }
 
 /** Returns the first offset in [from, to) at which every node still has a record. */
@@ -63,8 +66,9 @@ function firstRecord(
   from: number,
   to: number,
 ): number | undefined {
-  for (let offset = from; offset < to; offset++)
+  for (let offset = from; offset < to; offset++) {
     if (isOnEveryNode(record, log, offset)) return offset;
+  }
   return undefined;
 }
 
@@ -116,18 +120,21 @@ export const finishedWork = defineCheck({
  * the same records. So it may receive only the record that was already on its way to the loop.
  */
 function checkAbsences({ programs }: RunRecord, found: Findings): void {
-  for (const { client, fromMs, iterations } of programs?.absences ?? [])
-    if (iterations > 1)
+  for (const { client, fromMs, iterations } of programs?.absences ?? []) {
+    if (iterations > 1) {
       found.add(`${client} got records ${iterations} times while it could not renew its lease`, {
         timeMs: fromMs,
       });
+    }
+  }
 }
 
 function checkPrinted(record: RunRecord, found: Findings): void {
   const { next = 0 } = groupOf(record, PRINTING_GROUP) ?? {};
   const left = firstLeftOut(record, next, record.programs?.printed);
-  if (left !== undefined)
+  if (left !== undefined) {
     found.add(`the group is at ${next}, and ${left.value} was never printed`, left.facts);
+  }
 }
 
 /** Works like `checkPrinted` for the Kafka group, whose cursor may be in another log. */
@@ -136,8 +143,9 @@ function checkHandled(record: RunRecord, found: Findings): void {
   const acknowledged = commits.filter(({ acknowledgedMs }) => acknowledgedMs !== undefined);
   const next = Math.max(0, ...[...acknowledged, ...positions].map(({ position = 0 }) => position));
   const left = firstLeftOut(record, next, handled);
-  if (left !== undefined)
+  if (left !== undefined) {
     found.add(`the Kafka group was at ${next}, and ${left.value} was never handled`, left.facts);
+  }
 }
 
 /** Returns the first record below `next` that still exists and is not among the `finished`. */
@@ -149,9 +157,11 @@ function firstLeftOut(
   const log = finalLog(record);
   if (log === undefined) return undefined;
   const offsets = new Set(finished);
-  for (let offset = logStartOf(record); offset < next; offset++)
-    if (!offsets.has(offset) && isOnEveryNode(record, log, offset))
+  for (let offset = logStartOf(record); offset < next; offset++) {
+    if (!offsets.has(offset) && isOnEveryNode(record, log, offset)) {
       return { value: log.valueAt(offset), facts: { offset } };
+    }
+  }
   return undefined;
 }
 
@@ -162,10 +172,11 @@ function checkBacklog({ backlog, trace }: RunRecord, found: Findings): void {
   const isDuring = (timeMs: number): boolean => timeMs >= fromMs && timeMs <= untilMs;
   if (trace.some(({ event, time }) => event === "election.won" && isDuring(time))) return;
   const records = new Set(handled).size;
-  if (records < handled.length)
+  if (records < handled.length) {
     found.add(`busy members handled ${records} records ${handled.length} times`, {
       timeMs: fromMs,
     });
+  }
 }
 
 export const rightCluster = defineCheck({
@@ -174,8 +185,9 @@ export const rightCluster = defineCheck({
   sentence: "No call of a client is served by another cluster than the one that it met first.",
   skips: ({ misdirected }) => [misdirected === undefined && "no other cluster could answer"],
   check({ misdirected = [] }, found) {
-    for (const { call, timeMs } of misdirected)
+    for (const { call, timeMs } of misdirected) {
       found.add(`another cluster served a call of ${call}`, { timeMs });
+    }
   },
 });
 
@@ -187,7 +199,8 @@ export const unexpectedErrors = defineCheck({
     "that exists.",
   skips: withoutPrograms,
   check({ programs }, found) {
-    for (const { client, error, timeMs } of programs?.surprises ?? [])
+    for (const { client, error, timeMs } of programs?.surprises ?? []) {
       found.add(`${client} got ${error}`, { timeMs });
+    }
   },
 });

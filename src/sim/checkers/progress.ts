@@ -17,9 +17,11 @@ export const progress = defineCheck({
   check({ progress: period }, found) {
     if (period === undefined) return;
     for (const client of period.clients) checkClient(client, period, found);
-    for (const [log, count] of Object.entries(period.elections))
-      if (count > MAX_ELECTIONS)
+    for (const [log, count] of Object.entries(period.elections)) {
+      if (count > MAX_ELECTIONS) {
         found.add(`the log ${log} gets a new leader ${count} times`, { timeMs: period.fromMs });
+      }
+    }
   },
 });
 
@@ -28,15 +30,17 @@ function checkClient(
   { fromMs, untilMs }: ProgressRecord,
   found: Findings,
 ): void {
-  if (error !== undefined)
+  if (error !== undefined) {
     return found.add(`${client} ends with ${error.text}`, { timeMs: error.timeMs });
+  }
   let lastMs = Math.max(fromMs, startedMs);
   for (const stepMs of [...stepsMs.filter((timeMs) => timeMs < untilMs), untilMs]) {
     const waitedMs = Math.round(stepMs - lastMs);
-    if (waitedMs > limitMs)
+    if (waitedMs > limitMs) {
       return found.add(`${client} makes no progress for ${waitedMs} ms; the limit is ${limitMs}`, {
         timeMs: lastMs,
       });
+    }
     lastMs = Math.max(lastMs, stepMs);
   }
 }

@@ -82,17 +82,19 @@ export const oneResult = defineQueueCheck(
       const job = queue.jobs.get(offset);
       const turn = job?.turns.at(-1);
       const what = `entry ${entry.index} has results of attempt ${epoch} of job ${offset}`;
-      if (job?.closed?.entry !== entry || entry.index > (queue.deleted?.index ?? Infinity))
+      if (job?.closed?.entry !== entry || entry.index > (queue.deleted?.index ?? Infinity)) {
         add(`${what}, which was not open`, offset);
-      else if (turn?.ended !== entry || turn.attempt !== epoch || turn.buries)
+      } else if (turn?.ended !== entry || turn.attempt !== epoch || turn.buries) {
         add(`${what}, which was taken from its worker`, offset);
+      }
     }
     for (const { closed, offset, turns } of queue.jobs.values()) {
       const returned = runOf(judged, offset, turns.at(-1))?.results.join(", ");
       if (closed?.how !== "finished" || returned === undefined) continue;
       const written = closed.entry.records.map(({ name }) => name).join(", ");
-      if (written !== returned)
+      if (written !== returned) {
         add(`job ${offset} returned [${returned}], and the log has [${written}]`, offset);
+      }
     }
   },
 );
@@ -111,8 +113,9 @@ export const keyOrder = defineQueueCheck(
       const key = keyOf(queue.source[offset]?.name ?? "");
       if (key === undefined) continue;
       const [earlier, dealt] = [latest.get(key), turns[0]?.given.index ?? Infinity];
-      if (earlier !== undefined && dealt < earlier.index)
+      if (earlier !== undefined && dealt < earlier.index) {
         add(`entry ${dealt} deals job ${offset} while ${earlier.offset} of ${key} is open`, offset);
+      }
       const index = closed?.entry.index ?? Infinity;
       if (index > (earlier?.index ?? 0)) latest.set(key, { offset, index });
     }
@@ -142,9 +145,9 @@ function checkRuns({ add, queue, runs }: CheckedQueue): void {
     const what = `worker ${workerId} ran attempt ${attempt} of job ${offset} at ${beganMs} ms`;
     const turn = queue.jobs.get(offset)?.turns.find((one) => one.attempt === attempt);
     const inLog = queue.source[offset]?.name;
-    if (turn?.holder.id !== workerId || turn.given.timeMs > beganMs)
+    if (turn?.holder.id !== workerId || turn.given.timeMs > beganMs) {
       add(`${what}, and no committed entry had dealt it to that worker`, offset);
-    else if (seen.has(turn)) add(`${what} for the second time`, offset);
+    } else if (seen.has(turn)) add(`${what} for the second time`, offset);
     else if (name !== inLog) add(`${what} with ${name}, and the source has ${inLog}`, offset);
     if (turn !== undefined) seen.add(turn);
   }
@@ -169,8 +172,12 @@ function checkReleases(judged: CheckedQueue, { offset, releases }: JobHistory): 
   for (const release of releases) {
     const { entry, failures, isOpening = false, turn } = release;
     const isRetry = !isDead(release) && (wasDead || turn === undefined);
-    if (isRetry && !ordersOf(judged, "retry", entry.timeMs).some((order) => isMeant(order, offset)))
+    if (
+      isRetry &&
+      !ordersOf(judged, "retry", entry.timeMs).some((order) => isMeant(order, offset))
+    ) {
       judged.add(`entry ${entry.index} retries job ${offset} without a request`, offset);
+    }
     if (isRetry && wasDead) tries = { turns: 0, failed: 0, counted: 0 };
     if (turn !== undefined && !turn.buries) {
       const { how } = runOf(judged, offset, turn)?.end ?? {};
@@ -193,15 +200,17 @@ function mistakeIn(
   const { maxAttempts } = judged;
   const { entry, failures, offset, turn } = release;
   const gaveUp = runOf(judged, offset, turn)?.end?.how === "gave up" && failures > counted;
-  if (failures > failed)
+  if (failures > failed) {
     return `entry ${entry.index} counts ${failures} failures of job ${offset}, not ${failed}`;
+  }
   if (isDead(release)) {
     if (wasDead || gaveUp || failed >= maxAttempts) return undefined;
     if (turns >= maxAttempts && ranAlone(judged, turn, entry)) return undefined;
     return `job ${offset} is dead after ${failed} failures in ${turns} attempts`;
   }
-  if (gaveUp && !isOverdue(judged, release))
+  if (gaveUp && !isOverdue(judged, release)) {
     return `job ${offset} gets another attempt after its handler gave up`;
+  }
   if (failures < maxAttempts) return undefined;
   return `job ${offset} gets another attempt after ${failures} failures`;
 }
@@ -253,12 +262,14 @@ export const noLostJob = defineQueueCheck(
       const { closed, offset } = job;
       if (closed === undefined) continue;
       const { is, lacking } = CAUSES[closed.how];
-      if (!is(judged, job, closed.entry.timeMs))
+      if (!is(judged, job, closed.entry.timeMs)) {
         add(`entry ${closed.entry.index} closes job ${offset} as ${lacking}`, offset);
+      }
     }
     const { deleted } = queue;
-    if (deleted !== undefined && ordersOf(judged, "delete", deleted.timeMs).length === 0)
+    if (deleted !== undefined && ordersOf(judged, "delete", deleted.timeMs).length === 0) {
       add("it was deleted without a request");
+    }
     if (record.calm?.logId !== queue.logId || deleted !== undefined) return;
     const { errors, sourceEnd } = record.calm;
     const open = [...queue.jobs.values()].find(({ closed }) => closed === undefined);

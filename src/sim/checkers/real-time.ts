@@ -75,8 +75,9 @@ function check(record: RunRecord, found: Findings): void {
     for (end = begin; end < order.length; end++) {
       const at = order[end] ?? NONE;
       if (places.keys[at] !== key) break;
-      if ((places.settledMs[at] ?? Infinity) < places.invokedMs(latest))
+      if ((places.settledMs[at] ?? Infinity) < places.invokedMs(latest)) {
         report(places, latest, at, found);
+      }
       if (places.invokedMs(at) > places.invokedMs(latestOfGroup)) latestOfGroup = at;
     }
     latest = latestOfGroup;
@@ -95,9 +96,11 @@ function placedOperations(record: RunRecord): Places {
     const settledMs = acknowledged ? operation.settledMs : undefined;
     places.add(operation, (offset + operation.values.length) * 2, settledMs);
   }
-  for (const operation of record.reads)
-    if (operation.answer !== undefined && operation.consistency === "linearizable")
+  for (const operation of record.reads) {
+    if (operation.answer !== undefined && operation.consistency === "linearizable") {
       places.add(operation, operation.answer.highWatermark * 2 + 1, operation.settledMs);
+    }
+  }
   return places;
 }
 
@@ -130,13 +133,16 @@ export const newestOfKey = defineCheck({
     const { appends, keyReads = [], logs } = record;
     const changes = changesByKey(record);
     const logStart = Math.max(0, ...logs.map(({ snapshotEnd = 0 }) => snapshotEnd));
-    for (const read of keyReads)
-      if (read.answer !== undefined)
+    for (const read of keyReads) {
+      if (read.answer !== undefined) {
         checkKeyRead(read, changes.get(read.key) ?? [], logStart, found);
+      }
+    }
     for (const append of appends) {
       const [key] = append.keys ?? [];
-      if (append.lastKeyOffset !== undefined && key !== undefined)
+      if (append.lastKeyOffset !== undefined && key !== undefined) {
         checkCondition(append, changes.get(key) ?? [], logStart, found);
+      }
     }
   },
 });
@@ -211,8 +217,9 @@ function checkKeyRead(
 ): void {
   const facts = { nodes: [nodeId], timeMs: invokedMs };
   const read = `${client}'s read of ${key} at ${nodeId}`;
-  if (answer && keyOf(answer.value) !== key)
+  if (answer && keyOf(answer.value) !== key) {
     found.add(`${read} returned ${answer.value}`, { ...facts, offset: answer.offset });
+  }
   const before = changes.filter(
     ({ operation: { outcome, settledMs: answeredMs = Infinity } }) =>
       outcome === "acknowledged" && answeredMs < invokedMs,

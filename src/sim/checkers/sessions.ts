@@ -90,8 +90,9 @@ export const monotone = defineCheck({
       const bounded = reads.filter((read) => read.consistency === "local" && read.session === true);
       compare(reads, linearizable, EVERYTHING, found);
       compare(reads, bounded, [HIGH_WATERMARK], found);
-      for (const ofProcess of byProcess(reads, starts))
+      for (const ofProcess of byProcess(reads, starts)) {
         compare(ofProcess, ofProcess, EVERYTHING, found);
+      }
     }
   },
 });
@@ -132,8 +133,9 @@ function settledMs(read: ReadOperation): number {
 /** Returns the start times of each node's processes. */
 function startsOf(trace: readonly TraceEvent[]): ReadonlyMap<NodeId, readonly number[]> {
   const starts = new Map<NodeId, number[]>();
-  for (const { event, node, time } of trace)
+  for (const { event, node, time } of trace) {
     if (event === "node.started") starts.set(node, [...(starts.get(node) ?? []), time]);
+  }
   return starts;
 }
 
@@ -176,8 +178,9 @@ export const staleBound = defineCheck({
       ({ client, outcome }) => outcome === "acknowledged" && asking.has(client),
     );
     const appended = byClient(acknowledged);
-    for (const [client, ofClient] of asking)
+    for (const [client, ofClient] of asking) {
       compareWithAppends(appended.get(client) ?? [], ofClient, found);
+    }
   },
 });
 

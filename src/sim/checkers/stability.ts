@@ -42,8 +42,9 @@ export const stability = defineCheck({
   check(record, found) {
     checkStepDowns(record, found);
     const { timing } = record;
-    if (timing !== undefined)
+    if (timing !== undefined) {
       checkStuckLeaders(record, STEP_DOWN_TIMEOUTS * timing.electionTimeoutMs, found);
+    }
     checkElections(record, found);
     checkProgress(record, found);
     checkNeedless(record, found);
@@ -213,9 +214,11 @@ function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
   const heard = new Map(able.map((node) => [node, reaches(node, able, stretch)]));
   return able.some((node) => {
     const group = [node];
-    for (const other of heard.get(node) ?? [])
-      if (other !== node && group.every((member) => heard.get(member)?.includes(other) === true))
+    for (const other of heard.get(node) ?? []) {
+      if (other !== node && group.every((member) => heard.get(member)?.includes(other) === true)) {
         group.push(other);
+      }
+    }
     return group.length > nodes.length / 2;
   });
 }
@@ -266,14 +269,17 @@ export const liveness = defineCheck({
       });
     }
     for (const request of recovery.unanswered ?? []) found.add(`${request} is never answered`, {});
-    for (const { call, fromMs, nodeId, untilMs } of recovery.pauses ?? [])
-      if (untilMs - Math.max(fromMs, healedMs) > LONGEST_PAUSE_MS)
+    for (const { call, fromMs, nodeId, untilMs } of recovery.pauses ?? []) {
+      if (untilMs - Math.max(fromMs, healedMs) > LONGEST_PAUSE_MS) {
         found.add(`${nodeId} leaves a stream of ${call} paused`, {
           timeMs: fromMs,
           nodes: [nodeId],
         });
-    for (const file of recovery.unrepaired ?? [])
+      }
+    }
+    for (const file of recovery.unrepaired ?? []) {
       found.add(`${file} is still corrupt, and another node could repair it`, {});
+    }
     for (const reason of recovery.unread ?? []) found.add(`cannot read the log of ${reason}`, {});
   },
 });
@@ -350,12 +356,14 @@ export const promptness = defineCheck({
       ["an append", appendMs],
       ["a linearizable read", readMs],
       ["the news of a commit", commitMs],
-    ] as const)
-      if (tookMs > heartbeatIntervalMs * PROMPT_SHARE)
+    ] as const) {
+      if (tookMs > heartbeatIntervalMs * PROMPT_SHARE) {
         found.add(
           `without faults ${what} takes ${Math.round(tookMs)} ms, and there is a heartbeat every ` +
             `${heartbeatIntervalMs} ms`,
         );
+      }
+    }
   },
 });
 
@@ -532,8 +540,9 @@ class Disk {
   }
 
   answered(timeMs: number): void {
-    if (this.#sinceMs !== undefined)
+    if (this.#sinceMs !== undefined) {
       this.#stalls.push({ node: this.#node, fromMs: this.#sinceMs, untilMs: timeMs });
+    }
     this.#sinceMs = undefined;
   }
 }

@@ -29,11 +29,12 @@ function checkLog(
 ): void {
   let last = { index: 0, timestamp: 0 };
   for (const { index, timestamp = last.timestamp } of entries) {
-    if (timestamp < last.timestamp && !startsBetween(starts, last.index, index))
+    if (timestamp < last.timestamp && !startsBetween(starts, last.index, index)) {
       found.add(`${nodeId}: entry ${index} is stamped ${last.timestamp - timestamp} ms too early`, {
         index,
         nodes: [nodeId],
       });
+    }
     last = { index, timestamp };
   }
 }
@@ -53,12 +54,14 @@ function checkClocks(
 ): void {
   for (const { nodeId, timeMs, index, timestamp, shownMs } of seen) {
     const offMs = Math.min(...shownMs.map((clockMs) => Math.abs(timestamp - clockMs)));
-    if (offMs > NEAR_MS && shownMs.length > 0)
+    if (offMs > NEAR_MS && shownMs.length > 0) {
       found.add(
         `${nodeId} stamps entry ${index} ${offMs} ms off all that a majority's clocks have shown`,
         { timeMs, index, nodes: [nodeId] },
       );
+    }
   }
-  if (apartMs !== undefined && apartMs > NEAR_MS)
+  if (apartMs !== undefined && apartMs > NEAR_MS) {
     found.add(`long after the faults the log's time is ${apartMs} ms off a majority's clocks`);
+  }
 }

@@ -49,10 +49,11 @@ export class ConditionalWriter extends Writer {
     const session = { name, producer, sequence: 0, unanswered: 0, acknowledged: -1, isOver: false };
     while (!operations.stopped && !session.isOver) {
       if (session.unanswered < BURST) this.#burst(session);
-      if (random.next() < RESET_SHARE)
+      if (random.next() < RESET_SHARE) {
         operations.simulation.time.plan(random.next() * RESET_WITHIN_MS, () =>
           operations.simulation.calls.reset(run.host.link),
         );
+      }
       await this.think(run);
     }
   }
@@ -74,13 +75,13 @@ export class ConditionalWriter extends Writer {
       const key = this.#conditionKey(drawn);
       const kind = this.oneOf("plain", "end", "known", "known", "known", "absent");
       if (kind === "plain") void this.#append(session, drawn, undefined);
-      else if (kind === "end" || key === undefined)
+      else if (kind === "end" || key === undefined) {
         // The expected offset is sometimes too high on purpose. Such a condition is false at first,
         // but may be true when the append is retried.
         void this.#append(session, drawn, { nextOffset: end + this.oneOf(0, 0, 1, 2) });
-      else if (kind === "known")
+      } else if (kind === "known") {
         void this.#append(session, drawn, { lastKeyOffset: this.#newest.get(key) ?? null });
-      else {
+      } else {
         // This append expects the key to be absent, and a deletion of the key is sent right after
         // it. If the deletion overtook the append, the condition would wrongly become true.
         void this.#append(session, drawn, { lastKeyOffset: null });
@@ -115,8 +116,9 @@ export class ConditionalWriter extends Writer {
       const { offset } = first as AppendAck;
       operations.acknowledge(operation, offset);
       session.acknowledged = Math.max(session.acknowledged, sequence);
-      for (const [at, key] of (drawn.keys ?? []).entries())
+      for (const [at, key] of (drawn.keys ?? []).entries()) {
         if (key !== undefined) this.#newest.set(key, offset + at);
+      }
       if (expect !== undefined) operations.report("program.conditionHeld");
     } catch (thrown) {
       this.#failed(session, operation, this.note(thrown));
@@ -130,19 +132,22 @@ export class ConditionalWriter extends Writer {
     const { expectedOffset, keys, lastKeyOffset, sequence = 0, values } = operation;
     operations.reject(operation, error);
     session.isOver ||= code === "CLUSTER_MISMATCH";
-    if (code === "UNAVAILABLE" && outcome === "failed" && sequence < session.acknowledged)
+    if (code === "UNAVAILABLE" && outcome === "failed" && sequence < session.acknowledged) {
       operations.report("program.conditionPassed");
+    }
     if (code !== "EXPECTATION_FAILED") return;
     operations.report("program.conditionFailed");
     const key = keys?.[0];
-    if (lastKeyOffset !== undefined && key !== undefined)
+    if (lastKeyOffset !== undefined && key !== undefined) {
       this.#newest.set(key, actualOffset ?? null);
+    }
     const expected = expectedOffset ?? lastKeyOffset;
-    if (expected === undefined || expected === actualOffset)
+    if (expected === undefined || expected === actualOffset) {
       operations.programs.surprises.push({
         client: this.name,
         timeMs: operations.nowMs,
         error: `${values[0]} failed with ${code}, but had no false condition`,
       });
+    }
   }
 }

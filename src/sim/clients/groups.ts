@@ -179,7 +179,10 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
   };
   const ends = await Promise.allSettled([member(), member()]);
   // A member that meets a lost record fails without a commit, and the other one repeats its work.
-  if (ends.some((end) => end.status === "rejected" && LogError.from(end.reason).code === "CORRUPT"))
+  if (
+    ends.some((end) => end.status === "rejected" && LogError.from(end.reason).code === "CORRUPT")
+  ) {
     return undefined;
+  }
   return { fromMs, untilMs: operations.nowMs, handled };
 }

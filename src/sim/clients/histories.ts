@@ -53,8 +53,9 @@ export class HistoryClient extends Writer {
       maxBytes: this.oneOf(300, 1500, undefined),
     });
     try {
-      for await (const record of tail)
+      for await (const record of tail) {
         read.records.push({ offset: record.offset, value: nameOfRead(record) });
+      }
     } catch (thrown) {
       const { code, logStartOffset } = LogError.from(thrown);
       if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined) throw thrown;

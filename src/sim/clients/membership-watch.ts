@@ -26,12 +26,14 @@ export function watchMembership(
     },
     ended(name, address, error) {
       observer?.ended?.(name, address, error);
-      if (name === "JoinGroup" && address === leader && error !== undefined)
+      if (name === "JoinGroup" && address === leader && error !== undefined) {
         absence ??= { client, fromMs: operations.nowMs, iterations: 0 };
+      }
     },
   };
   return () => {
-    if (absence !== undefined && ++absence.iterations === 1)
+    if (absence !== undefined && ++absence.iterations === 1) {
       (operations.programs.absences ??= []).push(absence);
+    }
   };
 }

@@ -53,8 +53,9 @@ export class Operator extends Program {
     if (draw < 0.3) return { segmentBytes: segmentBytes << randomInteger(random, 0, 2) };
     if (draw < 0.6) return { retentionBytes: segmentBytes * randomInteger(random, 1, 8) };
     if (draw < 0.75) return { snapshotMaxRecordBytes: 1024 * randomInteger(random, 1, 8) };
-    if (keys === undefined || keyIndex !== undefined)
+    if (keys === undefined || keyIndex !== undefined) {
       return { retentionMs: randomInteger(random, 1500, 8000) };
+    }
     const cleanupPolicy = random.next() < 0.5 ? "compact,delete" : "compact";
     if (cleanupPolicy === "compact,delete") return { cleanupPolicy };
     return { cleanupPolicy, retentionBytes: null, retentionMs: null };

@@ -12,11 +12,12 @@ export class PolicyOperator extends Program {
 
   protected async main(run: Run): Promise<void> {
     const { operations } = this;
-    for (;;)
+    for (;;) {
       for (const step of this.#drawRound(run)) {
         if (operations.stopped) return;
         await step().catch((thrown: unknown) => this.#failed(thrown));
       }
+    }
   }
 
   #drawRound(run: Run): readonly (() => Promise<unknown>)[] {

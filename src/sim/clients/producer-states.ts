@@ -48,8 +48,9 @@ export class ProducerStates implements CallObserver {
   }
 
   ended(name: string, _address: string, error: LogError | undefined): void {
-    if (name === "AppendStream" && !this.#isOpen && error !== undefined)
+    if (name === "AppendStream" && !this.#isOpen && error !== undefined) {
       this.#report("producer.openRefused");
+    }
   }
 
   #opened(term: number): void {

@@ -38,12 +38,13 @@ export abstract class Program extends RestartedProgram {
     const error = LogError.from(thrown);
     const { operations } = this;
     if (error.code === "CLUSTER_MISMATCH") operations.report("otherCluster");
-    if (!(thrown instanceof LogError) || this.isUnexpected(error.code))
+    if (!(thrown instanceof LogError) || this.isUnexpected(error.code)) {
       operations.programs.surprises.push({
         client: this.name,
         timeMs: operations.nowMs,
         error: `${thrown instanceof LogError ? error.code : "an exception"}: ${error.message}`,
       });
+    }
     return error;
   }
 
@@ -82,8 +83,9 @@ export abstract class Program extends RestartedProgram {
       // A program that starts while another cluster answers is right to use that one.
       if (client.clusterId !== (simulation.clusterId ?? client.clusterId)) return;
       const log = await this.#open(client);
-      if (log !== undefined)
+      if (log !== undefined) {
         await this.main({ client, log, host }).catch((thrown: unknown) => this.note(thrown));
+      }
       await client.close();
     } catch (thrown) {
       this.note(thrown);

@@ -138,14 +138,16 @@ export class QueueWork {
   }
 
   #dealt({ close, give, lostTo, nextStartMs, release, runAt = [] }: Deal): void {
-    for (const offset of give.flatMap(({ offsets }) => offsets))
+    for (const offset of give.flatMap(({ offsets }) => offsets)) {
       this.#dealtMs.set(offset, this.source.nowMs);
+    }
     for (const { crashes, step } of release) {
       if (crashes > 1 && step === "run") this.report("queue.runAlone");
       if (step === "park") this.report("queue.parked");
     }
-    for (const time of runAt)
+    for (const time of runAt) {
       if (time !== 0) this.report(typeof time === "string" ? "queue.wrongTime" : "queue.delayed");
+    }
     if (nextStartMs !== undefined) this.report("queue.paced");
     if (close.deadLetters?.length) this.report("queue.deadLetter");
     if (close.compacted?.length) this.report("queue.compacted");

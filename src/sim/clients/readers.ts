@@ -75,8 +75,9 @@ export class SessionClient extends Writer {
       });
       const { offset } = acks[0] as AppendAck;
       operations.acknowledge(operation, offset);
-      if (this.random.next() < 0.5)
+      if (this.random.next() < 0.5) {
         from = await this.#read(run, session, Math.max(from, offset - 5));
+      }
     }
   }
 

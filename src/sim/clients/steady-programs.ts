@@ -144,8 +144,9 @@ export function workOn(queue: QueueWork): SteadyProgram {
     };
     const attend = async (): Promise<void> => {
       const [found] = await log.admin.queues();
-      if (found !== undefined)
+      if (found !== undefined) {
         await unblock(queue, operations, log.admin, found).catch(unlessDeleted);
+      }
     };
     const work = () => runHealthyWorker(queue, operations, run, signal, async () => step());
     // A simulated operator may have asked to delete the queue during the random faults, and the

@@ -51,15 +51,18 @@ export class SteadyWork {
 
   /** Starts the clients of each log that has none yet. */
   startOnNewLogs(): void {
-    for (const workload of [this.#workload, ...this.#workload.named.values()])
-      if (!this.#clients.has(workload) && !workload.operations.mayBeDeleted)
+    for (const workload of [this.#workload, ...this.#workload.named.values()]) {
+      if (!this.#clients.has(workload) && !workload.operations.mayBeDeleted) {
         this.#startOn(workload);
+      }
+    }
   }
 
   flood(logId: LogId): void {
     const workload = [...this.#clients.keys()].find((one) => one.operations.log.id === logId);
-    for (let number = 1; number <= FLOODING_PRODUCERS; number++)
+    for (let number = 1; number <= FLOODING_PRODUCERS; number++) {
       this.#start(workload ?? this.#workload, `flood${number}`, programs.flood);
+    }
   }
 
   /** Starts a program that must end without an error, however long its steps take. */
@@ -78,14 +81,17 @@ export class SteadyWork {
     this.#start(workload, "steady-tail", programs.follow);
     this.#start(workload, "steady-reader", programs.readToEnd);
     this.#start(workload, "steady-group", programs.consume);
-    if (keys !== undefined && keyIndex !== "switched")
+    if (keys !== undefined && keyIndex !== "switched") {
       this.#start(workload, "steady-keys", programs.changeKeys);
-    if (queue?.home === operations)
+    }
+    if (queue?.home === operations) {
       this.#start(workload, "steady-worker", programs.workOn(queue), WORKER_LIMIT_MS);
-    if (logs === true && isDefaultLog(operations.log))
+    }
+    if (logs === true && isDefaultLog(operations.log)) {
       this.#start(workload, "steady-operator", programs.operate);
+    }
     const ofKafka = kafka?.createSteadyPrograms(programs.STEADY_PAUSE_MS_MAX, this.#stop.signal);
-    for (const { name, program, stepsMs } of ofKafka ?? [])
+    for (const { name, program, stepsMs } of ofKafka ?? []) {
       this.#watch(workload, program.run(), {
         client: name,
         limitMs: KAFKA_LIMIT_MS,
@@ -94,6 +100,7 @@ export class SteadyWork {
           return stepsMs();
         },
       });
+    }
   }
 
   #start(

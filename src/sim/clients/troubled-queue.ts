@@ -137,8 +137,9 @@ export class TroubledQueue {
 
   async #appendJobs(run: SteadyRun, count: number, key?: string): Promise<void> {
     const producer = run.log.producer();
-    for (let left = count; left > 0; left -= BATCH_JOBS)
+    for (let left = count; left > 0; left -= BATCH_JOBS) {
       await append(run, producer, this.#drawJobs(Math.min(left, BATCH_JOBS), key));
+    }
     await producer.close();
   }
 
@@ -199,8 +200,9 @@ export class TroubledQueue {
     else if (draw < 0.9) await admin.changeQueue(QUEUE_NAME, { rate: { jobs: 4, perMs: 1000 } });
     else await admin.changeQueue(QUEUE_NAME, { window: PLACES });
     await host.sleep(HELD_BACK_MS);
-    if (!(await liftLimits(admin, await describe())))
+    if (!(await liftLimits(admin, await describe()))) {
       await admin.changeQueue(QUEUE_NAME, { window });
+    }
   }
 
   async #deploy(): Promise<void> {

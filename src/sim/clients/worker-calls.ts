@@ -55,8 +55,9 @@ export class WorkerCalls implements CallObserver {
     if (join !== null) this.#joiningMs = this.#home.nowMs;
     for (const { id } of outcomes) {
       const job = `${id?.offset} ${id?.attempt} ${id?.dead}`;
-      if ((this.#reported.get(job) ?? address) !== address)
+      if ((this.#reported.get(job) ?? address) !== address) {
         this.#work.report("queue.outcomeRepeated");
+      }
       this.#reported.set(job, address);
     }
   }
@@ -66,8 +67,9 @@ export class WorkerCalls implements CallObserver {
     const { jobs, joined, taken } = response as WorkResponse;
     this.#joined = joined ?? this.#joined;
     if (taken.length > 0) this.#work.report("queue.taken");
-    if (jobs.some(({ id }) => this.#work.wasDealtBefore(id?.offset ?? -1, this.#joiningMs)))
+    if (jobs.some(({ id }) => this.#work.wasDealtBefore(id?.offset ?? -1, this.#joiningMs))) {
       this.#work.report("queue.resent");
+    }
   }
 
   ended(name: string, _address: string, error: LogError | undefined): void {

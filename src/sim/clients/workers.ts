@@ -110,8 +110,9 @@ export class JobWorker extends QueueProgram {
     await host.sleep(randomInteger(this.random, 1, trouble === "is slow" ? 1500 : 20));
     if (has("throws")) throw new Error(`job ${offset} has failed`);
     if (trouble === "gives up") throw new GiveUp(`job ${offset} cannot succeed`);
-    if (trouble === "is put off" && attempt <= this.work.maxAttempts)
+    if (trouble === "is put off" && attempt <= this.work.maxAttempts) {
       throw new RetryLater(this.oneOf(0, 100, 500, 1500, LONG_DELAY_MS));
+    }
     if (trouble === "blocks" && attempt === 1) await host.stall(1.5 * leaseMs);
     if (trouble === "kills") host.process.end();
     if (trouble === "kills" || has("hangs")) await new Promise(() => undefined);
@@ -156,11 +157,12 @@ const DELETE_SHARE = 0.02;
  */
 export class QueueOperator extends QueueProgram {
   protected async main(run: Run): Promise<void> {
-    for (await this.think(run); !this.operations.stopped; await this.think(run))
+    for (await this.think(run); !this.operations.stopped; await this.think(run)) {
       await this.#visit(run.log.admin).catch((thrown: unknown) => {
         // The queue may not exist, and a job may have changed since the operator looked.
         if (!(thrown instanceof LogError) || thrown.code !== "INVALID_ARGUMENT") throw thrown;
       });
+    }
   }
 
   async #visit(admin: Admin): Promise<void> {
@@ -181,8 +183,9 @@ export class QueueOperator extends QueueProgram {
     } else if (draw < 0.5 && parked.length > 0) {
       const offsets = this.oneOf(parked.slice(0, 1), undefined);
       work.order(operations, "retry", offsets);
-      if ((await admin.retryJobs(QUEUE_NAME, offsets ?? "parked")) > 0)
+      if ((await admin.retryJobs(QUEUE_NAME, offsets ?? "parked")) > 0) {
         work.report("queue.retried");
+      }
     } else if (draw > 0.7 && some.length > 0) {
       const offsets = this.oneOf(some, undefined);
       work.order(operations, "drop", offsets);
@@ -204,8 +207,9 @@ export class QueueOperator extends QueueProgram {
     } else if (draw < 0.3) {
       const rate = { jobs: this.oneOf(1, 3, 10), perMs: this.oneOf(200, 1000) };
       await admin.changeQueue(QUEUE_NAME, { rate });
-    } else if (draw < 0.45)
+    } else if (draw < 0.45) {
       await admin.changeQueue(QUEUE_NAME, { window: this.oneOf(8, 64, 5000) });
+    }
   }
 
   async #hasten(admin: Admin, { jobs }: QueueDetails): Promise<void> {

@@ -67,8 +67,9 @@ export class Workload {
     this.queue =
       simulation.options.queues === true ? (parent?.queue ?? new QueueWork(operations)) : undefined;
     const others = [...this.#createQueuePrograms(), ...this.#createForKeyIndex(pace)];
-    if (simulation.options.kafka === true)
+    if (simulation.options.kafka === true) {
       this.kafka = new KafkaWork(this.prefix, operations, parent?.kafka);
+    }
     const ofKafka = this.kafka?.createPrograms(() => pace.maxPauseMs) ?? [];
     for (const client of [...clients, ...others, ...ofKafka]) {
       this.#working++;
@@ -119,8 +120,9 @@ export class Workload {
     const { calls, operations } = this;
     const { fewClients, switchesPolicy } = operations.simulation.options;
     if (!isDefaultLog(operations.log) || fewClients === true) return this.#createFew(pace);
-    if (switchesPolicy !== true)
+    if (switchesPolicy !== true) {
       return [...this.#createPrograms(pace), ...this.#createCareless(pace)];
+    }
     const slow = () => 4 * pace.maxPauseMs;
     return [
       new PolicyOperator("operator", operations, slow),
@@ -164,8 +166,9 @@ export class Workload {
     if (maintenance === true) programs.push(new Operator("operator", operations, slower));
     const hasViews = keys !== undefined && settings?.cleanupPolicy?.includes("compact") === true;
     if (hasViews) programs.push(new KeyClient("k1", operations, slower));
-    if (logs === true && operations.simulation.options.partitions !== true)
+    if (logs === true && operations.simulation.options.partitions !== true) {
       programs.push(new LogAdminClient("keeper", operations, slower));
+    }
     if (conditions === true) programs.push(new ConditionalWriter("e1", operations, slower));
     if (names !== true) return programs;
     const results = new GroupResults(GROUP_NAME, operations);
@@ -202,8 +205,9 @@ export class Workload {
     const readers = (isDefault ? ["h1", "h2", "h3"] : ["h1"]).map(
       (name) => new HistoryClient(`${this.prefix}${name}`, operations, () => pace.maxPauseMs),
     );
-    if (keyIndex === "switched")
+    if (keyIndex === "switched") {
       return [...readers, new IndexSwitch(`${this.prefix}switch`, operations, slower)];
+    }
     return isDefault ? [...readers, new KeyClient("k1", operations, slower)] : readers;
   }
 
@@ -241,8 +245,9 @@ function readAtElections(name: string, operations: Operations, calls: SingleCall
     traced: ({ event }, host) => {
       if (event === "election.won" && !operations.stopped) void reader.readOne(host);
       const older = simulation.hosts.find((other) => other !== host && log.isLedBy(other));
-      if (event === "leader.ready" && older !== undefined && !operations.stopped)
+      if (event === "leader.ready" && older !== undefined && !operations.stopped) {
         void compare(host, older);
+      }
     },
   });
 }

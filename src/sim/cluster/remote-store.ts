@@ -128,8 +128,9 @@ export class SimRemoteStore {
     await this.#boundary(process, label, "after");
     await this.#pass(randomInteger(this.#random, 1, 50));
     if (fault === "never answers") await cleared;
-    if (fault === "loses the answer" || fault === "never answers")
+    if (fault === "loses the answer" || fault === "never answers") {
       throw new Error("socket hang up");
+    }
     return answer;
   }
 

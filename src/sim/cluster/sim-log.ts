@@ -89,9 +89,9 @@ export class SimLog implements LogRef {
       host.leads.add(this.id);
       this.leaders.add(host.nodeId);
     } else if (event.event === "leader.steppedDown") host.leads.delete(this.id);
-    else if (event.event === "log.created")
+    else if (event.event === "log.created") {
       this.foundedBy(String(event.facts["founders"]).split(", "));
-    else if (event.event === "log.deleted") this.deletedMs ??= event.time;
+    } else if (event.event === "log.deleted") this.deletedMs ??= event.time;
     for (const watcher of this.watchers) watcher.traced?.(event, host);
   }
 
@@ -110,7 +110,8 @@ export class SimLog implements LogRef {
 
   follow({ commitIndex, configuration }: RaftStatus): void {
     const { index } = configuration;
-    if (index <= commitIndex && index > this.#configuration.index)
+    if (index <= commitIndex && index > this.#configuration.index) {
       this.#configuration = configuration;
+    }
   }
 }

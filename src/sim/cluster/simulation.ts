@@ -124,8 +124,9 @@ export class Simulation {
       this.network.limits.callWindowBytes,
       (address) => this.listenerAt(address),
     );
-    if (options.remoteStorage === true)
+    if (options.remoteStorage === true) {
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
+    }
     const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     const founders = names.slice(
       0,
@@ -491,8 +492,9 @@ export class Simulation {
         this.events.push(event);
         if (event.logId === undefined) this.trace.push(event);
         this.#logOf(logOfEvent(event)).traced(event, host);
-        if (event.event === "entry.applied" && event.logId === undefined)
+        if (event.event === "entry.applied" && event.logId === undefined) {
           for (const log of this.liveLogs) log.noteIfDeleted(host, event.time);
+        }
       },
       traceDetails: true,
       observe: this.#observerOf(host),

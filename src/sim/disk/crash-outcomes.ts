@@ -75,15 +75,18 @@ export function* powerLosses(
   const changes = disk.pendingChanges();
   const entries = disk.pendingEntries();
   if (changes.length === 0 && entries.length === 0) return;
-  for (const names of subsets(entries, bounds.maxSubsetOf))
+  for (const names of subsets(entries, bounds.maxSubsetOf)) {
     for (const kept of subsets(changes, bounds.maxSubsetOf)) {
       const keptNumbers = new Set([...names, ...kept].map((operation) => operation.number));
       yield { label: describeKept([...names, ...kept]), policy: keepOnly(keptNumbers) };
     }
+  }
   if (changes.length > 1) yield* allTorn(bounds.grainBytes);
-  for (const change of changes)
-    for (const rest of changes.length > 1 ? [ALL_KEPT, ALL_LOST] : [ALL_KEPT])
+  for (const change of changes) {
+    for (const rest of changes.length > 1 ? [ALL_KEPT, ALL_LOST] : [ALL_KEPT]) {
       yield* tears(change, rest, bounds);
+    }
+  }
 }
 
 function describeKept(kept: readonly { readonly label: string }[]): string {
@@ -100,10 +103,11 @@ function keepOnly(numbers: ReadonlySet<number>): CrashPolicy {
  * each item alone, and the list without each item.
  */
 function subsets<T>(items: readonly T[], maxSubsetOf: number): readonly (readonly T[])[] {
-  if (items.length <= maxSubsetOf)
+  if (items.length <= maxSubsetOf) {
     return Array.from({ length: 2 ** items.length }, (_, mask) =>
       items.filter((_item, i) => (mask >> i) & 1),
     );
+  }
   const prefixes = items.map((_, i) => items.slice(0, i));
   const alone = items.map((item) => [item]);
   const without = items.map((_, i) => items.filter((_item, j) => j !== i));
@@ -120,7 +124,7 @@ function* tears(
   const others = rest === ALL_KEPT ? "the rest kept" : "other writes lost, names kept";
   for (const piece of cuts(position, length, bounds)) {
     const at = Math.max(0, piece * bounds.grainBytes - position);
-    for (const filling of SECTOR_FILLS)
+    for (const filling of SECTOR_FILLS) {
       for (const side of ["before", "after"] as const) {
         const arrived = (one: number) => (side === "before" ? one < piece : one >= piece);
         const torn: Torn = { grainBytes: bounds.grainBytes, arrived, filling };
@@ -133,6 +137,7 @@ function* tears(
           },
         };
       }
+    }
   }
 }
 
@@ -179,7 +184,7 @@ export async function* everyBoundary<T>(
 ): AsyncIterable<StoppedRun<T>> {
   const whole = from.fork();
   await run(whole.mount(), notes());
-  for (const operation of whole.operations)
+  for (const operation of whole.operations) {
     for (const side of ["before", "after"] as const) {
       const label = `${side} ${operation.number}: ${operation.label}`;
       if (!isTried(label)) continue;
@@ -187,8 +192,10 @@ export async function* everyBoundary<T>(
       const stopped = disk.stopAtBoundary(operation.number, side);
       const noted = notes();
       await Promise.race([stopped, run(disk.mount(), noted)]);
-      if (!disk.frozen)
+      if (!disk.frozen) {
         throw new Error(`a second run did not reach ${operation.number}: ${operation.label}`);
+      }
       yield { label, operation, side, disk, notes: noted };
     }
+  }
 }

@@ -47,17 +47,19 @@ export class SimDirectory {
    * lost independently.
    */
   powerLost(policy: CrashPolicy): void {
-    for (const entry of this.#pending.splice(0))
+    for (const entry of this.#pending.splice(0)) {
       if (policy.entry(entry.operation) === "kept") apply(this.#device, entry);
+    }
     this.#cache = new Map(this.#device);
     for (const node of new Set(this.#device.values())) node.powerLost(policy);
   }
 
   /** Changes the names on the device and in the page cache. */
   edit(name: string, node: SimNode | undefined): void {
-    for (const names of [this.#device, this.#cache])
+    for (const names of [this.#device, this.#cache]) {
       if (node === undefined) names.delete(name);
       else names.set(name, node);
+    }
   }
 
   /** Returns every file and directory that is visible, or may be visible after a crash. */

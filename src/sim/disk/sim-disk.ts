@@ -156,8 +156,9 @@ export class SimDisk {
   pendingEntries(): readonly OperationRecord[] {
     const found: OperationRecord[] = [];
     forEachDirectory(this.#root, (directory) => {
-      for (const { operation } of directory.pending)
+      for (const { operation } of directory.pending) {
         found.push({ number: operation.number, label: operation.label });
+      }
     });
     return found.sort((a, b) => a.number - b.number);
   }

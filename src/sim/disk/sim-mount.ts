@@ -150,11 +150,12 @@ export class SimMount implements FileSystem {
   async lock(directory: string): Promise<DirectoryLock> {
     const { locks } = this.#disk;
     const key = partsOf(directory).join("/");
-    if (locks.get(key)?.alive)
+    if (locks.get(key)?.alive) {
       throw new FatalError(
         "io",
         `${directory} is in use by another process; stop it first, or use another directory`,
       );
+    }
     locks.set(key, this.#owner);
     return Promise.resolve({
       release: () => {
@@ -262,8 +263,9 @@ class SimFile implements File {
       fail: half,
       half,
       finish: () => {
-        if (!same(bytes, chunks))
+        if (!same(bytes, chunks)) {
           failInvariant(`bytes changed while they were written: ${this.path}`);
+        }
       },
     });
   }
@@ -285,10 +287,11 @@ class SimFile implements File {
     for (const change of this.#inode.pending) {
       if (change.kind === "truncate") continue;
       const { position: from, bytes } = change;
-      if (from < position || from + bytes.length > end)
+      if (from < position || from + bytes.length > end) {
         failInvariant(
           `writeAndSync on ${this.path}, where ${change.operation.label} is not synced`,
         );
+      }
     }
   }
 
@@ -324,11 +327,12 @@ class SimFile implements File {
   }
 
   close(): Promise<void> {
-    if (this.#owner.alive)
+    if (this.#owner.alive) {
       assert(
         this.#inode.busyWith === undefined || !this.#writable,
         `${this.path} closed while busy`,
       );
+    }
     this.#open = false;
     return Promise.resolve();
   }
@@ -340,8 +344,9 @@ class SimFile implements File {
     if (this.#owner.alive && !this.#disk.operations.frozen) {
       const { busyWith } = this.#inode;
       if (!this.#writable) failInvariant(`${kind} on ${this.path}, which was opened to read`);
-      if (busyWith !== undefined)
+      if (busyWith !== undefined) {
         failInvariant(`${kind} on ${this.path} while its ${busyWith} is under way`);
+      }
       this.#inode.busyWith = kind;
     }
     try {
@@ -352,8 +357,9 @@ class SimFile implements File {
   }
 
   #check(what: string): void {
-    if (!this.#open && this.#owner.alive)
+    if (!this.#open && this.#owner.alive) {
       failInvariant(`${what} on ${this.path}, which was closed`);
+    }
   }
 }
 

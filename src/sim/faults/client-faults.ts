@@ -138,8 +138,9 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
     // list of members, so that call does not count as misdirected.
     if (name === "Members" && clusterId === other.clusterId) return;
     // Clients ask for the status to find out which cluster answers.
-    if (name !== "Status")
+    if (name !== "Status") {
       simulation.misdirected.push({ call: name, timeMs: simulation.time.nowMs });
+    }
   };
   const listener = (): Listener | undefined => {
     const found = other.listenerAt(host.nodeId);
@@ -154,8 +155,9 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
   injection.after(START_MS, () => {
     // A client that knows no cluster yet would be right to take this one.
     const isKnown = [...simulation.programs].every((program) => program.knowsItsCluster);
-    if (simulation.clusterId === undefined || other.clusterId === undefined || !isKnown)
+    if (simulation.clusterId === undefined || other.clusterId === undefined || !isKnown) {
       return end();
+    }
     const taken = addresses === "all" ? simulation.hosts : [injection.victim() ?? host];
     for (const { nodeId } of taken) undos.push(simulation.calls.divert(nodeId, listener));
     simulation.record("another cluster answers", undefined, { addresses });

@@ -61,13 +61,14 @@ function stepFor(
     ({ kind, wipedLog }) =>
       LOSSES.includes(kind) && wipedLog?.nodeId === host.nodeId && wipedLog.logId === logId,
   );
-  if (isLost)
+  if (isLost) {
     return (injection) => {
       injection.endProcess(host, "kill");
       host.disk.removeDirectory(directory);
       simulation.record("directory of a closed log moved away", host, { logId });
       simulation.start(host);
     };
+  }
   if (!hasBackupIn(host, directory)) return undefined;
   return () => simulation.halt(host, new FatalError("corruption", reason));
 }

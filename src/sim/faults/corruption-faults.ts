@@ -198,8 +198,9 @@ function corruptEntries(injection: FaultInjection, host: SimHost, laggard = host
     // A compressed file is shorter than its index says.
     .filter(({ length, position, recordCount }) => recordCount > 0 && position + length <= size)
     .map(({ length, position }) => position + randomInteger(random, 0, length - 1));
-  if (bytes.length === 0)
+  if (bytes.length === 0) {
     bytes.push(randomInteger(random, Math.max(0, size - NEWEST_BYTES), size - 1));
+  }
   for (const byte of bytes) withBackup(host, path, () => injection.corrupt(host, path, byte));
   if (random.next() < 0.7) slowRepairs(injection, host);
   return true;
@@ -251,7 +252,7 @@ function corruptIncomingSnapshot(injection: FaultInjection): void {
   injection.atNext("snapshot.sending", ({ facts }) => {
     const receiver = simulation.hosts.find(({ nodeId }) => nodeId === facts["to"]);
     if (receiver === undefined) return;
-    for (const ms of INCOMING_MS)
+    for (const ms of INCOMING_MS) {
       injection.after(random.next() * ms, () => {
         const files = receiver.disk.files().filter((path) => INCOMING.test(path));
         const file = pick(random, files);
@@ -259,5 +260,6 @@ function corruptIncomingSnapshot(injection: FaultInjection): void {
         if (file === undefined || size === 0) return;
         injection.flipBit(receiver, file, randomInteger(random, 0, size - 1));
       });
+    }
   });
 }

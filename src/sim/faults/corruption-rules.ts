@@ -59,8 +59,9 @@ function victimFor(simulation: Simulation, stem: string, wanted?: SimHost): SimH
   const { victims } = choicesOf(simulation);
   const key = isScattered(simulation) ? stem : ALL_SEGMENTS;
   const number = draw(simulation, key) >>> (key === ALL_SEGMENTS ? 0 : 1);
-  if (!members.some((host) => host === victims.get(key)))
+  if (!members.some((host) => host === victims.get(key))) {
     victims.set(key, wanted ?? members[number % members.length]);
+  }
   return victims.get(key);
 }
 

@@ -62,8 +62,9 @@ export function restoreCopy(simulation: Simulation, copy: DiskCopy): void {
   for (const [path, bytes] of files) disk.put(path, bytes);
   // The operator makes room for a larger copy, because no disk holds more than its capacity. A
   // nearly full disk stays as full as its fault has made it.
-  if (disk.capacityBytes < Number.POSITIVE_INFINITY && disk.freeBytes <= freeBytes)
+  if (disk.capacityBytes < Number.POSITIVE_INFINITY && disk.freeBytes <= freeBytes) {
     leaveFree(host, freeBytes);
+  }
   // The copy may need a key that was retired since.
   if (pastCopies(simulation).includes(copy)) simulation.encryption?.provideRetired(host.nodeId);
   for (const log of logs) simulation.witnesses.restored(host, log, atMs);

@@ -101,8 +101,9 @@ function failOnce(injection: FaultInjection, operation: "write" | "sync" | "read
 /** Lets free space run low for a while, or uses it up at once. */
 function fullDisk(injection: FaultInjection): void {
   const host = injection.victim();
-  if (host === undefined || host.disk.capacityBytes < Number.POSITIVE_INFINITY)
+  if (host === undefined || host.disk.capacityBytes < Number.POSITIVE_INFINITY) {
     return injection.skip();
+  }
   const { random } = injection;
   const atOnce = random.next() < 0.3;
   // A node cannot foresee that all space is used up between two checks: it may halt.
@@ -158,11 +159,13 @@ const NOTICED_MS = 1500;
 function runLow(injection: FaultInjection, host: SimHost): void {
   const markBytes = lowBytes(injection.simulation.options);
   const leftBytes = randomInteger(injection.random, Math.floor(markBytes * 0.5), markBytes - 1);
-  for (let ms = 0; ms < NOTICED_MS; ms += 20)
+  for (let ms = 0; ms < NOTICED_MS; ms += 20) {
     injection.after(ms, () => {
-      if (host.disk.capacityBytes < Number.POSITIVE_INFINITY || ms === 0)
+      if (host.disk.capacityBytes < Number.POSITIVE_INFINITY || ms === 0) {
         leaveFree(host, leftBytes);
+      }
     });
+  }
 }
 
 function stuckDisk(injection: FaultInjection): void {
@@ -184,8 +187,9 @@ function lastingStuckDisk(injection: FaultInjection): void {
  * restarts the process.
  */
 export function hang(injection: FaultInjection, host: SimHost, facts: FaultFacts): () => void {
-  for (const operation of ["sync", "write"] as const)
+  for (const operation of ["sync", "write"] as const) {
     injection.faultDisk(host, { operation, effect: "hang", times: 10_000 });
+  }
   return injection.begin(facts, () => {
     host.disk.clearFaults();
     if (!host.process.alive) return;

@@ -62,8 +62,9 @@ function restoreBackup(injection: FaultInjection): void {
   injection.after(randomInteger(random, 2000, 12_000), () => {
     // No node would notice if a leader lost data, or if a node forgot its first vote in a log.
     const hasLed = simulation.liveLogs.some((log) => log.leaders.has(host.nodeId));
-    if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log)))
+    if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log))) {
       return;
+    }
     injection.endProcess(host, "kill");
     restoreCopy(simulation, copy);
     injection.struck();
@@ -93,8 +94,9 @@ function restoreOlderDisk(injection: FaultInjection): void {
 function restoreAnyCopy(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const copy = drawCopy(injection, pastCopies(simulation));
-  if (copy === undefined || !areDisksIntact(simulation) || !canStopAll(injection))
+  if (copy === undefined || !areDisksIntact(simulation) || !canStopAll(injection)) {
     return injection.skip();
+  }
   const { host, leadsAlone } = copy;
   const restore = (): SimHost | undefined => {
     if (!areDisksIntact(simulation)) return undefined;
@@ -148,8 +150,9 @@ function restoreOlderStart(injection: FaultInjection, copy: DiskCopy | undefined
     votersOf(injection).includes(host);
   const tryAgain = (): void => {
     if (!isPossible()) return;
-    if (!isEvident() || !canLoseDisk(simulation) || !canStopAll(injection))
+    if (!isEvident() || !canLoseDisk(simulation) || !canStopAll(injection)) {
       return injection.after(randomInteger(random, 200, 1000), tryAgain);
+    }
     if (random.next() >= OUTAGE_SHARE) return void putBack(injection, copy);
     const settledMs = time.nowMs;
     outage(injection, () =>

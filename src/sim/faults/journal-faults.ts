@@ -79,8 +79,9 @@ function corruptExtent(injection: FaultInjection): void {
   const last = Math.max(newest.sequence, first + reach);
   const bytes = extentOf(random.next() < 0.5 ? "zeros" : "garbage", SLOT_BYTES, random);
   withBackup(host, JOURNAL_PATH, () => {
-    for (let slot = first; slot <= last; slot++)
+    for (let slot = first; slot <= last; slot++) {
       host.disk.patch(JOURNAL_PATH, positionOf(slot), bytes);
+    }
   });
   injection.struck();
   simulation.record("bit rot", host, { file: JOURNAL_PATH, byte: positionOf(first) });

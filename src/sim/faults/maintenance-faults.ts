@@ -61,8 +61,9 @@ const INSTALL_PLACES: readonly RegExp[] = [
 function wipe(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = injection.oneOf(simulation.members);
-  if (host === undefined || host.halted !== undefined || !canLoseDisk(simulation))
+  if (host === undefined || host.halted !== undefined || !canLoseDisk(simulation)) {
     return injection.skip();
+  }
   if (host.process.alive) injection.endProcess(host, "kill");
   host.disk.wipe();
   // A new disk has free space. If it kept the limit of a full one, another node could fill it up
@@ -103,8 +104,9 @@ export function isNothingChanging({
 function absence(injection: FaultInjection): void {
   const { simulation, random } = injection;
   const host = injection.oneOf(simulation.running);
-  if (host === undefined || simulation.members.some(({ process }) => !process.alive))
+  if (host === undefined || simulation.members.some(({ process }) => !process.alive)) {
     return injection.skip();
+  }
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
   startAfter(injection, host, randomInteger(random, ABSENT_MS_MIN, ABSENT_MS_MAX));
   injection.struck();
@@ -219,7 +221,8 @@ export const POWER_LOSS_AFTER_INSTALLATION: FaultKind = {
 /** Slows all disk operations of a snapshot installation until the returned function is called. */
 function slowInstallation(injection: FaultInjection, { disk }: SimHost): () => void {
   const delayMs = pick(injection.random, OPERATION_MS) ?? 100;
-  for (const operation of OPERATIONS)
+  for (const operation of OPERATIONS) {
     disk.fault({ operation, path: INSTALLED, effect: "slow", delayMs, times: 1000 });
+  }
   return injection.begin({ hinders: true }, () => disk.clearFaults());
 }

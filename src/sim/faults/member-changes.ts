@@ -60,10 +60,11 @@ function request(
 ): void {
   const { simulation, random } = injection;
   const again = (): void => {
-    if (attempts > 1)
+    if (attempts > 1) {
       injection.after(randomInteger(random, 20, RETRY_MS_MAX), () =>
         request(injection, change, done, attempts - 1),
       );
+    }
   };
   const leader = simulation.running.find(isLeader)?.node;
   const present = leader?.defaultLog.status().raft?.configuration.membership;
@@ -146,8 +147,9 @@ function add(injection: FaultInjection, host: SimHost, added: () => void): void 
   const lacksKey = simulation.encryption?.provide(host.nodeId) === true;
   if (lacksKey && host.process.alive) injection.endProcess(host, "kill");
   const isNew = host.disk.files().length === 0;
-  if (host.wiped || host.disk.corrupt || (!isNew && !host.process.alive && random.next() < 0.5))
+  if (host.wiped || host.disk.corrupt || (!isNew && !host.process.alive && random.next() < 0.5)) {
     giveNewDisk(injection, host);
+  }
   const start = (): void => {
     if (!host.process.alive && !injection.isKeptDown(host)) simulation.start(host);
   };
@@ -229,8 +231,9 @@ function remove(injection: FaultInjection, nodeId: NodeId, removed: () => void):
   // Like `balsa members remove`, hand over first, so that the next leader makes the change.
   const leader = injection.simulation.running.find(isLeader);
   const transfer = leader?.node?.defaultLog.recoveredReplica?.transfer;
-  if (leader?.nodeId === nodeId && injection.random.next() < 0.5)
+  if (leader?.nodeId === nodeId && injection.random.next() < 0.5) {
     void transfer?.request().catch(() => undefined);
+  }
   const change = (present: Membership) =>
     membersOf(present).has(nodeId) ? withoutMember(present, nodeId) : undefined;
   request(injection, change, removed);
@@ -257,8 +260,9 @@ function replaceDisk(injection: FaultInjection): void {
   injection.begin({})();
   const removed = (): void => {
     const views = [presentMembers(simulation) ?? simulation.membership, simulation.membership];
-    if (views.some(({ leaving = [] }) => leaving.includes(nodeId)))
+    if (views.some(({ leaving = [] }) => leaving.includes(nodeId))) {
       return injection.after(LOOK_EVERY_MS, removed);
+    }
     // The members may have changed again since.
     if (views.some((one) => membersOf(one).has(nodeId))) return;
     giveNewDisk(injection, host);

@@ -254,11 +254,12 @@ export function parseMix(text: string): Mix {
   const names = pattern === undefined ? text : text.slice(pattern.length + 1);
   const kinds = names.split(",").map((name) => {
     const kind = allowed.find((known) => known.name === name.trim());
-    if (kind === undefined)
+    if (kind === undefined) {
       throw new Error(
         `no fault or mix is called "${name}"; mixes: ${Object.keys(FAULT_MIXES).join(", ")}; ` +
           `kinds: ${allowed.map((known) => known.name).join(", ")}`,
       );
+    }
     return kind;
   });
   const features: Feature[] = [];

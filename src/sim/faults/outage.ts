@@ -28,11 +28,13 @@ export function outage(injection: FaultInjection, strike: Strike): void {
   const laggards = [...learners, ...voters.slice(0, Math.floor((voters.length - 1) / 2))];
   const starts = new Map(laggards.map((host) => [host, stop(injection, host)]));
   const lagMs = randomInteger(random, 800, 4000);
-  if (random.next() < 0.4)
+  if (random.next() < 0.4) {
     injection.after((random.next() * lagMs) / 4, () => restartRest(injection));
+  }
   const stopAll = (): void => {
-    for (const host of simulation.members)
+    for (const host of simulation.members) {
       if (!injection.isKeptDown(host)) starts.set(host, stop(injection, host));
+    }
     const struck = simulation.members.some(({ process }) => process.alive)
       ? undefined
       : strike(laggards);

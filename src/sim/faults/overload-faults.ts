@@ -99,8 +99,9 @@ function slowDown(injection: FaultInjection): void {
   const { random } = injection;
   const factor = randomInteger(random, 3, 10);
   const forMs = randomInteger(random, 3000, 8000);
-  for (const host of victims(injection))
+  for (const host of victims(injection)) {
     injection.after(forMs, throttle(injection, host, (host.processorShare ?? 1) / factor));
+  }
 }
 
 /**

@@ -60,8 +60,9 @@ function onNode(begin: (injection: FaultInjection, host: SimHost) => void): Faul
     const others = running.filter(
       (one) => one !== host && !one.wiped && membership.voters.includes(one.nodeId),
     );
-    if (host === undefined || 2 * others.length <= membership.voters.length)
+    if (host === undefined || 2 * others.length <= membership.voters.length) {
       return injection.skip();
+    }
     injection.simulation.record("stays broken", host);
     begin(injection, host);
   };
@@ -183,8 +184,9 @@ function failAlways(
   operations: readonly DiskFault["operation"][],
   fault: Omit<DiskFault, "operation">,
 ): void {
-  for (const operation of operations)
+  for (const operation of operations) {
     injection.faultDisk(host, { ...fault, operation, times: Infinity });
+  }
 }
 
 const STALLED_TAILS = 3;
@@ -194,8 +196,8 @@ function stallReaders(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const reader = new ClientProcess(simulation, random);
   const network = reader.openNetwork();
-  for (const host of simulation.running)
-    for (const log of simulation.logs)
+  for (const host of simulation.running) {
+    for (const log of simulation.logs) {
       for (let count = 0; count < STALLED_TAILS; count++) {
         const request = {
           fromOffset: log.on(host)?.recoveredReplica?.reader.logStartOffset ?? 0,
@@ -207,6 +209,8 @@ function stallReaders(injection: FaultInjection): void {
         const tail = channel.serverStream("Tail", request, new AbortController().signal);
         tail.next().catch(() => undefined);
       }
+    }
+  }
   reader.process.pause();
   injection.struck();
   injection.begin({ clientsOnly: true }, () => reader.process.end());

@@ -172,8 +172,9 @@ function crashAtNextOperations(injection: FaultInjection): void {
 export function crashAtOneOf(injection: FaultInjection, places: readonly RegExp[]): void {
   const place = pick(injection.random, places);
   if (place === undefined) return injection.skip();
-  for (const host of injection.simulation.running)
+  for (const host of injection.simulation.running) {
     injection.crashAt(host, (side) => host.disk.stopAtOperation(place, side));
+  }
 }
 
 /** Ends a process while it writes its identity. */
@@ -227,8 +228,9 @@ function shiftFor(
 ): void {
   const { simulation } = injection;
   // Two such faults at a time could give a majority wrong clocks that agree by chance.
-  if (simulation.hosts.some(({ wallSkewMs }) => Math.abs(wallSkewMs) > DAY_MS / 2))
+  if (simulation.hosts.some(({ wallSkewMs }) => Math.abs(wallSkewMs) > DAY_MS / 2)) {
     return injection.skip();
+  }
   simulation.shiftClocks(hosts, byMs);
   injection.struck();
   const end = injection.begin({}, () => simulation.shiftClocks(hosts, -byMs));

@@ -14,8 +14,9 @@ function slowSyncs(injection: FaultInjection): void {
   const host = injection.victim();
   if (host === undefined) return injection.skip();
   const delayMs = pick(injection.random, [400, 1200, 1200, 2000]) ?? 1200;
-  for (const operation of ["sync", "syncDirectory"] as const)
+  for (const operation of ["sync", "syncDirectory"] as const) {
     injection.faultDisk(host, { operation, effect: "slow", delayMs, times: 10_000 });
+  }
   const end = injection.begin({ hinders: true }, () => host.disk.clearFaults());
   injection.after(SLOW_SYNCS_MS, end);
 }

@@ -78,8 +78,9 @@ function chooseRoles({ simulation, random }: FaultInjection): Roles | undefined 
   const { members } = simulation;
   const running = members.filter(({ process }) => process.alive);
   const leader = running.find(isLeader);
-  if (leader === undefined || running.length < 5 || members.length !== 5 || busy.has(simulation))
+  if (leader === undefined || running.length < 5 || members.length !== 5 || busy.has(simulation)) {
     return undefined;
+  }
   const followers = running.filter((host) => host !== leader);
   const corrupt = pick(
     random,

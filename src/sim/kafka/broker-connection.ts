@@ -79,8 +79,9 @@ export class BrokerConnection {
         settle: (answer) => {
           if (answer === undefined) return resolve(undefined);
           const { correlationId, response } = decodeResponse(api, version, answer);
-          if (correlationId !== number)
+          if (correlationId !== number) {
             this.#reportUnexpected(`answer ${correlationId} to ${number}`);
+          }
           resolve(response);
         },
       });

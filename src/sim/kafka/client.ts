@@ -135,8 +135,9 @@ export class KafkaClient {
     if (error !== "NONE") this.expectRetriable(error, METADATA);
     const leaderId = answer.topics[0]?.partitions[this.topic.partition]?.leader;
     // A log's clients start only after its creation is committed, so its partition must be listed.
-    if (error === "NONE" && leaderId === undefined)
+    if (error === "NONE" && leaderId === undefined) {
       this.reportUnexpected(`Metadata without partition ${this.topic.partition}`);
+    }
     this.leader = this.hostNamed(answer.brokers.find(({ id }) => id === leaderId)?.host);
   }
 }

@@ -16,8 +16,9 @@ export class KafkaConsumer extends KafkaProgram {
     while (!this.isStopped) {
       for (const _offset of await reader.poll()) client.host.handle();
       this.#position = reader.position;
-      if (this.random.next() < SLOW_SHARE)
+      if (this.random.next() < SLOW_SHARE) {
         await client.host.sleep(randomInteger(this.random, 500, 3000));
+      }
     }
   }
 }

@@ -74,11 +74,13 @@ export class ElectionProbe extends KafkaWriter {
   async #stepBack(client: KafkaClient, coordinator: SimHost): Promise<void> {
     const { position = 0 } = client.topic.record.commits.at(-1) ?? {};
     const noTurn = { client: client.name, joiningMs: -Infinity, assignedMs: Infinity };
-    for (const claim of new Set([client.topic.lastClaim, undefined]))
+    for (const claim of new Set([client.topic.lastClaim, undefined])) {
       if (
         await new GroupClient(client, coordinator).commit(noTurn, Math.max(0, position - 1), claim)
-      )
+      ) {
         return;
+      }
+    }
   }
 
   /** Asks a node for the records after the last acknowledged one, the end, and the last commit. */

@@ -147,7 +147,7 @@ export class GroupClient {
     if (error !== "NONE" || found === undefined) return this.#failed(error, OFFSET_FETCH);
     const position = found.offset === NO_OFFSET ? undefined : found.offset;
     // The commits of a log are deleted with it.
-    if (!operations.mayBeDeleted)
+    if (!operations.mayBeDeleted) {
       topic.record.positions.push({
         client: name,
         position,
@@ -155,6 +155,7 @@ export class GroupClient {
         invokedMs,
         settledMs: operations.nowMs,
       });
+    }
     return { position };
   }
 
@@ -237,8 +238,9 @@ export class GroupClient {
     // There are two exceptions. A static member (one with an instance id) may be replaced by a
     // delayed join of its earlier instance. And a named log may have been deleted and recreated.
     const isProtected = this.#claim.instanceId === null && isDefaultLog(log);
-    if (isProtected && nowMs < this.#settledMs + 0.9 * SESSION_MS)
+    if (isProtected && nowMs < this.#settledMs + 0.9 * SESSION_MS) {
       topic.record.earlyDismissals.push({ client: name, timeMs: nowMs });
+    }
     this.#settledMs = -Infinity;
     this.#heard = undefined;
     this.#claim = { ...this.#claim, memberId: "" };

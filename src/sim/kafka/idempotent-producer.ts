@@ -97,8 +97,9 @@ export class IdempotentProducer {
     const { timeoutMs, topic } = this.#client;
     const { operations } = topic;
     const connection = this.#client.connectionTo(leader, "records");
-    if (this.#batches.some(({ sentTo = leader }) => sentTo !== leader))
+    if (this.#batches.some(({ sentTo = leader }) => sentTo !== leader)) {
       operations.report("kafka.overtaking");
+    }
     const sequence = (batch.sequence ??= this.#takeSequence(batch));
     const producer = { id: this.#id, epoch: this.#epoch, sequence };
     batch.sentTo = leader;
@@ -155,8 +156,9 @@ export class IdempotentProducer {
     this.#client.topic.operations.report("kafka.epochRaised");
     this.#epoch++;
     this.#nextSequence = this.#acknowledged = 0;
-    for (const batch of this.#batches)
+    for (const batch of this.#batches) {
       if (batch.sequence !== undefined) batch.sequence = this.#takeSequence(batch);
+    }
   }
 
   #takeSequence({ drawn }: Batch): number {

@@ -34,12 +34,14 @@ export class KafkaMember extends KafkaProgram {
       if (turn === undefined) continue;
       if (commitOfFormerRun !== undefined) {
         this.operations.report("kafka.restarted");
-        if (await commitOfFormerRun())
+        if (await commitOfFormerRun()) {
           client.reportUnexpected("a replaced static member could commit");
+        }
       }
       commitOfFormerRun = await this.#work(client, group, turn);
-      if (commitOfFormerRun !== undefined)
+      if (commitOfFormerRun !== undefined) {
         group = new GroupClient(client, undefined, this.#instanceId);
+      }
     }
     await group.leave();
   }

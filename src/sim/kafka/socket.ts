@@ -75,12 +75,13 @@ export class SimKafkaSocket {
   }
 
   write(bytes: Uint8Array): void {
-    for (const piece of this.#split(bytes))
+    for (const piece of this.#split(bytes)) {
       this.#toNode.send(piece.length, () => {
         if (!this.#owner.mayDeliver()) return this.#closeAtNode();
         this.#unread.push(piece);
         this.#read();
       });
+    }
   }
 
   /** Closes the client's end. The node still gets what was written before. */
@@ -94,17 +95,19 @@ export class SimKafkaSocket {
 
   #answer(bytes: Uint8Array): boolean {
     if (!this.#isOpenAtNode || !this.#node.alive) return false;
-    for (const piece of this.#split(bytes))
+    for (const piece of this.#split(bytes)) {
       this.#toClient.send(piece.length, () => {
         this.#window.remove(piece.length);
         if (this.#isOpenAtClient) this.#owner.received(piece);
       });
+    }
     return this.#window.add(bytes.length);
   }
 
   #read(): void {
-    while (this.#isOpenAtNode && !this.#isPaused && this.#unread.length > 0)
+    while (this.#isOpenAtNode && !this.#isPaused && this.#unread.length > 0) {
       this.#connection.receive(this.#unread.shift() as Uint8Array);
+    }
   }
 
   #closeAtNode(): void {

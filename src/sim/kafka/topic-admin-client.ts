@@ -91,8 +91,9 @@ export class TopicAdminClient extends KafkaProgram {
     if (topic?.error !== "NONE") return client.expectRetriable(topic?.error, METADATA);
     const least = Math.max(FIRST_PARTITIONS, this.#known);
     this.#known = topic.partitions.length;
-    if (this.#known < least)
+    if (this.#known < least) {
       client.reportUnexpected(`Metadata with ${this.#known} of ${least} partitions`);
+    }
   }
 
   async #create(client: KafkaClient): Promise<void> {

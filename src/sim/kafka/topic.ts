@@ -40,8 +40,9 @@ export class KafkaTopic {
     const { log, simulation } = this.operations;
     const changes = simulation.catalogueChanges.filter(({ name }) => name === log.name);
     const deletion = changes.findIndex(({ kind, id }) => kind === "delete" && id === log.id);
-    if (deletion >= 0 && changes.findLastIndex(({ kind }) => kind === "create") > deletion)
+    if (deletion >= 0 && changes.findLastIndex(({ kind }) => kind === "create") > deletion) {
       return true;
+    }
     return node?.logs().some(({ id, name }) => name === log.name && id !== log.id) === true;
   }
 }

@@ -44,8 +44,9 @@ export class IdempotentWriter extends KafkaWriter {
     if (producer === undefined) return;
     while (!this.isStopped) {
       const burst = this.random.next() < BURST_SHARE ? randomInteger(this.random, 2, 8) : 1;
-      if (producer.waiting < MAX_WAITING)
+      if (producer.waiting < MAX_WAITING) {
         for (let i = 0; i < burst; i++) producer.send(this.draw());
+      }
       await this.think(client);
     }
     await producer.flush();
@@ -68,8 +69,9 @@ export class SingleAttemptWriter extends KafkaWriter {
         operations.acknowledge(operation, answer.baseOffset);
         continue;
       }
-      if (answer !== undefined && answer.error !== "REQUEST_TIMED_OUT")
+      if (answer !== undefined && answer.error !== "REQUEST_TIMED_OUT") {
         operation.outcome = "failed";
+      }
       operation.settledMs = operations.nowMs;
       client.expectRetriable(answer?.error, PRODUCE);
       client.leader = undefined;

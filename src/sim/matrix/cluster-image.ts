@@ -200,8 +200,9 @@ function isSameEverywhere(simulation: Simulation, log: SimLog): boolean {
     const status = log.on(host)?.status();
     const { raft } = status ?? {};
     if (status === undefined || raft === undefined) return undefined;
-    if (raft.commitIndex !== raft.lastIndex || raft.appliedIndex !== raft.lastIndex)
+    if (raft.commitIndex !== raft.lastIndex || raft.appliedIndex !== raft.lastIndex) {
       return undefined;
+    }
     if (raft.durableIndex !== raft.lastIndex) return undefined;
     // Everything is committed, so a closed segment is about to be sealed.
     if (status.segments.some(({ state }) => state === "closed")) return undefined;

@@ -45,14 +45,16 @@ function corruptEntries(
   four: readonly PlacedEntry[],
   pattern: number,
 ): void {
-  for (const [node, { disk }] of cluster.simulation.hosts.entries())
-    for (const [entry, { file, position, length }] of four.entries())
+  for (const [node, { disk }] of cluster.simulation.hosts.entries()) {
+    for (const [entry, { file, position, length }] of four.entries()) {
       if (isCorrupt(pattern, entry, node)) {
         // Each node gets a different byte flipped, because the three corrupt copies must not be
         // equal.
         const inPayload = (entry * 7 + node * 5) % (length - FRAME_HEADER_BYTES);
         disk.flip(file, position + FRAME_HEADER_BYTES + inPayload, 1 << ((node + entry) % 8));
       }
+    }
+  }
 }
 
 /**
@@ -196,8 +198,9 @@ export async function whyNotSafe(
   if (first === undefined) return "nothing is lost here";
   for (const { node, nodeId } of simulation.hosts) {
     const firstFaulty = node?.defaultLog.status().raft?.firstFaulty;
-    if (firstFaulty !== first.index)
+    if (firstFaulty !== first.index) {
       return `${nodeId} does not wait for entry ${first.index}: ${statesOf(cluster)}`;
+    }
   }
   const foundAtStart = gone.some(({ file }) => !image.sealedFiles.has(file));
   return (
@@ -223,8 +226,9 @@ async function served(
     if (node === undefined) continue;
     const { values, refusal } = await servedBy(simulation, node.defaultLog);
     if (refusal === undefined) return `${nodeId} serves its log as if it were whole`;
-    if (values.join() !== intact.slice(0, values.length).join())
+    if (values.join() !== intact.slice(0, values.length).join()) {
       return `${nodeId} serves ${values.at(-1)}, at or past the entry ${first.index} that is gone`;
+    }
   }
   return undefined;
 }

@@ -55,9 +55,11 @@ export function extentsOf(
 function* gridOf(file: string, fileBytes: number): Iterable<Extent> {
   const { parts, lengths } = file === JOURNAL_PATH ? JOURNAL_GRID : FILE_GRID;
   const border = (part: number): number => Math.floor((fileBytes * part) / parts);
-  for (const length of lengths)
-    for (let first = 0; first + length <= parts; first++)
+  for (const length of lengths) {
+    for (let first = 0; first + length <= parts; first++) {
       yield { file, position: border(first), length: border(first + length) - border(first) };
+    }
+  }
 }
 
 /**
@@ -82,8 +84,9 @@ function* suffixesOf(
 
 export function inflictExtent(disk: SimDisk, fault: ExtentFault): void {
   const random = seededRandom(fault.position + 1);
-  for (const { file, position, length } of placesOf(fault))
+  for (const { file, position, length } of placesOf(fault)) {
     disk.patch(file, position, extentOf(fault.fill, length, random));
+  }
 }
 
 /** Returns a text such as `zeros data/journal:4096+8192`. */

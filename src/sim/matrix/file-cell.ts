@@ -64,8 +64,9 @@ export async function runFileCell(
       ? whyNotReplayed(cluster)
       : undefined) ??
     (await whyNotWhole(cluster, named ? reported : undefined));
-  if (host.halted !== halted)
+  if (host.halted !== halted) {
     return { fault, outcome: "halt", failure: `halted late: ${statesOf(cluster)}` };
+  }
   const remains = named && (await verifies(host, fault.file)) !== undefined;
   return { fault, outcome: remains ? "reported" : outcomeOf(cluster, host), failure };
 }
@@ -103,8 +104,9 @@ function whyNotContained(
 ): string | undefined {
   const reason = String(facts["reason"]);
   const directory = `/${logId}/`;
-  if (node !== CORRUPT_NODE || !file.includes(directory) || !reason.includes(directory))
+  if (node !== CORRUPT_NODE || !file.includes(directory) || !reason.includes(directory)) {
     return `${node} has closed the log ${logId}: ${reason}`;
+  }
   return cluster.host(node).halted && `halted for one log: ${statesOf(cluster)}`;
 }
 
@@ -125,8 +127,9 @@ function whyNotReplayed({ simulation, image }: RestartedCluster): string | undef
     if (!("event" in one) || one.event !== "log.opened" || one.node !== CORRUPT_NODE) continue;
     const { logId = DEFAULT_LOG.id, facts } = one;
     const last = Number(facts["lastIndex"]);
-    if (last < (image.lastIndexes.get(logId) ?? 0))
+    if (last < (image.lastIndexes.get(logId) ?? 0)) {
       return `${CORRUPT_NODE} has opened ${one.log ?? "the default log"} only up to entry ${last}`;
+    }
   }
   return undefined;
 }
@@ -144,8 +147,9 @@ async function verifies({ disk }: SimHost, file: string): Promise<string | undef
   for await (const finding of verifyDataDirectory(
     new PlainContents(disk).fileSystem,
     DATA_DIRECTORY,
-  ))
+  )) {
     if (finding.file === file) return finding.what;
+  }
   return undefined;
 }
 
@@ -191,8 +195,9 @@ export function faultsOf(
   const files = [...(image.disks.get(nodeId) ?? [])];
   return files.flatMap(([file, bytes]): readonly InflictedFault[] => {
     if (kind === "missing") return [{ kind, file }];
-    if (kind === "extent" && (image.kind === "journaled" || isOfItsOwn(image, file)))
+    if (kind === "extent" && (image.kind === "journaled" || isOfItsOwn(image, file))) {
       return extentsOf(file, bytes.length, image.kind === "plain" ? image.entries : []);
+    }
     if (kind === "extent" || !isOfItsOwn(image, file)) return [];
     const isJournal = file === JOURNAL_PATH;
     const places = isJournal ? placesInJournal(bytes) : [...bytes.keys()];
@@ -217,9 +222,11 @@ export function inflict(disk: SimDisk, fault: InflictedFault): void {
   if (fault.kind === "missing") disk.remove(file);
   else if (fault.kind === "extent") inflictExtent(disk, fault);
   else if (fault.kind === "cut") disk.cut(file, fault.length);
-  else
-    for (const copy of fault.twice ? [0, JOURNAL_COPY_BYTES] : [0])
+  else {
+    for (const copy of fault.twice ? [0, JOURNAL_COPY_BYTES] : [0]) {
       disk.flip(file, copy + fault.position, 1 << (fault.position % 8));
+    }
+  }
 }
 
 /** Formats a fault as the command prints and accepts it, such as `flip data/log/….log:218`. */

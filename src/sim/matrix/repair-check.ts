@@ -30,13 +30,15 @@ export async function whyNotWhole(
   const { simulation } = cluster;
   const before = cluster.acknowledged.length;
   const serves = () => cluster.acknowledged.length > before && noCorruption(simulation.running);
-  if (!(await simulation.runUntil(serves, RECOVERY_LIMIT_MS)))
+  if (!(await simulation.runUntil(serves, RECOVERY_LIMIT_MS))) {
     return `did not recover: ${statesOf(cluster)}`;
+  }
   cluster.stopAppending();
   // An append that waits for its answer could roll a segment while the nodes are being stopped.
   const same = () => cluster.quiet && sameEverywhere(simulation);
-  if (!(await simulation.runUntil(same, RECOVERY_LIMIT_MS)))
+  if (!(await simulation.runUntil(same, RECOVERY_LIMIT_MS))) {
     return `the nodes did not come to hold the same: ${statesOf(cluster)}`;
+  }
   return (
     truncated(cluster) ??
     (await whyNotServed(cluster, reported)) ??
@@ -97,8 +99,9 @@ async function whyNotServed(
       const named = nodeId === reported?.nodeId && refusal.includes(nameOf(reported.file));
       if (!named) return `${nodeId} does not serve its log: ${refusal}`;
       // The node must still serve the records before the corruption.
-      if (served.join() !== expected.slice(0, served.length).join())
+      if (served.join() !== expected.slice(0, served.length).join()) {
         return `${nodeId} serves ${served.at(-1)}, at or after the corruption`;
+      }
       continue;
     }
     const known = new Set(served);
@@ -114,7 +117,7 @@ async function whyNotServed(
 /** Checks that every node serves exactly the acknowledged records of each named log. */
 async function whyNotServedByName(cluster: RestartedCluster): Promise<string | undefined> {
   const { simulation, image } = cluster;
-  for (const [id, expected] of image.namedValues)
+  for (const [id, expected] of image.namedValues) {
     for (const { node, nodeId } of simulation.running) {
       const log = node?.find(id);
       if (log === undefined) return `${nodeId} has not opened the log ${id}`;
@@ -122,6 +125,7 @@ async function whyNotServedByName(cluster: RestartedCluster): Promise<string | u
       if (refusal !== undefined) return `${nodeId} does not serve the log ${id}: ${refusal}`;
       if (values.join() !== expected.join()) return `${nodeId} serves [${values.join()}] in ${id}`;
     }
+  }
   return undefined;
 }
 
@@ -138,21 +142,24 @@ async function whyNotEqual({ simulation, image }: RestartedCluster): Promise<str
   const hosts = simulation.hosts
     .filter(({ halted }) => halted === undefined)
     .map(({ nodeId, disk }) => ({ nodeId, disk, contents: new PlainContents(disk) }));
-  for (const { nodeId, disk, contents } of hosts)
+  for (const { nodeId, disk, contents } of hosts) {
     for (const { index, file, position, length, bytes } of image.entries) {
       if (!disk.files().includes(file)) return `${nodeId} has lost ${file}`;
       const now = (await contents.read(file)).subarray(position, position + length);
       if (Buffer.compare(now, bytes) !== 0) return `${nodeId} holds another entry ${index}`;
     }
+  }
   const [first, ...others] = hosts;
   if (first === undefined) return "every node has halted";
   const logs = ({ disk }: Pick<SimHost, "disk">) =>
     disk.files().filter((path) => path.endsWith(".log"));
   for (const other of others) {
     if (logs(first).join() !== logs(other).join()) return `${other.nodeId} has other segments`;
-    for (const path of logs(first))
-      if (Buffer.compare(await first.contents.read(path), await other.contents.read(path)) !== 0)
+    for (const path of logs(first)) {
+      if (Buffer.compare(await first.contents.read(path), await other.contents.read(path)) !== 0) {
         return `${path} is not the same on ${first.nodeId} and ${other.nodeId}`;
+      }
+    }
   }
   return undefined;
 }
@@ -169,8 +176,9 @@ function whyOtherCheckpoints(
       if (nodeId === reported?.nodeId && path === reported.file) continue;
       const bytes = disk.readFile(path);
       const [other, same] = seen.get(path) ?? [nodeId, bytes];
-      if (Buffer.compare(same, bytes) !== 0)
+      if (Buffer.compare(same, bytes) !== 0) {
         return `${path} is not the same on ${other} and ${nodeId}`;
+      }
       seen.set(path, [nodeId, bytes]);
     }
   }
@@ -186,9 +194,11 @@ async function whyNotClean(
     for await (const finding of verifyDataDirectory(
       new PlainContents(disk).fileSystem,
       DATA_DIRECTORY,
-    ))
-      if (nodeId !== reported?.nodeId || finding.file !== reported.file)
+    )) {
+      if (nodeId !== reported?.nodeId || finding.file !== reported.file) {
         return `${nodeId} does not verify: ${finding.kind} ${finding.file}: ${finding.what}`;
+      }
+    }
   }
   return undefined;
 }

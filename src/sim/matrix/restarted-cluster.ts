@@ -18,8 +18,9 @@ export class RestartedCluster {
   constructor(image: ClusterImage, seed: number) {
     this.image = image;
     this.simulation = new Simulation(seed, image.options);
-    for (const { nodeId, disk } of this.simulation.hosts)
+    for (const { nodeId, disk } of this.simulation.hosts) {
       for (const [path, bytes] of image.disks.get(nodeId) ?? []) disk.put(path, bytes);
+    }
   }
 
   /** Starts all nodes and the client. */

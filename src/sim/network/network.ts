@@ -310,8 +310,9 @@ export class SimNetwork {
     if (!this.#pipes.has(pipe)) return;
     const { loss, duplication } = this.conditions;
     const lost = loss > 0 && this.#random.next() < loss;
-    if (lost || !this.#endpoints.has(to))
+    if (lost || !this.#endpoints.has(to)) {
       return this.time.plan(this.#delayMs(), () => this.breakPipe(pipe));
+    }
     const piece: Shipment = {
       bytes: contentBytes + CALL_BYTES,
       inOrder: true,
@@ -323,8 +324,9 @@ export class SimNetwork {
       },
     };
     this.#ship(from, to, piece);
-    if (contentBytes > 0 && duplication > 0 && this.#random.next() < duplication)
+    if (contentBytes > 0 && duplication > 0 && this.#random.next() < duplication) {
       this.#ship(from, to, piece);
+    }
   }
 
   /** Calls into a process after a network delay, if the process is still alive. */
@@ -344,8 +346,9 @@ export class SimNetwork {
   closeStreams(
     matches: (leader: NodeId, follower: NodeId, carries?: Pipe["carries"]) => boolean,
   ): void {
-    for (const pipe of [...this.#pipes])
+    for (const pipe of [...this.#pipes]) {
       if (matches(pipe.leader, pipe.follower, pipe.carries)) this.breakPipe(pipe);
+    }
     for (const stream of [...this.#streams]) {
       const [leader = "", follower = ""] = stream.split(">");
       if (!matches(leader, follower)) continue;
@@ -379,8 +382,9 @@ export class SimNetwork {
     };
     const first = arrivedAs(inOrder ? "delivered" : "overtaken");
     this.#ship(from, to, { bytes, inOrder, arrived: first, troubled, gone: () => report("gone") });
-    if (duplication > 0 && this.#random.next() < duplication)
+    if (duplication > 0 && this.#random.next() < duplication) {
       this.#ship(from, to, { bytes, inOrder: false, arrived: arrivedAs("duplicate"), troubled });
+    }
   }
 
   #ship(from: Endpoint, to: NodeId, shipment: Shipment): void {
@@ -524,7 +528,8 @@ export class MessageRate {
     this.#second = second;
     const messagesPerSecond = (this.#sent.get(nodeId) ?? 0) + 1;
     this.#sent.set(nodeId, messagesPerSecond);
-    if (messagesPerSecond > MESSAGES_PER_SECOND_MAX)
+    if (messagesPerSecond > MESSAGES_PER_SECOND_MAX) {
       this.flood ??= { nodeId, timeMs, messagesPerSecond };
+    }
   }
 }

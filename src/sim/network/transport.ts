@@ -226,8 +226,9 @@ class SnapshotPipe implements Pipe {
     const [sending, receiving] = [this.#sending, this.#receiving];
     const lost = new LogError("UNAVAILABLE", `the stream to ${this.follower} broke`);
     this.#network.notify(this.#sender, () => sending?.broke(lost));
-    if (this.#receiver !== undefined)
+    if (this.#receiver !== undefined) {
       this.#network.notify(this.#receiver, () => receiving?.closed());
+    }
   }
 
   #reached(receiver: Endpoint): void {

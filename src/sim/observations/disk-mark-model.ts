@@ -88,11 +88,13 @@ export class DiskMarkModel {
       stepped: (host, _effects, after) => {
         const cores = this.#cores.get(host.process) ?? new Map<SimLog, RaftStatus>();
         const before = cores.get(log) ?? log;
-        if (before.configuration.index !== after.configuration.index)
+        if (before.configuration.index !== after.configuration.index) {
           this.changedMs = this.#simulation.time.nowMs;
+        }
         this.#cores.set(host.process, cores.set(log, after));
-        if (configuration !== log.configuration)
+        if (configuration !== log.configuration) {
           this.#meetings = this.#meetings.filter(isAmongVoters);
+        }
         configuration = log.configuration;
         this.#keepStored(host);
       },

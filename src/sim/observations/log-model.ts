@@ -69,19 +69,21 @@ export class LogModel {
   #applyToLog(control: Control): void {
     // The entry's JSON has the settings as its own fields.
     if (control.control === "settings") this.settings = control as Partial<LogSettings>;
-    else if (control.control === "trim")
+    else if (control.control === "trim") {
       this.logStartOffset = Math.max(this.logStartOffset, control.logStartOffset);
-    else if (control.control === "snapshot")
+    } else if (control.control === "snapshot") {
       this.snapshotIndex = Math.max(this.snapshotIndex, control.index);
+    }
   }
 
   #applyToUploads(control: Control): void {
     // Switching remote storage off abandons the running upload, even if it is confirmed later.
-    if (control.control === "settings" && this.settings.remoteStorageEnable !== true)
+    if (control.control === "settings" && this.settings.remoteStorageEnable !== true) {
       this.#abandoned = this.#announced;
-    else if (control.control === "upload") this.#announced = control.object;
-    else if (control.control === "uploaded" && control.segment.object !== this.#abandoned)
+    } else if (control.control === "upload") this.#announced = control.object;
+    else if (control.control === "uploaded" && control.segment.object !== this.#abandoned) {
       this.#uploads.set(control.segment.firstIndex, control.segment);
+    }
   }
 
   #applyToGroups(control: Control): void {

@@ -15,8 +15,9 @@ export class PauseObserver {
     const fromMs = process.nowMs;
     const end = (): void => {
       process.onEnd.delete(end);
-      if (this.#unfinished.delete(end))
+      if (this.#unfinished.delete(end)) {
         this.#pauses.push({ nodeId, call, fromMs, untilMs: process.nowMs });
+      }
     };
     process.onEnd.add(end);
     this.#unfinished.add(end);

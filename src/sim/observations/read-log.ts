@@ -52,8 +52,9 @@ export async function readWholeLog(source: LogSource): Promise<ReadLog> {
   for (let attempt = 1; ; attempt++) {
     const log = await readOnce(source);
     if (log !== undefined) return log;
-    if (attempt === MAX_ATTEMPTS)
+    if (attempt === MAX_ATTEMPTS) {
       throw new Error(`the log of ${source.nodeId} never stays as it is for long enough`);
+    }
   }
 }
 
@@ -66,8 +67,9 @@ async function readOnce(source: LogSource): Promise<ReadLog | undefined> {
     const page = await source.read(from);
     if (page === undefined) return undefined;
     compactedTo ??= page.compactedTo ?? 0;
-    if (page.logStartOffset !== logStartOffset || compactedTo !== (page.compactedTo ?? 0))
+    if (page.logStartOffset !== logStartOffset || compactedTo !== (page.compactedTo ?? 0)) {
       return undefined;
+    }
     let end = from;
     for (const entry of page.entries) {
       entries.push(entries.length === 0 ? entry : fromOffset(entry, from));
@@ -115,12 +117,14 @@ export function pageOfResponse(response: ReadResponse): LogPage {
 export function answerOf({ entries, ...ends }: LogPage, from: number): ReadOperation["answer"] {
   const values: string[] = [];
   const offsets: number[] = [];
-  for (const entry of entries)
-    for (const [i, value] of entry.values.entries())
+  for (const entry of entries) {
+    for (const [i, value] of entry.values.entries()) {
       if (entry.baseOffset + i >= from) {
         values.push(value);
         offsets.push(entry.baseOffset + i);
       }
+    }
+  }
   return { values, offsets, ...ends };
 }
 
@@ -175,11 +179,12 @@ export function keyOf(name: string): string | undefined {
 }
 
 function* entriesOf(chunks: readonly Uint8Array[]): Iterable<ReadEntry> {
-  for (const chunk of chunks)
+  for (const chunk of chunks) {
     for (const frame of iterateFrames(chunk)) {
       const { index, term, chain, baseOffset, type, timestamp } = frame.header;
       const records = type === "data" ? decodeRecordBatch(payloadOf(frame)) : [];
       const values = records.map((record, i) => seenRecord(record, baseOffset + i).name);
       yield { index, term, chain, baseOffset, values, timestamp };
     }
+  }
 }

@@ -55,8 +55,9 @@ export class RetentionObserver implements Watcher {
     if (simulation.options.maintenance !== true) return;
     const onCommit = (entry: CommittedEntry): void => this.#committed(entry);
     this.#entries = new CommittedLog(simulation, simulation.defaultLog, onCommit).entries;
-    if (simulation.remoteStore !== undefined)
+    if (simulation.remoteStore !== undefined) {
       simulation.remoteStore.deleting = (nodeId, object) => this.#deleting(nodeId, object);
+    }
   }
 
   logCreated(log: SimLog): void {
@@ -76,11 +77,13 @@ export class RetentionObserver implements Watcher {
   }
 
   traced(event: TraceEvent, host: SimHost): void {
-    for (const { wallSkewMs } of this.#simulation.hosts)
+    for (const { wallSkewMs } of this.#simulation.hosts) {
       if (wallSkewMs > this.#latestSkewMs) this.#latestSkewMs = wallSkewMs;
+    }
     if (event.event === "log.trimmed") this.#trimmed(event, host);
-    if (event.event === "compaction.started" && this.#simulation.options.switchesPolicy === true)
+    if (event.event === "compaction.started" && this.#simulation.options.switchesPolicy === true) {
       this.#compactedIndex = Math.max(this.#compactedIndex, Number(event.facts["upTo"]));
+    }
   }
 
   /** Waits until the nodes have applied the retention policy; returns the sizes of their logs. */
@@ -118,8 +121,9 @@ export class RetentionObserver implements Watcher {
     const { settings } = this.#model;
     if (control?.control === "settings") this.#settings.push({ untilMs: timeMs, settings });
     else if (control?.control === "deleteLog") this.#deletedLogs.add(control.id);
-    else if (control?.control === "trim" && this.#needsCause(control.logStartOffset))
+    else if (control?.control === "trim" && this.#needsCause(control.logStartOffset)) {
       this.#causes.set(control.logStartOffset, this.#causeAt(timeMs));
+    }
     this.#model.apply(entry);
   }
 

@@ -106,8 +106,9 @@ export class TimestampObserver implements Watcher {
   }
 
   #noteShown(): void {
-    for (const skewMs of this.#majoritySkews(this.#clocks, [...this.#electorates.values()]))
+    for (const skewMs of this.#majoritySkews(this.#clocks, [...this.#electorates.values()])) {
       if (!this.#shown.includes(skewMs)) this.#shown.push(skewMs);
+    }
   }
 
   /** Returns the skews of the clocks that agree with a majority of some group of voters. */

@@ -29,8 +29,9 @@ export class TruncationObserver {
       const { event, facts, node: nodeId, time: timeMs } = traceEvent;
       const knownCommit = known.get(host) ?? 0;
       if (event === "log.opened" && "lastIndex" in facts) known.set(host, storedCommit(host, log));
-      if (event === "entry.committed")
+      if (event === "entry.committed") {
         known.set(host, Math.max(knownCommit, Number(facts["index"])));
+      }
       const from = firstDeleted(traceEvent);
       if (from !== undefined) this.cuts.push({ nodeId, log: log.name, timeMs, from, knownCommit });
     };

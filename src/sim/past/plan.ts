@@ -35,8 +35,9 @@ export function planPast({
   past = "none",
   seed,
 }: Pick<RunOptions, "nodes" | "past" | "seed">): readonly PastKind[] {
-  if (!CHOICES.some((choice) => choice === past))
+  if (!CHOICES.some((choice) => choice === past)) {
     return past.split(",").map((name) => parseKind(name.trim(), nodes));
+  }
   const random = seededRandom(seed ^ 0x0a57_0a57);
   const isDrawn = random.next() < PAST_SHARE && !hasEarlyFaults(seed);
   if (past === "none" || (past === "drawn" && !isDrawn)) return [];
@@ -47,13 +48,15 @@ export function planPast({
 
 function parseKind(name: string, nodes: number): PastKind {
   const kind = PAST_KINDS.find((known) => known === name);
-  if (kind === undefined)
+  if (kind === undefined) {
     throw new Error(
       `no past is called "${name}"; choices: ${CHOICES.join(", ")}; ` +
         `kinds: ${PAST_KINDS.join(", ")}`,
     );
-  if (nodes < FEWEST_NODES[kind])
+  }
+  if (nodes < FEWEST_NODES[kind]) {
     throw new Error(`the past ${kind} needs at least ${FEWEST_NODES[kind]} nodes`);
+  }
   return kind;
 }
 

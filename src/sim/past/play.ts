@@ -61,17 +61,18 @@ function endExemptions(simulation: Simulation, faults: readonly Fault[]): void {
   // A fault may remove a node before it has ever opened the log on its new disk.
   const renewed = hosts.filter(({ nodeId }) => faults.some(({ wiped }) => wiped?.includes(nodeId)));
   const areMembers = renewed.every((host) => simulation.members.includes(host));
-  if (areMembers && simulation.isReady && simulation.areMembersSettled)
+  if (areMembers && simulation.isReady && simulation.areMembersSettled) {
     for (const fault of faults) fault.excusesUntilMs = time.nowMs;
-  else time.plan(LOOK_EVERY_MS, () => endExemptions(simulation, faults));
+  } else time.plan(LOOK_EVERY_MS, () => endExemptions(simulation, faults));
 }
 
 async function playSteps(operator: PastOperator): Promise<void> {
   const { client, random, simulation, writer } = operator;
   const { logs, partitions } = simulation.options;
   const [name] = LOG_NAMES;
-  if (logs === true && partitions !== true)
+  if (logs === true && partitions !== true) {
     await noteChange(simulation, { name }, () => client.logs.create(name));
+  }
   for (const kind of drawOrder(operator)) {
     let hasHappened = true;
     for (const step of stepsOf(kind, operator)) {
@@ -95,8 +96,9 @@ function drawOrder({ random, simulation }: PastOperator): readonly PastKind[] {
   // changes of the members need a cluster of its full size.
   const first: PastKind[] = maintenance === true ? ["grown"] : ["key-retired", "grown"];
   const rest: PastKind[] = [];
-  for (const kind of new Set(past))
+  for (const kind of new Set(past)) {
     if (!first.includes(kind)) rest.splice(randomInteger(random, 0, rest.length), 0, kind);
+  }
   return [...first.filter((kind) => past.includes(kind)), ...rest];
 }
 

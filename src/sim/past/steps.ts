@@ -68,20 +68,22 @@ export async function retireKey(operator: PastOperator): Promise<void> {
   if (encryption === undefined) throw new Error("a cluster without encryption has no key");
   const { newKeyId, oldKeyId } = encryption.rotate();
   const changed = new Set<string>();
-  for (const log of logs)
+  for (const log of logs) {
     log.watchers.push({
       traced: ({ event, facts, node }) => {
         if (event === "key.changed" && facts["keyId"] === newKeyId) changed.add(node + log.id);
       },
     });
+  }
   for (const host of members) await operator.restart(host);
   await operator.until("the key is in use", () => changed.size === logs.length * members.length);
   await writer.trim();
-  for (const { nodeId: member } of members)
+  for (const { nodeId: member } of members) {
     await operator.until(`${member} needs the old key no more`, async () => {
       const { segments } = await admin.segments({ member });
       return segments.every(({ keyIds }) => !keyIds.includes(oldKeyId));
     });
+  }
   // `segments list --keys` also names the keys of stored texts, until they are encrypted again.
   await operator.until("no stored text needs the old key", () =>
     members

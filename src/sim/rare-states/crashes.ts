@@ -32,8 +32,9 @@ export class CrashStates implements Watcher {
 
   crashing(host: SimHost, side: BoundarySide, label: string): void {
     for (const [pattern, state] of PLACES) if (pattern.test(label)) this.#count(state);
-    if (/^write .*\.log/.test(label))
+    if (/^write .*\.log/.test(label)) {
       this.#count(isFooter(host, label) ? "crash.atFooter" : "crash.whileWritingFrames");
+    }
     const afterIndex = side === "after" && /^create .*\.index/.test(label);
     const beforeLog = side === "before" && /^create .*\.log/.test(label);
     if (afterIndex || beforeLog) this.#count("crash.betweenIndexAndLog");
@@ -132,8 +133,9 @@ export class BootStates implements Watcher {
     }
     if (event !== "log.opened") return;
     if (facts["mayVote"] === false) this.#count("vote.untrusted");
-    for (const [pattern, state] of NOTES)
+    for (const [pattern, state] of NOTES) {
       if (pattern.test(String(facts["note"]))) this.#count(state);
+    }
   }
 
   unanswered(from: NodeId): void {

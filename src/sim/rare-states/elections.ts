@@ -58,8 +58,9 @@ export class ElectionStates implements Watcher {
     if (led === undefined) return;
     const raft = node?.defaultLog.status().raft;
     if (!led.ready) this.#count("leader.endedBeforeReady");
-    else if (raft !== undefined && raft.lastIndex > raft.commitIndex)
+    else if (raft !== undefined && raft.lastIndex > raft.commitIndex) {
       this.#count("leader.endedWithUncommitted");
+    }
   }
 
   #preVoteStarted({ node, time }: TraceEvent): void {
@@ -80,14 +81,17 @@ export class ElectionStates implements Watcher {
     const term = Number(facts["term"]);
     const others = this.#simulation.running.filter((other) => other !== host && isLeader(other));
     if (others.length > 0) this.#count("election.twoLeaders");
-    if (this.#last?.node === node && term === this.#last.term + 1)
+    if (this.#last?.node === node && term === this.#last.term + 1) {
       this.#count("election.reelected");
+    }
     const raft = host.node?.defaultLog.status().raft;
-    if (raft !== undefined && raft.lastIndex - 1 > raft.commitIndex)
+    if (raft !== undefined && raft.lastIndex - 1 > raft.commitIndex) {
       this.#count("election.wonWithUncommitted");
+    }
     const last = host.node?.defaultLog.status().segments.at(-1);
-    if (last !== undefined && last.lastTimestamp > this.#simulation.wallMs(host))
+    if (last !== undefined && last.lastTimestamp > this.#simulation.wallMs(host)) {
       this.#count("clock.back");
+    }
     this.#leading.set(node, { term, ready: false });
     this.#last = { node, term };
   }
@@ -153,8 +157,9 @@ export class MessageStates implements Watcher {
       case "AppendEntriesResult":
         return this.#result(from, message);
       case "RequestVoteResult":
-        if (message.voteGranted && !message.preVote && message.term < this.#termOf(to))
+        if (message.voteGranted && !message.preVote && message.term < this.#termOf(to)) {
           this.#count("message.oldVoteResult");
+        }
         return;
       case "ReadIndex":
         return this.#count("read.forwarded");
@@ -180,12 +185,14 @@ export class MessageStates implements Watcher {
 
   #append(from: NodeId, to: NodeId, message: AppendEntries, entries: boolean): void {
     const refusedAt = this.#refused.get(to);
-    if (refusedAt !== undefined && message.prevLogIndex < refusedAt)
+    if (refusedAt !== undefined && message.prevLogIndex < refusedAt) {
       this.#count("replication.backtracked");
+    }
     if (message.term < this.#termOf(to)) this.#count("message.oldTermAppend");
     if (!entries) return;
-    if (message.prevLogIndex + 1 < (this.#activeFrom.get(from) ?? 0))
+    if (message.prevLogIndex + 1 < (this.#activeFrom.get(from) ?? 0)) {
       this.#count("replication.fromSealed");
+    }
   }
 
   #result(from: NodeId, { conflict, matchIndex }: AppendEntriesResult): void {

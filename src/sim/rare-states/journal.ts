@@ -23,8 +23,9 @@ export class JournalStates implements Watcher {
   started({ nodeId, disk }: SimHost): void {
     this.#replayed.delete(nodeId);
     disk.observe(({ kind, path, detail = "" }) => {
-      if (kind === "write" && path === JOURNAL_PATH)
+      if (kind === "write" && path === JOURNAL_PATH) {
         this.#written(disk.readPart(path, Number.parseInt(detail, 10), JOURNAL_COPY_BYTES));
+      }
     });
   }
 
@@ -41,8 +42,9 @@ export class JournalStates implements Watcher {
   }
 
   ending({ halted }: SimHost): void {
-    if (halted?.kind === "corruption" && halted.message.includes(JOURNAL_PATH))
+    if (halted?.kind === "corruption" && halted.message.includes(JOURNAL_PATH)) {
       this.#count("journal.lostRecord");
+    }
   }
 
   #written(copy: Uint8Array): void {

@@ -84,8 +84,9 @@ export class LogStates implements Watcher {
     if (from <= seen.synced) this.#count("log.truncatedDurable");
     seen.synced = Math.min(seen.synced, from - 1);
     const active = host.node?.defaultLog.status().segments.at(-1);
-    if (active !== undefined && from < active.firstIndex)
+    if (active !== undefined && from < active.firstIndex) {
       this.#count("log.truncatedAcrossSegments");
+    }
     seen.rolledAt = seen.rolledAt.filter((firstIndex) => firstIndex < from);
   }
 
@@ -114,9 +115,9 @@ export class MemberStates implements Watcher {
 
   traced(event: TraceEvent, host: SimHost): void {
     const { facts, node } = event;
-    if (event.event === "node.halted" && facts["kind"] === "removed")
+    if (event.event === "node.halted" && facts["kind"] === "removed") {
       this.#count("members.removed");
-    else if (event.event === "leader.steppedDown") this.#steppedDown(node);
+    } else if (event.event === "leader.steppedDown") this.#steppedDown(node);
     else if (event.event === "log.opened") this.#logs.follow(event);
     else if (event.event === "members.changed") this.#changed(event, isLeader(host));
   }
@@ -136,8 +137,9 @@ export class MemberStates implements Watcher {
     if (electorates.length > 1) {
       this.#beginners.set(index, node);
       this.#count("members.joint");
-    } else if (before.electorates.length > 1 && this.#beginners.get(before.index) !== node)
+    } else if (before.electorates.length > 1 && this.#beginners.get(before.index) !== node) {
       this.#count("members.finishedByAnother");
+    }
     for (const voter of electorates.flat()) {
       const disk = disks.get(voter);
       if (disk === undefined) continue;
@@ -269,8 +271,9 @@ export class MaintenanceStates implements Watcher {
   }
 
   #opened({ node, facts }: TraceEvent): void {
-    for (const [pattern, state] of NOTES)
+    for (const [pattern, state] of NOTES) {
       if (pattern.test(String(facts["note"]))) this.#count(state);
+    }
     if (facts["note"] !== undefined) return;
     if (Number(facts["checkpoint"] ?? 0) > 0) this.#count("boot.fromCheckpoint");
     if (facts["mayVote"] === false && this.#wiped.has(node)) this.#count("node.readmitted");

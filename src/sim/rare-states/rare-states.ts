@@ -76,21 +76,24 @@ export class RareStates {
     const values = new Set(logs[0]?.entries.flatMap((entry) => entry.values));
     if (logs.length === 0) return;
     this.#countDeletedKeys(appends, logs[0]);
-    for (const append of appends)
-      if (append.outcome === "unknown" && append.settledMs !== undefined)
+    for (const append of appends) {
+      if (append.outcome === "unknown" && append.settledMs !== undefined) {
         this.count(values.has(append.values[0] ?? "") ? "unknown.found" : "unknown.notFound");
+      }
+    }
   }
 
   /** Counts the deleted keys of which no record is left, not even the tombstone. */
   #countDeletedKeys(appends: RunRecord["appends"], log: ReadLog | undefined): void {
     const { compactedTo = 0, snapshotEnd = 0, entries = [] } = log ?? {};
     const left = new Set(entries.flatMap(({ values }) => values.map(keyOf)));
-    for (const { outcome, offset = 0, keys = [], deletes = [] } of appends)
+    for (const { outcome, offset = 0, keys = [], deletes = [] } of appends) {
       for (const [i, key] of keys.entries()) {
         const within = offset + i >= snapshotEnd && offset + i < compactedTo;
         if (outcome !== "acknowledged" || deletes[i] !== true || !within) continue;
         if (key !== undefined && !left.has(key)) this.count("compaction.tombstoneGone");
       }
+    }
   }
 
   #check(): void {
@@ -121,8 +124,9 @@ export class RareStates {
   }
 
   #acknowledged(): void {
-    if (this.#simulation.members.some(({ process }) => !process.alive))
+    if (this.#simulation.members.some(({ process }) => !process.alive)) {
       this.count("progress.nodeDown");
+    }
     for (const { kind, untilMs } of this.#faults.slice(-12)) {
       if (untilMs !== undefined) continue;
       if (kind.startsWith("one-way") || kind === "lasting-cut") this.count("progress.oneWayCut");

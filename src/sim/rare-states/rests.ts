@@ -17,8 +17,9 @@ export class RestStates {
     for (const effect of effects) {
       if (effect.type === "rest") {
         this.#rested.add(nodeId);
-        if (role === "leader")
+        if (role === "leader") {
           this.#count(effect.silent.length > 0 ? "rest.nodeDown" : "rest.began");
+        }
       } else if (effect.type === "appendEntries") {
         if (this.#rested.delete(nodeId) && role === "leader") this.#count("rest.endedByAppend");
       } else if (effect.type === "stateChanged") {

@@ -52,8 +52,9 @@ export async function tearNextWrite(simulation: Simulation, host: SimHost): Prom
 }
 
 export function slowDisk(simulation: Simulation, host: SimHost): void {
-  for (const operation of ["sync", "write"] as const)
+  for (const operation of ["sync", "write"] as const) {
     host.disk.fault({ operation, effect: "slow", delayMs: SLOW_SYNC_MS, times: Infinity });
+  }
   simulation.record("disk slow", host, { delayMs: SLOW_SYNC_MS });
 }
 

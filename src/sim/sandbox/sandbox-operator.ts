@@ -56,8 +56,9 @@ export class SandboxOperator {
   add(): Promise<void> {
     const simulation = this.#simulation;
     return this.#changeMembers("No node is added", (present) => {
-      if (simulation.hosts.length >= MAX_NODES)
+      if (simulation.hosts.length >= MAX_NODES) {
         throw new LogError("INVALID_ARGUMENT", `the sandbox has only ${MAX_NODES} machines`);
+      }
       const nodeId = `n${simulation.hosts.length + 1}`;
       simulation.start(simulation.addHost(nodeId));
       const { learners = [], nodes = [], promotions = [] } = present;

@@ -96,16 +96,17 @@ export class Sandbox {
     };
     this.#appender = new PlainAppender(scene);
     if (variant === "retry") void new ObservedProducer(scene).keepAppending();
-    else if (variant === "batches" || variant === "scrubbed")
+    else if (variant === "batches" || variant === "scrubbed") {
       void this.#appender.fill(FIRST_BATCHES, BATCH_RECORDS);
-    else if (variant === "compressed" || variant === "remote")
+    } else if (variant === "compressed" || variant === "remote") {
       void this.#appender.fill(FIRST_BATCHES, 1).then(() => this.#appender.keepAppending());
-    else if (BUSY.includes(variant)) void this.#appender.keepAppending();
+    } else if (BUSY.includes(variant)) void this.#appender.keepAppending();
     const last = hosts.at(-1)?.nodeId;
-    if (last !== undefined && !this.#isStream)
+    if (last !== undefined && !this.#isStream) {
       void keepReading(simulation, last, (nextOffset) =>
         this.#observer.changeReaders(last, [{ name: "reader", nextOffset }]),
       );
+    }
     for (const action of actions) this.act(action);
   }
 
@@ -171,9 +172,9 @@ export class Sandbox {
     else if (verb === "flip-bit") flipBit(simulation, host);
     else if (verb === "delete-index") deleteIndex(simulation, host);
     else if (verb === "remove") void this.#operator.remove(host.nodeId);
-    else if (verb === "find")
+    else if (verb === "find") {
       void this.#operator.find(host.nodeId, value).then((record) => this.emit(record));
-    else if (isUp) this.#doToProcess(action, host);
+    } else if (isUp) this.#doToProcess(action, host);
   }
 
   #doToProcess({ verb }: SandboxAction, host: SimHost): void {
@@ -192,10 +193,11 @@ export class Sandbox {
   }
 
   #appendSeveral(): void {
-    if (this.#isStream)
-      for (let i = 0; i < STREAM_APPENDS; i++)
+    if (this.#isStream) {
+      for (let i = 0; i < STREAM_APPENDS; i++) {
         this.simulation.time.plan(i * STREAM_APPEND_EVERY_MS, () => this.#append(1));
-    else for (let i = 0; i < APPENDS_AT_ONCE; i++) this.#append(1);
+      }
+    } else for (let i = 0; i < APPENDS_AT_ONCE; i++) this.#append(1);
   }
 
   #append(records: number): void {
@@ -248,11 +250,12 @@ export class Sandbox {
       network.cut(nodeId, to);
       return this.simulation.record("link cut", host, { to });
     }
-    for (const { nodeId: other } of hosts)
+    for (const { nodeId: other } of hosts) {
       if (other !== nodeId) {
         network.cut(nodeId, other);
         network.cut(other, nodeId);
       }
+    }
     this.simulation.record("isolated", host);
   }
 

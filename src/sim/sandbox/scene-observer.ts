@@ -149,16 +149,18 @@ export class SceneObserver {
   #appending({ nodeId, node }: SimHost, first: number): void {
     const replica = node?.defaultLog.recoveredReplica;
     const timeMs = this.#nowMs;
-    if (replica !== undefined)
+    if (replica !== undefined) {
       this.#batchesToTell.push(() =>
         this.#change(nodeId, { batches: replica.newestBatches(first) }, timeMs),
       );
+    }
   }
 
   #tellStreams(node: NodeId, before: Partial<NodePicture>): void {
     this.#change(node, { maxInflightMessages: this.#simulation.options.maxInflightMessages });
-    for (const event of streamEvents(before, this.#pictures.pictureOf(node)))
+    for (const event of streamEvents(before, this.#pictures.pictureOf(node))) {
       this.#emit({ kind: "event", timeMs: this.#nowMs, node, ...event });
+    }
   }
 
   #arrived({ from, to, message: sent, sentMs, delivery }: DeliveredMessage): void {
@@ -210,8 +212,9 @@ export class SceneObserver {
     if (terms !== undefined) this.#change(nodeId, { terms }, timeMs);
     // The next step shows the new segments.
     if (event.startsWith("segment.")) this.#lookAtMs = 0;
-    if (!IN_POSITIONS.has(event))
+    if (!IN_POSITIONS.has(event)) {
       this.#emit({ kind: "event", timeMs, node: nodeId, term, event, facts });
+    }
   }
 
   #change(node: NodeId, now: PictureChanges, timeMs = this.#nowMs): void {
@@ -309,8 +312,9 @@ export function entriesIn({ frames }: PeerMessage): readonly FrameHeader[] {
   const bytes = Buffer.concat(frames);
   const view = viewOf(bytes);
   const headers: FrameHeader[] = [];
-  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at))
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
     headers.push(frameAt(bytes, view, at).header);
+  }
   return headers;
 }
 

@@ -190,14 +190,16 @@ export async function prepareFolder(fileSystem: FileSystem, folder: string): Pro
   const files = join(folder, FILES);
   const names = (await fileSystem.list(folder)) ?? [];
   const other = names.find((name) => !name.startsWith(LOCK_FILE) && name !== "lost+found");
-  if (other !== undefined && !names.includes(FILES))
+  if (other !== undefined && !names.includes(FILES)) {
     throw new FatalError(
       "config",
       `${folder} is not a backup folder (it has ${other}): choose an empty or a new one`,
     );
+  }
   await fileSystem.makeDirectory(files);
-  for (const name of (await fileSystem.list(files)) ?? [])
+  for (const name of (await fileSystem.list(files)) ?? []) {
     if (name.endsWith(UNFINISHED) && isStoredName(name)) await fileSystem.unlink(join(files, name));
+  }
 }
 
 /**
@@ -244,8 +246,9 @@ export async function writeBackup(
 /** Returns the oldest format version that can hold the backup. */
 function versionOf({ logs, missing }: Backup): number {
   const named = [...(logs ?? []), ...(missing ?? [])].filter((log) => !isDefaultLog(log));
-  if (versionForLogs(named.map(({ name }) => name)) >= SINCE_VERSION.partitions)
+  if (versionForLogs(named.map(({ name }) => name)) >= SINCE_VERSION.partitions) {
     return VERSION_WITH_TOPICS;
+  }
   if (missing !== undefined) return VERSION_INCOMPLETE;
   return logs === undefined ? FIRST_VERSION : VERSION_WITH_LOGS;
 }
@@ -297,8 +300,9 @@ function oldestFirst(backups: readonly Backup[]): readonly Backup[] {
 export function mayContinue({ end, files, start }: BackupLog, before: BackupLog): boolean {
   if (end.index < before.end.index) return false;
   if (start.index > before.end.index) return start.offset >= before.end.offset;
-  if (start.index === before.end.index)
+  if (start.index === before.end.index) {
     return start.offset === before.end.offset && start.timestamp === before.end.timestamp;
+  }
   // A sealed segment is the same on all nodes, and its chain values cover all earlier entries.
   const last = before.files.at(-1);
   return last?.kind !== "segment" || files.some(({ sha256 }) => sha256 === last.sha256);
@@ -319,8 +323,9 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   const { sha256, backup } = isPlainObject(content) ? content : {};
   if (!isPlainObject(backup) || sha256 !== shaOf(backup)) return "its SHA-256 does not match";
   const { version, id, madeAt, clusterId, clusterVersion, logs, missing, deleted } = backup;
-  if (!isCount(version) || version < FIRST_VERSION || version > VERSION_WITH_TOPICS)
+  if (!isCount(version) || version < FIRST_VERSION || version > VERSION_WITH_TOPICS) {
     return "a version that is not known here";
+  }
   if (!isText(id) || !isText(clusterId)) return "a name is missing";
   if (!isCount(madeAt) || !isCount(clusterVersion)) return "a number is missing";
   const log = logIn(backup);

@@ -24,8 +24,9 @@ export async function faultInFile(
   expected: BackupFile,
 ): Promise<FileFault | undefined> {
   const size = await file.size();
-  if (size !== expected.bytes)
+  if (size !== expected.bytes) {
     return { byte: Math.min(size, expected.bytes), what: `${size} of ${expected.bytes} bytes` };
+  }
   if (expected.kind === "segment") return faultInSegment(file, expected);
   const hash = createHash("sha256");
   await hashOfFile(file, 0, size, hash);
@@ -35,8 +36,9 @@ export async function faultInFile(
 
 async function faultInSegment(file: File, expected: BackupFile): Promise<FileFault | undefined> {
   const footer = await readFooter(file, expected.bytes);
-  if (!isFooterOf(footer, expected))
+  if (!isFooterOf(footer, expected)) {
     return { byte: undefined, what: "its footer is corrupt, or that of another segment" };
+  }
   const digest = new SegmentDigest();
   const piece = new Uint8Array(Math.min(BLOCK_BYTES * 16, footer.frameBytes));
   while (digest.length < footer.frameBytes) {

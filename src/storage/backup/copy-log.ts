@@ -82,7 +82,7 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
   const { name = DEFAULT_LOG_NAME, notes, sources } = options;
   const stored = new Map<string, number>();
   let failure: FatalError | LogError | undefined;
-  for (const source of sources)
+  for (const source of sources) {
     try {
       const others = sources.filter((other) => other !== source);
       const copied = await copyNode({ ...options, sources: [source, ...others] }, stored);
@@ -93,22 +93,25 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
     } catch (thrown) {
       if (failure === undefined && !isFaultOfLog(thrown)) throw thrown;
       // All nodes have the same segments, and each node has been asked for this one.
-      if (thrown instanceof FileGone && thrown.file.kind === "segment")
+      if (thrown instanceof FileGone && thrown.file.kind === "segment") {
         throw await missingSegment(source, thrown.file.index);
+      }
       if (isFaultOfLog(thrown)) failure ??= thrown;
       else unlessUnavailable(thrown);
     }
+  }
   assert(failure !== undefined, "the first node was either copied or has failed");
   throw failure;
 }
 
 async function copyNode(options: CopyOptions, stored: StoredFiles): Promise<BackupLog | undefined> {
-  for (let plans = 1; ; plans++)
+  for (let plans = 1; ; plans++) {
     try {
       return await new Copy(options, stored).run();
     } catch (thrown) {
       if (!(thrown instanceof FileGone) || plans === MAX_PLANS) throw thrown;
     }
+  }
 }
 
 /** The paths of the files that are known to be intact, each with the bytes copied for it. */
@@ -196,11 +199,12 @@ class Copy {
     if (end === undefined) return undefined;
     // The compacted files come last, because the node keeps them for the backup. It does not keep
     // the segments, which the next compaction deletes.
-    for (const { name: file, bytes, sha256 } of base?.manifest?.files ?? [])
+    for (const { name: file, bytes, sha256 } of base?.manifest?.files ?? []) {
       await this.#store(
         { kind: "compacted", name: file, bytes, sha256 },
         { kind: "compacted", sha256 },
       );
+    }
     const files = this.#files.toSorted(
       (a, b) => Number(a.kind === "segment") - Number(b.kind === "segment"),
     );
@@ -253,12 +257,13 @@ class Copy {
   ): Promise<Footer> {
     const wanted = { kind: "segment", index: firstIndex } as const;
     const footer = await this.#footerOf(wanted, bytes);
-    if (expected !== undefined && !continues(footer, expected))
+    if (expected !== undefined && !continues(footer, expected)) {
       throw new FatalError(
         "corruption",
         `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
           "next: check the nodes with `balsa verify DIR`",
       );
+    }
     const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
     const sha256 = Buffer.from(footer.sha256).toString("hex");
     await this.#store({ kind: "segment", name, bytes, sha256 }, wanted);
@@ -308,8 +313,9 @@ class Copy {
     const { fileSystem, folder } = this.#options;
     const path = storedPath(folder, file);
     // The file of an earlier backup may have become corrupt since. It is then copied again.
-    if (!this.#stored.has(path) && (await whyUnusable(fileSystem, path, file)) === undefined)
+    if (!this.#stored.has(path) && (await whyUnusable(fileSystem, path, file)) === undefined) {
       this.#stored.set(path, 0);
+    }
     if (!this.#stored.has(path)) {
       const fault = await storeFile(fileSystem, folder, file, write, (written) =>
         faultInFile(written, file),
@@ -375,8 +381,9 @@ async function copyFrom(
       requested.push(piece);
     }
     const piece = await requested.shift();
-    if (piece?.bytes.length !== Math.min(pieceBytes, totalBytes - at))
+    if (piece?.bytes.length !== Math.min(pieceBytes, totalBytes - at)) {
       throw new FileGone(source.nodeId, wanted);
+    }
     await into.write([piece.bytes], at);
   }
 }

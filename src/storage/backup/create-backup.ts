@@ -58,12 +58,13 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
     await prepareFolder(fileSystem, folder);
     const { backups } = await listBackups(fileSystem, folder);
     const other = backups.find((backup) => backup.clusterId !== clusterId);
-    if (other !== undefined)
+    if (other !== undefined) {
       throw new FatalError(
         "config",
         `${folder} has backups of cluster ${other.clusterId}, and this one is ${clusterId}: ` +
           "use a folder of its own for each cluster",
       );
+    }
     const copied = await copyAll(options, backups.at(-1));
     if (copied === undefined) return undefined;
     const taken = new Set(backups.map(({ id }) => id));
@@ -85,7 +86,7 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
  */
 function refuseIfSetBack(folder: string, backup: Backup, earlier: readonly Backup[]): void {
   const copies = new Map(logsOf(backup).map((log) => [log.id, log]));
-  for (const other of earlier)
+  for (const other of earlier) {
     for (const before of logsOf(other)) {
       const copy = copies.get(before.id);
       if (copy === undefined || mayContinue(copy, before)) continue;
@@ -96,6 +97,7 @@ function refuseIfSetBack(folder: string, backup: Backup, earlier: readonly Backu
           "copies of its disks: no backup was made; next: keep this folder, and use a new folder",
       );
     }
+  }
 }
 
 async function copyAll(
@@ -134,12 +136,15 @@ async function copyAll(
     logRef && !exists(logRef) ? logRef.id : [],
   );
   const deletions = deleted.length > 0 && { deleted };
-  if (missing.length === 0)
+  if (missing.length === 0) {
     return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }), ...deletions };
+  }
   if (defaultLog === undefined && logs.length === 0) {
-    if (options.logs.length > 1)
-      for (const { name, why } of missing)
+    if (options.logs.length > 1) {
+      for (const { name, why } of missing) {
         options.notes.push(`the log ${name} is not copied: ${why}`);
+      }
+    }
     throw firstError;
   }
   return { ...(defaultLog ?? withoutFiles(previous)), logs, missing, ...deletions };
@@ -187,8 +192,9 @@ function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
   const place = (log: LogToCopy): void => {
     if (seen.has(log)) return;
     seen.add(log);
-    for (const output of logs)
+    for (const output of logs) {
       if (output.refersTo?.includes((log.logRef ?? DEFAULT_LOG).id)) place(output);
+    }
     ordered.push(log);
   };
   for (const log of logs) place(log);

@@ -131,8 +131,9 @@ export async function readManifest(
 async function* framesIn(stored: File, footer: FooterSummary): AsyncIterable<FoundFrames> {
   const walk = new FrameWalk(stored, footer.frameBytes, footer);
   for (let found = await walk.read(); found !== undefined; found = await walk.read()) {
-    if (found.kind !== "frames")
+    if (found.kind !== "frames") {
       throw new FatalError("corruption", `${stored.path}: byte ${found.position}: ${found.what}`);
+    }
     yield found;
   }
 }
@@ -155,8 +156,9 @@ export async function* entriesIn(
     const stored = await fileSystem.open(storedPath(folder, file), "read");
     try {
       for await (const { frames } of framesIn(stored, footer)) {
-        for (let at = 0; at < frames.count && frames.header(at).index <= end.index; at++)
+        for (let at = 0; at < frames.count && frames.header(at).index <= end.index; at++) {
           if (which === "all" || changesState(frames.header(at))) yield frames.frame(at);
+        }
       }
     } finally {
       await stored.close();
@@ -259,9 +261,11 @@ export async function restoreLog(
   }
   const checkpoints = await CheckpointStore.open(fileSystem, snapshots, []);
   if (checkpoint !== undefined) await checkpoints.save(checkpoint);
-  for (const file of snapshot)
-    if (file.kind === "compacted" || file.kind === "manifest")
+  for (const file of snapshot) {
+    if (file.kind === "compacted" || file.kind === "manifest") {
       await copy(place, file, join(snapshots, file.name), file.bytes);
+    }
+  }
   if (checkpoint !== undefined) await fileSystem.syncDirectory(snapshots);
   const hardState = await writeHardState(fileSystem, path, contents);
   let failure: FatalError | undefined;
@@ -276,8 +280,9 @@ export async function restoreLog(
     notes: [],
   });
   const { last, nextOffset } = restored.tail;
-  if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset)
+  if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset) {
     throw new FatalError("corruption", `${log}: the log differs from the backup; check the disk`);
+  }
   // A default log that no backup has gets the catalogue as its first entries.
   const term = Term(Math.max(1, last.term));
   const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
@@ -303,11 +308,12 @@ async function copy(
       await copyBytes(source, target, 0, bytes);
       await target.sync();
       const fault = bytes === file.bytes ? await faultInFile(target, file) : undefined;
-      if (fault !== undefined)
+      if (fault !== undefined) {
         throw new FatalError(
           "corruption",
           `${to}: ${fault.what}; check the disks, and restore again`,
         );
+      }
     }),
   );
 }

@@ -166,8 +166,11 @@ export function readCompactedIndexEntry(
   at: number,
   number: number,
 ): CompactedIndexEntry | undefined {
-  if (view.getUint32(at + INDEX_ENTRY_CRC_AT, true) !== crc32Short(view, at, INDEX_ENTRY_CRC_AT, 0))
+  if (
+    view.getUint32(at + INDEX_ENTRY_CRC_AT, true) !== crc32Short(view, at, INDEX_ENTRY_CRC_AT, 0)
+  ) {
     return undefined;
+  }
   if (view.getUint32(at + 24, true) !== number) return undefined;
   return {
     offset: readU64(view, at) as Offset,

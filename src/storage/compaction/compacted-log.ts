@@ -257,8 +257,9 @@ export class CompactedLog {
         this.#counters = { ...this.#counters, skipped: this.#counters.skipped + 1 };
         return result;
       }
-      if (result.kind === "corrupt")
+      if (result.kind === "corrupt") {
         throw this.#reportCorrupt(new FileCorruption(result.path, result.position, result.what));
+      }
       await hardState.update({ compactedTo: order.index });
       this.#counters = withRun(this.#counters, result.counters);
       await this.#adopt(result.manifest);
@@ -334,8 +335,9 @@ export class CompactedLog {
    */
   async exportFiles(only: "whole" | "intact" = "whole"): Promise<CompactedExport> {
     const [first] = this.corruption;
-    if (first !== undefined && (only === "whole" || this.#lostManifest !== undefined))
+    if (first !== undefined && (only === "whole" || this.#lostManifest !== undefined)) {
       throw corruptionError(first);
+    }
     const intact = this.#manifest.files.filter((file) => !this.#isCorrupt(file));
     return this.#files.export(this.#manifest, intact);
   }
@@ -440,12 +442,13 @@ export class CompactedLog {
 
   async #opened<T>({ name }: CompactedFile, read: (opened: File) => Promise<T>): Promise<T> {
     const corruption = this.#unusable.get(name);
-    if (corruption !== undefined)
+    if (corruption !== undefined) {
       throw new FileCorruption(
         join(this.#options.directory, name),
         corruption.position,
         corruption.what,
       );
+    }
     return this.#files.use(name, read);
   }
 
@@ -556,10 +559,12 @@ export class CompactedLog {
     this.#segments = undefined;
     const kept = new Set(manifest.files.map(({ name }) => name));
     for (const file of before.files) if (!kept.has(file.name)) this.#reader.forget(file);
-    for (const [key, { file }] of this.#corruption)
+    for (const [key, { file }] of this.#corruption) {
       if (!kept.has(file)) this.#corruption.delete(key);
-    for (const name of this.#storedBytes.keys())
+    }
+    for (const name of this.#storedBytes.keys()) {
       if (!kept.has(name)) this.#storedBytes.delete(name);
+    }
   }
 
   async #removeLeftovers(): Promise<void> {

@@ -138,8 +138,9 @@ export class CompactedLogReader {
 
   forget({ name }: Pick<IndexedFile, "name">): void {
     this.indexEntries.forget(name);
-    for (const key of [...this.#cursors.keys()])
+    for (const key of [...this.#cursors.keys()]) {
       if (key.startsWith(`${name} `)) this.#cursors.delete(key);
+    }
   }
 
   /**
@@ -166,8 +167,9 @@ export class CompactedLogReader {
     if (end.position >= file.frameBytes) return;
     this.#cursors.set(`${file.name} ${nextOffset}`, { ...end, after: run.last.index });
     const oldest = this.#cursors.keys().next();
-    if (this.#cursors.size > MAX_CURSORS && oldest.done !== true)
+    if (this.#cursors.size > MAX_CURSORS && oldest.done !== true) {
       this.#cursors.delete(oldest.value);
+    }
   }
 }
 
@@ -192,8 +194,9 @@ async function readFrames(
     const bytes = Buffer.allocUnsafeSlow(Math.min(size, file.frameBytes - position));
     const filled = await opened.read(bytes, position);
     trail?.read("frame", opened.path, position, filled);
-    if (filled < bytes.length)
+    if (filled < bytes.length) {
       throw new FileCorruption(opened.path, position + filled, "the file ends too early");
+    }
     const whole = position + filled === file.frameBytes;
     const walk = new Walk(opened.path, bytes, place, whole);
     walk.skipTo(wanted);
@@ -281,8 +284,9 @@ class Walk {
     if (this.#at === this.#bytes.length) return false;
     const length = checkFrame(this.#view, this.#at, this.#chain);
     if (typeof length === "number") this.#length = length;
-    else if (strict && (length !== "cut" || this.#whole))
+    else if (strict && (length !== "cut" || this.#whole)) {
       throw new FileCorruption(this.#path, this.#position + this.#at, FAULT_WORDS[length]);
+    }
     return this.#length > 0;
   }
 }
@@ -342,8 +346,9 @@ export class CompactedLogScrubber {
     for await (const { position, bytes, view, frames } of streamFrames(opened, extent)) {
       place.position = position + bytes.length;
       place.chain = headerChainAt(view, frames.at(-1) as number);
-      if (place.position - from >= maxBytes && place.position < file.frameBytes)
+      if (place.position - from >= maxBytes && place.position < file.frameBytes) {
         return place.position - from;
+      }
     }
     await this.#indexEntries.verify(opened, file);
     await checkFooter(opened, file);
@@ -362,8 +367,9 @@ async function checkFooter(opened: File, file: CompactedFile): Promise<void> {
   const at = file.bytes - COMPACTED_FOOTER_BYTES;
   const bytes = new Uint8Array(COMPACTED_FOOTER_BYTES);
   await opened.read(bytes, at);
-  if (typeof decodeCompactedFooter(bytes, file.bytes) === "string")
+  if (typeof decodeCompactedFooter(bytes, file.bytes) === "string") {
     throw new FileCorruption(opened.path, at, "the footer is corrupt");
+  }
 }
 
 /** The number of index entries that are read at once (4 KiB). */
@@ -428,8 +434,9 @@ class IndexEntryLookup implements Holder {
 
   /** Drops the cached pages of a deleted file, because another file may get its name. */
   forget(name: string): void {
-    for (const key of [...this.#pages.keys()])
+    for (const key of [...this.#pages.keys()]) {
       if (key.startsWith(`${name} `)) this.#pages.delete(key);
+    }
   }
 
   async #indexEntry(
@@ -462,8 +469,9 @@ async function readPage(opened: ReadableFile, file: IndexedFile, number: number)
   const rowsAt = file.rowsAt ?? file.frameBytes;
   const position = rowsAt + first * COMPACTED_INDEX_ENTRY_BYTES;
   const filled = await opened.read(bytes, position);
-  if (filled < bytes.length)
+  if (filled < bytes.length) {
     throw new FileCorruption(opened.path, position + filled, "the file ends too early");
+  }
   return { bytes, position };
 }
 
@@ -475,11 +483,12 @@ function indexEntryOf(
 ): CompactedIndexEntry {
   const byte = at * COMPACTED_INDEX_ENTRY_BYTES;
   const indexEntry = readCompactedIndexEntry(viewOf(bytes), byte, number);
-  if (indexEntry === undefined)
+  if (indexEntry === undefined) {
     throw new FileCorruption(
       opened.path,
       position + byte,
       "the index entry does not match its checksum",
     );
+  }
   return indexEntry;
 }

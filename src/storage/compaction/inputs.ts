@@ -90,10 +90,12 @@ async function extentOf(file: File, input: MergeInput): Promise<FrameExtent> {
   }
   const bytes = await file.size();
   const footer = await readFooter(file, bytes);
-  if (footer === undefined || typeof footer === "string")
+  if (footer === undefined || typeof footer === "string") {
     throw new FileCorruption(input.path, bytes, "the footer is corrupt");
-  if (footer.lastIndex !== input.lastIndex || footer.nextOffset !== input.nextOffset)
+  }
+  if (footer.lastIndex !== input.lastIndex || footer.nextOffset !== input.nextOffset) {
     throw new FileCorruption(input.path, footer.frameBytes, "it is not the segment it should be");
+  }
   const { frameBytes, prevChain, lastChain } = footer;
   return { position: 0, end: frameBytes, prevChain, lastChain };
 }
@@ -135,8 +137,9 @@ export async function* streamFrames(
   while (position < end) {
     const bytes = Buffer.allocUnsafeSlow(Math.min(wanted, end - position));
     const filled = await file.read(bytes, position);
-    if (filled < bytes.length)
+    if (filled < bytes.length) {
       throw new FileCorruption(file.path, position + filled, "the file ends too early");
+    }
     const view = viewOf(bytes);
     const frames: number[] = [];
     let at = 0;
@@ -169,7 +172,8 @@ function largerThan(
   read: number,
 ): number {
   const length = view.byteLength < FRAME_HEADER_BYTES ? read + 1 : frameLengthAt(view, 0);
-  if (length <= read || length > MAX_FRAME_BYTES)
+  if (length <= read || length > MAX_FRAME_BYTES) {
     throw new FileCorruption(file.path, position, FAULT_WORDS.header);
+  }
   return length;
 }

@@ -215,14 +215,16 @@ export async function readManifest(
 ): Promise<Manifest> {
   const path = join(directory, manifestName(index));
   const manifest = decodeManifest(await readWhole(fileSystem, path));
-  if (manifest === "version")
+  if (manifest === "version") {
     throw new FatalError(
       "config",
       `${path}: a manifest of a version that this program does not know; ` +
         "next: start the version that wrote it; nothing was changed",
     );
-  if (manifest === "corrupt" || manifest.index !== index)
+  }
+  if (manifest === "corrupt" || manifest.index !== index) {
     throw new CorruptionError(`${path}: byte 0: the manifest is corrupt`);
+  }
   return manifest;
 }
 

@@ -208,8 +208,9 @@ export class Merger {
     outputs: readonly CompactedInput[],
   ): Promise<void> {
     const kept = new Set(outputs.map(({ path }) => path));
-    for (const { path } of read)
+    for (const { path } of read) {
       if (this.#files.has(path) && !kept.has(path)) await this.#files.remove(path);
+    }
   }
 
   /**
@@ -266,8 +267,9 @@ export class Merger {
           if (!isDataAt(view, at)) continue;
           const frame = frameAt(bytes, view, at);
           const { payload, records } = this.#read(input, position + at, frame);
-          if (records.length !== frame.header.recordCount)
+          if (records.length !== frame.header.recordCount) {
             throw new FileCorruption(input.path, position + at, "the frame miscounts its records");
+          }
           const going = visit({ header: frame.header, payload, records });
           if (!(going === true || (going !== false && (await going)))) return;
         }

@@ -58,8 +58,9 @@ export async function findCompactedLog(
   if (found.manifest === undefined && corruption !== undefined) return found;
   const leftovers = leftoversOf(names, found.manifest);
   await remove(fileSystem, directory, leftovers);
-  if (leftovers.length > 0)
+  if (leftovers.length > 0) {
     notes.push(`removed what an unfinished compaction left: ${leftovers.join(", ")}`);
+  }
   return found;
 }
 
@@ -175,10 +176,12 @@ function inspectFile(
     // A file with a corrupt head counts as not compressed, so that it is compressed again.
     const storedBytes =
       (await headFaultOf(opened)) === undefined ? storedBytesOf(opened) : undefined;
-    if (typeof footer === "string")
+    if (typeof footer === "string") {
       return { storedBytes, corruption: corrupt(at, "the footer is corrupt") };
-    if (FOOTER_COUNTS.some((count) => footer[count] !== file[count]))
+    }
+    if (FOOTER_COUNTS.some((count) => footer[count] !== file[count])) {
       return { storedBytes, corruption: corrupt(at, "the manifest describes another file") };
+    }
     return { storedBytes };
   });
 }

@@ -222,8 +222,9 @@ class CompactedWriter {
     if (this.#used + length > this.#slab.length) this.#newSlab(length);
     const { producer } = source;
     const baseOffset = (source.baseOffset + skip) as Offset;
-    if (this.#frameBytes >= this.#nextIndexEntryAt)
+    if (this.#frameBytes >= this.#nextIndexEntryAt) {
       this.#addIndexEntry(baseOffset, source.timestamp);
+    }
     this.#chain = encodeFrameInto(
       this.#slab,
       this.#view,
@@ -261,8 +262,9 @@ class CompactedWriter {
     lastIndex: LogIndex,
   ): Promise<Omit<CompactedFile, "name" | "settled">> {
     await this.flush();
-    if (this.#first === undefined || this.#last === undefined)
+    if (this.#first === undefined || this.#last === undefined) {
       throw new TypeError("a compacted file holds at least one frame");
+    }
     await this.#write([
       this.#indexEntries.subarray(0, this.#indexEntryCount * COMPACTED_INDEX_ENTRY_BYTES),
     ]);

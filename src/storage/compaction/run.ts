@@ -126,10 +126,11 @@ async function runSteps(merger: Merger, task: CompactionTask): Promise<Merged> {
     else {
       const { merge } = step;
       const result = await merger.run(merge, oldest);
-      for (const output of result.outputs)
+      for (const output of result.outputs) {
         outputs.push(
           merge.settles ? { ...output, file: { ...output.file, settled: true } } : output,
         );
+      }
       recordsDropped += result.recordsDropped;
       // The oldest merge has compared all records below its end with each other.
       const end = Math.max(cleanTo, merge.inputs.at(-1)?.nextOffset ?? 0);
@@ -285,8 +286,9 @@ function planTiers(task: CompactionTask): readonly Step[] {
   if (isMajorDue(task)) return [everything(inputs, rules)];
   const runs = runsOf(inputs, ({ bytes }) => tierOf(bytes, rules.segmentBytes));
   return runs.flatMap(({ members, label }) => {
-    if (label !== TIERS && members.length >= TIER_FACTOR)
+    if (label !== TIERS && members.length >= TIER_FACTOR) {
       return [mergeOf(members, rules.segmentBytes)];
+    }
     return members.map(keep);
   });
 }

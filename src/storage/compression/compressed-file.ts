@@ -219,8 +219,9 @@ export function decodeHead(bytes: Uint8Array): Head | "corrupt" | "version" {
   if (view.getUint32(crcAt, true) !== crc32(bytes.subarray(0, crcAt))) return "corrupt";
   if (view.getUint32(8, true) !== COMPRESSION_VERSION) return "version";
   const blocks: BlockPlace[] = [];
-  for (let at = HEAD_FIXED_BYTES; at < crcAt; at += PLACE_BYTES)
+  for (let at = HEAD_FIXED_BYTES; at < crcAt; at += PLACE_BYTES) {
     blocks.push({ storedBytes: view.getUint32(at, true), crc: view.getUint32(at + 4, true) });
+  }
   const head = {
     blockBytes: view.getUint32(12, true),
     logicalBytes: readU64(view, 16),

@@ -72,8 +72,9 @@ export function corruptionIn(thrown: unknown): string | undefined {
     const isOfFile = FILE_ERROR_CODES.includes(codeOf(thrown.cause));
     return isOfFile && READING_ACTIONS.includes(thrown.action) ? thrown.fact : undefined;
   }
-  if (thrown instanceof FatalError)
+  if (thrown instanceof FatalError) {
     return thrown.kind === "corruption" ? thrown.message : undefined;
+  }
   return thrown instanceof LogError && thrown.code === "CORRUPT" ? thrown.message : undefined;
 }
 

@@ -30,8 +30,9 @@ export class FilePool {
    * another file of the pool, because readers that hold one file and wait for another can deadlock.
    */
   async use<T>(path: string, read: (file: File) => Promise<T>): Promise<T> {
-    while (!this.#files.has(path) && !this.#hasRoom())
+    while (!this.#files.has(path) && !this.#hasRoom()) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    }
     const pooled = this.#take(path);
     try {
       return await read(await pooled.file);
@@ -51,8 +52,9 @@ export class FilePool {
   /** Closes the files in `directory`. The files of other logs stay open. */
   async close(directory: string): Promise<void> {
     const prefix = join(directory, "");
-    for (const path of [...this.#files.keys()])
+    for (const path of [...this.#files.keys()]) {
       if (path.startsWith(prefix)) await this.forget(path);
+    }
   }
 
   #take(path: string): PooledFile {
@@ -81,8 +83,9 @@ export class FilePool {
 
   async #makeRoom(): Promise<void> {
     if (this.#files.size < this.#maxFiles) return;
-    for (const [path, pooled] of this.#files)
+    for (const [path, pooled] of this.#files) {
       if (pooled.readers === 0) return this.#drop(path, pooled);
+    }
   }
 
   #drop(path: string, pooled: PooledFile): Promise<void> {

@@ -63,14 +63,16 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
     const firstSegment = segmentRef(body["firstSegment"]);
     const activeSegment = segmentRef(body["activeSegment"]);
     const lastIncluded = entryId(body["snapshot"]);
-    if (!isCount(currentTerm) || !isCount(incarnation) || typeof trusted !== "boolean")
+    if (!isCount(currentTerm) || !isCount(incarnation) || typeof trusted !== "boolean") {
       return undefined;
+    }
     if (votedFor !== undefined && !isText(votedFor)) return undefined;
     const { journal: journalId } = body;
     if (journalId !== undefined && !isCount(journalId)) return undefined;
     if (recent !== 0 && recent !== 1) return undefined;
-    if (firstSegment === "wrong" || activeSegment === "wrong" || lastIncluded === "wrong")
+    if (firstSegment === "wrong" || activeSegment === "wrong" || lastIncluded === "wrong") {
       return undefined;
+    }
     const reset = logStart(body["reset"], lastIncluded);
     const committed = entryId(body["committed"]);
     if (!isCount(compactedTo) || reset === "wrong" || committed === "wrong") return undefined;
@@ -150,15 +152,17 @@ export class HardStateStore {
     notes: string[],
   ): Promise<HardStateStore> {
     if (winnerOf(pair) !== undefined) notes.push(...repairNotes(pair));
-    else if (!unused)
+    else if (!unused) {
       notes.push(
         `neither ${pair.paths[0]} nor ${pair.paths[1]} holds a valid record: this node may have ` +
           `voted and cannot know, so it does not vote`,
       );
+    }
     const fresh = { record: FIRST_START, trusted: unused };
     const store = new HardStateStore(await PairedRecord.open(fileSystem, pair, fresh));
-    if (winnerOf(pair) !== undefined)
+    if (winnerOf(pair) !== undefined) {
       await store.update({ incarnation: store.current.incarnation + 1 });
+    }
     return store;
   }
 

@@ -81,8 +81,9 @@ export async function openIdentity(
   const value = found?.value ?? fresh;
   if (value === undefined) throw lost(pair);
   if (found !== undefined) notes.push(...repairNotes(pair));
-  else if (pair.files.some((file) => file.kind !== "absent"))
+  else if (pair.files.some((file) => file.kind !== "absent")) {
     notes.push(`a first start in ${pair.directory} was interrupted; it starts again`);
+  }
   return PairedRecord.open(fileSystem, pair, value);
 }
 

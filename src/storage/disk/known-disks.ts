@@ -67,8 +67,9 @@ function byNode<T>(
   const found = new Map<NodeId, T>();
   for (const fields of list as readonly unknown[]) {
     const value = isPlainObject(fields) ? read(fields) : undefined;
-    if (value === undefined || !isPlainObject(fields) || !isText(fields["nodeId"]))
+    if (value === undefined || !isPlainObject(fields) || !isText(fields["nodeId"])) {
       return undefined;
+    }
     found.set(fields["nodeId"], value);
   }
   return found;
@@ -113,11 +114,12 @@ export async function openKnownDisks(
 ): Promise<PairedRecord<KnownDisks>> {
   const found = winnerOf(pair)?.value;
   const opened = startedWith(found, identity, held);
-  if (found === undefined && pair.files.some(({ kind }) => kind === "corrupt"))
+  if (found === undefined && pair.files.some(({ kind }) => kind === "corrupt")) {
     notes.push(
       `neither ${pair.paths[0]} nor ${pair.paths[1]} holds a valid record: what this node ` +
         "knew of the other voters' disks is gone, and it asks them again",
     );
+  }
   const record = await PairedRecord.open(fileSystem, pair, opened);
   const isUnchanged = found?.beforeUnknown !== undefined && isSame(found.before, opened.before);
   if (found !== undefined && !isUnchanged) await record.save(opened);

@@ -98,8 +98,9 @@ class ChangedFile {
     const length = Math.max(0, Math.min(into.length, this.#size - position));
     const found = into.subarray(0, length).fill(0);
     const old = found.subarray(0, Math.max(0, this.#oldBytes - position));
-    if (this.#path !== undefined && old.length > 0)
+    if (this.#path !== undefined && old.length > 0) {
       await withFile(this.#beneath, this.#path, "read", (file) => file.read(old, position));
+    }
     for (const { position: at, bytes } of this.#written) {
       const from = Math.max(at, position);
       const to = Math.min(at + bytes.length, position + length);

@@ -30,13 +30,15 @@ export async function readRecordPair<T>(
 ): Promise<RecordPair<T>> {
   const names = listed ?? (await fileSystem.list(directory)) ?? [];
   const pair = await inspectPair(fileSystem, directory, format, names);
-  for (const [i, file] of pair.files.entries())
-    if (file.kind === "newer")
+  for (const [i, file] of pair.files.entries()) {
+    if (file.kind === "newer") {
       throw new FatalError(
         "config",
         `${pair.paths[i]} has format version ${file.version}, and this program knows ` +
           `${format.version}: start a newer Balsa on it (nothing was changed)`,
       );
+    }
+  }
   return pair;
 }
 
@@ -63,8 +65,9 @@ export async function readRecordFile<T>(
 ): Promise<RecordFile<T>> {
   return withFile(fileSystem, path, "read", async (file) => {
     const size = await file.size();
-    if (size > MAX_RECORD_FILE_BYTES)
+    if (size > MAX_RECORD_FILE_BYTES) {
       return { kind: "corrupt", byte: MAX_RECORD_FILE_BYTES, reason: `it has ${size} bytes` };
+    }
     return decodeRecord(format, await readAt(file, 0, size));
   });
 }
@@ -86,8 +89,9 @@ export function isWhole<T>({ files: [first, second] }: RecordPair<T>): boolean {
 /** Returns one sentence for each corrupt or missing file that {@link PairedRecord.open} repairs. */
 export function repairNotes<T>({ paths, files }: RecordPair<T>): readonly string[] {
   return files.flatMap((file, which) => {
-    if (file.kind === "corrupt")
+    if (file.kind === "corrupt") {
       return [`${paths[which]} was corrupt at byte ${file.byte} (${file.reason}); repaired`];
+    }
     return file.kind === "absent" ? [`${paths[which]} was absent; written again`] : [];
   });
 }
@@ -289,14 +293,17 @@ export function encodeRecord<T>(format: RecordFormat<T>, generation: number, val
 export function decodeRecord<T>(format: RecordFormat<T>, bytes: Uint8Array): RecordFile<T> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   if (bytes.length < BODY_AT) return corrupt(bytes.length, "the file ends before its header does");
-  if (buffer.toString("latin1", 0, VERSION_AT) !== format.magic)
+  if (buffer.toString("latin1", 0, VERSION_AT) !== format.magic) {
     return corrupt(0, `it does not begin with ${format.magic}`);
-  if (buffer.readUInt32LE(CRC_AT) !== crcOf(buffer))
+  }
+  if (buffer.readUInt32LE(CRC_AT) !== crcOf(buffer)) {
     return corrupt(CRC_AT, "its checksum does not match its bytes");
+  }
   const version = buffer.readUInt32LE(VERSION_AT);
   if (version > format.version) return { kind: "newer", version };
-  if (bytes.length !== format.fileBytes || version === 0)
+  if (bytes.length !== format.fileBytes || version === 0) {
     return corrupt(VERSION_AT, `version ${version} in ${bytes.length} bytes was never written`);
+  }
   return decodeBody(format, buffer);
 }
 
@@ -304,8 +311,9 @@ function decodeBody<T>(format: RecordFormat<T>, buffer: Buffer): RecordFile<T> {
   const generation = Number(buffer.readBigUInt64LE(GENERATION_AT));
   if (generation > MAX_STORED_NUMBER) return corrupt(GENERATION_AT, "an impossible generation");
   const bodyLength = buffer.readUInt32LE(BODY_LENGTH_AT);
-  if (bodyLength > buffer.length - BODY_AT || buffer.readUInt32LE(ZERO_AT) !== 0)
+  if (bodyLength > buffer.length - BODY_AT || buffer.readUInt32LE(ZERO_AT) !== 0) {
     return corrupt(BODY_LENGTH_AT, "an impossible length");
+  }
   const body = parse(buffer.toString("utf8", BODY_AT, BODY_AT + bodyLength));
   const value = body === undefined ? undefined : format.decode(body);
   if (value === undefined) return corrupt(BODY_AT, "its fields are not those of such a record");

@@ -40,8 +40,9 @@ export class RateLimiter {
 
   /** @throws LogError ABORTED if the run has been aborted. */
   check(): void {
-    if (this.#signal?.aborted === true)
+    if (this.#signal?.aborted === true) {
       throw new LogError("ABORTED", "the compaction was stopped; nothing was changed");
+    }
   }
 
   async #spend(bytes: number): Promise<void> {

@@ -218,6 +218,7 @@ async function fill(file: File, length: number): Promise<void> {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
     piece[at] = state >>> 24;
   }
-  for (let at = 0; at < length; at += piece.length)
+  for (let at = 0; at < length; at += piece.length) {
     await file.write([piece.subarray(0, Math.min(piece.length, length - at))], at);
+  }
 }

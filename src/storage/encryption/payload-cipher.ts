@@ -168,8 +168,9 @@ export class PayloadCipher {
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
     const [oldest] = this.#cipherKeys.keys();
-    if (this.#cipherKeys.size >= MAX_CIPHER_KEYS && oldest !== undefined)
+    if (this.#cipherKeys.size >= MAX_CIPHER_KEYS && oldest !== undefined) {
       this.#cipherKeys.delete(oldest);
+    }
     const made = this.#derive(key, randomValue, PAYLOAD_PURPOSE);
     this.#cipherKeys.set(name, made);
     return made;

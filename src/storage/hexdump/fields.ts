@@ -26,8 +26,9 @@ const TWO_32 = 0x1_0000_0000n;
 /** Reads a little-endian number of one to eight bytes. A bigint keeps large values exact. */
 function unsigned(view: DataView, at: number, length: number): bigint {
   let value = 0n;
-  for (let byte = length - 1; byte >= 0; byte--)
+  for (let byte = length - 1; byte >= 0; byte--) {
     value = (value << 8n) | BigInt(view.getUint8(at + byte));
+  }
   return value;
 }
 

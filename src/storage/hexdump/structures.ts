@@ -116,8 +116,9 @@ export async function inspectSubject(
   const isCompacted = isCompactedPath(file);
   const path = join(join(directory, isCompacted ? SNAPSHOT_DIRECTORY : LOG_DIRECTORY), file);
   if (file.includes("/") || !(await exists(fileSystem, path))) return [];
-  if (isCompacted)
+  if (isCompacted) {
     return [pictureOfStructure(await withFile(fileSystem, path, "read", compactedFooterOf))];
+  }
   return "index" in subject
     ? inspectEntry(fileSystem, path, subject.index)
     : inspectSegment(fileSystem, path);
@@ -135,8 +136,9 @@ export async function inspectEntry(
   const isFrame = ({ kind }: StructurePicture): boolean => kind === "frame";
   const look = async (left?: UnflushedGroups): Promise<readonly StructurePicture[]> => {
     const found: StructurePicture[] = [];
-    for await (const structure of structuresAround(fileSystem, logFile, index, left))
+    for await (const structure of structuresAround(fileSystem, logFile, index, left)) {
       if (structure.index === index) found.push(pictureOfStructure(structure));
+    }
     return found.toSorted((one, other) => Number(isFrame(other)) - Number(isFrame(one)));
   };
   const found = await look();
@@ -152,9 +154,11 @@ export async function inspectSegment(
   logFile: string,
 ): Promise<readonly StructurePicture[]> {
   const found: StructurePicture[] = [];
-  for await (const structure of structuresAround(fileSystem, logFile, 0))
-    if (structure.kind === "footer" || structure.kind === "index header")
+  for await (const structure of structuresAround(fileSystem, logFile, 0)) {
+    if (structure.kind === "footer" || structure.kind === "index header") {
       found.push(pictureOfStructure(structure));
+    }
+  }
   return found;
 }
 
@@ -195,10 +199,12 @@ export async function* segmentStructuresIn(
 ): AsyncIterable<Structure> {
   const left = await journals.leftOf(path);
   let last: FrameHeader | undefined;
-  for (const summary of await summarizeSegments(fileSystem, path))
+  for (const summary of await summarizeSegments(fileSystem, path)) {
     if (path.endsWith(".index")) yield* structuresOfIndex(fileSystem, summary.indexPath);
-    else if (summary.logBytes !== undefined)
+    else if (summary.logBytes !== undefined) {
       last = (yield* structuresOfLog(fileSystem, summary)) ?? last;
+    }
+  }
   yield* structuresOfJournal(left, last);
 }
 
@@ -207,8 +213,9 @@ function* structuresOfJournal(
   last: FrameHeader | undefined,
 ): Iterable<Structure> {
   // A frame may span several slots of the journal, so its bytes are not read from the file again.
-  for (const frame of dumpJournal(left, last))
+  for (const frame of dumpJournal(left, last)) {
     yield structureOfFrame(frame, frame.bytes ?? NOTHING);
+  }
 }
 
 async function* structuresOfLog(
@@ -332,8 +339,9 @@ async function* compactedIn(fileSystem: FileSystem, path: string): AsyncIterable
         opened = await fileSystem.open(frame.file, "read");
       }
       // A corrupt footer is skipped here, because `endOf` yields it.
-      if (frame.header !== undefined || frame.length === undefined)
+      if (frame.header !== undefined || frame.length === undefined) {
         yield await frameOf(opened, frame);
+      }
     }
     if (opened !== undefined) yield* endOf(opened);
   } finally {
@@ -344,7 +352,7 @@ async function* compactedIn(fileSystem: FileSystem, path: string): AsyncIterable
 async function* endOf(opened: File): AsyncIterable<Structure> {
   const size = await opened.size();
   const footer = await readCompactedFooter(opened, size);
-  if (typeof footer === "object")
+  if (typeof footer === "object") {
     for (let number = 0; number < footer.rows; number++) {
       const position = footer.frameBytes + number * COMPACTED_INDEX_ENTRY_BYTES;
       const bytes = await readAt(opened, position, COMPACTED_INDEX_ENTRY_BYTES);
@@ -353,6 +361,7 @@ async function* endOf(opened: File): AsyncIterable<Structure> {
       const fields = readFields(bytes, position, COMPACTED_INDEX_ENTRY_FIELDS);
       yield { ...plain("row", opened.path, position), fields, fault };
     }
+  }
   yield await compactedFooterOf(opened);
 }
 

@@ -192,8 +192,9 @@ export function encodeSlot(slot: Buffer, header: SlotHeader, record: Buffer): vo
 
 /** Decodes one copy of a slot. Returns undefined if it was never written, is torn or is corrupt. */
 export function decodeSlotHeader(copy: Uint8Array): SlotHeader | undefined {
-  if (copy.length < JOURNAL_COPY_BYTES || !MAGIC.equals(copy.subarray(0, MAGIC.length)))
+  if (copy.length < JOURNAL_COPY_BYTES || !MAGIC.equals(copy.subarray(0, MAGIC.length))) {
     return undefined;
+  }
   const view = viewOf(copy);
   if (view.getUint32(CRC_AT, true) !== crcOf(copy)) return undefined;
   return {

@@ -68,7 +68,8 @@ export class LogJournal implements JournalUser {
   async #join(journalId: number): Promise<void> {
     this.#hasJoined = true;
     this.#node.join(this.logId);
-    if (this.#hardState.current.journalId !== journalId)
+    if (this.#hardState.current.journalId !== journalId) {
       await this.#hardState.update({ journalId });
+    }
   }
 }

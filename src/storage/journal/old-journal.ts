@@ -62,8 +62,9 @@ export async function readOldJournal(
     const groups = copies.map((at) => decodeCopy(bytes.subarray(at, at + JOURNAL_COPY_BYTES), at));
     const intact = groups.find((group) => group !== undefined);
     slots.push(intact);
-    if (intact !== undefined)
+    if (intact !== undefined) {
       brokenCopies.push(...copies.filter((_, at) => groups[at] === undefined));
+    }
   }
   const groups = slots.flatMap((group) => group ?? []).sort((a, b) => b.sequence - a.sequence);
   return { groups, brokenCopies, corruptGroup: corruptSlot(slots, groups[0]?.sequence) };
@@ -97,8 +98,9 @@ export function lostGroup(
   last: number,
 ): JournalFault | undefined {
   const newest = groups[0]?.frames;
-  if (corruptGroup === undefined || newest === undefined || newest.header(0).index <= last + 1)
+  if (corruptGroup === undefined || newest === undefined || newest.header(0).index <= last + 1) {
     return undefined;
+  }
   return { byte: corruptGroup, what: `both copies of a group after entry ${last} are corrupt` };
 }
 

@@ -67,8 +67,9 @@ function entryAfter(end: LogEnd, groups: readonly JournaledGroup[]): JournaledEn
   for (const group of groups) {
     const { frames } = group;
     const at = end.last.index + 1 - frames.header(0).index;
-    if (at >= 0 && at < frames.count && followFault(end, frames, at, at) === undefined)
+    if (at >= 0 && at < frames.count && followFault(end, frames, at, at) === undefined) {
       return { frame: frames.frame(at), position: group.positionOf(frames.start(at)) };
+    }
   }
   return undefined;
 }

@@ -181,8 +181,9 @@ export class JournalRing {
     const bytes = count * SLOT_BYTES;
     const beforeEnd = Math.min(bytes, this.slots * SLOT_BYTES - position);
     await this.#file.writeAndSync([this.#encoded.subarray(0, beforeEnd)], position);
-    if (beforeEnd < bytes)
+    if (beforeEnd < bytes) {
       await this.#file.writeAndSync([this.#encoded.subarray(beforeEnd, bytes)], 0);
+    }
   }
 
   /**

@@ -92,8 +92,9 @@ export async function writeSavedGroups(
   const bytes = encode(saved);
   const beside = join(directory, UNFINISHED);
   await removeIfPresent(fileSystem, beside);
-  for (const name of COPIES)
+  for (const name of COPIES) {
     await replaceFile(fileSystem, join(directory, name), beside, (file) => file.write([bytes], 0));
+  }
 }
 
 /**

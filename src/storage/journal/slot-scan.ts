@@ -107,9 +107,9 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
     let isOverwritten = false;
     for (const position of copiesOf(newest, sequence)) {
       const found = copies[position / JOURNAL_COPY_BYTES];
-      if (typeof found === "object" && found.id === newest.id)
+      if (typeof found === "object" && found.id === newest.id) {
         isWritten ||= found.sequence === sequence;
-      else if (found !== unused) {
+      } else if (found !== unused) {
         bad.push(position);
         isOverwritten ||= found === "zeros" || found === "garbage";
       }

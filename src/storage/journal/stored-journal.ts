@@ -169,8 +169,9 @@ export class StoredJournal {
     if (log.logId === DEFAULT_LOG.id) return undefined;
     const { corruptFile, file, saved } = (await readSavedGroups(this.#fileSystem, log.path)) ?? {};
     if (file === undefined) return undefined;
-    if (saved === undefined)
+    if (saved === undefined) {
       return { file, groups: [], isSaved: true, faultAt: () => CORRUPT_SAVED_GROUPS };
+    }
     if (journalId !== undefined && journalId !== saved.journalId) return undefined;
     return { file, groups: saved.groups, isSaved: true, corruptFile, faultAt: () => undefined };
   }

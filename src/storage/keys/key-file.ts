@@ -129,8 +129,9 @@ export class KeyFileEncoder {
       this.#at = (pageBlock(this.#fences.length) - this.#firstBlock) * BLOCK_BYTES;
       this.#fences.push(pairs.getUint32(at, true));
     }
-    if (beginsPage || comparePairs(pairs, at, view, this.#at - PAIR_BYTES) !== 0)
+    if (beginsPage || comparePairs(pairs, at, view, this.#at - PAIR_BYTES) !== 0) {
       this.#addToFilter(pairs.getUint32(at + 4, true), pairs.getUint32(at + 8, true));
+    }
     copyPair(pairs, at, view, this.#at);
     this.#at += PAIR_BYTES;
     this.#pairs++;
@@ -213,8 +214,9 @@ export async function readBlocks(
   for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
     const number = first + at / BLOCK_BYTES;
     const crc = blockCrc(file, number, bytes.subarray(at, at + BLOCK_BYTES));
-    if (at + BLOCK_BYTES > length || crc !== view.getUint32(at + BLOCK_CRC_AT, true))
+    if (at + BLOCK_BYTES > length || crc !== view.getUint32(at + BLOCK_CRC_AT, true)) {
       throw new FileCorruption(opened.path, number * BLOCK_BYTES, "a checksum is wrong");
+    }
   }
   return view;
 }
@@ -225,8 +227,9 @@ export type ReadBlocks = (first: number, count: number) => Promise<DataView>;
 /** Reads all blocks of a file, so that `read` checks them. */
 export async function verifyKeyFile(file: KeyFile, read: ReadBlocks): Promise<void> {
   const blocks = blocksOf(file.fences.length);
-  for (let first = 0; first < blocks; first += CHUNK_BLOCKS)
+  for (let first = 0; first < blocks; first += CHUNK_BLOCKS) {
     await read(first, Math.min(CHUNK_BLOCKS, blocks - first));
+  }
 }
 
 /** Goes through all pairs of a key file in order. */

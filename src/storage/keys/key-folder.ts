@@ -37,8 +37,9 @@ export class KeyFolder {
   /** Lists the files by their first offset, the longest first. It deletes unfinished files. */
   async list(): Promise<KeySpan[]> {
     const names = (await this.#fileSystem.list(this.#path)) ?? [];
-    for (const name of names.filter((one) => one.endsWith(UNFINISHED)))
+    for (const name of names.filter((one) => one.endsWith(UNFINISHED))) {
       await this.#fileSystem.unlink(join(this.#path, name));
+    }
     const spans = names.flatMap((name) => parseKeyFileName(name) ?? []);
     return spans.sort((a, b) => a.from - b.from || b.end - a.end);
   }

@@ -63,8 +63,9 @@ export function comparePairs(one: DataView, at: number, other: DataView, otherAt
 }
 
 export function copyPair(from: DataView, at: number, to: DataView, toAt: number): void {
-  for (let byte = 0; byte < PAIR_BYTES; byte += 4)
+  for (let byte = 0; byte < PAIR_BYTES; byte += 4) {
     to.setUint32(toAt + byte, from.getUint32(at + byte, true), true);
+  }
 }
 
 export function pairArray(pairs: number): DataView {

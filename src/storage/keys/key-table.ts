@@ -82,16 +82,18 @@ export class KeyTable {
       }
     }
     const sorted = pairArray(order.length);
-    for (let rank = 0; rank < order.length; rank++)
+    for (let rank = 0; rank < order.length; rank++) {
       copyPair(pairs, (order[rank] as number) * PAIR_BYTES, sorted, rank * PAIR_BYTES);
+    }
     return sorted;
   }
 
   /** Yields the positions of a key's pairs, newest first. */
   *#positionsOf(digest: KeyDigest): Generator<number> {
     let number = this.#newest[(digest[0] as number) & (this.#newest.length - 1)] as number;
-    for (; number >= 0; number = this.#previous[number] as number)
+    for (; number >= 0; number = this.#previous[number] as number) {
       if (compareDigest(this.#pairs, number * PAIR_BYTES, digest) === 0) yield number * PAIR_BYTES;
+    }
   }
 
   #link(number: number): void {
@@ -121,10 +123,12 @@ function orderOf(words: Uint32Array): Uint32Array {
   for (let at = 0; at < order.length; at++) order[at] = at;
   for (let shift = 0; shift < 32; shift += RADIX_BITS) {
     const starts = new Uint32Array(RADIX + 1);
-    for (let at = 0; at < words.length; at++)
+    for (let at = 0; at < words.length; at++) {
       (starts[(((words[at] as number) >>> shift) & (RADIX - 1)) + 1] as number)++;
-    for (let digit = 1; digit < RADIX; digit++)
+    }
+    for (let digit = 1; digit < RADIX; digit++) {
       (starts[digit] as number) += starts[digit - 1] as number;
+    }
     for (let rank = 0; rank < order.length; rank++) {
       const at = order[rank] as number;
       next[(starts[((words[at] as number) >>> shift) & (RADIX - 1)] as number)++] = at;

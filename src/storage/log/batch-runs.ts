@@ -18,9 +18,9 @@ export function newestBatches(segments: readonly Segment[], from: number): reado
     for (let index = Math.max(first, segment.firstIndex); index <= segment.lastIndex; index++) {
       const { offset, recordCount } = segment.indexEntries.indexEntry(index as LogIndex);
       const last = runs.at(-1);
-      if (last?.recordCount === recordCount && last.lastIndex === index - 1)
+      if (last?.recordCount === recordCount && last.lastIndex === index - 1) {
         runs[runs.length - 1] = { ...last, lastIndex: index };
-      else runs.push({ firstIndex: index, lastIndex: index, baseOffset: offset, recordCount });
+      } else runs.push({ firstIndex: index, lastIndex: index, baseOffset: offset, recordCount });
     }
   }
   return runs;

@@ -110,8 +110,9 @@ export class EntryRewriter {
       frame.header.baseOffset !== indexEntry.offset ||
       frame.header.timestamp !== indexEntry.timestamp ||
       bytes.length !== indexEntry.length
-    )
+    ) {
       throw refused(`the frame is not the entry ${index} of term ${term} that this log had`);
+    }
     return frame;
   }
 

@@ -144,11 +144,12 @@ export class FrameReader {
       } catch (thrown) {
         if (!(thrown instanceof IndexEntryCorruption)) throw thrown;
         if (!this.#contents.segments.holds(thrown.segment)) throw this.#contents.trimmedError();
-        if (tries > MAX_TRIES)
+        if (tries > MAX_TRIES) {
           throw new CorruptionError(
             `${thrown.message}; it was written again, and is corrupt again`,
             "next: replace the disk",
           );
+        }
         this.#contents.foundCorrupt(await this.#sealedRepair.rebuildIndexEntries(thrown));
       }
     }
@@ -175,8 +176,9 @@ export class FrameReader {
     const last = Math.min(upTo, segment.lastIndex) as LogIndex;
     assert(first <= last, "a run holds at least one frame");
     const start = await this.#startOf(segment, first, last, trail);
-    if (segment.sealed && segment.storedBytes !== undefined)
+    if (segment.sealed && segment.storedBytes !== undefined) {
       trail?.note("frame", "the file is compressed: a read inflates the blocks with its bytes");
+    }
     const { position, length, term, chain } = start.indexEntry;
     return this.#files.pool.use(this.#files.logPath(segment.stem), async (opened) => {
       const file = trail?.watch("frame", opened) ?? opened;

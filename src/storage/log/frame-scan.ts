@@ -107,8 +107,9 @@ export class FrameWalk {
   /** Where the next segment must begin if this segment ends here. Undefined if that is unknown. */
   get nextStart(): SegmentStart | undefined {
     const { nextIndex: firstIndex, nextOffset: baseOffset, lastTerm, lastChain } = this;
-    if (firstIndex === undefined || baseOffset === undefined || lastChain === undefined)
+    if (firstIndex === undefined || baseOffset === undefined || lastChain === undefined) {
       return undefined;
+    }
     return { firstIndex, baseOffset, prevTerm: lastTerm, prevChain: lastChain };
   }
 
@@ -326,20 +327,22 @@ export class SegmentWalk extends FrameWalk {
     }
     const intact = found.isNext ? found.header : undefined;
     const follows = intact !== undefined && found.follows;
-    if (indexEntry !== undefined && !this.#continues(indexEntry))
+    if (indexEntry !== undefined && !this.#continues(indexEntry)) {
       return lost(
         corruptionAt(place, `${what}, and its index entry does not continue the entry before it`),
       );
+    }
     if (
       indexEntry !== undefined &&
       intact !== undefined &&
       follows !== (intact.chain === indexEntry.chain)
-    )
+    ) {
       return lost(
         corruptionAt(place, `${what}, and its header and its index entry contradict each other`),
       );
+    }
     const identity = indexEntry ?? (follows ? indexEntryOf(intact, position) : undefined);
-    if (identity === undefined)
+    if (identity === undefined) {
       return lost(
         corruptionAt(
           place,
@@ -347,6 +350,7 @@ export class SegmentWalk extends FrameWalk {
             "so it is unknown which entry it was",
         ),
       );
+    }
     this.pass(identity, identity.offset, identity.length);
     return { kind: "faulty", indexEntry: identity, what, proof };
   }
@@ -398,8 +402,9 @@ function findHeader(
     if (firstLow !== undefined && view.getUint32(at + 32, true) !== firstLow) continue;
     const header = decodeHeader(bytes, at, view);
     if (typeof header === "string" || header.index < index) continue;
-    if (segmentFirstIndex === undefined || header.segmentFirstIndex === segmentFirstIndex)
+    if (segmentFirstIndex === undefined || header.segmentFirstIndex === segmentFirstIndex) {
       return { at, header };
+    }
   }
   return undefined;
 }

@@ -107,11 +107,12 @@ export class IndexEntryPages implements Holder {
   #dropPages(segment: SealedSegment): void {
     this.#epoch++;
     this.#bounds.delete(segment.stem);
-    for (const [key, page] of [...this.#pages])
+    for (const [key, page] of [...this.#pages]) {
       if (key.startsWith(`${segment.stem} `)) {
         this.#pages.delete(key);
         page.catch(() => undefined);
       }
+    }
   }
 
   /**
@@ -141,8 +142,9 @@ export class IndexEntryPages implements Holder {
     if (this.#bounds.get(segment.stem) === undefined) {
       const guess = guessPage(segment, key, target);
       trail?.note("index", `if ${key}s grow evenly, page ${guess + 1} of the index has it`);
-      if (trail !== undefined && this.#pages.has(pageKey(segment, guess)))
+      if (trail !== undefined && this.#pages.has(pageKey(segment, guess))) {
         trail.note("index", "that page is in memory");
+      }
       const guessed = await this.#page(segment, guess, trail);
       if (this.#settles(guessed, key, target)) return this.#floorIn(guessed, key, target, trail);
       trail?.note("index", "it is not on that page, so the node notes where each page begins");
@@ -189,8 +191,9 @@ export class IndexEntryPages implements Holder {
     for (let from = 0; from < bounds.pages; from += SURVEY_PAGES) {
       const to = Math.min(bounds.pages, from + SURVEY_PAGES) - 1;
       const piece = await this.#load(segment, from, to, trail);
-      for (let at = 0; at < piece.count; at += PAGE_INDEX_ENTRIES)
+      for (let at = 0; at < piece.count; at += PAGE_INDEX_ENTRIES) {
         bounds.add(this.#indexEntryAt(piece, at));
+      }
       const found = bounds.pageOf(key, target);
       this.#keep(piece, found);
       this.#keep(piece, found + 1);
@@ -294,12 +297,13 @@ export class IndexEntryPages implements Holder {
       return 0;
     });
     trail?.read("index", file, position, filled);
-    if (filled < bytes.length)
+    if (filled < bytes.length) {
       throw new IndexEntryCorruption(
         segment,
         version,
         `${file}: byte ${position + filled}: index entries are missing`,
       );
+    }
     return { segment, number, view: viewOf(bytes), count, version, epoch };
   }
 }

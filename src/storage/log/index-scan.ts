@@ -62,8 +62,9 @@ export async function scanIndexEntries(
   if (header === "version") throw unknownVersion(place, "the header is");
   const fault = typeof header !== "string" ? undefined : faultWords(header, file === undefined);
   const start = typeof header === "string" ? expected : header;
-  if (start === undefined)
+  if (start === undefined) {
     throw corruptionAt(place, `${fault}, and nothing else says where the segment begins`);
+  }
   const rest = bytes.subarray(Math.min(INDEX_HEADER_BYTES, filled), filled);
   const window = new IndexWindow(file, start, rest, windowSlots);
   const slots = Math.floor(Math.max(0, fileBytes - INDEX_HEADER_BYTES) / INDEX_ENTRY_BYTES);

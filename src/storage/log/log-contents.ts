@@ -290,8 +290,9 @@ export class SegmentList {
   /** The segment that holds the entry at `index`. */
   holding(index: LogIndex): Segment {
     const segment = this.#segments[this.#lastPosition(({ firstIndex }) => firstIndex <= index)];
-    if (segment === undefined || segment.lastIndex < index)
+    if (segment === undefined || segment.lastIndex < index) {
       failInvariant(`the log does not hold entry ${index}`);
+    }
     return segment;
   }
 

@@ -50,8 +50,9 @@ export class LogStartMover {
     const { segments } = this.#contents;
     let count = segments.immutableUpTo(to);
     const ends = (at: number) => segments.all[at - 1]?.lastIndex;
-    for (let end = ends(count); end !== undefined && !this.#hasCheckpoint(end); end = ends(count))
+    for (let end = ends(count); end !== undefined && !this.#hasCheckpoint(end); end = ends(count)) {
       count--;
+    }
     const gone = this.#drop(count);
     await this.#removeFiles(gone, recorded, halfway);
     return gone.map((segment) => segment.status());

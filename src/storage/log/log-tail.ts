@@ -81,8 +81,9 @@ function startsSegment(
   const bytes = tail.segmentBytes + frameBytes;
   if (!hasRecords && !tail.segmentHasRecords && bytes <= MIN_BYTES_WITHOUT_RECORDS) return false;
   if (bytes > settings.segmentBytes) return true;
-  if (tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES && bytes > (settings.minBytes ?? 0))
+  if (tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES && bytes > (settings.minBytes ?? 0)) {
     return true;
+  }
   if (settings.segmentMs === undefined) return false;
   return timestamp - tail.segmentFirstTimestamp >= settings.segmentMs;
 }
@@ -163,8 +164,9 @@ export function parseBlock(bytes: Uint8Array, prevChain: number | undefined): Fr
   let chain = prevChain;
   for (let at = 0; at < bytes.length; ) {
     const length = checkFrame(view, at, chain);
-    if (typeof length === "string")
+    if (typeof length === "string") {
       throw new LogError("CORRUPT", `byte ${at} of received frames: ${FAULT_WORDS[length]}`);
+    }
     chain = headerChainAt(view, at);
     at += length;
   }
@@ -201,8 +203,9 @@ export function followFault(
   last = frames.count - 1,
 ): string | undefined {
   const { nextOffset, chain, timestamp, segmentFirstIndex } = end;
-  if (!chainFollowsAt(frames.view, frames.start(first), chain))
+  if (!chainFollowsAt(frames.view, frames.start(first), chain)) {
     return "frames continue the tail's chain";
+  }
   let { index, term }: { index: number; term: number } = end.last;
   let offset: number = nextOffset;
   let time = timestamp;
@@ -213,11 +216,13 @@ export function followFault(
     if (header.index !== index + 1) return "indexes have no gaps";
     if (header.baseOffset !== offset) return "offsets have no gaps";
     if (header.term < term) return "terms never fall";
-    if (header.timestamp < time && !timeMayFallAt(frames.frame(at)))
+    if (header.timestamp < time && !timeMayFallAt(frames.frame(at))) {
       return "timestamps fall only where a time period starts";
+    }
     if ((header.type === "data") !== recordCount > 0) return "only data has records";
-    if (ofSegment !== segment && ofSegment !== index + 1)
+    if (ofSegment !== segment && ofSegment !== index + 1) {
       return "an entry continues or starts a segment";
+    }
     index++;
     term = header.term;
     offset += recordCount;

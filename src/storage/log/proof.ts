@@ -46,10 +46,12 @@ export function countProven(slots: number, isIntact: (position: number) => boole
  */
 export function whySynced(index: number, evidence: Evidence): string | undefined {
   const { footerLastIndex, nextFirstIndex, lastIndexed, knownCommit } = evidence;
-  if (footerLastIndex !== undefined)
+  if (footerLastIndex !== undefined) {
     return index <= footerLastIndex ? "the footer proves that it was synced" : undefined;
-  if (nextFirstIndex !== undefined)
+  }
+  if (nextFirstIndex !== undefined) {
     return index < nextFirstIndex ? "the next segment proves that it was synced" : undefined;
+  }
   if (index <= lastIndexed) return "its index entry proves that it was synced";
   if (index <= knownCommit) return "a later index entry knows that it was committed";
   return undefined;

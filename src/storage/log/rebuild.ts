@@ -196,11 +196,16 @@ async function rebuildLog(
         }
       }
       const { frameBytes, lastIndex, lastChain } = segment;
-      if (walk.index !== lastIndex + 1 || walk.position !== frameBytes || walk.chain !== lastChain)
+      if (
+        walk.index !== lastIndex + 1 ||
+        walk.position !== frameBytes ||
+        walk.chain !== lastChain
+      ) {
         throw corruptionAt(
           { file: path, byte: walk.position, index: walk.index },
           "the frames do not end where the footer says",
         );
+      }
       if (faulty.length > 0) await copyBytes(old, file, frameBytes, await old.size());
       else await file.write([await footerOf(old, segment, statistics)], frameBytes);
     });
@@ -221,11 +226,12 @@ async function footerOf(
   const same =
     typeof before !== "object" ||
     (footer !== undefined && Buffer.compare(footer, encodeFooter(before)) === 0);
-  if (footer === undefined || !same)
+  if (footer === undefined || !same) {
     throw corruptionAt(
       { file: old.path, byte: frameBytes },
       "each frame is intact, but together they do not match the footer's SHA-256",
     );
+  }
   return footer;
 }
 

@@ -66,8 +66,9 @@ export class SealedSegment {
 
   /** Returns the segment's status, which is cached because it is read often for every segment. */
   status(): SegmentStatus {
-    if (this.#status !== undefined && this.#status.storedBytes === this.storedBytes)
+    if (this.#status !== undefined && this.#status.storedBytes === this.storedBytes) {
       return this.#status;
+    }
     this.#status = {
       file: `${this.stem}.log`,
       state: "sealed",

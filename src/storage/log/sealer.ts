@@ -69,8 +69,9 @@ export class Sealer {
 
   async #drain(): Promise<void> {
     try {
-      for (let next = this.#next(); next !== undefined; next = this.#next())
+      for (let next = this.#next(); next !== undefined; next = this.#next()) {
         await this.#seal(next.segment, next.files);
+      }
       this.#run = undefined;
     } catch (thrown) {
       // `#run` stays set, so nothing is sealed after a failure.

@@ -90,7 +90,7 @@ export class SegmentVerifier {
     let bytes = 0;
     if (from === segment.firstIndex) bytes += await this.#checkIndexEntries(segment);
     let last = from;
-    if (!this.#contents.faults.has(from))
+    if (!this.#contents.faults.has(from)) {
       try {
         const run = await this.#reader.readSegment(segment, from, maxBytes, segment.lastIndex);
         bytes += run.byteLength;
@@ -98,6 +98,7 @@ export class SegmentVerifier {
       } catch (thrown) {
         if (!(thrown instanceof LogError)) throw thrown;
       }
+    }
     if (last === segment.lastIndex) bytes += await this.#checkFooter(segment);
     this.#next = (last + 1) as LogIndex;
     return Math.max(bytes, 1);
@@ -114,8 +115,9 @@ export class SegmentVerifier {
         return file.size();
       });
       const same = Buffer.compare(header, encodeIndexHeader(segment.start)) === 0;
-      if (!same || size !== INDEX_HEADER_BYTES + bytes)
+      if (!same || size !== INDEX_HEADER_BYTES + bytes) {
         throw new IndexEntryCorruption(segment, version, `${path}: not the file that was written`);
+      }
       return size;
     });
   }
@@ -129,8 +131,12 @@ export class SegmentVerifier {
     const intact = typeof footer === "object" && footer.lastChain === segment.lastChain;
     const why = intact ? head?.what : "footer written again";
     // A footer is computed from all frames, so it can be rewritten only when none is corrupt.
-    if (why !== undefined && !this.#contents.faults.touches(segment.firstIndex, segment.lastIndex))
+    if (
+      why !== undefined &&
+      !this.#contents.faults.touches(segment.firstIndex, segment.lastIndex)
+    ) {
       await this.#sealedRepair.rewrite(segment, why);
+    }
     return segment.fileBytes - segment.frameBytes;
   }
 }

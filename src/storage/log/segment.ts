@@ -137,8 +137,9 @@ export class OpenSegment {
   /** Forgets the entries from `from` on. */
   cut(from: LogIndex): void {
     const kept = this.#nonData.findLastIndex((index) => index < from) + 1;
-    for (const index of this.#nonData.splice(kept))
+    for (const index of this.#nonData.splice(kept)) {
       this.#nonDataBytes -= this.indexEntries.indexEntry(index).length;
+    }
     this.indexEntries.cut(from);
     if (this.#rollIndex !== undefined && this.#rollIndex >= from) this.#rollIndex = undefined;
   }

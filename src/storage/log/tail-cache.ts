@@ -263,9 +263,9 @@ export class TailCache implements Holder {
     memory.set(bytes, used);
     slab.used += bytes.length;
     const last = this.#chunks.at(-1);
-    if (last?.slab === slab && last.bytes.byteOffset + last.bytes.length === used)
+    if (last?.slab === slab && last.bytes.byteOffset + last.bytes.length === used) {
       last.bytes = memory.subarray(last.bytes.byteOffset, slab.used);
-    else {
+    } else {
       slab.chunks++;
       this.#chunks.push({ firstIndex, start, bytes: memory.subarray(used, slab.used), slab });
     }
@@ -292,8 +292,9 @@ export class TailCache implements Holder {
 
   #growStarts(): void {
     const grown = new Float64Array(this.#starts.length * 2);
-    for (let index = this.#first; index < this.#next; index++)
+    for (let index = this.#first; index < this.#next; index++) {
       grown[index % grown.length] = this.#startOf(index);
+    }
     this.#starts = grown;
   }
 

@@ -33,8 +33,9 @@ export class TermRuns {
     assert(prev.index < this.#next, "the entries up to this one are removed");
     this.#prev = prev;
     const first = prev.index + 1;
-    while (this.#runs.length > 0 && (this.#runs[1]?.first ?? this.#next) <= first)
+    while (this.#runs.length > 0 && (this.#runs[1]?.first ?? this.#next) <= first) {
       this.#runs.shift();
+    }
     const [oldest] = this.#runs;
     if (oldest !== undefined && oldest.first < first) this.#runs[0] = { ...oldest, first };
   }

@@ -171,8 +171,9 @@ export class WriteAheadLog {
   /** Reads a segment's footer and index if its {@link nonDataBytes} are unknown. */
   async measureNonData(firstIndex: LogIndex): Promise<void> {
     const found = this.#beginningAt(firstIndex);
-    if (found?.sealed === true && found.nonDataBytes === undefined && !this.#halt.stopped)
+    if (found?.sealed === true && found.nonDataBytes === undefined && !this.#halt.stopped) {
       await this.#halt.guard(this.#lookup.measureNonData(found));
+    }
   }
 
   #beginningAt(firstIndex: LogIndex): Segment | undefined {

@@ -138,8 +138,9 @@ export class LogWriter {
 
   async #drain(): Promise<void> {
     try {
-      for (let work = this.#work.shift(); work !== undefined; work = this.#work.shift())
+      for (let work = this.#work.shift(); work !== undefined; work = this.#work.shift()) {
         await (typeof work === "object" ? this.#writeGroup(this.#takeGroup(work)) : work());
+      }
       this.#isDraining = false;
     } catch (thrown) {
       // `#run` never resolves, because nothing may be written after a failure.
@@ -164,8 +165,9 @@ export class LogWriter {
     if (!isEmptyGroup(group)) segment.files ??= await this.#roll(segment);
     const journal = this.#journalFor(group);
     // Earlier entries must be durable first: in the journal, or in the segment with index entries.
-    if (journal !== undefined && this.#contents.durable < group.first - 1)
+    if (journal !== undefined && this.#contents.durable < group.first - 1) {
       await this.#indexEntries.idle();
+    }
     // A truncation may empty the group during any wait.
     const isJournaled =
       journal !== undefined && !isEmptyGroup(group) && (await journal.write(this.#encoded(group)));
@@ -240,8 +242,9 @@ export class LogWriter {
     segment.diskBytes = position + cache.byteLength(first, group.last);
     const synced = files.log.writeAndSync(chunks, position);
     // Compute the digest while the disk is busy with the write.
-    if (segment.digest?.length === position)
+    if (segment.digest?.length === position) {
       for (const chunk of chunks) segment.digest.update(chunk);
+    }
     await synced;
     if (isEmptyGroup(group)) return indexed?.();
     cache.fitInto(this.#files.budgets.frameShare);

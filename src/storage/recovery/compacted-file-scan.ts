@@ -76,12 +76,12 @@ class CompactedCheck {
   async run(counts: VerifyCounts): Promise<readonly VerifyFinding[]> {
     const listed = this.#listed;
     const size = await this.#file.size();
-    if (listed !== undefined && size !== listed.bytes)
+    if (listed !== undefined && size !== listed.bytes) {
       this.#corrupt(
         Math.min(size, listed.bytes),
         `${size} bytes; its manifest says ${listed.bytes}`,
       );
-    else await this.#check(size);
+    } else await this.#check(size);
     const fault = await headFaultOf(this.#file);
     if (fault !== undefined) this.#findings.push(corruptHead(this.#file.path, fault));
     counts.files++;
@@ -109,8 +109,9 @@ class CompactedCheck {
     await this.#checkFrames(facts);
     await this.#checkIndexEntries(facts);
     const [first, last] = [this.#first, this.#last];
-    if (this.#findings.length === 0 && first !== undefined && last !== undefined)
+    if (this.#findings.length === 0 && first !== undefined && last !== undefined) {
       await this.#checkFooter(facts, footer, at, first, last);
+    }
     // The expected footer can be computed only if all frames are intact, but the footer's own
     // checksum can always be checked.
     else if (footer === "corrupt") this.#corrupt(at, "the footer does not match its checksum");
@@ -150,11 +151,11 @@ class CompactedCheck {
       const bytes = await readAt(this.#file, position, COMPACTED_INDEX_ENTRY_BYTES);
       const whole = bytes.length === COMPACTED_INDEX_ENTRY_BYTES;
       const indexEntry = whole ? readCompactedIndexEntry(viewOf(bytes), 0, number) : undefined;
-      if (indexEntry === undefined)
+      if (indexEntry === undefined) {
         this.#corrupt(position, "the index entry does not match its checksum");
-      else if (framesAreWhole && !isSame(indexEntry, this.#expected[number]))
+      } else if (framesAreWhole && !isSame(indexEntry, this.#expected[number])) {
         this.#corrupt(position, "the index entry does not describe the frames in the file");
-      else this.#indexEntries++;
+      } else this.#indexEntries++;
     }
   }
 
@@ -185,16 +186,18 @@ class CompactedCheck {
     const differs = expected.findIndex((byte, i) => byte !== found[i]);
     if (differs >= 0) this.#corrupt(at + differs, "the footer does not match these frames");
     const end = last.baseOffset + last.recordCount;
-    if (first.baseOffset < baseOffset || end > nextOffset || last.index > lastIndex)
+    if (first.baseOffset < baseOffset || end > nextOffset || last.index > lastIndex) {
       this.#corrupt(at + 16, "the file has frames outside the range that its footer gives");
+    }
     const listed = this.#listed;
     if (listed === undefined || this.#findings.length > 0) return;
     const other = FOOTER_COUNTS.find(
       (name) => footer === "corrupt" || footer[name] !== listed[name],
     );
     if (other !== undefined) this.#corrupt(at, `its manifest has another ${other}`);
-    else if (hash.update(found).digest("hex") !== listed.sha256)
+    else if (hash.update(found).digest("hex") !== listed.sha256) {
       this.#corrupt(0, "its SHA-256 is not the one in its manifest");
+    }
   }
 
   /** @param header The header of the affected frame, if that header is intact. */

@@ -168,10 +168,12 @@ const SUM_BYTES = 32;
 const BODY_AT = 16;
 
 function faultIn(bytes: Uint8Array): Fault {
-  if (bytes.length < BODY_AT + SUM_BYTES)
+  if (bytes.length < BODY_AT + SUM_BYTES) {
     return { byte: bytes.length, what: "the file ends before its header and its checksum do" };
-  if (Buffer.from(bytes.subarray(0, 8)).toString("latin1") !== "BALSAMFT")
+  }
+  if (Buffer.from(bytes.subarray(0, 8)).toString("latin1") !== "BALSAMFT") {
     return { byte: 0, what: "it does not begin with BALSAMFT" };
+  }
   return { byte: bytes.length - SUM_BYTES, what: "its SHA-256 does not match its bytes" };
 }
 
@@ -179,12 +181,14 @@ function faultIn(bytes: Uint8Array): Fault {
  * Returns how the numbers of an intact manifest contradict each other, or undefined if they agree.
  */
 function faultOf(manifest: Manifest, index: LogIndex): Fault | undefined {
-  if (manifest.index !== index)
+  if (manifest.index !== index) {
     return { byte: BODY_AT, what: `it is the manifest of entry ${manifest.index}` };
+  }
   let end = 0;
   for (const { name, baseOffset, nextOffset } of manifest.files) {
-    if (baseOffset < end || nextOffset < baseOffset)
+    if (baseOffset < end || nextOffset < baseOffset) {
       return { byte: BODY_AT, what: `${name} overlaps the file before` };
+    }
     end = nextOffset;
   }
   if (end <= manifest.nextOffset) return undefined;

@@ -18,8 +18,9 @@ export async function takeFromJournal(
   const entries = missingEntries(tail, left.groups);
   const last = tail.last.index + entries.length;
   const fault = left.faultAt(last);
-  if (fault !== undefined)
+  if (fault !== undefined) {
     throw corruptionAt({ file: left.file, byte: fault.byte ?? 0 }, fault.what);
+  }
   const { active } = segments;
   if (entries.length === 0 || active?.files === undefined) return false;
   const { log } = active.files;
@@ -43,6 +44,7 @@ async function writeInPieces(
   entries: readonly JournaledEntry[],
 ): Promise<void> {
   const bytes = Buffer.concat(entries.map(({ frame }) => frame.bytes));
-  for (let at = 0; at < bytes.length; at += MAX_JOURNALED_LOG_BYTES)
+  for (let at = 0; at < bytes.length; at += MAX_JOURNALED_LOG_BYTES) {
     await log.writeAndSync([bytes.subarray(at, at + MAX_JOURNALED_LOG_BYTES)], position + at);
+  }
 }

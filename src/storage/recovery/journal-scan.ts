@@ -80,17 +80,20 @@ export class Journals {
     const isNamed = log.logId !== DEFAULT_LOG.id;
     const stored = this.#journalIn(isNamed ? dataDirectoryOf(path) : path);
     const use = record ?? (await stored.guessUse(log));
-    if (await stored.isDetached(log, use))
+    if (await stored.isDetached(log, use)) {
       return { stored, left: undefined, findings: [detachedLog(path)] };
+    }
     const left = await stored.groupsOf(log, use);
     if (left === undefined) return undefined;
     // A bad copy loses nothing, so only the directory that holds the file reports it.
     const copies = isNamed && !use.oldJournal ? {} : left;
     const fault = left.faultAt(Number.POSITIVE_INFINITY);
-    if (fault !== undefined && left.isSaved === true)
+    if (fault !== undefined && left.isSaved === true) {
       return { stored, left, findings: [unusableSavedGroups({ file: left.file, ...fault })] };
-    if (left.corruptFile !== undefined)
+    }
+    if (left.corruptFile !== undefined) {
       return { stored, left, findings: [corruptSavedCopy(left.corruptFile)] };
+    }
     return { stored, left, findings: findingsOf(left.file, copies, fault) };
   }
 

@@ -78,8 +78,9 @@ async function openStatus(
   let bytes = 0;
   await withFile(fileSystem, logPath, "read", async (file) => {
     const walk = new FrameWalk(file, logBytes, start);
-    for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read())
+    for (let found = await walk.read(); found?.kind === "frames"; found = await walk.read()) {
       statistics.add(found.position, found.frames);
+    }
     bytes = walk.position;
   });
   const journaled = isLast ? journaledEntries(left, statistics.last) : [];
@@ -125,12 +126,13 @@ export async function listCompacted(
   const directory = join(path, SNAPSHOT_DIRECTORY);
   const names = (await fileSystem.list(directory)) ?? [];
   const newest = newestManifest(names);
-  if ((newest ?? 0) < compactedTo)
+  if ((newest ?? 0) < compactedTo) {
     throw new FatalError(
       "corruption",
       `${join(directory, manifestName(compactedTo))}: the manifest is missing; ` +
         "next: start the node, which gets the compacted log from another one",
     );
+  }
   if (newest === undefined) return [];
   const { files } = await readManifest(fileSystem, directory, newest);
   const found: CompactedStatus[] = [];
@@ -181,9 +183,9 @@ export async function snapshotFiles(
     const index = parseCheckpointName(name);
     const covered = manifestIndex(name);
     if (index !== undefined) checkpoints.push(await describeCheckpoint(fileSystem, file, index));
-    else if (covered !== undefined)
+    else if (covered !== undefined) {
       others.push(...(await describeManifest(fileSystem, file, covered, deep)));
-    else if (isUnfinishedCheckpoint(name) || isUnfinished(name))
+    } else if (isUnfinishedCheckpoint(name) || isUnfinished(name)) {
       others.push({
         path: file,
         kind: "unfinished",
@@ -191,6 +193,7 @@ export async function snapshotFiles(
         bytes: await sizeOf(fileSystem, file),
         damage: undefined,
       });
+    }
   }
   return [...checkpoints, ...others];
 }

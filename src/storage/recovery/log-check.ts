@@ -164,10 +164,12 @@ export class LogCheck {
     if (start.firstIndex > expected.firstIndex) {
       const file = join(this.#directory, `${segmentStem(expected, previousStart)}.log`);
       yield absentFile(file, `absent; entries ${expected.firstIndex} to ${start.firstIndex - 1}`);
-    } else if (!continues(start, expected))
+    } else if (!continues(start, expected)) {
       yield discontinuity({ ...place, what: whyNotAfter(previous, expected) });
-    if (!isNamedAs(stem, start, previousStart))
+    }
+    if (!isNamedAs(stem, start, previousStart)) {
       yield discontinuity({ ...place, what: "the file's name does not fit the entries in it" });
+    }
   }
 
   /**

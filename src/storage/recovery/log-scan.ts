@@ -66,19 +66,21 @@ export function takeInventory(
     names.filter((name) => !isRepairName(name)),
   );
   const { firstSegment, activeSegment } = manifest;
-  if (firstSegment === undefined || activeSegment === undefined)
+  if (firstSegment === undefined || activeSegment === undefined) {
     return { named: [], dropped: [], leftovers: found, repairs };
+  }
   const first = findNamed(directory, found, firstSegment, "oldest");
   const active = findNamed(directory, found, activeSegment, "active");
   const dropped = found.slice(0, first);
   const [stray] = dropped;
   // Older segments may exist only if a snapshot covers them. Their contents then do not matter.
-  if (stray !== undefined && firstSegment.firstIndex > (manifest.lastIncluded?.index ?? 0) + 1)
+  if (stray !== undefined && firstSegment.firstIndex > (manifest.lastIncluded?.index ?? 0) + 1) {
     throw corruptionAt(
       { file: join(directory, `${stray.stem}.log`), byte: 0 },
       "the segment is older than the oldest one that the hard state names",
       "move it out of log/ and start the node again",
     );
+  }
   const named = found.slice(first, active + 1);
   for (const { stem, log } of named) {
     const why = "the hard state names segments before or after it";
@@ -91,12 +93,13 @@ function group(directory: string, names: readonly string[]): FoundSegment[] {
   const found = new Map<string, FoundSegment>();
   for (const file of names) {
     const name = parseSegmentFileName(file);
-    if (name === undefined)
+    if (name === undefined) {
       throw new FatalError(
         "config",
         `${join(directory, file)}: not a file of this log; ` +
           "next: move it away and start the node again",
       );
+    }
     const segment = found.get(name.stem) ?? { stem: name.stem, name, log: false, index: false };
     segment[name.kind] = true;
     found.set(name.stem, segment);
@@ -300,12 +303,14 @@ function checkContinuity(options: SegmentScanOptions, extents: readonly Extent[]
     const file = join(directory, `${extent.stem}.log`);
     const place = { file, byte: 0, index: extent.firstIndex };
     const previous = extents[at - 1];
-    if (!isNamedAs(extent.stem, extent, previous))
+    if (!isNamedAs(extent.stem, extent, previous)) {
       throw corruptionAt(place, "the file's name does not fit the entries in it");
+    }
     if (previous === undefined) {
       if (start !== undefined) checkFirst(file, extent, start);
-    } else if (!continues(extent, startAfter(previous)))
+    } else if (!continues(extent, startAfter(previous))) {
       throw corruptionAt(place, `the segment does not continue ${previous.stem}.log`);
+    }
   }
 }
 
@@ -326,16 +331,18 @@ function checkNamed(
 }
 
 function checkFirst(file: string, extent: Extent, start: SegmentStart): void {
-  if (extent.firstIndex === 1 && extent.prevChain !== start.prevChain)
+  if (extent.firstIndex === 1 && extent.prevChain !== start.prevChain) {
     throw new CorruptionError(
       `${file}: byte 0 (entry 1): the log belongs to another cluster, or to other voters`,
       "next: start the node with the data directory that goes with its identity",
     );
-  if (!continues(extent, start))
+  }
+  if (!continues(extent, start)) {
     throw corruptionAt(
       { file, byte: 0, index: extent.firstIndex },
       `the segment does not continue the checkpoint of entry ${start.firstIndex - 1}`,
     );
+  }
 }
 
 function extentOf(part: Part): Extent {

@@ -43,8 +43,9 @@ export function checkPair<T>(pair: RecordPair<T>, lost: string): readonly Verify
   const [first, second] = pair.files;
   if (first.kind !== "valid" || second.kind !== "valid") return findings;
   const ahead = first.generation - second.generation;
-  if (ahead === 0 && !isSame(pair.format, first.value, second.value))
+  if (ahead === 0 && !isSame(pair.format, first.value, second.value)) {
     return [oldRecord(pair.paths[1], "it differs from the other file of the same generation")];
+  }
   // The first file is one generation ahead during an update, or after a crash interrupted one.
   if (ahead === 0 || ahead === 1) return findings;
   const stale = pair.paths[ahead < 0 ? 0 : 1];
@@ -108,9 +109,9 @@ export async function* checkCheckpoints(
     counts.bytes += read.bytes.length;
     const { found } = read;
     if (found.kind === "valid") intact.push(found.checkpoint.start);
-    else if (found.kind === "newer")
+    else if (found.kind === "newer") {
       faults.push(otherVersion({ file, byte: 8, what: `format version ${found.version}` }));
-    else faults.push({ file, byte: found.byte, what: found.reason });
+    } else faults.push({ file, byte: found.byte, what: found.reason });
   }
   const hasAnother = intact.some(({ last }) => last.index + 1 >= (firstIndex ?? 0));
   const otherwise = firstIndex === 1 ? "log" : "none";

@@ -62,8 +62,9 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
       if (part.kind === "sealed") await repairSealed(options, part, faulty);
       else await repairOpen(options, part, part === parts.at(-1), opened);
       segments.push(part.kind === "sealed" ? part.segment : part.scan.segment);
-      if (part.kind === "open")
+      if (part.kind === "open") {
         for (const { what: _, ...entry } of part.scan.faulty) faulty.push(entry);
+      }
     }
     await dropEmptyActive(options, segments);
     const start = startOf(options, segments);
@@ -214,11 +215,12 @@ async function repairSegment(
     );
   }
   await repairIndexEntries(scan, files, notes);
-  for (const { index, term, position, what } of scan.faulty)
+  for (const { index, term, position, what } of scan.faulty) {
     notes.push(
       `${files.log.path}: byte ${position} (entry ${index}, term ${term}): ${what}; ` +
         "the node requests the entry from the others",
     );
+  }
   segment.diskBytes = frameBytes;
   segment.files = files;
 }
@@ -319,12 +321,14 @@ export async function emptyLeftovers(
     ...(log ? [{ path: join(directory, `${stem}.log`), emptyBytes: 0 }] : []),
     ...(index ? [{ path: join(directory, `${stem}.index`), emptyBytes: INDEX_HEADER_BYTES }] : []),
   ]);
-  for (const { path, emptyBytes } of files)
-    if ((await withFile(fileSystem, path, "read", (file) => file.size())) > emptyBytes)
+  for (const { path, emptyBytes } of files) {
+    if ((await withFile(fileSystem, path, "read", (file) => file.size())) > emptyBytes) {
       throw corruptionAt(
         { file: path, byte: emptyBytes },
         "the segment holds entries, but the hard state names no such segment",
       );
+    }
+  }
   return files.map(({ path }) => path);
 }
 

@@ -37,8 +37,9 @@ function isHere({ firstIndex }: RemoteSegment, local: SegmentStart | undefined):
  */
 export function findGap(directory: string, found: RemoteReferences): readonly VerifyFinding[] {
   const { local, logStartOffset, segments, snapshotIndex } = found;
-  if (local === undefined || segments.length === 0 || local.firstIndex > snapshotIndex + 1)
+  if (local === undefined || segments.length === 0 || local.firstIndex > snapshotIndex + 1) {
     return [];
+  }
   const end = Math.max(logStartOffset, onlyRemote(found).at(-1)?.nextOffset ?? 0);
   if (local.baseOffset <= end) return [];
   const range = `offsets ${end} to ${local.baseOffset - 1}`;
@@ -79,19 +80,22 @@ export class RemoteScan {
         previous = undefined;
         continue;
       }
-      if (previous !== undefined && !continues(report.footer, startAfter(previous)))
+      if (previous !== undefined && !continues(report.footer, startAfter(previous))) {
         yield unusable("it does not continue the object before it");
+      }
       previous = report.footer;
       const next = startAfter(previous);
-      if (local?.firstIndex === next.firstIndex && !continues(local, next))
+      if (local?.firstIndex === next.firstIndex && !continues(local, next)) {
         yield unusable("the segments of this directory do not continue it");
+      }
     }
   }
 
   async #readObject(segment: RemoteSegment): Promise<ObjectReport> {
     const { object } = segment;
-    if ((await this.#store.get(object, 0, 1)) === undefined)
+    if ((await this.#store.get(object, 0, 1)) === undefined) {
       return { kind: "absent", what: "absent; the log names this object" };
+    }
     const remote = new RemoteLog(() => [segment], this.#store);
     try {
       const footer = await verifyObject(this.#store, remote.fileOf(segment), segment);

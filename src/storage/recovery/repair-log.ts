@@ -62,10 +62,11 @@ export async function repairLog(
       repair.report("stuck", directory, what);
     }
     const lastSealed = parts.findLastIndex(({ kind }) => kind === "sealed");
-    for (const [at, part] of parts.entries())
+    for (const [at, part] of parts.entries()) {
       if (part.kind === "sealed") await repairSealed(repair, disk, part);
       else if (at === parts.length - 1) reportActive(repair, part);
       else await repairClosed(repair, disk, part, at < lastSealed);
+    }
   } catch (thrown) {
     if (!(thrown instanceof FatalError) || thrown.kind === "io") throw thrown;
     // For a named log, the error's advice to start with an empty data directory is left out,
@@ -89,8 +90,9 @@ async function repairLeftovers(
     ...(await emptyLeftovers(fileSystem, directory, inventory)),
     ...inventory.repairs.map((name) => join(directory, name)),
   ];
-  for (const path of removable)
+  for (const path of removable) {
     repair.report("mend", path, "left by work that was interrupted; removed");
+  }
   if (apply && removable.length > 0) await removeLeftovers(fileSystem, directory, inventory, []);
 }
 
@@ -105,8 +107,9 @@ function reportActive(repair: OfflineRepair, part: OpenPart): void {
   const fault = indexFault(part);
   if (fault !== undefined) repair.report("start", indexPath, fault);
   const rest = scan.logBytes - scan.segment.indexEntries.frameBytes;
-  if (rest > 0)
+  if (rest > 0) {
     repair.report("start", log.path, `${rest} bytes that were never acknowledged are cut off`);
+  }
 }
 
 /**
@@ -129,13 +132,15 @@ async function repairClosed(
   }
   const rest = scan.logBytes - scan.segment.indexEntries.frameBytes;
   if (laterSealed && scan.faulty.length === 0) await repairFooter(repair, part);
-  else if (rest > 0)
+  else if (rest > 0) {
     repair.report("start", log.path, `${rest} bytes of an unfinished footer are cut off`);
+  }
 }
 
 function reportFaulty(repair: OfflineRepair, { log, scan }: OpenPart): void {
-  for (const { position: byte, index, term, what } of scan.faulty)
+  for (const { position: byte, index, term, what } of scan.faulty) {
     repair.report("peers", log.path, what, { byte, index, term });
+  }
 }
 
 function indexFault({ scan: { indexEntries, segment } }: OpenPart): string | undefined {
@@ -238,7 +243,7 @@ export async function repairCompressed(
   names: readonly string[],
 ): Promise<void> {
   const { fileSystem, apply } = repair;
-  for (const name of names.filter(mayBeCompressed))
+  for (const name of names.filter(mayBeCompressed)) {
     await withFile(fileSystem, join(directory, name), "read", async (file) => {
       if (!(file instanceof CompressedFile)) return;
       const fault = await file.checkHeads();
@@ -249,4 +254,5 @@ export async function repairCompressed(
       });
       if (apply) await expandFile(fileSystem, file);
     });
+  }
 }

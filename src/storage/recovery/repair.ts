@@ -81,8 +81,9 @@ async function repairAll(repair: OfflineRepair, path: string, journals: Journals
   const hardStates = await inspectPair(fileSystem, path, HARD_STATE_FORMAT, names);
   const stored = await repairRecord(repair, hardStates, unsure);
   const disks = await inspectPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
-  if (disks.files.some((file) => file.kind !== "absent"))
+  if (disks.files.some((file) => file.kind !== "absent")) {
     await repairRecord(repair, disks, WITHOUT_KNOWN_DISKS);
+  }
   reportJournal(repair, await journals.check(path));
   // A node that has not joined a cluster yet has no log.
   if (identity.cluster === undefined) return;
@@ -138,11 +139,12 @@ async function repairCompactedLog(
   const unfinished: string[] = [];
   await repairCompressed(repair, directory, names);
   const now = () => Promise.resolve(compactedTo);
-  for await (const seen of checkCompactedLog(fileSystem, directory, names, now, noCounts()))
+  for await (const seen of checkCompactedLog(fileSystem, directory, names, now, noCounts())) {
     if (/\.(?:compacted\.tmp|manifest\.tmp|compacted\.deflate)$/.test(seen.file)) {
       repair.report("mend", seen.file, "left by a compaction that was interrupted; removed");
       unfinished.push(seen.file);
     } else if (!isCorruptHead(seen)) reportCompacted(repair, seen);
+  }
   await remove(repair, directory, unfinished);
 }
 
@@ -151,8 +153,9 @@ function reportCompacted(
   { kind, file, byte, index, what, next }: VerifyFinding,
 ) {
   const place = { byte, index };
-  if (kind === "torn")
+  if (kind === "torn") {
     repair.report("start", file, `${what}; the next start takes care of it`, place);
+  }
   // The node starts, does not serve the file, and fetches it again (docs/internals/repair.md).
   else if (kind !== "foreign") repair.report("peers", file, `${what}; next: ${next}`, place);
   // A file that Balsa does not write needs no repair.
@@ -211,9 +214,10 @@ async function repairRecord<T>(
 ): Promise<T | undefined> {
   const winner = winnerOf(pair);
   const findings = checkPair(pair, lost);
-  for (const { file, byte, what } of findings)
+  for (const { file, byte, what } of findings) {
     if (winner === undefined) repair.report("stuck", file, `${what}; ${lost}`, { byte });
     else repair.report("mend", file, `${what}; written again from the other file`, { byte });
+  }
   if (winner === undefined) return undefined;
   if (repair.apply && findings.length > 0) {
     const record = await PairedRecord.open(repair.fileSystem, pair, winner.value);

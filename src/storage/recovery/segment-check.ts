@@ -112,9 +112,9 @@ class SegmentCheck {
 
   #checkIndexHeader(): void {
     const { indexPath: file, header } = this.#summary;
-    if (header === "version")
+    if (header === "version") {
       this.#findings.push(otherVersion({ file, byte: 0, what: "a header of another version" }));
-    else if (header === "cut" || header === "corrupt") {
+    } else if (header === "cut" || header === "corrupt") {
       const what = header === "cut" ? "the header is cut off" : "the header is corrupt";
       this.#findings.push(corruptIndexHeader({ file, byte: 0, what }));
     }
@@ -243,10 +243,12 @@ function checkFooter(
  * valid.
  */
 function whyNotAfter(header: FrameHeader, previous: FrameHeader | undefined): string | undefined {
-  if ((header.type === "data") !== header.recordCount > 0)
+  if ((header.type === "data") !== header.recordCount > 0) {
     return `a ${header.type} entry says that it has ${header.recordCount} records`;
+  }
   if (previous === undefined) return undefined;
-  if (header.term < previous.term || header.timestamp < previous.timestamp)
+  if (header.term < previous.term || header.timestamp < previous.timestamp) {
     return "its term or its timestamp is lower than that of the previous entry";
+  }
   return undefined;
 }

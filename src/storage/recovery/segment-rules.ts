@@ -77,13 +77,16 @@ export async function proofOf(
   const rest = end - position;
   if (indexEntries === undefined) return rest > 0 ? "it may have been synced" : undefined;
   const { firstIndex } = indexEntries.start;
-  if (previousIsSealed && index === firstIndex)
+  if (previousIsSealed && index === firstIndex) {
     return "the footer of the segment before proves that it was synced";
+  }
   const { headerFault } = indexEntries;
-  if (headerFault !== undefined && indexEntries.proven === 0 && rest > 0)
+  if (headerFault !== undefined && indexEntries.proven === 0 && rest > 0) {
     return `it may have been synced (${indexEntries.path}: ${headerFault})`;
-  if (rest > 0 && hasBadSlot(indexEntries, index - firstIndex))
+  }
+  if (rest > 0 && hasBadSlot(indexEntries, index - firstIndex)) {
     return "the length of the index file proves that it was synced";
+  }
   const segmentFirstIndex = firstIndex;
   const later = await findFrame(log, end, position + MAX_GROUP_BYTES, { segmentFirstIndex, index });
   return later && `the frame at byte ${later.position} was written only after it was synced`;

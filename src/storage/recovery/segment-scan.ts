@@ -68,7 +68,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   const logBytes = await log.size();
   const walk = walkSegment(log, logBytes, { ...source, indexEntries });
   const faulty: (FaultyEntry & { readonly what: string })[] = [];
-  for (let found = await walk.next(); found !== undefined; found = await walk.next())
+  for (let found = await walk.next(); found !== undefined; found = await walk.next()) {
     if (found.kind === "frames") {
       segment.appendBlock(found.frames, 0, found.frames.count);
       // Hashing would slow down the start, so the file is read again when the segment is sealed.
@@ -78,6 +78,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
       segment.appendFaulty(found.indexEntry);
       faulty.push({ index, term, chain, file: `${stem}.log`, position, what: found.what });
     }
+  }
   const { count, frameBytes } = segment.indexEntries;
   for (let at = 0; at < Math.min(indexEntries.proven, count); at++) {
     if (at % WINDOW_SLOTS === 0) await indexEntries.load(at);
@@ -87,11 +88,12 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   if (
     nextFirstIndex !== undefined &&
     (segment.lastIndex + 1 > nextFirstIndex || indexEntries.proven > count)
-  )
+  ) {
     throw corruptionAt(
       { file: log.path, byte: frameBytes, index: nextFirstIndex },
       "two segments hold the same entry",
     );
+  }
   return { segment, indexEntries, logBytes, faulty };
 }
 

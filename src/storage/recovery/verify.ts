@@ -55,8 +55,9 @@ export async function* verifyDataDirectory(
 ): AsyncIterable<VerifyFinding> {
   const journals = new Journals(fileSystem);
   yield* verifyPath(fileSystem, path, counts, journals);
-  for (const log of (await storedLogs(fileSystem, path)).ready)
+  for (const log of (await storedLogs(fileSystem, path)).ready) {
     yield* verifyPath(fileSystem, log.path, counts, journals);
+  }
 }
 
 /**
@@ -91,12 +92,15 @@ async function* findings(
   const name = nameOf(path);
   if (isRecordFile(name)) {
     counts.files++;
-    if (pairOf(IDENTITY_FORMAT.name).includes(name))
+    if (pairOf(IDENTITY_FORMAT.name).includes(name)) {
       return yield* checkFile(await readRecordFile(fileSystem, path, IDENTITY_FORMAT), path);
-    if (pairOf(HARD_STATE_FORMAT.name).includes(name))
+    }
+    if (pairOf(HARD_STATE_FORMAT.name).includes(name)) {
       return yield* checkFile(await readRecordFile(fileSystem, path, HARD_STATE_FORMAT), path);
-    if (pairOf(LOG_LIST_FORMAT.name).includes(name))
+    }
+    if (pairOf(LOG_LIST_FORMAT.name).includes(name)) {
       return yield* checkFile(await readRecordFile(fileSystem, path, LOG_LIST_FORMAT), path);
+    }
     return yield* checkFile(await readRecordFile(fileSystem, path, KNOWN_DISKS_FORMAT), path);
   }
   const isSegment = parseSegmentFileName(name) !== undefined;
@@ -112,13 +116,15 @@ async function* findings(
   }
   const names = await fileSystem.list(path);
   if (names === undefined) throw ioError("verify", path, "ENOENT");
-  if (names.includes(LOG_DIRECTORY) || names.some(isRecordFile))
+  if (names.includes(LOG_DIRECTORY) || names.some(isRecordFile)) {
     return yield* checkDirectory(fileSystem, path, names, counts, journals);
-  if (!names.some((file) => parseSegmentFileName(file) !== undefined))
+  }
+  if (!names.some((file) => parseSegmentFileName(file) !== undefined)) {
     throw new FatalError(
       "config",
       `${path} holds neither a data directory nor segments; name data/n1, or a .log file in it`,
     );
+  }
   return yield* new LogCheck(fileSystem, path, counts).run(names);
 }
 
@@ -174,8 +180,9 @@ async function* checkDirectory(
   yield* checkRecord(identity, "it is unknown which node this disk belongs to", counts);
   yield* checkRecord(hardState, "the node cannot know whether it voted", counts);
   const disks = await inspectPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
-  if (disks.files.some((file) => file.kind !== "absent"))
+  if (disks.files.some((file) => file.kind !== "absent")) {
     yield* checkRecord(disks, WITHOUT_KNOWN_DISKS, counts);
+  }
   const logs = await storedLogs(fileSystem, path);
   if (logs.list !== undefined) yield* checkRecord(logs.list, WITHOUT_LOG_LIST, counts);
   yield* logs.findings;
@@ -189,12 +196,14 @@ async function* checkDirectory(
   const compactedTo = async () => (await manifestNow())?.compactedTo;
   yield* checkCompactedLog(fileSystem, folder, snapshots, compactedTo, counts);
   const directory = join(path, LOG_DIRECTORY);
-  if (manifest?.reset !== undefined)
+  if (manifest?.reset !== undefined) {
     return yield unfinishedReset(directory, manifest.reset.last.index);
+  }
   const facts = { origin: originOf(identity), starts, ...manifest, manifestNow };
   yield* new LogCheck(fileSystem, directory, counts, facts).run(segments);
-  if (journal !== undefined && segments.length > 0 && !journal.some(losesEntries))
+  if (journal !== undefined && segments.length > 0 && !journal.some(losesEntries)) {
     yield* await checkJournaled(fileSystem, path, counts, journals);
+  }
 }
 
 /**

@@ -135,10 +135,12 @@ export class BlockCache implements Holder {
       break;
     }
     if (before === undefined || number < before || number > before + 1) return;
-    for (let next = number + 1; next <= number + BLOCKS_AHEAD; next++)
-      if (next * BLOCK_BYTES < size && !this.#kept.has(`${object} ${next}`))
+    for (let next = number + 1; next <= number + BLOCKS_AHEAD; next++) {
+      if (next * BLOCK_BYTES < size && !this.#kept.has(`${object} ${next}`)) {
         // A prefetch error is ignored here. A reader that needs the block will get it.
         this.#fetch(object, next).catch(() => undefined);
+      }
+    }
   }
 
   #fetch(object: string, number: number): Promise<Uint8Array> {
@@ -193,8 +195,9 @@ export class BlockCache implements Holder {
 
 /** Deletes the blocks that an earlier process has left. Their records may have expired since. */
 export async function emptyBlockCache(fileSystem: FileSystem, directory: string): Promise<void> {
-  for (const name of (await fileSystem.list(directory).catch(unlessDiskFails)) ?? [])
+  for (const name of (await fileSystem.list(directory).catch(unlessDiskFails)) ?? []) {
     await fileSystem.unlink(join(directory, name)).catch(unlessDiskFails);
+  }
 }
 
 /** Ignores disk errors, because whatever the cache loses is fetched again. */

@@ -161,8 +161,9 @@ export class RemoteLog {
   applied(): void {
     if (this.#cache === undefined) return;
     const segments = this.#segments();
-    if (segments === this.#followed || (segments.length === 0 && this.#followed?.length === 0))
+    if (segments === this.#followed || (segments.length === 0 && this.#followed?.length === 0)) {
       return;
+    }
     this.#followed = segments;
     // Most caches are empty, so the set is built only on demand.
     let objects: ReadonlySet<string> | undefined;
@@ -192,8 +193,9 @@ export class RemoteLog {
     trail?: LookupTrail,
   ): Promise<{ readonly segment: RemoteSegment; readonly frames: CompactedFrames }> {
     const segment = (next && this.#segmentWith(next)) ?? this.#holding(offset);
-    if (segment === undefined)
+    if (segment === undefined) {
       throw new LogError("UNAVAILABLE", `the log names no remote object for offset ${offset}`);
+    }
     const frames = await this.#using(segment, trail, async (opened, file, notes) => {
       const found = await this.#reader.read(opened, file, offset, maxBytes, next, notes);
       const { first, last } = found?.run ?? {};
@@ -201,8 +203,9 @@ export class RemoteLog {
         first === undefined ||
         first < segment.firstIndex ||
         (last?.index ?? 0) > segment.lastIndex
-      )
+      ) {
         throw new FileCorruption(segment.object, 0, "it does not hold what it should");
+      }
       return found as CompactedFrames;
     });
     return { segment, frames };
@@ -220,7 +223,7 @@ export class RemoteLog {
     this.#needStore();
     const { object } = segment;
     trail?.note("segment", `the remote storage has it in ${object}; reads go through a cache`);
-    for (let attempt = 1; ; attempt++)
+    for (let attempt = 1; ; attempt++) {
       try {
         const file = await this.#fileOf(segment, trail);
         return await read(this.#opened(object, checkpointPosition(file)), file, trail);
@@ -235,6 +238,7 @@ export class RemoteLog {
         this.lost.add(object, { what: error.message, retry });
         throw error;
       }
+    }
   }
 
   async #fileOf(segment: RemoteSegment, trail?: LookupTrail): Promise<IndexedFile> {

@@ -60,10 +60,12 @@ export async function footerOf(
   segment: Pick<SegmentStatus, "bytes" | (typeof SAME)[number]>,
 ): Promise<Footer> {
   const footer = await readFooter(file, segment.bytes);
-  if (typeof footer !== "object")
+  if (typeof footer !== "object") {
     throw new FileCorruption(file.path, segment.bytes, "there is no intact footer");
-  if (SAME.some((field) => footer[field] !== segment[field]))
+  }
+  if (SAME.some((field) => footer[field] !== segment[field])) {
     throw new FileCorruption(file.path, footer.frameBytes, "it holds another segment");
+  }
   return footer;
 }
 
@@ -116,12 +118,13 @@ export async function upload(
       sealed.update(part);
       yield part;
     }
-    for (const part of [index.finish(), checkpoint])
+    for (const part of [index.finish(), checkpoint]) {
       for (let at = 0; at < part.length; at += PIECE_BYTES) {
         const piece = part.subarray(at, at + PIECE_BYTES);
         appended.update(piece);
         yield piece;
       }
+    }
   };
   await store.put(object, content(), totalBytes);
   const sha256 = sealed.digest("hex");
@@ -150,12 +153,14 @@ export async function verifyObject(
   const index = new IndexWriter(file);
   const hash = createHash("sha256");
   for await (const part of sealedParts(sealedFile, bytes, footer, index)) hash.update(part);
-  if (hash.digest("hex") !== sha256)
+  if (hash.digest("hex") !== sha256) {
     throw new FileCorruption(object, 0, "its SHA-256 is not the one in the log");
+  }
   const position = checkpointPosition(file);
   const rows = await store.get(object, bytes, position - bytes);
-  if (Buffer.compare(rows ?? new Uint8Array(0), index.finish()) !== 0)
+  if (Buffer.compare(rows ?? new Uint8Array(0), index.finish()) !== 0) {
     throw new FileCorruption(object, bytes, "its index entries are not those of its frames");
+  }
   if (segment.firstIndex === 1) return footer;
   const checkpoint = await storedCheckpoint(store, object, position);
   const found = decodeCheckpoint(checkpoint ?? new Uint8Array(0));

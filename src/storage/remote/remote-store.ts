@@ -117,8 +117,9 @@ export class FolderStore implements RemoteStore {
   }
 
   async #needFolder(): Promise<void> {
-    if ((await this.#fileSystem.list(this.place)) === undefined)
+    if ((await this.#fileSystem.list(this.place)) === undefined) {
       throw new Error("there is no such folder; mount the share, or create the folder in it");
+    }
   }
 }
 

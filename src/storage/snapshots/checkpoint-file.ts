@@ -87,8 +87,9 @@ function headerOf(checkpoint: Checkpoint): Uint8Array {
   view.setUint32(VERSION_AT, CHECKPOINT_VERSION, true);
   view.setUint32(STATE_LENGTH_AT, state.length, true);
   const { last, nextOffset, timestamp, chain } = start;
-  for (const [at, value] of [last.index, last.term, nextOffset, timestamp].entries())
+  for (const [at, value] of [last.index, last.term, nextOffset, timestamp].entries()) {
     writeU64(view, NUMBERS_AT + at * 8, value);
+  }
   view.setUint32(CHAIN_AT, chain, true);
   return bytes;
 }
@@ -103,19 +104,24 @@ export function decodeCheckpoint(bytes: Uint8Array): CheckpointFile {
 
 function decodeWithSum(bytes: Uint8Array, sum: Uint8Array): CheckpointFile {
   const end = bytes.length - CHECKPOINT_SUM_BYTES;
-  if (end < CHECKPOINT_HEADER_BYTES)
+  if (end < CHECKPOINT_HEADER_BYTES) {
     return corrupt(bytes.length, "the file ends before its header and its checksum do");
-  if (MAGIC.compare(bytes, 0, MAGIC.length) !== 0)
+  }
+  if (MAGIC.compare(bytes, 0, MAGIC.length) !== 0) {
     return corrupt(0, `it does not begin with ${MAGIC.toString()}`);
-  if (Buffer.compare(sum, bytes.subarray(end)) !== 0)
+  }
+  if (Buffer.compare(sum, bytes.subarray(end)) !== 0) {
     return corrupt(end, "its SHA-256 does not match its bytes");
+  }
   const view = viewOf(bytes);
   const version = view.getUint32(VERSION_AT, true);
   if (version > CHECKPOINT_VERSION) return { kind: "newer", version };
-  if (version !== CHECKPOINT_VERSION)
+  if (version !== CHECKPOINT_VERSION) {
     return corrupt(VERSION_AT, `version ${version} was never written`);
-  if (view.getUint32(STATE_LENGTH_AT, true) !== end - CHECKPOINT_HEADER_BYTES)
+  }
+  if (view.getUint32(STATE_LENGTH_AT, true) !== end - CHECKPOINT_HEADER_BYTES) {
     return corrupt(STATE_LENGTH_AT, "an impossible length");
+  }
   if (view.getUint32(ZERO_AT, true) !== 0) return corrupt(ZERO_AT, "bytes that should be zero");
   const start = startIn(view);
   if (start === undefined) return corrupt(NUMBERS_AT, "an impossible number");
@@ -183,8 +189,9 @@ export async function readCheckpoint(
   index: LogIndex,
 ): Promise<ReadCheckpoint> {
   const { bytes, found } = await withFile(fileSystem, path, "read", readInPieces);
-  if (found.kind !== "valid" || found.checkpoint.start.last.index === index)
+  if (found.kind !== "valid" || found.checkpoint.start.last.index === index) {
     return { bytes, found };
+  }
   const reason = `it is the checkpoint of entry ${found.checkpoint.start.last.index}`;
   return { bytes, found: { kind: "corrupt", byte: 16, reason } };
 }

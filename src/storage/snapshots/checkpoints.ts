@@ -67,8 +67,9 @@ export class CheckpointStore {
       for (const [of, { found }] of looks.entries()) {
         const corruption = faultIn(found);
         const path = store.#path(some[of] as LogIndex);
-        if (corruption !== undefined)
+        if (corruption !== undefined) {
           notes.push(`${path}: ${corruption}; kept until it can be written again`);
+        }
       }
     }
     for (const name of names.filter(isUnfinishedCheckpoint)) {

@@ -85,8 +85,9 @@ export class IncomingSnapshot {
    */
   async begin(offer: IncomingOffer): Promise<number> {
     const staged = this.#staging?.offer;
-    if (this.#staging !== undefined && staged !== undefined && isSame(staged, offer))
+    if (this.#staging !== undefined && staged !== undefined && isSame(staged, offer)) {
       return this.#staging.bytes;
+    }
     await this.discard();
     await this.#fileSystem.makeDirectory(this.#directory);
     const file = await this.#fileSystem.open(join(this.#directory, CONTENT), "create");
@@ -112,8 +113,9 @@ export class IncomingSnapshot {
       await staging.file.write([bytes], position);
       staging.hash.update(bytes);
       staging.bytes += bytes.length;
-      if (staging.bytes - staging.recordedBytes >= this.#recordEveryBytes)
+      if (staging.bytes - staging.recordedBytes >= this.#recordEveryBytes) {
         await this.#record(staging);
+      }
     });
   }
 
@@ -226,8 +228,9 @@ export class IncomingSnapshot {
     const { file, offer } = staging;
     const head = await readExactly(file, 0, Math.min(CONTENTS_HEAD_BYTES, offer.totalBytes));
     const tableBytes = tableBytesOf(head);
-    if (tableBytes === undefined || tableBytes > offer.totalBytes)
+    if (tableBytes === undefined || tableBytes > offer.totalBytes) {
       return "it begins with no table of parts";
+    }
     const table = await readExactly(file, 0, tableBytes);
     if (hashOfContents(table) !== offer.hash) return "its table has another SHA-256";
     const contents = decodeContents(table);
@@ -267,8 +270,9 @@ export class IncomingSnapshot {
       await this.#fileSystem.unlink(join(this.#directory, META));
       await this.#fileSystem.syncDirectory(this.#directory);
     }
-    for (const name of ours)
+    for (const name of ours) {
       if (name !== META) await this.#fileSystem.unlink(join(this.#directory, name));
+    }
     await this.#fileSystem.syncDirectory(this.#directory);
   }
 }

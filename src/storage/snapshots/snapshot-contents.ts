@@ -65,8 +65,9 @@ export function hashOfContents(table: Uint8Array): string {
  */
 export function tableBytesOf(head: Uint8Array): number | undefined {
   const buffer = Buffer.from(head.buffer, head.byteOffset, head.length);
-  if (buffer.length < CONTENTS_HEAD_BYTES || buffer.toString("latin1", 0, 8) !== MAGIC)
+  if (buffer.length < CONTENTS_HEAD_BYTES || buffer.toString("latin1", 0, 8) !== MAGIC) {
     return undefined;
+  }
   const length = buffer.readUInt32LE(LENGTH_AT);
   if (buffer.readUInt32LE(VERSION_AT) !== VERSION || length > MAX_TABLE_BYTES) return undefined;
   return CONTENTS_HEAD_BYTES + length;

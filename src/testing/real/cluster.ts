@@ -98,12 +98,13 @@ export class RealCluster implements Cluster {
   // Defines a getter for each name in `SIMULATED_ONLY`, which tells a JavaScript caller what to use
   // instead. TypeScript callers already get a compile error.
   static {
-    for (const [name, hint] of Object.entries(SIMULATED_ONLY))
+    for (const [name, hint] of Object.entries(SIMULATED_ONLY)) {
       Object.defineProperty(RealCluster.prototype, name, {
         get() {
           throw invalid(`only the simulated cluster has cluster.${name}`, hint);
         },
       });
+    }
   }
 
   constructor(own: ProcessCluster, seed: number = randomInt(2 ** 30), lock?: DirectoryLock) {
@@ -307,9 +308,11 @@ export class RealCluster implements Cluster {
     this.#checkOpen();
     const groupOf = groupNumbers(groups, this.nodes, (name) => this.#node(name));
     this.#recorder.did({ verb: "partition", groupOf });
-    for (const from of this.nodes)
-      for (const to of this.nodes)
+    for (const from of this.nodes) {
+      for (const to of this.nodes) {
         this.#links.ofTest.setCut(from, to, groupOf.get(from) !== groupOf.get(to));
+      }
+    }
   }
 
   cut(sender: string, receiver: string): void {

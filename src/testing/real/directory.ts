@@ -27,11 +27,12 @@ export async function claimDirectory(directory: string, nodes: number): Promise<
   try {
     await mkdir(directory, { recursive: true });
     const present = withoutIgnored(await readdir(directory));
-    if (present.length > 0 && !present.includes(MARKER))
+    if (present.length > 0 && !present.includes(MARKER)) {
       throw invalid(
         `${directory} is not empty, and startCluster() has not marked it as its own`,
         "give a new directory, or leave the option out",
       );
+    }
     // The marker file is created before the lock. Otherwise a cluster that starts at the same time
     // could find the lock without a marker, and report a foreign directory instead of one in use.
     await writeFile(marker, "", { flag: "a" });
@@ -51,16 +52,18 @@ async function clear(directory: string, earlierNodes: number, nodes: number): Pr
   const own = namesOf(earlierNodes);
   const present = await readdir(directory);
   const foreign = namesOf(nodes).find((name) => present.includes(name) && !own.includes(name));
-  if (foreign !== undefined)
+  if (foreign !== undefined) {
     throw invalid(
       `${join(directory, foreign)} is not a file of the earlier cluster, and would be overwritten`,
       "move it away, or give another directory",
     );
+  }
   const paths = own.filter((name) => present.includes(name)).map((name) => join(directory, name));
   // Locking each node's directory fails if a node still runs there. Somebody may have started one
   // by hand, to look at the data of an earlier test.
-  for (const path of paths)
+  for (const path of paths) {
     if ((await lstat(path)).isDirectory()) await (await lockDirectory(path)).release();
+  }
   for (const path of paths) await rm(path, { recursive: true, force: true });
 }
 

@@ -36,8 +36,9 @@ export function watchRequests(nodeAt: ReadonlyMap<string, string>, recorder: Tes
     else if (outcome >= FIRST_ERROR_STATUS) recorder.failed(`${request} fails with ${outcome}`, "");
   };
   const ofFetch = ({ request, response, error }: FetchMessage): void => {
-    if (error?.name !== "AbortError")
+    if (error?.name !== "AbortError") {
       note(String(request.origin), request, error ?? response?.statusCode);
+    }
   };
   const hostOf = (request: ClientRequest): string => String(request.getHeader("host"));
   const listeners = Object.entries({

@@ -27,11 +27,12 @@ export class RealLinks {
 
   /** Ends the test's own faults. */
   heal(nodes: readonly string[]): void {
-    for (const from of nodes)
+    for (const from of nodes) {
       for (const to of nodes) {
         this.ofTest.setCut(from, to, false);
         this.ofTest.setDelay(from, to, 0);
       }
+    }
   }
 
   #linksOf(cause: Cause): Links {

@@ -37,8 +37,9 @@ export function recorderOfProcesses(
   let lastMoments: string | undefined;
   const events = () => {
     const trace = new NodeTrace();
-    for (const node of own.nodeIds)
+    for (const node of own.nodeIds) {
       for (const line of output(node).split("\n")) trace.add(node, line);
+    }
     return [...trace.events.map(runEventOf), ...parseMomentLog(lastMoments ?? readMoments())];
   };
   const cluster = {

@@ -116,21 +116,25 @@ export async function checkTimers(caller: string): Promise<void> {
   });
   limit.destroy();
   port1.close();
-  if (!doRun)
+  if (!doRun) {
     throw invalid(
       `${caller} needs real timers, but the test has fake ones`,
       "call useRealTimers() of vi or jest first; createTestCluster() has simulated time",
     );
+  }
 }
 
 function checkOptions(options: RealClusterOptions): void {
   rejectUnknownOptions("startCluster()", options, OPTIONS);
   const { certificates, config = {}, directory, seed } = options;
-  if (seed !== undefined && !Number.isSafeInteger(seed))
+  if (seed !== undefined && !Number.isSafeInteger(seed)) {
     throw invalid(`the seed is ${shownOption(seed)}`, "give an integer, or leave it out");
-  for (const [name, path] of Object.entries({ certificates, directory }))
-    if (path !== undefined && (typeof path !== "string" || path === ""))
+  }
+  for (const [name, path] of Object.entries({ certificates, directory })) {
+    if (path !== undefined && (typeof path !== "string" || path === "")) {
       throw invalid(`${name} is ${JSON.stringify(path)}`, "give the path of a directory");
+    }
+  }
   checkConfig("startCluster()", config);
 }
 
@@ -140,15 +144,17 @@ export function checkConfig(caller: string, config: RealClusterOptions["config"]
     typeof config === "object" &&
     config !== null &&
     Object.values(config).every((value) => typeof value !== "object");
-  if (!isFlat)
+  if (!isFlat) {
     throw invalid(
       `config is ${JSON.stringify(config)}`,
       'give each key by its full name, as in { "log.segment.bytes": "64KiB" }',
     );
+  }
   const taken = Object.keys(config).find((key) => OWN_KEYS.test(key));
-  if (taken !== undefined)
+  if (taken !== undefined) {
     throw invalid(
       `${caller} chooses ${taken} itself`,
       "leave it out; cluster.addresses(node) returns the addresses",
     );
+  }
 }

@@ -18,10 +18,11 @@ export async function until(
   checkDuration("timeoutMs", timeoutMs);
   const startMs = performance.now();
   while (!(await condition())) {
-    if (performance.now() - startMs >= timeoutMs)
+    if (performance.now() - startMs >= timeoutMs) {
       throw new LogError("TIMEOUT", `${String(condition)} is not true within ${timeoutMs} ms`, {
         hint: "if it needs longer, give the option timeoutMs",
       });
+    }
     await cluster.sleep(POLL_MS);
   }
 }

@@ -52,8 +52,9 @@ export class ClientCalls implements CallWatcher {
     if (!isWrite) return undefined;
     const place = { when: `during ${what}`, site: program.site() };
     // An automatic commit cannot overtake a write of its own group, so that crash comes at once.
-    if (this.#commitsAutomatically && what.includes(".group()."))
+    if (this.#commitsAutomatically && what.includes(".group().")) {
       return program.survives(place) ? undefined : never();
+    }
     if (!program.hangs(place, object)) return undefined;
     program.program.recorder.called(what, args);
     return never();

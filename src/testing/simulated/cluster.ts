@@ -239,10 +239,11 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
    * waits. If it throws, the test's calls fail.
    */
   start<Result>(name: string, code: ProgramCode<Result>): TestProgram<Result> {
-    if (typeof name !== "string" || typeof code !== "function")
+    if (typeof name !== "string" || typeof code !== "function") {
       throw new LogError("INVALID_ARGUMENT", "start needs a name and a function", {
         hint: 'write cluster.start("billing", async (client) => { … })',
       });
+    }
     this.#limitTime();
     const program = new Program(
       { simulation: this.#simulation, time: this.#time, recorder: this.#recorder, run: this.#run },
@@ -260,8 +261,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
    */
   external<Fake extends object>(name: string, fake: Fake): Fake {
     const hint = 'write const db = cluster.external("db", fakeDb) before cluster.start';
-    if (typeof name !== "string" || name === "" || !isObject(fake) || types.isPromise(fake))
+    if (typeof name !== "string" || name === "" || !isObject(fake) || types.isPromise(fake)) {
       throw invalid("external needs a name, and an object or a function", hint);
+    }
     this.#run?.externals.set(name, fake);
     return new External(name, this.#time, this.#run).wrap(fake);
   }
@@ -298,8 +300,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       this.#stopFaults = undefined;
       // The test may go on to another period of faults, and may never close the cluster. An
       // exploration does close it, and forbids its programs the real timer of this wait.
-      if (this.#run === undefined)
+      if (this.#run === undefined) {
         void this.#time.idle().then(() => this.#stopFaults ?? this.#warnIfNoFault());
+      }
     }
     const free = this.#simulation.hosts.filter(({ isHeld }) => isHeld !== true);
     await Promise.all(free.map((host) => this.#started(host)));
@@ -357,8 +360,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       "cluster.leader()",
       this.#askAny(hosts, timeoutMs, async (host) => {
         // For a named log, ask followers too: any node can report that the log does not exist.
-        if (leads(host) || log !== DEFAULT_LOG_NAME)
+        if (leads(host) || log !== DEFAULT_LOG_NAME) {
           await this.#at(host, (client) => client.log(log).offsets(ONE_ATTEMPT));
+        }
         if (leads(host)) return host.nodeId;
         throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
       }),
@@ -413,8 +417,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     const { heldMs } = this.#time;
     await this.#time.wait("cluster.sleep()", this.#caller.sleep(ms));
     if (run === undefined) return;
-    if (this.#time.heldMs > heldMs)
+    if (this.#time.heldMs > heldMs) {
       await this.#time.wait("cluster.sleep()", this.#own.sleep(this.#time.heldMs - heldMs));
+    }
     // A test without external objects may rely on the exact length of its sleep.
     if (isLast && run.externals.size > 0) await this.#awaitRecovery(run);
   }
@@ -605,8 +610,9 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   async #started(host: SimHost): Promise<void> {
     const { process } = host;
     const isPlain = this.#options.stateMachine === undefined;
-    while (process.alive && !(isPlain ? host.node : this.#machines.nodeOn(host)))
+    while (process.alive && !(isPlain ? host.node : this.#machines.nodeOn(host))) {
       await this.#time.wait(`the start of ${host.nodeId}`, this.#own.sleep(1));
+    }
   }
 
   /** Asks one host after the other until one answers. */
@@ -625,11 +631,12 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
           if (last.code === "LOG_NOT_FOUND") throw last;
         }
       }
-      if (this.nowMs >= endMs)
+      if (this.nowMs >= endMs) {
         throw new LogError(last?.code ?? "TIMEOUT", `${last?.message}; ${this.#describe()}`, {
           cause: last,
           hint: last?.hint,
         });
+      }
       await this.#own.sleep(PAUSE_MS);
     }
   }
@@ -666,7 +673,8 @@ async function readAll(
     key,
     keyPrefix,
     codec: codecs.text,
-  }))
+  })) {
     records.push(record);
+  }
   return records;
 }

@@ -29,24 +29,30 @@ export function coverageText(coverage: Coverage): string {
   const parts = [`${total}: ${counts.join(", ")}`];
   if (!isAll) parts.push("maxCrashes is the limit");
   if (ofPrograms.length === 0) parts.push("no program was crashed");
-  if (first.externals.size === 0)
+  if (first.externals.size === 0) {
     parts.push("no external object was declared, so crashes were tried only around Balsa's calls");
-  for (const name of first.externals.keys())
-    if (!places.some(({ external }) => external === name))
+  }
+  for (const name of first.externals.keys()) {
+    if (!places.some(({ external }) => external === name)) {
       parts.push(`no crash was tried around ${name}`);
+    }
+  }
   const synchronous = new Set<string>();
-  for (const { external, wasPossible } of first.places.values())
+  for (const { external, wasPossible } of first.places.values()) {
     if (external !== undefined && wasPossible?.() === false) synchronous.add(external);
-  if (synchronous.size > 0)
+  }
+  if (synchronous.size > 0) {
     parts.push(
       `synchronous calls of ${joinNames([...synchronous])} are never in flight, which hides a ` +
         "missing await or an early commit: make the methods async if the real ones are",
     );
-  if (watchedMs < Infinity)
+  }
+  if (watchedMs < Infinity) {
     parts.push(
       `watched for at least ${Math.round(watchedMs)} ms after each crash, ` +
         "so it may miss work that is repeated later (see recoveryMs)",
     );
+  }
   return [...parts, ...warnings].join("; ");
 }
 

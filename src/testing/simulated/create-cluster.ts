@@ -61,10 +61,11 @@ async function startTestCluster<Machine extends AnyStateMachine>(
 ): Promise<TestCluster<Machine>> {
   const { maxSimulatedMs, seed, settings } = { ...options };
   checkSize(nodes);
-  if (!Number.isSafeInteger(seed))
+  if (!Number.isSafeInteger(seed)) {
     throw new LogError("INVALID_ARGUMENT", `the seed is ${shownOption(seed)}`, {
       hint: "give an integer, as in createTestCluster(3, { seed: 1 })",
     });
+  }
   if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
   const cluster = new TestCluster(nodes, options, run);
   await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));

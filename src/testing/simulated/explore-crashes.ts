@@ -114,18 +114,19 @@ async function tryCrashes<Cluster extends ExploredCluster>(
   const kinds = kindsOf(first.places);
   const crashes = inTurns(kinds.map(spread));
   const found = crashes.length;
-  if (found === 0)
+  if (found === 0) {
     throw invalid(
       "the test has passed no place for a crash",
       "let it append records or start a program, and await its calls",
     );
+  }
   const tried = crashes.slice(0, maxCrashes ?? MAX_CRASHES);
   const called = new Set(first.calledExternals);
   let watchedMs = Infinity;
   for (const [survived, crash] of tried.entries()) {
     const { failure, run } = await runWithCrash(exploration, crash, first);
     if (!run.hasCrashed) throw notRepeated(crash, failure?.thrown);
-    if (failure !== undefined)
+    if (failure !== undefined) {
       throw failed(
         `the test fails with a crash of ${crash}, ` +
           `after it has survived ${survived} of ${found} possible crashes`,
@@ -134,19 +135,23 @@ async function tryCrashes<Cluster extends ExploredCluster>(
         "To repeat that run and see its timeline, add to the options: " +
           `seed: ${seed}, only: ${JSON.stringify(crash)}`,
       );
+    }
     watchedMs = Math.min(watchedMs, run.watchedMs);
     for (const name of run.calledExternals) called.add(name);
   }
-  for (const name of first.externals.keys())
-    if (!called.has(name))
+  for (const name of first.externals.keys()) {
+    if (!called.has(name)) {
       warnings.add(
         `no program has called the external object ${name}. If one should, give it the wrapper ` +
           "that cluster.external returns, not the fake itself",
       );
+    }
+  }
   const summary = coverageText({ first, found, kinds: kinds.length, tried, warnings, watchedMs });
   // The user has not chosen these gaps, and may never print the summary.
-  if (warnings.size > 0 || (tried.length < found && maxCrashes === undefined))
+  if (warnings.size > 0 || (tried.length < found && maxCrashes === undefined)) {
     usageWarnings.notify(`exploreCrashes() ${summary}.`);
+  }
   return { found, tried, summary };
 }
 
@@ -161,14 +166,17 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
   const isPlain = before.run.hasSkipped !== true;
   const { failure, run: first } = isPlain ? before : await runTest(exploration, {});
   if (first.mistake !== undefined) throw first.mistake;
-  if (failure !== undefined)
+  if (failure !== undefined) {
     throw failed("the test fails even without a crash", failure.thrown, ...first.notes);
-  for (const name of first.startedPrograms)
-    if (!first.connectedPrograms.has(name))
+  }
+  for (const name of first.startedPrograms) {
+    if (!first.connectedPrograms.has(name)) {
       exploration.warnings.add(
         `the test ends before the program ${name} has begun. ` +
           "Wait for its work with await cluster.until(() => …), and then check the result",
       );
+    }
+  }
   if (isPlain || before.run.mistake !== undefined) return first;
   if (before.failure === undefined) {
     if (first.openUntils > 0) throw new Error(OPEN_UNTIL);
@@ -178,11 +186,12 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
     return first;
   }
   const after = await runTest(exploration, { skipsPrograms: true });
-  if (after.failure === undefined)
+  if (after.failure === undefined) {
     throw new Error(
       "the test keeps state from one run to the next: after one run, it passes even if its " +
         `programs do nothing. ${CREATE_INSIDE}`,
     );
+  }
   return first;
 }
 
@@ -197,9 +206,11 @@ async function runWithCrash<Cluster extends ExploredCluster>(
   const outcome = await runTest(exploration, { crash, ...wait });
   const { addedMs, externals, mistake } = outcome.run;
   if (mistake !== undefined) throw mistake;
-  for (const [name, fake] of externals)
-    if (typeof fake !== "function" && fake === first.externals.get(name))
+  for (const [name, fake] of externals) {
+    if (typeof fake !== "function" && fake === first.externals.get(name)) {
       warnings.add(`the external object ${name} is the same in two runs. ${CREATE_INSIDE}`);
+    }
+  }
   if (outcome.failure === undefined || options.recoveryMs !== undefined) return outcome;
   if (addedMs === 0) return outcome;
   // The test has not asked for the longer wait, so that wait alone must not fail it.
@@ -215,12 +226,15 @@ async function runWithCrash<Cluster extends ExploredCluster>(
 /** Explains what the name of a crash does not tell. */
 function notesOn({ addedMs, hasEndedEarly, places, plan }: ExploredRun): readonly string[] {
   const notes: string[] = [];
-  if (places.get(plan.crash ?? "")?.when.startsWith("during") === true)
+  if (places.get(plan.crash ?? "")?.when.startsWith("during") === true) {
     notes.push("That call was slow, so whatever did not await it, such as a commit, came first.");
-  if (hasEndedEarly)
+  }
+  if (hasEndedEarly) {
     notes.push("If work is only missing because the test checks too soon, use cluster.until().");
-  if (addedMs > 0)
+  }
+  if (addedMs > 0) {
     notes.push(`The test's last wait went on for ${addedMs} ms more, because of recoveryMs.`);
+  }
   return notes;
 }
 
@@ -229,19 +243,23 @@ function checkArguments<Cluster extends ExploredCluster>({
   options,
   test,
 }: Exploration<Cluster>): void {
-  if (typeof test !== "function")
+  if (typeof test !== "function") {
     throw invalid(
       "exploreCrashes needs options and a function",
       "write await exploreCrashes({ seed: 1 }, async (cluster) => { … })",
     );
+  }
   rejectUnknownOptions("exploreCrashes()", options, { ...clusterOptions, ...OPTIONS });
   const { maxCrashes = MAX_CRASHES, only = "", recoveryMs = 0 } = options;
-  if (!Number.isFinite(recoveryMs) || recoveryMs < 0)
+  if (!Number.isFinite(recoveryMs) || recoveryMs < 0) {
     throw invalid(`recoveryMs is ${shownOption(recoveryMs)}`, "give 0 or more milliseconds");
-  if (!(Number.isInteger(maxCrashes) || maxCrashes === Infinity) || maxCrashes < 1)
+  }
+  if (!(Number.isInteger(maxCrashes) || maxCrashes === Infinity) || maxCrashes < 1) {
     throw invalid(`maxCrashes is ${shownOption(maxCrashes)}`, "give 1 or more, or Infinity");
-  if (typeof only !== "string")
+  }
+  if (typeof only !== "string") {
     throw invalid(`only is ${shownOption(only)}`, "give the text that a failure has printed");
+  }
 }
 
 async function repeat<Cluster extends ExploredCluster>(
@@ -256,11 +274,12 @@ async function repeat<Cluster extends ExploredCluster>(
     const how = hasCrashed ? "with" : "without reaching";
     throw failed(`the test fails ${how} a crash of ${crash}`, failure.thrown, failure.explain());
   }
-  if (!hasCrashed)
+  if (!hasCrashed) {
     throw invalid(
       `the test never came to the crash ${JSON.stringify(crash)}`,
       "if the test, its program or the seed has changed, remove the option only",
     );
+  }
   const parts = [`survived a crash of ${crash}, and tried no other`, ...exploration.warnings];
   return { found: 1, tried: [crash], summary: parts.join("; ") };
 }
@@ -275,16 +294,18 @@ async function runTest<Cluster extends ExploredCluster>(
   const ticks = (): number =>
     run.hasSkipped === true ? SKIPPED_STANDSTILL_TICKS : STANDSTILL_TICKS;
   const onStandstill = (): void => {
-    if (run.hasSkipped !== true)
+    if (run.hasSkipped !== true) {
       return usageWarnings.report("exploreCrashes():", STANDSTILL, () => STANDSTILL);
+    }
     run.refuse(STANDSTILL);
     stuck.reject(run.mistake);
   };
   using _ = watchStandstill(() => cluster.nowMs, ticks, onStandstill);
   run.begin(cluster);
   try {
-    if ((await Promise.race([test(cluster), stuck.promise])) === false)
+    if ((await Promise.race([test(cluster), stuck.promise])) === false) {
       throw new Error("the test has returned false. An assertion would say what is wrong");
+    }
     return { run, failure: undefined };
   } catch (thrown) {
     return { run, failure: { thrown, explain: () => cluster.explain() } };
@@ -323,8 +344,9 @@ function inTurns(lists: readonly (readonly string[])[]): readonly string[] {
  */
 function spread(items: readonly string[]): readonly string[] {
   const order = new Set([0, items.length - 1]);
-  for (let step = 2 ** Math.floor(Math.log2(items.length)); step >= 1; step /= 2)
+  for (let step = 2 ** Math.floor(Math.log2(items.length)); step >= 1; step /= 2) {
     for (let at = step; at < items.length; at += step) order.add(at);
+  }
   return [...order].map((at) => items[at] as string);
 }
 

@@ -76,11 +76,12 @@ export class External {
   #call(what: string, method: Method, self: unknown, args: readonly unknown[]): unknown {
     const caller = this.#caller;
     if (caller === undefined) {
-      if (this.#time.hasEnded && this.#time.isTestCalling)
+      if (this.#time.hasEnded && this.#time.isTestCalling) {
         responsibleProgram()?.program.run?.refuse(
           `a program calls ${what} on the wrapper from an earlier run. ` +
             "Create the fake and its wrapper inside the test's function",
         );
+      }
       // The test may pass a handle, such as a connection, on to a program.
       const result = Reflect.apply(method, self, args.map(originalOf));
       if (!types.isPromise(result)) return this.#follow(result, what);
@@ -89,12 +90,14 @@ export class External {
     this.#run?.calledExternals.add(this.#name);
     this.#countCall(caller, what);
     const place = { external: this.#name, site: caller.site() };
-    if (!caller.survives({ ...place, when: `at the start of ${what}` }))
+    if (!caller.survives({ ...place, when: `at the start of ${what}` })) {
       return types.isAsyncFunction(method) ? never() : this.#unwind(caller);
+    }
     const recorded = caller.program.recorder.called(what, args.map(originalOf));
     let isAsync = false;
-    if (caller.hangs({ ...place, when: `during ${what}`, wasPossible: () => isAsync }))
+    if (caller.hangs({ ...place, when: `during ${what}`, wasPossible: () => isAsync })) {
       return never();
+    }
     const after = { ...place, when: `after ${what}` };
     const returned = (value: unknown, stop: () => unknown): unknown => {
       recorded.returned(value === self ? undefined : value);
@@ -227,8 +230,9 @@ function isHandle(value: unknown): value is object {
 /** The methods that every object inherits do not count. */
 function hasMethods(object: object): boolean {
   const members = Object.entries(Object.getOwnPropertyDescriptors(object));
-  if (members.some(([name, { value }]) => name !== "constructor" && typeof value === "function"))
+  if (members.some(([name, { value }]) => name !== "constructor" && typeof value === "function")) {
     return true;
+  }
   const parent: unknown = Object.getPrototypeOf(object);
   return isObject(parent) && Object.getPrototypeOf(parent) !== null && hasMethods(parent);
 }

@@ -110,8 +110,9 @@ export class TestNodes implements NamedNodes {
       created: (frames) => {
         for (const [at, { header }] of frames.frames().entries()) {
           const mayBePiece = header.recordCount === 1 && header.producer === undefined;
-          if (mayBePiece && isStateSnapshotPiece(frames.payload(at)))
+          if (mayBePiece && isStateSnapshotPiece(frames.payload(at))) {
             this.#ownEntries.add(`${header.term} ${header.index}`);
+          }
         }
       },
     });
@@ -199,8 +200,9 @@ export class TestNodes implements NamedNodes {
     const groupOf = groupNumbers(groups, nodes, (node) => this.resolve(node).nodeId);
     this.#recorder.did({ verb: "partition", groupOf });
     this.#endCuts();
-    for (const from of nodes)
+    for (const from of nodes) {
       for (const to of nodes) if (groupOf.get(from) !== groupOf.get(to)) this.#cut(from, to);
+    }
   }
 
   cut(sender: string, receiver: string): void {

@@ -165,8 +165,9 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     this.run?.connectedPrograms.add(this.name);
     const isSkipped = this.run?.skipsProgram() === true;
     const result = isSkipped ? await this.#skipCode() : await this.#code(client);
-    for (const { what } of process.openCalls)
+    for (const { what } of process.openCalls) {
       this.run?.notes.add(`The program ${this.name} has returned without awaiting ${what}.`);
+    }
     await client.close();
     // A real process does not end while one of its calls is under way.
     if (process.hanging !== undefined) return never();

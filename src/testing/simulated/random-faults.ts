@@ -55,8 +55,9 @@ const OPTIONS: Names<RandomFaultOptions> = {
 export function faultOptionsOf(
   given: readonly TestFault[] | RandomFaultOptions | undefined,
 ): RandomFaultOptions {
-  if (typeof given !== "object" || given === null || Symbol.iterator in given)
+  if (typeof given !== "object" || given === null || Symbol.iterator in given) {
     return { kinds: given };
+  }
   rejectUnknownOptions("cluster.startFaults()", given, OPTIONS);
   return given;
 }

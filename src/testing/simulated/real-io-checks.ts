@@ -69,11 +69,12 @@ function check(type: string, resource: Resource): void {
   void Promise.resolve().then(() => {
     if (PRINTING.test(String(site.stack))) return;
     if (found === undefined) {
-      if (typeof (resource.ondone ?? resource.cb) === "function")
+      if (typeof (resource.ondone ?? resource.cb) === "function") {
         warn("makes an asynchronous call of crypto or zlib", "Use the synchronous form", site);
-    } else if (type === "Timeout")
+      }
+    } else if (type === "Timeout") {
       watchTimer(resource as NodeJS.Timeout, (program) => warn(found[1], found[2], site, program));
-    else warn(found[1], found[2], site);
+    } else warn(found[1], found[2], site);
   });
 }
 

@@ -62,8 +62,9 @@ export class RealIoDetector {
     if (before === undefined) return;
     activeBefore = undefined;
     const now = process.getActiveResourcesInfo();
-    for (const [kind, pattern] of Object.entries(KINDS))
+    for (const [kind, pattern] of Object.entries(KINDS)) {
       if (count(now, pattern) > count(before, pattern)) this.#used ??= kind;
+    }
   }
 
   /**

@@ -45,8 +45,9 @@ export class StateChecks {
     const version = versionOf(machine);
     this.#machines.add(machine);
     // Only a digest asks for spare machines. Other tests may rely on one machine for each start.
-    if (machine.stateDigest === undefined)
+    if (machine.stateDigest === undefined) {
       return { applied: (record, result) => this.#compare(nodeId, version, record, result) };
+    }
     let command: Command;
     return {
       applying: (record, position) => (command = { record: withOwnBytes(record), position }),
@@ -78,13 +79,14 @@ export class StateChecks {
     const key = `${version} ${offset}`;
     const first = this.#results.get(key);
     if (first === undefined) this.#results.set(key, { nodeId, text });
-    else if (first.text !== text)
+    else if (first.text !== text) {
       warn(
         "results",
         `for the record at offset ${offset}, apply() returned ${first.text} on ${first.nodeId}, ` +
           `but ${text} on ${nodeId} (seed ${this.#simulation.seed}). ${NOT_DETERMINISTIC}. ` +
           "A wrong snapshot has the same effect. Add stateDigest(), and the test names the cause.",
       );
+    }
   }
 
   /** Rehearses each record when the first node has applied it, which is in the order of the log. */
@@ -131,8 +133,9 @@ export class StateChecks {
     try {
       const machine = this.#create(name);
       // A trial would overwrite the state of a node.
-      if (this.#machines.has(machine) || (await machine.storedPosition?.()) !== undefined)
+      if (this.#machines.has(machine) || (await machine.storedPosition?.()) !== undefined) {
         throw new Error("its state is already in use");
+      }
       this.#machines.add(machine);
       return versionOf(machine) === version ? machine : undefined;
     } catch (thrown) {

@@ -63,9 +63,9 @@ export class BatchQueue<Item extends Packed> {
     if (this.#state === "ended") return;
     const waiting = { logId: message.logId, item: this.#stream.pack(message) };
     this.#bytes += countedBytes(waiting.item.bytes);
-    if (message.kind !== "raft" || message.message.message.type !== "AppendEntries")
+    if (message.kind !== "raft" || message.message.message.type !== "AppendEntries") {
       this.#urgent.push(waiting);
-    else if (message.message.frames.length === 0) this.#addHeartbeat(waiting);
+    } else if (message.message.frames.length === 0) this.#addHeartbeat(waiting);
     else this.#addEntries(waiting);
     if (this.#urgent.length <= MAX_URGENT_MESSAGES) return this.#planFlush();
     this.end();

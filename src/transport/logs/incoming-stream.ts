@@ -70,9 +70,11 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     const { clock, handlers, pulses } = this.#context;
     this.#link.heardMs = clock.nowMs();
     const recentMs = this.#link.heardMs - RECENT_MS;
-    for (const [logId, { heardMs }] of this.#followed)
-      if (heardMs <= recentMs && !pulses.isResting(logId))
+    for (const [logId, { heardMs }] of this.#followed) {
+      if (heardMs <= recentMs && !pulses.isResting(logId)) {
         handlers.get(logId)?.streamBusy?.(this.#peer);
+      }
+    }
   }
 
   abort(): void {

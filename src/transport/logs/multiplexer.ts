@@ -70,8 +70,9 @@ export class LogMultiplexer<Item extends Packed> {
         if (isOpen()) this.#send(logId, to, message);
       },
       closeStreams: (to) => {
-        for (const [peer, stream] of this.#outgoing)
+        for (const [peer, stream] of this.#outgoing) {
           if (isOpen() && (to === undefined || peer === to)) stream.stopLeading(logId);
+        }
       },
       meet: async (peer, ours, timeoutMs) => {
         const stream = isOpen() ? this.#streamTo(peer) : undefined;
@@ -140,8 +141,9 @@ export class LogMultiplexer<Item extends Packed> {
   #forget(logId: LogId): void {
     this.#context.pulses.forget(logId);
     this.#handlers.delete(logId);
-    for (const stream of [...this.#outgoing.values(), ...this.#incoming.values()])
+    for (const stream of [...this.#outgoing.values(), ...this.#incoming.values()]) {
       stream.forget(logId);
+    }
   }
 
   #streamTo(peer: NodeId): OutgoingStream<Item> | undefined {

@@ -111,9 +111,11 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     const { clock, handlers, pulses } = this.#context;
     this.#link.heardMs = clock.nowMs();
     const recentMs = this.#link.heardMs - RECENT_MS;
-    for (const [logId, { answeredMs = recentMs, isUnknown }] of this.#led)
-      if (!isUnknown && answeredMs <= recentMs && !pulses.isResting(logId))
+    for (const [logId, { answeredMs = recentMs, isUnknown }] of this.#led) {
+      if (!isUnknown && answeredMs <= recentMs && !pulses.isResting(logId)) {
         handlers.get(logId)?.streamBusy?.(this.#peer);
+      }
+    }
   }
 
   abort(): void {
@@ -137,8 +139,9 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
 
   ended(): void {
     if (this.#state === "ended") return;
-    if (this.#state === "open")
+    if (this.#state === "open") {
       for (const logId of this.#led.keys()) this.#report(logId, "streamClosed");
+    }
     this.#state = "ended";
     this.#led.clear();
     this.#queue.end();
@@ -220,9 +223,11 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
 
   /** Fails the pending handshakes of one log, or of all logs if `of` is omitted. */
   #failHandshakes(reason: string, of?: LogId): void {
-    for (const [callId, { logId }] of this.#handshakes)
-      if (of === undefined || logId === of)
+    for (const [callId, { logId }] of this.#handshakes) {
+      if (of === undefined || logId === of) {
         this.#endHandshake(callId, new LogError("UNAVAILABLE", reason));
+      }
+    }
   }
 
   #endHandshake(callId: number, outcome: Handshake | LogError): void {

@@ -100,8 +100,9 @@ export class Pulses {
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#pulseDueMs) {
       this.#pulseDueMs = nowMs + msUntilPulse(this.#clock.wallMs(), any.pulseEveryMs);
-      for (const [peer, { awaiting, resting }] of this.#links.to)
+      for (const [peer, { awaiting, resting }] of this.#links.to) {
         if (awaiting.size + resting.size > 0) this.#sendPulse(peer);
+      }
     }
     let nextMs = this.#pulseDueMs;
     const woken: RestPlan[] = [];

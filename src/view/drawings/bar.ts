@@ -47,8 +47,9 @@ export function bytesText([from, to]: ByteRange): string {
 /** Returns the length in bytes of the longest bar, so that all bars can be drawn to one scale. */
 export function scaleOf(bars: readonly Bar[]): number {
   let most = 1;
-  for (const { size, parts } of bars)
+  for (const { size, parts } of bars) {
     most = parts.reduce((end, { range }) => Math.max(end, range[1]), Math.max(most, size));
+  }
   return most;
 }
 
@@ -71,8 +72,9 @@ export function barOf(
       ...style(frame),
     }),
   );
-  for (const range of broken)
+  for (const range of broken) {
     parts.push({ range, tone: "torn", label: "not a whole entry", title: "not a whole entry" });
+  }
   const end = isCompacted ? "sparse index and footer" : "footer";
   if (framesEnd < size) parts.push({ range: [framesEnd, size], tone: "footer", title: end });
   return { name, size, parts };

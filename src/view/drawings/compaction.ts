@@ -45,10 +45,12 @@ export const INSTANT_MS = 0.001;
 export function compactionsIn(events: readonly EventRecord[]): readonly Compaction[] {
   const found: Compaction[] = [];
   let beforeMs: number | undefined;
-  for (const { event, timeMs, facts } of events)
+  for (const { event, timeMs, facts } of events) {
     if (event === "compaction.started") beforeMs = timeMs;
-    else if (event === "compaction.finished" && facts["outcome"] === "done" && beforeMs)
+    else if (event === "compaction.finished" && facts["outcome"] === "done" && beforeMs) {
       found.push({ beforeMs, afterMs: timeMs + INSTANT_MS, upTo: Number(facts["upTo"]) });
+    }
+  }
   return found;
 }
 

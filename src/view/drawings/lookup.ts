@@ -114,10 +114,11 @@ function search(
 }
 
 function verdictOn(item: number, wanted: number, isTime: boolean): [goesLeft: boolean, string] {
-  if (isTime)
+  if (isTime) {
     return item < wanted
       ? [false, "That is too old, so the search goes on to the right of it."]
       : [true, "That is not too old, so nothing to the right of it is the first."];
+  }
   return item > wanted
     ? [true, "That is too high, so the search goes on to the left of it."]
     : [false, "That is not too high, so nothing to the left of it has the offset."];
@@ -150,9 +151,11 @@ export function sparseLookup(
   index: number,
 ): { indexed: readonly FrameLayout[]; walked: readonly FrameLayout[] } {
   const indexed: FrameLayout[] = [];
-  for (const frame of frames)
-    if (frame.range[0] >= (indexed.at(-1)?.range[0] ?? -Infinity) + SPARSE_EVERY_BYTES)
+  for (const frame of frames) {
+    if (frame.range[0] >= (indexed.at(-1)?.range[0] ?? -Infinity) + SPARSE_EVERY_BYTES) {
       indexed.push(frame);
+    }
+  }
   const from = indexed.findLast((frame) => frame.index <= index)?.index ?? 0;
   return { indexed, walked: frames.filter((one) => one.index >= from && one.index < index) };
 }

@@ -55,8 +55,9 @@ export function drawDisk({ steps, broken }: DiskRecording, at: number): DiskDraw
     if (kind === "powerCut") {
       state = harmed(before, state, step);
       cut = { step, before, after: state };
-    } else if (after !== undefined && touched?.range !== undefined)
+    } else if (after !== undefined && touched?.range !== undefined) {
       state = written(state, touched.file, { range: touched.range, step });
+    }
   }
   const powerCut = cut && {
     step: cut.step,
@@ -104,8 +105,9 @@ function harmed(before: DiskState, after: DiskState, step: number): DiskState {
   let state = after;
   for (const file of after.files) {
     const origin = originOf(file, before, after);
-    for (const { range, ...harm } of origin ? damageOf(origin, file) : [])
+    for (const { range, ...harm } of origin ? damageOf(origin, file) : []) {
       if (range[0] < file.size) state = written(state, file.name, { range, step, harm });
+    }
   }
   return state;
 }
@@ -157,8 +159,9 @@ function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undef
     parts.push({ range: [size, syncedSize], tone: "cut", label: "cut", title });
     remarks.push("its truncation is not synced");
   }
-  if (state.unsyncedNames.some(({ added }) => added === name))
+  if (state.unsyncedNames.some(({ added }) => added === name)) {
     remarks.push("its name is not synced");
+  }
   return { name, size, parts, remarks };
 }
 
@@ -190,9 +193,11 @@ function originOf(
 function mayComeFrom(file: FilePicture, origin: FilePicture): boolean {
   const sizes = [origin.size, origin.syncedSize];
   if (file.size < Math.min(...sizes) || file.size > Math.max(...sizes)) return false;
-  for (let byte = 0; byte < Math.min(file.size, origin.size); byte++)
-    if (byteOf(file, byte) !== byteOf(origin, byte))
+  for (let byte = 0; byte < Math.min(file.size, origin.size); byte++) {
+    if (byteOf(file, byte) !== byteOf(origin, byte)) {
       if (!origin.unsynced.some((range) => holds(range, byte))) return false;
+    }
+  }
   return true;
 }
 
@@ -232,7 +237,7 @@ function damageOf(origin: FilePicture, file: FilePicture): Part[] {
   const parts: Part[] = [];
   const add = (range: ByteRange, tone: Part["tone"], label: string, title = label): void =>
     void parts.push({ range, tone, label, title });
-  if (origin.hex !== undefined && file.hex !== undefined)
+  if (origin.hex !== undefined && file.hex !== undefined) {
     for (const [from, to] of origin.unsynced) {
       const bytes = Array.from({ length: Math.min(to, file.size) - from }, (_, at) => from + at);
       const changed = bytes.filter((byte) => byteOf(origin, byte) !== byteOf(file, byte));
@@ -242,8 +247,10 @@ function damageOf(origin: FilePicture, file: FilePicture): Part[] {
       if (changed.every((byte) => byteOf(file, byte) === "00")) add(range, "zeros", "zeros");
       else add(range, "garbage", "wrong bytes", "not what was written");
     }
+  }
   if (file.size < origin.size) add([file.size, origin.size], "lost", "lost");
-  if (file.size > origin.size)
+  if (file.size > origin.size) {
     add([origin.size, file.size], "torn", "back", "back, because the truncation is lost");
+  }
   return parts;
 }

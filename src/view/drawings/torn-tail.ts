@@ -39,15 +39,18 @@ export function tornWriteOf(
   if (torn === undefined) return undefined;
   const since = events.filter(({ timeMs }) => timeMs > torn.timeMs);
   const [ready, ...later] = since.filter(({ event }) => event === "node.ready");
-  if (later.length > 0 || since.some(({ event }) => event === "world.index deleted"))
+  if (later.length > 0 || since.some(({ event }) => event === "world.index deleted")) {
     return undefined;
+  }
   const momentsMs = [torn.timeMs + INSTANT_MS];
   if (ready !== undefined) {
     momentsMs.push(ready.timeMs);
     const endMs = Math.min(nowMs, ready.timeMs + CAUGHT_UP_WITHIN_MS);
-    for (let atMs = ready.timeMs; atMs <= endMs && momentsMs.length < 3; atMs += LOOK_EVERY_MS)
-      if ((history.at(node, atMs)?.durableIndex ?? 0) > Number(ready.facts["lastIndex"]))
+    for (let atMs = ready.timeMs; atMs <= endMs && momentsMs.length < 3; atMs += LOOK_EVERY_MS) {
+      if ((history.at(node, atMs)?.durableIndex ?? 0) > Number(ready.facts["lastIndex"])) {
         momentsMs.push(atMs);
+      }
+    }
   }
   const { file, bytes, arrivedBytes } = torn.facts;
   const name = String(file).replace(/^.*\//, "");

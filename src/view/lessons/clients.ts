@@ -80,9 +80,10 @@ const UNKNOWN_SINCE_MS = 1000;
 
 function unresolvedAppends(begin: Moment, now: Moment): number {
   const unresolved = new Set<number>();
-  for (const { number, outcome } of now.appendsSince(begin))
+  for (const { number, outcome } of now.appendsSince(begin)) {
     if (outcome === "unknown") unresolved.add(number);
     else if (outcome === "acknowledged") unresolved.delete(number);
+  }
   return unresolved.size;
 }
 

@@ -21,13 +21,16 @@ export function faultsOf(now: Moment): string | undefined {
   const states = { down: now.stopped, paused: pausedOf(now), "cut off": cutOff };
   for (const [state, nodes] of Object.entries(states)) {
     const named = rest.filter((node) => nodes.includes(node));
-    if (named.length > 0)
+    if (named.length > 0) {
       clauses.push(`${joinNames(named)} ${named.length > 1 ? "are" : "is"} ${state}`);
+    }
     rest = rest.filter((node) => !named.includes(node));
   }
-  for (const [at, one] of rest.entries())
-    for (const other of rest.slice(at + 1))
+  for (const [at, one] of rest.entries()) {
+    for (const other of rest.slice(at + 1)) {
       if (!areLinked(now, one, other)) clauses.push(`the link between ${one} and ${other} is cut`);
+    }
+  }
   const last = clauses.pop();
   return clauses.length === 0 ? last : `${clauses.join(", ")}, and ${last}`;
 }

@@ -305,8 +305,9 @@ export const MEMBERSHIP: Lesson = {
         return surplus > 0 ? on("kill", ...now.followers.slice(-surplus).slice(-2)) : [];
       },
       wrongTurn: (now, begin) => {
-        if (now.members.voters.length !== 4 || now.nodes.length > 4)
+        if (now.members.voters.length !== 4 || now.nodes.length > 4) {
           return "A node was added or removed, and the step needs exactly four.";
+        }
         const early = now
           .eventsSince(begin, "world.process started")
           .find(({ timeMs }) => new Moment(now.history, timeMs - 1).stopped.length >= 2);

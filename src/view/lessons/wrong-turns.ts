@@ -20,12 +20,14 @@ export function wrongTurnOf(step: LessonStep, now: Moment, begin: Moment): strin
   const own = step.wrongTurn?.(now, begin);
   if (own !== undefined || !hasWaited(step, now, begin, GRACE_MS)) return own;
   const faults = faultsOf(now);
-  if (faults !== undefined && !canFormMajority(now))
+  if (faults !== undefined && !canFormMajority(now)) {
     return `No majority of the nodes can work together: ${faults}.`;
+  }
   if (faults !== undefined && step.needsAllNodes) return `The step needs all nodes, but ${faults}.`;
   if (!hasWaited(step, now, begin, TIMEOUT_MS)) return undefined;
-  if (!asksForAppends(step, now, begin))
+  if (!asksForAppends(step, now, begin)) {
     return "The step should be done by now, but an earlier click has changed the run.";
+  }
   if (now.earlier(TIMEOUT_MS).appendsSince(begin).length < APPENDS_MAX) return undefined;
   return "You have appended far more than the step needs. A setting or a fault is in its way.";
 }
@@ -35,11 +37,13 @@ function hasWaited(step: LessonStep, now: Moment, begin: Moment, forMs: number):
   const since = now.earlier(forMs);
   if (since.timeMs < begin.timeMs) return false;
   const events = now.history.eventsBetween(since.timeMs, now.timeMs);
-  if (events.some(({ event }) => event.startsWith("world.") && event !== "world.refused"))
+  if (events.some(({ event }) => event.startsWith("world.") && event !== "world.refused")) {
     return false;
+  }
   // One can always append more, so it counts that the learner has begun.
-  if (asksForAppends(step, now, begin))
+  if (asksForAppends(step, now, begin)) {
     return since.records > begin.records || since.appendsSince(begin).length > 0;
+  }
   return [since, now].every((moment) => (step.solution?.(moment, begin) ?? []).length === 0);
 }
 

@@ -72,15 +72,17 @@ export function parseAddress(hash: string): Shown {
     entry,
     panel: TOOLS.find((known) => known === fields.get("panel")),
   };
-  if (fields.has("live"))
+  if (fields.has("live")) {
     return {
       source: "live",
       log: fields.get("log") ?? undefined,
       queue: number("queue"),
       ...common,
     };
-  if (fields.has("recording"))
+  }
+  if (fields.has("recording")) {
     return { source: "recording", log: fields.get("log") ?? undefined, ...common };
+  }
   const seed = number("seed") ?? 1;
   if (fields.has("run")) {
     const past = fields.get("past");
@@ -130,12 +132,14 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
     if (variant !== undefined) fields.push(`variant=${variant}`);
     if (actions.length > 0) fields.push(`do=${actions.map(actionText).join()}`);
   } else fields.push(shown.source);
-  if ("log" in shown && shown.log !== undefined)
+  if ("log" in shown && shown.log !== undefined) {
     fields.push(`log=${encodeURIComponent(shown.log)}`);
+  }
   if (shown.view !== undefined) fields.push(`view=${shown.view}`);
   if (shown.source === "live" && shown.queue !== undefined) fields.push(`queue=${shown.queue}`);
-  if (entry !== undefined)
+  if (entry !== undefined) {
     fields.push(`entry=${entry.node}${entry.index === undefined ? "" : `.${entry.index}`}`);
+  }
   if (shown.panel !== undefined) fields.push(`panel=${shown.panel}`);
   if (rule !== undefined) fields.push(`rule=${encodeURIComponent(rule)}`);
   if (atMs !== undefined) fields.push(`at=${Math.ceil(atMs)}`);

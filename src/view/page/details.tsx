@@ -36,15 +36,18 @@ export function Details({
   readonly viewer: Viewer;
   readonly selected: Selection;
 }) {
-  if (selected.kind === "message")
+  if (selected.kind === "message") {
     return <MessageDetails viewer={viewer} message={selected.message} />;
+  }
   const { node } = selected;
   const view = viewer.history.at(node, viewer.nowMs) ?? {};
   if (selected.kind === "node") return <NodeDetails viewer={viewer} node={node} view={view} />;
-  if (selected.kind === "entry")
+  if (selected.kind === "entry") {
     return <EntryDetails viewer={viewer} node={node} index={selected.index} view={view} />;
-  if (selected.kind === "segment")
+  }
+  if (selected.kind === "segment") {
     return <SegmentDetails viewer={viewer} node={node} clicked={selected.segment} view={view} />;
+  }
   return <ToolPanel viewer={viewer} tool={selected} />;
 }
 
@@ -265,12 +268,13 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
   const isOld = viewer.head?.isLive === true && clicked.nextOffset > (view.logStartOffset ?? 0);
   const segment = held ?? (isOld && clicked.state !== "compacted" ? clicked : undefined);
   const source = "src/runtime/replica/maintenance/retention.ts";
-  if (segment === undefined)
+  if (segment === undefined) {
     return (
       <Panel viewer={viewer} title={`Segment ${file}`} source={source}>
         <p>At this moment {node} has no such file.</p>
       </Panel>
     );
+  }
   const { state, bytes, storedBytes } = segment;
   const rows: readonly Row[] = [
     ["state", state],

@@ -35,9 +35,9 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const isLow = batch?.records === 0;
   const height = isLow ? cellHeight * LOW_SHARE : cellHeight;
   pen.box(x + 1.5, middleY - height / 2, width, height, isLow ? height / 2 : 3.5);
-  if (isCorrupt)
+  if (isCorrupt) {
     pen.fill(theme.panel).stroke(theme.bad, { width: 1.5 }).cross(middleX, middleY, 5, theme.bad);
-  else if (isCommitted) pen.fill(colour);
+  } else if (isCommitted) pen.fill(colour);
   else {
     pen.fill(theme.panel);
     if (isSynced) pen.fill(colour, 0.3);
@@ -51,8 +51,9 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const hasOffset = batch !== undefined && !isLow;
   write(indexText(index), hasOffset ? -0.22 * cellHeight : 0);
   if (hasOffset) write(offsetText(batch.offset), 0.22 * cellHeight);
-  if (isSelected)
+  if (isSelected) {
     pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.ink, { width: 2 });
+  }
 }
 
 /** Returns the tooltip of an entry. */

@@ -189,8 +189,9 @@ export function stageText(view: NodeView, index: number): string {
   if (command !== undefined) return `It holds ${command}.`;
   if (view.firstFaulty === index) return "Corrupt here: its checksum does not match.";
   if (index > (view.durableIndex ?? 0)) return "Received, not yet synced.";
-  if (index > (view.commitIndex ?? 0))
+  if (index > (view.commitIndex ?? 0)) {
     return "Synced on this disk. This node does not know that it is committed.";
+  }
   return "Committed: it stays.";
 }
 

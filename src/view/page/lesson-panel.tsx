@@ -191,13 +191,14 @@ function Help({ viewer, run, step }: Props & { readonly step: LessonStep }) {
   const { wrongTurn } = run;
   if (wrongTurn !== undefined) return <WrongTurn viewer={viewer} run={run} why={wrongTurn} />;
   const commands = run.commandsAt(viewer.nowMs);
-  if (!viewer.isSandbox && commands.length > 0)
+  if (!viewer.isSandbox && commands.length > 0) {
     return (
       <div class="source">
         In a terminal:
         <pre>{commands.join("\n")}</pre>
       </div>
     );
+  }
   return (
     <details>
       <summary>Hint</summary>

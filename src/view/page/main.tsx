@@ -160,8 +160,9 @@ function actOnChosen(verb: SandboxVerb, other?: SandboxVerb, useOther?: "down" |
 function isolateOrReconnect(): void {
   const { selected } = viewer;
   const lane = stage.lanes.find(({ node }) => selected?.kind === "node" && node === selected.node);
-  if (lane !== undefined)
+  if (lane !== undefined) {
     viewer.act({ verb: lane.isCutOff ? "reconnect" : "isolate", node: lane.node });
+  }
 }
 
 const KEYS: Readonly<Record<string, (isShift: boolean) => void>> = {

@@ -112,9 +112,9 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
       .fill(theme.panel)
       .stroke(ink, { width: 2, dash });
     if (isVote) pen.text("?", x, y + 0.5, { size: 12, weight: 700, align: "center" });
-    else if (isGranted)
+    else if (isGranted) {
       pen.line([x - 4, y], [x - 1, y + 3.5], [x + 4.5, y - 3.5]).stroke(ink, { width: 2 });
-    else pen.cross(x, y, 3.5, ink);
+    } else pen.cross(x, y, 3.5, ink);
   } else if (type.endsWith("Result")) {
     const isRejected =
       fields["conflict.conflictIndex"] !== undefined || fields["success"] === false;
@@ -164,7 +164,8 @@ export function messageText(message: MessageRecord): string {
   };
   // Only a student's Raft, which follows the paper, sends a `success` field. The text does not say
   // that the entries are synced, because only Balsa's own responses guarantee that.
-  if (typeof fields["success"] === "boolean")
+  if (typeof fields["success"] === "boolean") {
     return `${from} to ${to}: ${fields["success"] ? "success" : "no success"}.${end}`;
+  }
   return `${texts[type] ?? `${from} to ${to}: ${type}`}${end}`;
 }

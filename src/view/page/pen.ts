@@ -111,8 +111,9 @@ export class Pen {
     const { fill = this.theme.ink, align = "left", maxWidth = Infinity } = style;
     const { context } = this;
     let shown = text;
-    for (let cut = 1; this.widthOf(shown, style) > maxWidth && cut < text.length; cut++)
+    for (let cut = 1; this.widthOf(shown, style) > maxWidth && cut < text.length; cut++) {
       shown = `…${text.slice(cut)}`;
+    }
     context.fillStyle = fill;
     context.textAlign = align;
     context.textBaseline = "middle";

@@ -80,9 +80,9 @@ export class SimulatedSource implements Source {
       isLive: false,
       title: shown.source === "run" ? `Simulation of seed ${seed}` : `Sandbox, seed ${seed}`,
     };
-    if (shown.source === "run")
+    if (shown.source === "run") {
       this.#send({ type: "replay", run: ++this.#run, options: shown.options });
-    else this.#open(shown.scenario, undefined, startMs);
+    } else this.#open(shown.scenario, undefined, startMs);
   }
 
   act(action: SandboxAction): void {
@@ -140,11 +140,11 @@ export class SimulatedSource implements Source {
     if (message.type === "records") {
       for (const record of message.records) this.#history.add(record);
       this.#history.add({ kind: "time", timeMs: message.nowMs });
-    } else if (message.type === "failed")
+    } else if (message.type === "failed") {
       this.#listener.failed(
         `The simulation stopped: ${message.error}. Go back, and do something else.`,
       );
-    else this.#listener.judged(message.violation);
+    } else this.#listener.judged(message.violation);
     this.#listener.changed();
   }
 }
@@ -273,8 +273,9 @@ export class ServedSource implements Source {
         if ("balsaScene" in parsed) this.#open(parsed);
         else this.#history.add(parsed);
       }
-      if (this.#history.endMs - this.#history.startMs > 1.1 * KEPT_MS && this.head.isLive)
+      if (this.#history.endMs - this.#history.startMs > 1.1 * KEPT_MS && this.head.isLive) {
         this.#history.forgetBefore(this.#history.endMs - KEPT_MS);
+      }
       this.#listener.changed();
     }
   }
@@ -311,8 +312,9 @@ export class ServedSource implements Source {
 }
 
 async function reasonOf(response: Response): Promise<string> {
-  if (response.status === 401)
+  if (response.status === 401) {
     return "open the address that balsa printed: it has the token behind the #";
+  }
   try {
     return ((await response.json()) as { readonly message: string }).message;
   } catch {
@@ -338,8 +340,9 @@ export class FileSource implements Source {
   constructor(text: string, history: SceneHistory, listener: Listener) {
     const [first = "", ...lines] = text.split("\n");
     const head = JSON.parse(first) as SceneHead;
-    if ((head.balsaScene as unknown) !== 1)
+    if ((head.balsaScene as unknown) !== 1) {
       throw new Error("the first line is not that of a scene");
+    }
     this.head = { ...head, verbs: [], isLive: false };
     for (const line of lines) if (line !== "") history.add(JSON.parse(line) as SceneRecord);
     listener.opened(this.head);

@@ -128,19 +128,20 @@ export class Stage {
     if (top > 0) pen.line([layout.logLeft, top], [pen.width, top]).stroke(theme.line);
     this.#drawBadge(pen, layout, lane, scene);
     const now = new Moment(scene.history, scene.nowMs);
-    if (!layout.isPolygon)
+    if (!layout.isPolygon) {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
-    else if (!isDown(view) && (view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
+    } else if (!isDown(view) && (view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
     // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
     // remote segments that are drawn on top of it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));
     const before = now.earlier(lingerOf(scene)).viewOf(lane.node);
     this.spots.push(...drawDeleted(pen, layout, axis, lane, before));
-    if (showsStreams(view))
+    if (showsStreams(view)) {
       this.spots.push(
         ...drawSyncs(pen, layout, axis, lane, now),
         ...drawWindow(pen, layout, lane, now),
       );
+    }
     // Nothing is faded on a node that is down, because pale entries mean uncommitted ones.
     this.#drawEntries(pen, axis, lane, scene);
     if (!isDown(view)) this.spots.push(...drawCursors(pen, layout, axis, lane));
@@ -158,10 +159,12 @@ export class Stage {
     const leads = view.role === "leader" && !isOut;
     const campaigns = view.role === "candidate" || view.role === "preCandidate";
     pen.circle(x, y, radius).fill(isOut ? theme.soft : leads ? colour : theme.panel);
-    if (!leads)
+    if (!leads) {
       pen.stroke(isOut ? theme.line : colour, { width: 2.5, dash: campaigns ? [5, 4] : [] });
-    if (selected?.kind === "node" && selected.node === node)
+    }
+    if (selected?.kind === "node" && selected.node === node) {
       pen.circle(x, y, radius + 9).stroke(theme.ink, { width: 1.5 });
+    }
     const lines = [node, badgeText(view), ...(layout.isPolygon ? [electionText(view, nowMs)] : [])];
     writeInBadge(pen, lane, radius, lines, isOut ? theme.quiet : leads ? theme.on : theme.ink);
     let text = `${node} ${stateText(lane)}.`;
@@ -208,12 +211,14 @@ export class Stage {
     const label = labelsOf(segment, share).find((text) => pen.widthOf(text, style) < room);
     // The label is left out if disk syncs are shown, because the brackets that mark them are drawn
     // in the same place.
-    if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view))
+    if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view)) {
       pen.text(label, left + 1, cellY - layout.labelGap, style);
-    if (!isClosed || state === "compacted")
+    }
+    if (!isClosed || state === "compacted") {
       pen
         .box(left + 3, cellY + layout.cellHeight + 2, (width - 6) * share, 1.5, 0)
         .fill(theme.quiet);
+    }
     const size = `${contentsText(segment)}, ${bytes} bytes`;
     this.spots.push({
       x: left,
@@ -308,8 +313,9 @@ function writeInBadge(
     weight: 700,
     maxWidth: 2 * radius - 6,
   });
-  for (const [at, line] of lines.entries())
+  for (const [at, line] of lines.entries()) {
     pen.text(line, badgeX, top + 1 + (at + 1) * lineHeight, { ...style, size });
+  }
 }
 
 function drawEmptyLog(pen: Pen, { logLeft, logRight, cellHeight }: Layout, { cellY }: Lane): void {
@@ -350,7 +356,7 @@ function drawLinks(
   lanes: readonly Lane[],
   cut: ReadonlySet<string>,
 ): void {
-  for (const [at, from] of lanes.entries())
+  for (const [at, from] of lanes.entries()) {
     for (const to of lanes.slice(at + 1)) {
       const way = wayBetween(layout, from, to);
       const there = cut.has(`${from.node}>${to.node}`);
@@ -361,4 +367,5 @@ function drawLinks(
       if (there) pen.cross(...way(back ? 0.5 : 0.7), 5, pen.theme.bad);
       else if (back) pen.cross(...way(0.3), 5, pen.theme.bad);
     }
+  }
 }

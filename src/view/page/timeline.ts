@@ -87,8 +87,9 @@ export class Timeline {
     // The part after the current moment is paler.
     pen.box(x, 16, this.#right - x + 1, pen.height - 16, 0).fill(theme.panel, 0.6);
     const end = this.#x(endMs) + 1;
-    if (end < this.#right)
+    if (end < this.#right) {
       pen.box(end, 16, this.#right - end + 1, pen.height - 16, 0).fill(theme.panel);
+    }
     pen.line([x, 14], [x, pen.height]).stroke(theme.ink, { width: 2 });
     pen.line([x - 6, 9], [x + 6, 9], [x, 17]).fill(theme.ink);
     this.#drawMarks(pen, scene, y);
@@ -166,9 +167,11 @@ export class Timeline {
     context.beginPath();
     context.rect(this.#left, 0, this.#right - this.#left, pen.height);
     context.clip();
-    for (const message of history.messagesBetween(this.#fromMs, this.#toMs))
-      if (isDrawn(message, emphasis))
+    for (const message of history.messagesBetween(this.#fromMs, this.#toMs)) {
+      if (isDrawn(message, emphasis)) {
         this.#drawMessage(pen, message, y(message.from), y(message.to));
+      }
+    }
     context.restore();
   }
 

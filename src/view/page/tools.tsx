@@ -155,12 +155,13 @@ function Lookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupR
 function DrawnLookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupRecord }) {
   const answer = viewer.layouts(node, [lookup.timeMs]);
   const [files] = answer.value ?? [];
-  if (files === undefined)
+  if (files === undefined) {
     return (
       <figure class="drawing lookup">
         <Pending answer={answer} />
       </figure>
     );
+  }
   // Draw nothing if the record is in remote storage, because the node then has no file to show.
   const isHere = files.some(({ frames }) => frames.some((f) => f.index === lookup.found?.index));
   return isHere ? <LookupFigure key={lookup.timeMs} lookup={lookup} files={files} /> : null;

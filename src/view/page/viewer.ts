@@ -171,8 +171,9 @@ export class Viewer {
     this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
     this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
     this.#seenMs = this.nowMs;
-    if (entry !== undefined)
+    if (entry !== undefined) {
       this.select(panel ? { kind: panel, node: entry.node } : selectionOf(entry.node, entry.index));
+    }
     this.isPlaying = shown.atMs === undefined && !prefersStill();
     if (shown.source === "sandbox" || shown.source === "run") {
       this.source = new SimulatedSource(shown, this.nowMs, this.history, this.#listener());
@@ -271,8 +272,9 @@ export class Viewer {
     // has reported any node.
     if (this.isSandbox && kind !== undefined) this.select({ kind, node: "n1" });
     if (this.isSandbox) history.replaceState(null, "", this.address());
-    else if (this.lesson !== undefined && this.#LessonRun !== undefined)
+    else if (this.lesson !== undefined && this.#LessonRun !== undefined) {
       this.lesson = new this.#LessonRun(this.lesson.lesson, this.history, this.nowMs);
+    }
     this.play(true);
   }
 
@@ -484,8 +486,9 @@ export class Viewer {
    */
   #stepDone(): void {
     this.isDirty = true;
-    if (this.isSandbox && this.lesson?.isFinished === true)
+    if (this.isSandbox && this.lesson?.isFinished === true) {
       history.replaceState(null, "", addressOf(this.shown, this.#seenMs));
+    }
   }
 
   address(): string {

@@ -43,8 +43,9 @@ export class SpareSimulations {
     const found = this.#spares.findLast(({ atMs }) => atMs <= timeMs);
     if (found === undefined) return undefined;
     this.#spares = this.#spares.filter((spare) => spare !== found);
-    for (const action of this.#scenario.actions)
+    for (const action of this.#scenario.actions) {
       if (action.atMs >= found.atMs) found.sandbox.act(action);
+    }
     return found.sandbox;
   }
 
@@ -75,8 +76,9 @@ export class SpareSimulations {
   }
 
   #firstGap(timeMs: number): number | undefined {
-    for (let atMs = this.#gapMs; atMs <= timeMs; atMs += this.#gapMs)
+    for (let atMs = this.#gapMs; atMs <= timeMs; atMs += this.#gapMs) {
       if (this.#spares.every((spare) => spare.atMs !== atMs)) return atMs;
+    }
     return undefined;
   }
 }

@@ -113,9 +113,10 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>): void => {
   } else if (data.type === "continue") {
     untilMs = Math.max(untilMs, data.untilMs);
     void work();
-  } else
+  } else {
     probe?.answer(data.request, data.atMs).then(
       (value) => answer({ type: "answered", id: data.id, value }),
       (thrown: Error) => answer({ type: "answered", id: data.id, error: thrown.message }),
     );
+  }
 };

@@ -6,7 +6,9 @@ import type { WireNodeStatus } from "../messages/log-messages.ts";
  * @throws LogError CORRUPT if corruption has stopped the log, and no node can repair it
  */
 export function throwIfLost(nodes: readonly WireNodeStatus[]): void {
-  for (const { corruption } of nodes)
-    if (corruption?.stopsLog === true && corruption.isLost)
+  for (const { corruption } of nodes) {
+    if (corruption?.stopsLog === true && corruption.isLost) {
       throw new LogError("CORRUPT", corruption.what, { hint: corruption.fix });
+    }
+  }
 }

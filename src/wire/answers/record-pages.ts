@@ -56,8 +56,9 @@ type Read = (from: number, end: number) => Promise<Found>;
 export async function askRecords(asked: QueryTarget, query: Query): Promise<RecordsPicture> {
   const part = await partOfLog(asked, query);
   const finder = query.text === undefined ? undefined : new TextFinder(query.text);
-  if (query.key !== undefined)
+  if (query.key !== undefined) {
     return { ...part, ...(await findKey(asked, keyBytes(query.key), finder, part.wanted, query)) };
+  }
   const read: Read = (from, end) => scan(asked, from, end, finder && textFilter(finder));
   const found = await step(asked, read, part.wanted, query);
   const newest = await newestOffsets(asked, found.records);
@@ -118,10 +119,12 @@ export async function askRecord(
     const request = { fromOffset: offset, maxBytes: 1, rawFrames: false, consistency } as const;
     const { records, nextOffset, highWatermark } = await channel.unary("Read", request, signal);
     if (records[0]?.offset === offset) return wholeRecordOf(records[0]);
-    if (offset >= highWatermark)
+    if (offset >= highWatermark) {
       throw new LogError("OFFSET_BEYOND_END", `there is no record at offset ${offset} yet`);
-    if (nextOffset > offset)
+    }
+    if (nextOffset > offset) {
       throw new LogError("OFFSET_TRIMMED", `compaction has removed offset ${offset}`);
+    }
   }
 }
 
@@ -179,9 +182,11 @@ function* recordsIn(
 ): Generator<LogRecord> {
   for (const frame of iterateFrames(frames)) {
     if (filter?.mayBeIn(frame.bytes) === false) continue;
-    for (const record of frameRecords(frame))
-      if (record.offset >= from && record.offset < end && filter?.matches(record) !== false)
+    for (const record of frameRecords(frame)) {
+      if (record.offset >= from && record.offset < end && filter?.matches(record) !== false) {
         yield record;
+      }
+    }
   }
 }
 
@@ -260,8 +265,9 @@ async function readHistory(
   for await (const message of tail) {
     if (next === undefined && message.keyIndexed !== true) return undefined;
     for (const record of message.records) {
-      if (isFull(records) || record.offset >= end)
+      if (isFull(records) || record.offset >= end) {
         return { from, nextOffset: record.offset, records };
+      }
       if (filter.matches(record)) records.push(record);
     }
     next = message.nextOffset;

@@ -73,8 +73,9 @@ export function cannotExplain(): LogError {
 function locateRequestFor(target: string): { offset: number; atTimestamp?: number } {
   const from = readFromIn(target);
   if (typeof from === "object" && "offset" in from) return from;
-  if (typeof from === "object" && "timestamp" in from)
+  if (typeof from === "object" && "timestamp" in from) {
     return { offset: 0, atTimestamp: from.timestamp };
+  }
   throw new LogError("INVALID_ARGUMENT", `"${target}" is neither an offset nor a time`);
 }
 
@@ -90,8 +91,9 @@ export async function changeSize(
 ): Promise<void> {
   const pattern = /^(segmentBytes|retentionBytes|localRetentionBytes):(\d{1,15}|unlimited)$/;
   const [, key, value] = pattern.exec(change) ?? [];
-  if (key === undefined)
+  if (key === undefined) {
     throw new LogError("INVALID_ARGUMENT", `"${change}" is not a size: give a number of bytes`);
+  }
   const request =
     value === "unlimited"
       ? { changes: null, unlimited: [UNLIMITED_SETTINGS.get(key) ?? key] }

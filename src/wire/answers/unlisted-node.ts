@@ -11,12 +11,14 @@ export function confirmUnlisted(
   wanted: string,
 ): void {
   const leaders = nodes.filter(({ role }) => role === "leader");
-  if (leaders.length === 0)
+  if (leaders.length === 0) {
     throw new LogError("NO_QUORUM", `cannot look up the node ${wanted}: no leader is known`, {
       hint: "`balsa status` shows the nodes that are known",
     });
-  if (leaders.some(({ peers }) => peers.some(({ nodeId }) => nodeId === wanted)))
+  }
+  if (leaders.some(({ peers }) => peers.some(({ nodeId }) => nodeId === wanted))) {
     throw new LogError("UNAVAILABLE", `the node that answered does not know ${wanted} yet`, {
       hint: "try again, or ask another node",
     });
+  }
 }

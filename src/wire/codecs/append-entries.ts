@@ -116,8 +116,9 @@ const READERS_WAIT = 0x40;
 export function encodePlainResult(message: AppendEntriesResponse): Buffer | undefined {
   const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs, readersWait } =
     message;
-  if (conflict !== null || firstFaulty !== undefined || message.handicap !== undefined)
+  if (conflict !== null || firstFaulty !== undefined || message.handicap !== undefined) {
     return undefined;
+  }
   if (!isPlain(term) || !isPlain(matchIndex)) return undefined;
   if (!isPlain(readRound) || !isPlain(wallMs)) return undefined;
   const numbers = varintSize(term) + varintSize(matchIndex) + varintSize(readRound);

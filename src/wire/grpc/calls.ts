@@ -107,10 +107,11 @@ export class NodeConnections implements CallNetwork {
 
   #connect(address: string, counting: Interceptor): Client {
     const { tls, token, toNodes } = this.#access;
-    if (token !== undefined && tls === undefined && !isLoopback(address))
+    if (token !== undefined && tls === undefined && !isLoopback(address)) {
       throw new LogError("INVALID_ARGUMENT", `${address}: a token is sent only over TLS`, {
         hint: "name the authority of the cluster: --tls-ca, or tls.ca in a program",
       });
+    }
     const expected = toNodes ? { address, node: undefined } : { address };
     const congestion = this.#congestion.get(address) ?? new Congestion();
     this.#congestion.set(address, congestion);
@@ -122,8 +123,9 @@ export class NodeConnections implements CallNetwork {
       // The keepalive calls this until it has the session, so the listener is added once.
       const findSession = () => {
         const [session, listener] = [sessionOf(client, socket), this.#onMembersChanged];
-        if (session !== undefined && listener !== undefined)
+        if (session !== undefined && listener !== undefined) {
           onPing(session, (payload) => MEMBERS_PING.equals(payload) && listener(address));
+        }
         return session;
       };
       keepAlive(socket, findSession, KEEPALIVE, { congestion });

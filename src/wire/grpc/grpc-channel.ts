@@ -51,9 +51,9 @@ export function callUnary<Request, Response>(
         signal.removeEventListener("abort", stop);
         if (signal.aborted) reject(LogError.from(signal.reason));
         else if (failed !== null) reject(fromStatus(failed, mayHaveEffect));
-        else if (response === undefined)
+        else if (response === undefined) {
           reject(new LogError("UNAVAILABLE", "the node answered without a message"));
-        else resolve(response);
+        } else resolve(response);
       },
     );
     const stop = () => call.cancel();

@@ -156,17 +156,19 @@ export class GrpcPort {
 
   /** Sends a ping with these eight bytes on every connection. */
   pingAll(payload: Uint8Array): void {
-    for (const session of this.#sessions)
+    for (const session of this.#sessions) {
       if (!session.destroyed && !session.closed) session.ping(payload, () => undefined);
+    }
   }
 
   /** Ends the calls that the guard would refuse now, and those that it calls outdated. */
   endRefused(): void {
     const { guard } = this.#options;
-    for (const [stream, call] of this.#guarded)
+    for (const [stream, call] of this.#guarded) {
       if (guard?.refusal(call) !== undefined) stream.close(constants.NGHTTP2_INADEQUATE_SECURITY);
       // gRPC clients see this code as UNAVAILABLE, after which they try again.
       else if (guard?.isOutdated?.(call) === true) stream.close(constants.NGHTTP2_REFUSED_STREAM);
+    }
   }
 
   /** Stops accepting connections and calls. Open ones end within a little more than `graceMs`. */
@@ -199,8 +201,9 @@ export class GrpcPort {
   /** Wraps `serve` so that the TLS handshake comes first, if the port uses TLS. */
   #secured(serve: (connection: Connection, socket: Socket) => void) {
     const { tls: credentials, guard } = this.#options;
-    if (credentials === undefined)
+    if (credentials === undefined) {
       return (connection: Connection) => serve(connection, connection.socket);
+    }
     const timeoutMs = FIRST_CALL_TIMEOUT_MS;
     const tls = new TlsServer({ credentials, protocol: "h2", timeoutMs });
     return (connection: Connection) =>

@@ -217,12 +217,14 @@ export class Connections {
     const { connections, perAddress } = this.#limits;
     const addressFull = this.#countOf(address) >= perAddress;
     if (!addressFull && this.#open.size < connections) return true;
-    for (const unused of [this.#silent, this.#idle])
-      for (const connection of unused)
+    for (const unused of [this.#silent, this.#idle]) {
+      for (const connection of unused) {
         if (!addressFull || connection.address === address) {
           this.#close(connection, "replaced");
           return true;
         }
+      }
+    }
     return false;
   }
 

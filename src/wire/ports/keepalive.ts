@@ -174,8 +174,9 @@ class Keepalive {
     this.#tickMs = nowMs;
     this.#sincePingMs += passedMs;
     this.#sinceSlowMs = moved && this.#ping?.isBehindData ? 0 : this.#sinceSlowMs + passedMs;
-    if (this.#isSlow || read >= DATA_BYTES || (moved && this.#ping !== undefined))
+    if (this.#isSlow || read >= DATA_BYTES || (moved && this.#ping !== undefined)) {
       this.#watchers.onData?.();
+    }
     if (read >= DATA_BYTES) this.#watchers.window?.fit((read * 1000) / passedMs, this.#isSlow);
     // Stop waiting for the ping's answer if the session is closing but data still moves. A closing
     // session does not really send pings, so no answer would come.
@@ -238,6 +239,7 @@ class Keepalive {
  */
 function confirmReceipt(session: Http2Session): void {
   const { effectiveLocalWindowSize } = session.state;
-  if (effectiveLocalWindowSize !== undefined)
+  if (effectiveLocalWindowSize !== undefined) {
     session.setLocalWindowSize(effectiveLocalWindowSize + 1);
+  }
 }

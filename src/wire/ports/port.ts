@@ -78,7 +78,7 @@ export class Port {
     let port = Number(options.listen.slice(colon + 1));
     let unavailable: unknown;
     // `localhost` may have two addresses; both get the same port.
-    for (const address of found)
+    for (const address of found) {
       try {
         const server = await listening(options, address, port);
         port = (server.address() as AddressInfo).port;
@@ -90,6 +90,7 @@ export class Port {
         for (const server of servers) server.close();
         throw thrown;
       }
+    }
     if (servers.length === 0) throw unavailable;
     return new Port(`${host}:${port}`, servers, options.connections);
   }

@@ -29,8 +29,9 @@ export function readSigned(reader: ProtoReader): number {
   const { at: first, bytes } = reader;
   reader.skipVarint();
   let high = 0;
-  for (let at = reader.at - 1; at > first; at--)
+  for (let at = reader.at - 1; at > first; at--) {
     high = high * 0x80 + ((bytes[at] as number) & 0x7f);
+  }
   const low = (bytes[first] as number) & 0x7f;
   const half = high * 0x40 + (low >> 1);
   return low & 1 ? -half - 1 : half;

@@ -30,14 +30,16 @@ export function* iterateFrames(bytes: Uint8Array): Generator<Frame> {
   let at = 0;
   while (at < bytes.length) {
     const frame = decodeFrame(bytes, at, undefined);
-    if (typeof frame === "string")
+    if (typeof frame === "string") {
       throw new LogError("CORRUPT", `bad frame at byte ${at} of an answer (${frame})`, {
         hint: "read again, from another node if it stays so",
       });
-    if ((frame.header.flags & ~COMPACTED_FLAG) !== 0)
+    }
+    if ((frame.header.flags & ~COMPACTED_FLAG) !== 0) {
       throw new LogError("CORRUPT", `a frame at byte ${at} of an answer has unknown flags`, {
         hint: "use a client that is as new as the node",
       });
+    }
     yield frame;
     at += frameLength(frame.header);
   }

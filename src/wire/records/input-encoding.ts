@@ -82,8 +82,9 @@ export class TextMarks {
   note(piece: Buffer): void {
     if (this.#pieces++ === 0) this.#noteFirst(piece);
     else if (hasUtf8Mark(piece)) this.#byteOrderMark = "later";
-    if (!this.#hasReturns && piece[piece.length - 1] === CARRIAGE_RETURN)
+    if (!this.#hasReturns && piece[piece.length - 1] === CARRIAGE_RETURN) {
       this.#hasReturns = isText(piece);
+    }
   }
 
   /** Names what was found and a command that removes it; undefined for plain text and binary. */
@@ -111,14 +112,16 @@ export class TextMarks {
     if (kind === "gzip" || kind === "binary") return [];
     const found: (readonly [string, string])[] = [];
     if (kind !== "text") found.push(["is UTF-16", `iconv -f ${kind} -t UTF-8`]);
-    else if (this.#byteOrderMark === "first")
+    else if (this.#byteOrderMark === "first") {
       found.push(["begins with a byte order mark", "tail -c +4"]);
-    else if (this.#byteOrderMark === "later")
+    } else if (this.#byteOrderMark === "later") {
       found.push(["has byte order marks", String.raw`sed "s/^$(printf '\357\273\277')//"`]);
-    if (this.#hasInnerReturn && this.#pieces === 1)
+    }
+    if (this.#hasInnerReturn && this.#pieces === 1) {
       found.push([String.raw`ends its lines with \r alone`, String.raw`tr '\r' '\n'`]);
-    else if (this.#hasReturns)
+    } else if (this.#hasReturns) {
       found.push([String.raw`has \r at the end of lines`, String.raw`tr -d '\r'`]);
+    }
     return found;
   }
 }

@@ -28,8 +28,9 @@ export function* membersOf(object: string): Generator<Member> {
 export function isDeeperThan(maxDepth: number, text: string): boolean {
   if (text.length <= maxDepth) return false;
   let depth = 0;
-  for (let at = 0; at < text.length && depth <= maxDepth; at = afterToken(text, at))
+  for (let at = 0; at < text.length && depth <= maxDepth; at = afterToken(text, at)) {
     depth += depthChange(text[at]);
+  }
   return depth > maxDepth;
 }
 

@@ -21,12 +21,13 @@ export class JsonObjects {
    */
   constructor(keyField?: string) {
     this.#keyField = keyField;
-    if (keyField === "" || (keyField ?? "").split(".").length > MAX_KEY_FIELD_NAMES)
+    if (keyField === "" || (keyField ?? "").split(".").length > MAX_KEY_FIELD_NAMES) {
       throw new LogError(
         "INVALID_ARGUMENT",
         `the key field must have 1 to ${MAX_KEY_FIELD_NAMES} names`,
         { hint: "name a field such as host, or one in an inner object such as kubernetes.pod" },
       );
+    }
   }
 
   /**
@@ -37,8 +38,9 @@ export class JsonObjects {
     const count = this.#withoutKey === 1 ? "1 record" : `${this.#withoutKey} records`;
     const warnings: string[] = [];
     if (this.#withoutKey > 0) warnings.push(`${count} got no key, first ${this.#firstWithoutKey}`);
-    if (this.#firstNotUtf8 !== undefined)
+    if (this.#firstNotUtf8 !== undefined) {
       warnings.push(`${this.#firstNotUtf8} is not UTF-8, and is stored byte for byte`);
+    }
     return warnings.join("; ") || undefined;
   }
 
@@ -57,8 +59,9 @@ export class JsonObjects {
     // Without a copy, a small object between many blanks would keep its whole chunk in memory.
     const value = Buffer.from(object);
     if (typeof key !== "string") return { key, value, headers: undefined };
-    if (this.#withoutKey++ === 0)
+    if (this.#withoutKey++ === 0) {
       this.#firstWithoutKey = `${place}: its field ${JSON.stringify(field)} ${key}`;
+    }
     return { key: undefined, value, headers: undefined };
   }
 }
@@ -66,8 +69,9 @@ export class JsonObjects {
 function checkJson(text: string, place: string): void {
   const refusal = (fault: string, hint: string) =>
     new LogError("INVALID_ARGUMENT", `${place} ${fault}`, { hint });
-  if (isDeeperThan(MAX_JSON_DEPTH, text))
+  if (isDeeperThan(MAX_JSON_DEPTH, text)) {
     throw refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "append it as a line of text");
+  }
   try {
     JSON.parse(text);
   } catch (error) {
@@ -81,10 +85,12 @@ function checkJson(text: string, place: string): void {
  */
 function sourceAt(path: string, object: string): string | undefined {
   let found: string | undefined;
-  for (const { name, source } of membersOf(object))
+  for (const { name, source } of membersOf(object)) {
     if (name === path) found = source;
-    else if (path.startsWith(`${name}.`) && source.startsWith("{"))
+    else if (path.startsWith(`${name}.`) && source.startsWith("{")) {
       found = sourceAt(path.slice(name.length + 1), source) ?? found;
+    }
+  }
   return found;
 }
 

@@ -73,13 +73,14 @@ export class JsonRecords {
       else fields.set(name, source);
     }
     const value = fields.get("value");
-    if (value === undefined)
+    if (value === undefined) {
       throw this.#refusal(
         "has no value",
         this.#orWhole === ""
           ? `${EXAMPLE}; to store each line whole, append the lines as text, not as JSON`
           : this.#orWhole + EXAMPLE,
       );
+    }
     const record = {
       key: this.#key(fields.get("key") ?? "null"),
       value: value === "null" ? undefined : (this.#bytes("value", value) ?? Buffer.from(value)),
@@ -93,10 +94,12 @@ export class JsonRecords {
 
   #checkObject(text: string): void {
     if (text.includes("\0")) throw this.#notUtf8(Buffer.from(text));
-    if (text.startsWith("["))
+    if (text.startsWith("[")) {
       throw this.#refusal("is a list, not a record", this.#orWhole + ONE_PER_LINE);
-    if (isDeeperThan(MAX_JSON_DEPTH, text))
+    }
+    if (isDeeperThan(MAX_JSON_DEPTH, text)) {
       throw this.#refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "give the value as a text");
+    }
     try {
       JSON.parse(text);
     } catch (error) {
@@ -110,13 +113,15 @@ export class JsonRecords {
   }
 
   #notUtf8(line: Buffer): LogError {
-    if (beginsLikeGzip(line))
+    if (beginsLikeGzip(line)) {
       return this.#refusal("is compressed with gzip", "decompress the input: gunzip < FILE");
-    if (line.includes(0))
+    }
+    if (line.includes(0)) {
       return this.#refusal(
         "has zero bytes, as UTF-16 has",
         "convert the input to UTF-8: iconv -f UTF-16LE -t UTF-8 FILE",
       );
+    }
     // A decoder replaces the first wrong byte, so the two differ within that character.
     const decoded = Buffer.from(line.toString());
     const at = line.findIndex((byte, i) => byte !== decoded[i]);
@@ -146,8 +151,9 @@ export class JsonRecords {
     }
     if (base64 === undefined) return undefined;
     if (!isWholeBase64(base64)) throw this.#refusal(`has a ${field} whose "base64" is not base64`);
-    for (const member of membersOf(source))
+    for (const member of membersOf(source)) {
       if (!isBase64(member)) this.#ignore(`${field}.${member.name}`);
+    }
     return Buffer.from(base64, "base64");
   }
 
@@ -160,17 +166,19 @@ export class JsonRecords {
     for (const { name, source: value } of membersOf(source)) {
       const quoted = () => JSON.stringify(shortened(name));
       if (headers.has(name)) throw this.#refusal(`has the header ${quoted()} twice`, hint);
-      if (!value.startsWith('"'))
+      if (!value.startsWith('"')) {
         throw this.#refusal(`has a header that is not a text: ${quoted()}`, hint);
+      }
       const text = this.#wellFormed("header", textOf(value));
       headers.set(this.#wellFormed("header", name), text);
       leastBytes += LEAST_HEADER_BYTES + name.length + text.length;
-      if (leastBytes > MAX_RECORD_BYTES)
+      if (leastBytes > MAX_RECORD_BYTES) {
         throw new LogError(
           "RECORD_TOO_LARGE",
           `${this.#place} has headers of more than ${MAX_RECORD_BYTES} bytes`,
           { hint: "store the large value elsewhere and append its name" },
         );
+      }
     }
     return headers.size === 0 ? undefined : headers;
   }

@@ -20,14 +20,16 @@ export function hasOtherKeys([first, ...later]: readonly Keyed[]): boolean {
 
 /** @throws LogError INVALID_ARGUMENT if the condition cannot mean what its user expects */
 export function checkKeyCondition(records: readonly Keyed[], lastKeyOffset: number | null): void {
-  if ((records[0]?.key ?? null) === null)
+  if ((records[0]?.key ?? null) === null) {
     throw new LogError("INVALID_ARGUMENT", "a condition on a key needs a record with a key", {
       hint: "give the first record a key: -k KEY, or ?key=KEY over HTTP",
     });
-  if (lastKeyOffset === null && hasOtherKeys(records))
+  }
+  if (lastKeyOffset === null && hasOtherKeys(records)) {
     throw new LogError(
       "INVALID_ARGUMENT",
       'the records have several keys, and the condition "none" would check only the first',
       { hint: "append the records of each key on their own" },
     );
+  }
 }

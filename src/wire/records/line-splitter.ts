@@ -12,8 +12,9 @@ export class Pieces {
   add(part: Buffer): void {
     this.#parts.push(part);
     this.bytes += part.length;
-    if (this.#parts.length - this.#joined >= MAX_SMALL_PARTS)
+    if (this.#parts.length - this.#joined >= MAX_SMALL_PARTS) {
       this.#parts.push(Buffer.concat(this.#parts.splice(this.#joined++)));
+    }
   }
 
   /** Returns the bytes, and forgets them. */

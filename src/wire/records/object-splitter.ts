@@ -57,22 +57,25 @@ export class ObjectSplitter {
       const end = this.#scanObject(chunk, at);
       this.#pieces.add(chunk.subarray(at, end));
       at = end;
-      if (this.#pieces.bytes > MAX_RECORD_BYTES)
+      if (this.#pieces.bytes > MAX_RECORD_BYTES) {
         throw new LogError(
           "RECORD_TOO_LARGE",
           `${this.place} has more than ${MAX_RECORD_BYTES} bytes`,
           { hint: `store the large value elsewhere and append its name; or ${UNCLOSED}` },
         );
+      }
       if (this.#depth === 0) yield this.#pieces.take();
     }
   }
 
   /** Ends the stream. @throws LogError INVALID_ARGUMENT if an object or an array is still open */
   rest(): undefined {
-    if (this.#depth > 0)
+    if (this.#depth > 0) {
       throw invalid(`${this.place} does not end`, `the input is cut off, or ${UNCLOSED}`);
-    if (this.#gap !== "outside")
+    }
+    if (this.#gap !== "outside") {
       throw invalid(`the array does not end in line ${this.#line}`, "the input may be cut off");
+    }
     if (this.#markBytes > 0) throw this.#unexpected(BYTE_ORDER_MARK[0] as number);
   }
 
@@ -111,11 +114,12 @@ export class ObjectSplitter {
   }
 
   #lineEndsInObject(): void {
-    if (this.#inString)
+    if (this.#inString) {
       throw invalid(
         `${this.place} is not JSON: line ${this.#line} ends within a text`,
         String.raw`the line may be cut off; within a text, a line end is written \n`,
       );
+    }
     this.#line++;
   }
 

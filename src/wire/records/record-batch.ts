@@ -210,20 +210,22 @@ export function countNewRecords(bytes: Uint8Array): number {
 }
 
 function walkBatch(bytes: Uint8Array, from: number, to: number, checksTimes: boolean): number {
-  if (to - from > MAX_BATCH_BYTES)
+  if (to - from > MAX_BATCH_BYTES) {
     throw new LogError(
       "RECORD_TOO_LARGE",
       `the batch has ${to - from} bytes; the limit is ${MAX_BATCH_BYTES}`,
       { hint: "append fewer records in one batch" },
     );
+  }
   const reader = new ProtoReader(bytes, from, to, "INVALID_ARGUMENT");
   let count = 0;
   while (reader.at < reader.end) {
     if (reader.tag() !== FIRST_FIELD) reader.fail("a field is not a record");
     const length = reader.length();
     if (length > MAX_RECORD_BYTES) throw recordTooLarge(count, length);
-    if (++count > MAX_BATCH_RECORDS)
+    if (++count > MAX_BATCH_RECORDS) {
       reader.fail(`more than ${MAX_BATCH_RECORDS} records; append them in several batches`);
+    }
     walkRecord(reader, reader.at + length, checksTimes);
   }
   if (count === 0) reader.fail("it is empty; an append has at least one record");
@@ -257,8 +259,9 @@ function walkRecord(reader: ProtoReader, end: number, checksTimes: boolean): voi
       const length = reader.length();
       walkHeader(reader, reader.at + length);
     } else if (tag !== TIME_FIELD || !checksTimes) reader.skip(tag);
-    else if (readCreateTime(reader) === undefined)
+    else if (readCreateTime(reader) === undefined) {
       reader.fail("create_time is out of range; give it in milliseconds since 1970");
+    }
   }
   if (reader.at !== end) reader.fail("a field runs over its record's end");
 }

@@ -86,8 +86,9 @@ export function issuersOf(
       const isTrusted = authorities.includes(issuer);
       if (isTrusted && isRoot(issuer)) return { intermediates: [], root: issuer };
       const rest = above(issuer);
-      if (rest !== undefined || isTrusted)
+      if (rest !== undefined || isTrusted) {
         return { intermediates: [issuer, ...(rest?.intermediates ?? [])], root: rest?.root };
+      }
     }
     return undefined;
   };

@@ -63,15 +63,18 @@ function handshakeFault(
   { code = "", message }: NodeJS.ErrnoException,
   ca: string,
 ): string | undefined {
-  if (code === "ERR_TLS_CERT_ALTNAME_INVALID")
+  if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
     return message.replace(/^.*altnames: /, "its certificate is for other names: ");
+  }
   if (/^ERR_SSL_(WRONG_VERSION|PACKET|HTTP)/.test(code)) return "it does not use TLS";
   if (code === "ECONNRESET") return undefined;
-  if (code.includes("NO_APPLICATION_PROTOCOL"))
+  if (code.includes("NO_APPLICATION_PROTOCOL")) {
     return "it does not use gRPC: is this the right port?";
+  }
   if (code.includes("ALERT")) return "it refuses this certificate";
-  if (/ISSUER|SELF_SIGNED|VERIFY_LEAF/.test(code))
+  if (/ISSUER|SELF_SIGNED|VERIFY_LEAF/.test(code)) {
     return `its certificate is from an authority that ${ca} does not have`;
+  }
   return code.startsWith("CERT_") || code === "INVALID_PURPOSE"
     ? wordsOf(code, undefined)
     : message;

@@ -135,24 +135,28 @@ export class TlsCredentials {
   #faultOf(accepted: Accepted): string | undefined {
     const { certificate, between } = accepted;
     const { serialNumber } = certificate;
-    if (this.revoked.has(serialNumber) || this.revoked.has(`leaf:${serialNumber}`))
+    if (this.revoked.has(serialNumber) || this.revoked.has(`leaf:${serialNumber}`)) {
       return "its certificate was revoked";
+    }
     if (accepted.trustedBy !== this.#loaded) {
       accepted.issuers = issuersOf(certificate, this.#loaded.authorities, between);
       accepted.trustedBy = this.#loaded;
     }
     const { issuers } = accepted;
-    if (issuers === undefined)
+    if (issuers === undefined) {
       return "its certificate is from an authority that is not trusted any more";
-    if (issuers.intermediates.some((one) => this.revoked.has(one.serialNumber)))
+    }
+    if (issuers.intermediates.some((one) => this.revoked.has(one.serialNumber))) {
       return "its certificate is from an intermediate authority that was revoked";
+    }
     return expiredAmong(certificate, issuers);
   }
 
   /** Ends connections whose certificates have expired, were revoked, or lost their authority. */
   endInvalid(): void {
-    for (const [socket, accepted] of this.#open)
+    for (const [socket, accepted] of this.#open) {
       if (this.#faultOf(accepted) !== undefined) socket.destroy();
+    }
   }
 
   /**
@@ -193,23 +197,27 @@ const JOINT = /(-----END [A-Z ]+-----)[ \t]*(?=-----BEGIN )/g;
 function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): Loaded {
   const [ca = "", chain = "", key = ""] = texts.map((text) => text?.replace(JOINT, "$1\n"));
   const authorities = certificatesIn(files.ca, ca);
-  if (files.cert === undefined || files.key === undefined)
+  if (files.cert === undefined || files.key === undefined) {
     return { texts, options: { ca }, authorities, certificate: undefined, issuers: undefined };
+  }
   const [certificate, ...between] = certificatesIn(files.cert, chain);
   if (certificate === undefined) throw invalid(`${files.cert}: is empty`, MAKE);
-  if (!certificate.checkPrivateKey(privateKeyIn(files.key, key)))
+  if (!certificate.checkPrivateKey(privateKeyIn(files.key, key))) {
     throw invalid(`${files.key} does not belong to ${files.cert}`, "replace both files together");
+  }
   const issuers = issuersOf(certificate, authorities, between.slice(0, MAX_CHAIN));
-  if (issuers === undefined)
+  if (issuers === undefined) {
     throw invalid(
       `${files.cert}: no authority in ${files.ca} has signed it`,
       `${MAKE}; intermediate certificates belong in ${files.cert}, after the first one`,
     );
+  }
   const fault = expiredAmong(certificate, issuers);
   if (fault !== undefined) throw invalid(`${files.cert}: ${fault}`, RENEW);
   const name = nameOf(certificate.subjectAltName);
-  if (owner !== undefined && name !== owner)
+  if (owner !== undefined && name !== owner) {
     throw invalid(`${files.cert}: is for ${name}, not for ${owner}`, "is it another node's file?");
+  }
   const options = { ca, cert: [certificate, ...between].join(""), key };
   try {
     createSecureContext(options);

@@ -88,8 +88,9 @@ describe("A flag that a command ignores", () => {
     // The wrong address ends the command before it calls a node.
     const said = async (line: string) => (await answerTo(`why ${line} --endpoints x:y:z`))[1];
     expect(await said("leader n1 --node n2")).toContain("warning: --node has no effect");
-    for (const line of ["leader n1 --node n1", "read --node n2", "entry 3 --node n2"])
+    for (const line of ["leader n1 --node n1", "read --node n2", "entry 3 --node n2"]) {
       expect(await said(line)).not.toContain("warning");
+    }
   });
 
   it.each(["append -k a -k a x", "append -D ;", "append -w json --json x", "append -q -- true"])(

@@ -56,8 +56,9 @@ describe("the input of a command", () => {
   });
 
   it("leaves out a key that a variable cannot hold, and says so", () => {
-    for (const key of ["a\0b", Uint8Array.of(255), "k".repeat(MAX_VARIABLE_BYTES + 1)])
+    for (const key of ["a\0b", Uint8Array.of(255), "k".repeat(MAX_VARIABLE_BYTES + 1)]) {
       expect(inputOf({ key }).env).toMatchObject({ JOB_KEY: undefined, JOB_OMITTED: "JOB_KEY" });
+    }
     expect(inputOf({ key: "" }).env).toMatchObject({ JOB_KEY: "", JOB_OMITTED: undefined });
   });
 

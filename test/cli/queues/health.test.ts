@@ -34,8 +34,9 @@ const withDetails = (queue: object) => ({ queueFacts: { details: new Map([[1, qu
 describe("the check of queues", () => {
   it("is green for idle and busy queues, and while workers come back after an election", () => {
     const running = { lag: 90_000, 'open_jobs,state="running"': 4 };
-    for (const values of [{}, { workers: 0 }, running, { ...running, workers: 0 }])
+    for (const values of [{}, { workers: 0 }, running, { ...running, workers: 0 }]) {
       expect(check(values)).toBe("no queue needs attention");
+    }
   });
 
   it("needs no worker for jobs that are not due, or in a pause", () => {
@@ -77,10 +78,11 @@ describe("the check of queues", () => {
   });
 
   it("puts neither an encrypted name nor one that a shell would act on into a command", () => {
-    for (const name of ["", 'queue="$(reboot)"'])
+    for (const name of ["", 'queue="$(reboot)"']) {
       expect(check({ lag: 1, 'open_jobs,state="parked"': 1 }, { name })).toMatchObject([
         { fix: expect.stringContaining("`balsa queue retry NAME --parked`") },
       ]);
+    }
   });
 
   it("mentions a log without retention, and warns once it is large", () => {

@@ -34,8 +34,9 @@ describe.each(COMPRESSORS)("$name", ({ codec, compress }) => {
     const property = fc.asyncProperty(content, async (bytes) => {
       const compressed = compress(bytes);
       expect(await outcome(codec, compressed, bytes.length)).toBe(bytes.toString("latin1"));
-      if (bytes.length > 0)
+      if (bytes.length > 0) {
         expect(await outcome(codec, compressed, bytes.length - 1)).toBe("MESSAGE_TOO_LARGE");
+      }
     });
     await fc.assert(property, { numRuns: rounds(40) });
   });
@@ -59,8 +60,9 @@ describe.each(COMPRESSORS)("$name", ({ codec, compress }) => {
     if (codec === "zstd") codes.push("INVALID_RECORD");
     // Java's header alone is a whole stream without blocks.
     const cuts = [...compressed.keys()].filter((at) => compressed[0] !== 0x82 || at !== 16);
-    for (const at of cuts)
+    for (const at of cuts) {
       await expect(read(at), `at ${at}`).rejects.toMatchObject({ code: expect.toBeOneOf(codes) });
+    }
   });
 
   it("refuses a small input with a large output", async () => {
@@ -103,8 +105,9 @@ describe("lz4", () => {
 
   it("finds a changed bit anywhere in a frame with checksums", async () => {
     const frame = lz4Frame(Buffer.from(`first${"x".repeat(50)}last`));
-    for (const [at, byte] of frame.entries())
+    for (const [at, byte] of frame.entries()) {
       expect(await outcome("lz4", frame.with(at, byte ^ 1)), `at ${at}`).toBe("CORRUPT_MESSAGE");
+    }
   });
 
   const frame = (descriptor: string, blocks: string): Buffer => {

@@ -76,13 +76,15 @@ describe.each(PARTS)("the part %s", (part) => {
     const text = solution("plain", {
       "return new PlainLog(start);": `const log = new PlainLog(start); return { ${functions} };`,
     });
-    for (const scenario of byTier(SOME_SCENARIOS[part], undefined) ?? [undefined])
+    for (const scenario of byTier(SOME_SCENARIOS[part], undefined) ?? [undefined]) {
       expect(await failureOf(text, part, scenario)).toBeUndefined();
+    }
   });
 
   it.each(designsOf(part))("accepts the solution %s", async (name) => {
-    for (const scenario of [lastScript, longRun])
+    for (const scenario of [lastScript, longRun]) {
       expect(await failureOf(solution(name), part, scenario)).toBeUndefined();
+    }
   });
 
   it.each(Object.entries(MISTAKES[part]))("rejects a log that %s", async (name, mistake) => {
@@ -105,8 +107,9 @@ describe.each(PARTS)("the part %s", (part) => {
     if (name in GUILTY) expect(marked).toMatch(GUILTY[name]!);
     else expect(marked.includes("<-- not durable")).toBe(count(/^-- The power fails/) > 0);
     // The guilty start is the one after the first crash, whose two lines come before it.
-    if (marked.startsWith("openLog"))
+    if (marked.startsWith("openLog")) {
       expect(story.indexOf(marked)).toBe(story.findIndex((line) => line.startsWith("-- ")) + 2);
+    }
   });
 });
 

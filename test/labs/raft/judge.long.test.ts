@@ -59,8 +59,9 @@ describe.each(PARTS)("the part %s", (part) => {
     expect(["No Exception", "Interface"]).not.toContain(failure?.broken?.rule);
     expect(failure?.story?.join("\n")).toMatch(GUILTY[title]!);
     const earlier = PARTS[PARTS.indexOf(part) - 1];
-    for (let seed = 1; earlier !== undefined && seed <= byTier(2, 5); seed++)
+    for (let seed = 1; earlier !== undefined && seed <= byTier(2, 5); seed++) {
       expect(await failureOf(plain(edits), earlier, 0, { seed })).toBeUndefined();
+    }
   });
 });
 
@@ -105,8 +106,9 @@ it("shrinks a random failure to a few steps, which repeat from the seed", async 
 
 it("finds an unsaved replacement of entries without luck, with or without a no-op", async () => {
   const edits = MISTAKES.persistence["saves its log only when the length changes"]!;
-  for (const text of [plain(edits), plain({ ...edits, ...WITH_NO_OP })])
+  for (const text of [plain(edits), plain({ ...edits, ...WITH_NO_OP })]) {
     expect((await failureOf(text, "persistence", 0))?.broken?.rule).toBe("Durability");
+  }
 });
 
 it("names the silent messages on which a node acts later, and no others", async () => {

@@ -110,7 +110,7 @@ function problemsOf(save: Save, check: typeof invalidity, steps = STEPS, code = 
   const isSaved = (remains: Directories) =>
     isDeepStrictEqual(boot(code, steps, remains).storage.load(), next.saved);
   if (!crashesOf(disk).every(isSaved)) problems.add("a finished save is lost");
-  for (const remains of moments.flatMap(crashesOf))
+  for (const remains of moments.flatMap(crashesOf)) {
     try {
       const restarted = boot(code, steps, remains).storage;
       problems.add(check(restarted.load()!, save));
@@ -119,6 +119,7 @@ function problemsOf(save: Save, check: typeof invalidity, steps = STEPS, code = 
     } catch (thrown) {
       problems.add((thrown as Error).message);
     }
+  }
   return [...problems].filter((problem) => problem !== undefined);
 }
 
@@ -184,10 +185,11 @@ describe("without the journal", () => {
   });
 
   it("a base index may be saved neither last nor first", () => {
-    for (const order of [steps, moved("saveAdded", "saveTermAndVote")])
+    for (const order of [steps, moved("saveAdded", "saveTermAndVote")]) {
       expect(problemsOf(saves["a base index"], invalidity, order)).toEqual([
         "an entry has a wrong index",
       ]);
+    }
   });
 });
 

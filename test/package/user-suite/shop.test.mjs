@@ -16,8 +16,9 @@ async function useClient(client) {
   const log = await client.logs.create("orders", {}, PATIENT);
   const producer = log.producer();
   const values = ["a", Buffer.from("b"), new TextEncoder().encode("c"), Uint8Array.of(100)];
-  for (const value of values)
+  for (const value of values) {
     await producer.append({ key: value, value, headers: new Map([["shop", "north"]]) }, PATIENT);
+  }
   await log.producer({ codec: codecs.json() }).append({ value: { ids: [1] } }, PATIENT);
 
   const shipped = new Set();

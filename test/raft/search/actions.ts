@@ -45,8 +45,9 @@ export function actionsOf(
   const may = (kind: Kind): boolean => budget.allows(kind);
   const actions = status.firstFaulty === undefined ? [] : requests(actor);
   if (may("elections")) actions.push(election(actor));
-  if (may("heartbeats") && status.role === "leader")
+  if (may("heartbeats") && status.role === "leader") {
     actions.push({ kind: "heartbeats", inputs: [heartbeat(at, id)] });
+  }
   if (may("proposals") && status.ready) actions.push(proposal(actor));
   if (may("reads") && status.leaderId !== undefined) actions.push(read(actor, reported));
   if (may("transfers") && status.ready) actions.push(...transfers(actor));
@@ -60,15 +61,19 @@ function diskActions(actor: Actor, may: (kind: Kind) => boolean): Action[] {
   const actions: Action[] = [];
   const add = (kind: Kind, command: string, run: Input["run"], ...then: Input[]): void =>
     void actions.push({ kind, inputs: [input(actor.at, [command], run), ...then] });
-  if (may("snapshots"))
-    for (let index = disk.prev.index + 1; index <= Math.min(applied, disk.synced.length); index++)
+  if (may("snapshots")) {
+    for (let index = disk.prev.index + 1; index <= Math.min(applied, disk.synced.length); index++) {
       add("snapshots", `trim ${id} ${index}`, (one) => one.truncatePrefix(index));
+    }
+  }
   if (may("hangs")) add("hangs", `hang ${id}`, (one) => void (one.disk.hangs = true));
-  if (may("recoveries") && disk.hangs)
+  if (may("recoveries") && disk.hangs) {
     add("recoveries", `unhang ${id}`, (one) => void (one.disk.hangs = false));
+  }
   if (may("crashes")) actions.push({ kind: "crashes", inputs: [restart(actor, `crash ${id}`)] });
-  if (may("restarts") && !disk.hangs)
+  if (may("restarts") && !disk.hangs) {
     add("restarts", `save-commit ${id}`, (one) => one.saveCommit(), restart(actor, `crash ${id}`));
+  }
   if (may("newDisks")) actions.push(newDisk(actor));
   if (may("corruptions")) actions.push(...corruptions(actor));
   return actions;
@@ -139,11 +144,13 @@ function changes({ at, nodes, status }: Actor): Action[] {
   );
   const wanted: Part[][] = [];
   for (const one of nodes.keys()) {
-    for (const part of ["voter", "learner", "none"] as const)
+    for (const part of ["voter", "learner", "none"] as const) {
       if (part !== present[one]) wanted.push(present.with(one, part));
+    }
     if (present[one] === "voter") continue;
-    for (const [other, part] of present.entries())
+    for (const [other, part] of present.entries()) {
       if (part === "voter") wanted.push(present.with(one, "voter").with(other, "none"));
+    }
     if (present[one] === "learner" && !isKnown[one]) wanted.push(present);
   }
   return wanted
@@ -194,8 +201,9 @@ function corruptions(actor: Actor): Action[] {
   const { disk, nodeId } = actor.node;
   const crash = restart(actor, `crash ${nodeId}`);
   return disk.synced.flatMap((entry, before): Action[] => {
-    if (before < disk.prev.index || entry !== disk.entries[before] || disk.isFaulty(entry))
+    if (before < disk.prev.index || entry !== disk.entries[before] || disk.isFaulty(entry)) {
       return [];
+    }
     const rot = input(actor.at, [`rot ${nodeId} ${before + 1}`], (node) => {
       node.disk.rot(entry);
       node.tellFaulty();

@@ -58,9 +58,11 @@ export class NodeStates {
       nowMs: () => 0,
       send: (packet: Packet) => void this.#sent.push(this.#deliveryOf(packet)),
       stepped: ({ nodeId, readFloors }, _event, effects) => {
-        for (const effect of effects)
-          if (effect.type === "readReady")
+        for (const effect of effects) {
+          if (effect.type === "readReady") {
             checkRead(nodeId, effect.index, readFloors[effect.requestId]);
+          }
+        }
       },
     };
     this.initial = this.#ids.map((id) => {

@@ -60,8 +60,9 @@ export function cloneNode(node: TestNode): TestNode {
     if (known !== undefined) return known;
     const copy: Fields = { ...value };
     copies.set(value, copy);
-    for (const name in copy)
+    for (const name in copy) {
       if (typeof copy[name] === "object" && !SHARED.has(name)) copy[name] = clone(copy[name]);
+    }
     return Object.setPrototypeOf(copy, Object.getPrototypeOf(value));
   };
   return clone(node) as TestNode;
@@ -80,8 +81,9 @@ export function fingerprintOf(node: TestNode): string {
   const textOf = (value: unknown): string => {
     if (typeof value !== "object" || value === null) return String(value);
     if (Array.isArray(value)) return `[${value.map(textOf).join()}]`;
-    if (value instanceof Set || value instanceof Map)
+    if (value instanceof Set || value instanceof Map) {
       return `[${[...value].map(textOf).sort().join()}]`;
+    }
     let text = "{";
     for (const name in value) {
       const field = (value as Fields)[name];

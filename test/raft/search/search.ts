@@ -137,8 +137,9 @@ export class Search {
       for (const action of actions) {
         const isLocal = this.#play(state, at, action, present) === "local";
         if (isLocal || !budget.allows("partitions")) continue;
-        for (let side = 1; side <= this.#everyone; side++)
+        for (let side = 1; side <= this.#everyone; side++) {
           if (side !== present && has(side, at)) this.#play(state, at, action, side);
+        }
       }
     }
   }
@@ -166,8 +167,9 @@ export class Search {
       return { previous: state.last, commands, side, hops, rest };
     };
     const visit = (left: Budget, delayed: readonly Delivery[]): void => {
-      if (!this.#isNew({ nodes, history, reported, held: delayed, partition, budget: left }))
+      if (!this.#isNew({ nodes, history, reported, held: delayed, partition, budget: left })) {
         return;
+      }
       const last = move(delayed === held ? "drop" : "hold");
       this.#frontier.push({
         nodes,
@@ -192,8 +194,9 @@ export class Search {
         nodes = next;
         reported = Math.max(reported, ...nodes.map(({ view }) => view.commitIndex));
         inputs = sent.filter(({ at, from }) => has(side, at) && has(side, from));
-        if (sent.length > 0 && budget.allows("delays"))
+        if (sent.length > 0 && budget.allows("delays")) {
           visit(budget.spend("delays"), [...held, ...sent]);
+        }
         if (inputs.length === 0) {
           visit(budget, held);
           return hops + sent.length + before.length === 0 ? "local" : undefined;
@@ -237,7 +240,8 @@ export class Search {
 
 function commandsOf(inputs: readonly Input[]): string {
   let text = "";
-  for (const { commands } of inputs)
+  for (const { commands } of inputs) {
     if (commands.length > 0) text += `${commands.join("\n")}\nsync\n`;
+  }
   return text.trimEnd();
 }

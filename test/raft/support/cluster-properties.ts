@@ -47,15 +47,17 @@ export class ClusterProperties {
   }
 
   stepped(node: TestNode, event: RaftEvent, effects: readonly Effect[]): void {
-    if (event.type === "readRequested")
+    if (event.type === "readRequested") {
       this.#readsAskedAt.set(`${node.nodeId}/${event.requestId}`, this.#committed.length);
+    }
     for (const effect of effects) {
       if (effect.type === "stateChanged" && effect.role === "leader") this.#elected(node);
       if (effect.type === "appendEntries") this.#logMatches(node.disk);
       if (effect.type === "truncateSuffix") this.#truncates(node, effect.from);
       if (effect.type === "commit") this.#commits(node, effect.index);
-      if (effect.type === "installSnapshot" && !effect.keepSuffix)
+      if (effect.type === "installSnapshot" && !effect.keepSuffix) {
         this.#installs(node, effect.last.index);
+      }
       if (effect.type === "send") this.#claims(node, event, effect.message);
       if (effect.type === "readReady") this.#answers(node, effect.requestId, effect.index);
     }
@@ -67,8 +69,9 @@ export class ClusterProperties {
     assert(other === nodeId, `Election Safety: ${other} and ${nodeId} lead term ${term}`);
     const leader = { nodeId, term, entries: [...disk.entries] };
     this.#leaderOf.set(term, leader);
-    for (const [committedIn, index] of this.#committedIn)
+    for (const [committedIn, index] of this.#committedIn) {
       this.#isComplete(leader, committedIn, index);
+    }
   }
 
   /**
@@ -77,11 +80,12 @@ export class ClusterProperties {
    */
   #isComplete({ nodeId, term, entries }: Elected, committedIn: number, index: number): void {
     if (term <= committedIn) return;
-    for (let at = 0; at < index; at++)
+    for (let at = 0; at < index; at++) {
       assert(
         same(this.#committed[at], entries[at]),
         `Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`,
       );
+    }
   }
 
   /** Equal index and term: equal entries, and equal entries before them. */
@@ -89,11 +93,12 @@ export class ClusterProperties {
     for (const other of this.#disks.values()) {
       let at = Math.min(disk.entries.length, other.entries.length) - 1;
       while (at >= 0 && disk.entries[at]?.term !== other.entries[at]?.term) at--;
-      for (; at >= 0; at--)
+      for (; at >= 0; at--) {
         assert(
           same(disk.entries[at], other.entries[at]),
           `Log Matching: two histories under entry ${at + 1}`,
         );
+      }
     }
   }
 
@@ -119,8 +124,9 @@ export class ClusterProperties {
   #isDurable(own: TestDisk, at: number, entry: Entry): void {
     const { index, membership } = newestConfiguration(own.entries, at + 1) ?? this.#founding;
     this.#isOnMajority(own, at, entry, membership.voters);
-    if (index === at + 1 && membership.outgoing !== undefined)
+    if (index === at + 1 && membership.outgoing !== undefined) {
       this.#isOnMajority(own, at, entry, membership.outgoing);
+    }
     this.#committed.push(entry);
   }
 
@@ -141,11 +147,12 @@ export class ClusterProperties {
   /** A node in an earlier term than the commit may follow a leader that does not have the entry. */
   #truncates({ disk, nodeId, status }: TestNode, from: number): void {
     if (!same(disk.synced[from - 1], this.#committed[from - 1])) return;
-    for (const [term, index] of this.#committedIn)
+    for (const [term, index] of this.#committedIn) {
       assert(
         index < from || status.currentTerm < term,
         `Durability: ${nodeId} deletes entry ${from}, which is committed`,
       );
+    }
   }
 
   /** All of the log goes for it, so no entry may be among it that is known to be committed. */

@@ -188,8 +188,9 @@ export class CoreCluster {
   /** The node with the earliest deadline. */
   earliest(): TestNode | undefined {
     let first: TestNode | undefined;
-    for (const node of this.nodes.values())
+    for (const node of this.nodes.values()) {
       if (first === undefined || node.deadlineMs < first.deadlineMs) first = node;
+    }
     return first?.deadlineMs === Number.POSITIVE_INFINITY ? undefined : first;
   }
 
@@ -197,8 +198,9 @@ export class CoreCluster {
     let newest: TestNode | undefined;
     for (const node of this.nodes.values()) {
       if (node.status.role !== "leader") continue;
-      if (newest === undefined || node.status.currentTerm > newest.status.currentTerm)
+      if (newest === undefined || node.status.currentTerm > newest.status.currentTerm) {
         newest = node;
+      }
     }
     return newest;
   }

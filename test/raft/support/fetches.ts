@@ -79,10 +79,12 @@ export function receiveReply(
   { entry, index, peer, possession, term }: Reply,
 ): void {
   if (possession === "have" && node.disk.entries[index - 1] === entry) {
-    for (const configuration of configurationsIn([entry.value], index - 1))
+    for (const configuration of configurationsIn([entry.value], index - 1)) {
       node.step({ type: "configurationRead", ...configuration });
+    }
     node.disk.repair(entry);
     node.tellFaulty();
-  } else if (possession === "dontHave")
+  } else if (possession === "dontHave") {
     node.step({ type: "entryMissing", peer, term, entry: { index, term: entry.term } });
+  }
 }

@@ -94,15 +94,18 @@ export class History {
     for (const view of views) {
       const { leads, log, nodeId, term } = view;
       if (leads && leaders[term] === undefined) leaders = { ...leaders, [term]: nodeId };
-      if (leads && leaders[term] !== nodeId)
+      if (leads && leaders[term] !== nodeId) {
         failInvariant(`Election Safety: ${leaders[term]} and ${nodeId} lead term ${term}`);
+      }
       const index = Math.max(view.commitIndex, leads ? this.#storedInTerm(view, views) : 0);
       const known = Math.min(index, commits.length);
-      if (index > log.length || (known > 0 && log[known - 1] !== commits[known - 1]?.prefix))
+      if (index > log.length || (known > 0 && log[known - 1] !== commits[known - 1]?.prefix)) {
         failInvariant(`State Machine Safety: ${nodeId} commits other entries up to ${index}`);
+      }
       if (index === known) continue;
-      if (!this.#isOnMajority(view, index, this.#membersAt(view, index), views))
+      if (!this.#isOnMajority(view, index, this.#membersAt(view, index), views)) {
         failInvariant(`Durability: ${nodeId} commits entry ${index}, which no majority has`);
+      }
       commits = [
         ...commits,
         ...log.slice(known, index).map((prefix) => ({ prefix, inTerm: term })),
@@ -122,8 +125,9 @@ export class History {
     for (let index = log.length; index > this.#commits.length; index--) {
       if (log[index - 1]?.term !== term) break;
       const inTerm = views.filter((view) => view.term === term);
-      if (this.#isOnMajority(leader, index, this.#membersAt(leader, log.length), inTerm))
+      if (this.#isOnMajority(leader, index, this.#membersAt(leader, log.length), inTerm)) {
         return index;
+      }
     }
     return 0;
   }
@@ -153,17 +157,20 @@ export class History {
 
 function checkConfiguration({ configurationIndex: used, log, nodeId }: View): void {
   const newest = log.at(-1)?.configuration?.index ?? 0;
-  if (used !== undefined && used !== newest)
+  if (used !== undefined && used !== newest) {
     failInvariant(`Membership: ${nodeId} uses configuration ${used}, but its newest is ${newest}`);
+  }
 }
 
 function checkKept(commits: readonly Commit[], before: View | undefined, view: View): void {
   const { diskId, leads, log, nodeId, term } = view;
   commits.forEach(({ inTerm, prefix }, at) => {
     if (term < inTerm || log[at] === prefix) return;
-    if (before?.diskId === diskId && before.synced[at] === prefix && before.log[at] === prefix)
+    if (before?.diskId === diskId && before.synced[at] === prefix && before.log[at] === prefix) {
       failInvariant(`Durability: ${nodeId} deletes entry ${at + 1}, which is committed`);
-    if (leads)
+    }
+    if (leads) {
       failInvariant(`Leader Completeness: ${nodeId} leads term ${term} without entry ${at + 1}`);
+    }
   });
 }

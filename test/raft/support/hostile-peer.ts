@@ -46,8 +46,9 @@ export class HostilePeer {
     const to = this.#chance(4) ? this.#pick(this.#ids) : heard.to;
     if (from === undefined || to === undefined || from === to) return undefined;
     // Mostly it keeps to its false name, which is the first thing that is looked at.
-    if (!this.#chance(10))
+    if (!this.#chance(10)) {
       for (const name of ["leaderId", "candidateId"]) rename(fields, name, from);
+    }
     return { from, to, message, values: heard.values, snapshot: contentOf(message) };
   }
 

@@ -43,11 +43,12 @@ function loadingFrom(folder: string, files: readonly string[]): Plugin {
   return {
     name: "planted",
     setup(builder) {
-      for (const file of files)
+      for (const file of files) {
         builder.onLoad({ filter: new RegExp(`/src/${file}$`) }, () => ({
           contents: readFileSync(join(folder, file)),
           loader: "ts",
         }));
+      }
     },
   };
 }

@@ -60,10 +60,12 @@ export class RandomSchedule {
     if (kind < 67) return this.#rot(id, choice);
     if (kind < 69) return cluster.fetches.ask(id);
     if (kind < 71) return void cluster.fetches.answer(kind < 70 ? 0 : choice);
-    if (kind < 72 && choice % 5 === 0)
+    if (kind < 72 && choice % 5 === 0) {
       return cluster.nodes.get(id)?.step({ type: "fitnessChanged", unfitness: choice % 4 });
-    if (kind < 72)
+    }
+    if (kind < 72) {
       return cluster.nodes.get(id)?.step({ type: "diskSpaceChanged", low: choice % 3 === 0 });
+    }
     if (kind < 74) return this.#trim(id, choice);
     if (kind < 78) return void cluster.nodes.get(id)?.answerTransfer(choice % 4 > 0);
     if (kind < 80) return this.#repeatSnapshot();
@@ -186,9 +188,11 @@ export class RandomSchedule {
     const at = disk.synced.length - 1 - (choice % Math.min(5, disk.synced.length));
     if (disk.prev.index > at) return;
     let damaged = 1;
-    for (const other of disks.values())
-      if (other !== disk && [other.synced[at], other.entries[at]].some((e) => other.isFaulty(e)))
+    for (const other of disks.values()) {
+      if (other !== disk && [other.synced[at], other.entries[at]].some((e) => other.isFaulty(e))) {
         damaged++;
+      }
+    }
     if (damaged > (disks.size - 1) / 2) return;
     this.#rotted = true;
     this.#cluster.rot(id, at + 1);

@@ -119,10 +119,10 @@ export class Scenario {
     limits.delete("founders");
     for (const [name, value] of limits) {
       if (name === "mayVote") config.mayVote = value === "true";
-      else if (name.endsWith("Entries"))
+      else if (name.endsWith("Entries")) {
         config[`${name.slice(0, -"Entries".length)}Bytes` as keyof RaftConfig] =
           Number(value) * ENTRY_BYTES;
-      else config[name as keyof RaftConfig] = Number(value);
+      } else config[name as keyof RaftConfig] = Number(value);
     }
     this.#history = new History(founders ?? ids);
     this.#cluster = new CoreCluster(ids, {
@@ -233,8 +233,9 @@ export class Scenario {
   }
 
   #deliver(links: readonly string[], limit?: number): void {
-    for (const packet of this.#matching(links).slice(0, limit))
+    for (const packet of this.#matching(links).slice(0, limit)) {
       this.#cluster.deliver(this.#cluster.packets.indexOf(packet));
+    }
     for (const node of this.#cluster.nodes.values()) while (node.answerSent());
   }
 
@@ -302,14 +303,15 @@ export class Scenario {
     for (const id of this.#cluster.ids) {
       const terms = this.#cluster.disk(id).entries.map(({ term }) => term);
       const node = this.#cluster.nodes.get(id);
-      if (node === undefined)
+      if (node === undefined) {
         this.#lines.push(`${id} down, ${describeLog(this.#cluster.disk(id).prev, terms)}`);
-      else this.#lines.push(describeStatus(node.status, terms));
+      } else this.#lines.push(describeStatus(node.status, terms));
     }
   }
 
   #packets(): void {
-    for (const { from, to, message } of this.#cluster.packets)
+    for (const { from, to, message } of this.#cluster.packets) {
       this.#lines.push(`${from} > ${to} ${describeMessage(message)}`);
+    }
   }
 }

@@ -217,9 +217,11 @@ export class TestDisk {
 
   /** A received checkpoint may be on disk already, while its prefix of the log is unchanged. */
   crash(): void {
-    for (const write of this.#logWrites)
-      if (write.type === "install" && write.keepSuffix && write.last.index % 2 === 0)
+    for (const write of this.#logWrites) {
+      if (write.type === "install" && write.keepSuffix && write.last.index % 2 === 0) {
         this.checkpoint = this.#checkpointOf(write.last.index);
+      }
+    }
     this.#logWrites.length = 0;
     this.#hardStateWrites.length = 0;
     this.entries = [...this.synced];

@@ -68,8 +68,9 @@ function withConfigurations(
   values: readonly string[],
   snapshot: readonly Entry[] = [],
 ): ReceivedMessage {
-  if (message.type === "AppendEntries")
+  if (message.type === "AppendEntries") {
     return { ...message, configurations: configurationsIn(values, message.prevLogIndex) };
+  }
   if (message.type !== "InstallSnapshot") return message;
   const covered = snapshot.map(({ value }) => value);
   return { ...message, configuration: configurationsIn(covered, 0).at(-1) };
@@ -156,8 +157,9 @@ export class TestNode {
     this.#firstFaulty = firstFaulty;
     const log = this.disk.terms();
     this.step({ type: "started", hardState, log, firstFaulty, committed, settled });
-    for (const peer of membersOf(this.status.configuration.membership))
+    for (const peer of membersOf(this.status.configuration.membership)) {
       if (peer !== this.nodeId) this.#admitted.set(peer, true);
+    }
     this.#reviewAdmissions();
   }
 
@@ -252,8 +254,9 @@ export class TestNode {
 
   /** Its leader, `to`, asked for an entry that it has truncated. */
   giveSnapshot(to: NodeId): void {
-    if (this.status.leaderId === to && this.status.installing === undefined)
+    if (this.status.leaderId === to && this.status.installing === undefined) {
       this.#sendCheckpoint(to, to);
+    }
   }
 
   /** Delivers the next event of its disk or its runner. @returns whether there was any. */

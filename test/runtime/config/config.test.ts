@@ -173,10 +173,11 @@ describe("a setting", () => {
       "node:\n  data-dir: d\nlog:\n  segment:\n    bytes: 4KiB",
       "node: { data-dir: d }\nlog: { segment.bytes: 4096 }",
     ];
-    for (const text of texts)
+    for (const text of texts) {
       expect(
         resolveConfig({ ...NOTHING, file: { path: "f", text } }).config.node.settings.segmentBytes,
       ).toBe(4096);
+    }
   });
 
   it("has one entry in the table of keys and one in the table of parsers", () => {

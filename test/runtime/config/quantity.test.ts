@@ -64,8 +64,9 @@ describe("a size", () => {
 describe("a whole number", () => {
   it("is digits only", () => {
     expect(parseInteger("42")).toBe(42);
-    for (const text of ["abc", "", "1e3", "-1", "1.0", "0x1", "1_000"])
+    for (const text of ["abc", "", "1e3", "-1", "1.0", "0x1", "1_000"]) {
       expect(() => parseInteger(text)).toThrow("is not a whole number");
+    }
   });
 
   it("is refused when it is not a safe integer", () => {
@@ -76,7 +77,8 @@ describe("a whole number", () => {
 describe("a ratio", () => {
   it("lies between 0 and 1", () => {
     for (const text of ["0", "0.5", "1", "1.0"]) expect(parseRatio(text)).toBe(Number(text));
-    for (const text of ["", "1.1", "-0.5", "50%", "1e-1", "NaN"])
+    for (const text of ["", "1.1", "-0.5", "50%", "1e-1", "NaN"]) {
       expect(() => parseRatio(text)).toThrow("is not a share between 0 and 1");
+    }
   });
 });

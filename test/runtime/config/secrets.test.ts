@@ -47,8 +47,9 @@ describe.each(Object.entries(PARSERS))("the parser of a %s", (_, parse) => {
       ...["tokens:\n  @: [read]", "tokens:\n  ci: { @: 1 }", "tokens:\n  ci: { sha256: @ }"],
       "-----BEGIN PRIVATE KEY-----\nProc-Type: 4\n\n@\n-----END PRIVATE KEY-----",
     ];
-    for (const form of forms)
+    for (const form of forms) {
       expect(await errorOf(() => parse(form.replaceAll("@", SECRET))), form).not.toMatch(/zq7X/i);
+    }
   });
 
   it("accepts a mutated file, or refuses it as invalid and names the file", () => {
@@ -64,9 +65,9 @@ describe.each(Object.entries(PARSERS))("the parser of a %s", (_, parse) => {
       let text = pick(random, samples);
       for (let changes = randomInteger(random, 1, 3); changes > 0; changes--) {
         const at = randomInteger(random, 0, text.length);
-        if (randomInteger(random, 0, 1) === 0)
+        if (randomInteger(random, 0, 1) === 0) {
           text = String(mutateBytes(random, Buffer.from(text)));
-        else text = text.slice(0, at) + pick(random, signs) + text.slice(at);
+        } else text = text.slice(0, at) + pick(random, signs) + text.slice(at);
       }
       try {
         parse(text);
@@ -126,8 +127,9 @@ describe("a text file", () => {
   it("reads the same with a byte order mark, in UTF-16, and with any line endings", async () => {
     const text = "\uFEFFä\r\nb\rc\n";
     const utf16 = () => Buffer.from(text, "utf16le");
-    for (const bytes of [Buffer.from(text), utf16(), utf16().swap16()])
+    for (const bytes of [Buffer.from(text), utf16(), utf16().swap16()]) {
       expect(await read(bytes)).toBe("ä\nb\nc\n");
+    }
   });
 
   it("is limited to 1 MiB, like the output of the key command", async () => {

@@ -25,8 +25,9 @@ async function firstFlight(otherRecords: number): Promise<number> {
   const before = log.status().highWatermark;
   const committed = log.status().raft?.commitIndex ?? 0;
   const peers = () => log.status().raft?.peers ?? [];
-  for (let batch = 0; batch < BATCHES; batch++)
+  for (let batch = 0; batch < BATCHES; batch++) {
     log.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, () => {});
+  }
   let mostBytes = 0;
   while (peers().every(({ matchIndex }) => matchIndex <= committed)) {
     for (const { inflightBytes } of peers()) mostBytes = Math.max(mostBytes, inflightBytes);

@@ -37,9 +37,11 @@ async function withLogs(count: number) {
   /** Calls `look` after exactly this time. */
   const after = <T>(ms: number, look: () => T) =>
     new Promise<T>((resolve) => cluster.simulation.time.plan(ms, () => resolve(look())));
-  for (let round = 0; round < ROUNDS; round++)
-    for (const log of leaders)
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const log of leaders) {
       void after(round * ROUND_MS, () => log.replica().proposals.append(APPEND, () => undefined));
+    }
+  }
   const committed = () => follower?.status().highWatermark;
   return { after, cluster, committed, counts, follower: follower as LogApi };
 }

@@ -31,8 +31,9 @@ const savedFiles = (host: SimHost, id: string) =>
 async function verified(host: SimHost, id: string) {
   const counts = noCounts();
   const files: string[] = [];
-  for await (const { file } of verifyPath(host.disk.fork().mount(), `data/logs/${id}`, counts))
+  for await (const { file } of verifyPath(host.disk.fork().mount(), `data/logs/${id}`, counts)) {
     files.push(file);
+  }
   return { files, entries: counts.journaledFrames };
 }
 

@@ -22,8 +22,9 @@ describe("the members of the cluster", () => {
     await cluster.changeMembers(replacing(old.nodeId, "n4"));
     await cluster.until("it ends", () => old.halted !== undefined);
     expect(old.halted?.kind).toBe("removed");
-    for (const log of cluster.nodes.flatMap((node) => node.logs()))
+    for (const log of cluster.nodes.flatMap((node) => node.logs())) {
       expect(membersIn(log).voters).not.toContain(old.nodeId);
+    }
     await cluster.untilAllVote(4, ...cluster.nodes.map(({ nodeId }) => nodeId));
     for (const id of ids) expect(await cluster.valuesOn("n4", id, 1)).toEqual([id]);
   });
@@ -56,10 +57,11 @@ describe("the members of the cluster", () => {
     const hang = { operation: "create", path: /logs\//, effect: "hang", times: 1000 };
     cluster.host("n3").disk.fault(hang);
     // Slow disks stretch the time between the change's last entry and its commit.
-    for (const nodeId of ["n1", "n2"])
+    for (const nodeId of ["n1", "n2"]) {
       cluster
         .host(nodeId)
         .disk.fault({ operation: "write", effect: "slow", delayMs: 50, times: 99 });
+    }
     await cluster.changeMembers((present) => ({
       ...replacing("", "n3")(present),
       promotions: [{ nodeId: "n3" }],

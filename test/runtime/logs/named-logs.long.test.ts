@@ -71,10 +71,12 @@ describe("a named log", () => {
     const token = "0123456789abcdef";
     const made = await cluster.result(catalogue.create("orders", {}, { token }));
     expect(await cluster.result(catalogue.create("orders", {}, { token }))).toEqual(made);
-    for (const name of ["orders", "default"])
+    for (const name of ["orders", "default"]) {
       await expect(cluster.create(name)).rejects.toMatchObject({ code: "LOG_EXISTS" });
-    for (const name of ["", "../x", "a b", "..", "a@01", "ä", "x".repeat(250)])
+    }
+    for (const name of ["", "../x", "a b", "..", "a@01", "ä", "x".repeat(250)]) {
       await expect(cluster.create(name)).rejects.toThrow("is not a valid log name");
+    }
     await expect(cluster.create("a@0")).rejects.toThrow("cannot be created or deleted alone");
     const { id } = await cluster.result(catalogue.create("wide", {}));
     const all = { partitions: MAX_LOGS - 2, token };
@@ -228,8 +230,9 @@ describe.each([
     const { away, cluster, id } = await withNodeAway();
     await cluster.delete(id);
     await cluster.simulation.runFor(500);
-    if (who !== "the leader")
+    if (who !== "the leader") {
       cluster.simulation.network.cut((await cluster.leader()).nodeId, away.nodeId);
+    }
     await cluster.restarted(away);
     await cluster.simulation.runFor(7000);
     expect([away.halted, filesOf(away, id), away.node?.defaultLog.status().voter]).toEqual([

@@ -44,8 +44,9 @@ describe("an idle named log", () => {
     const before = { ...counts, term: raftOn(leader)?.currentTerm };
     await simulation.runFor(90_000);
     expect(counts.steps).toBe(before.steps);
-    for (const { lastContactMs = 0 } of raftOn(leader)?.peers ?? [])
+    for (const { lastContactMs = 0 } of raftOn(leader)?.peers ?? []) {
       expect(simulation.time.nowMs - lastContactMs).toBeLessThan(300);
+    }
     for (const log of [on(leader), on(one)]) {
       const contacts = log.metrics().filter(({ name }) => name.endsWith("last_contact_seconds"));
       const seconds = contacts.flatMap(({ samples }) => samples.map(({ value }) => value));
@@ -81,9 +82,10 @@ describe("an idle named log", () => {
 
   it.each(["from", "to"])("replaces a leader when nothing passes %s it", async (direction) => {
     const { simulation, raftOn, replaced, leader, one, other } = await resting();
-    for (const peer of [one, other])
+    for (const peer of [one, other]) {
       if (direction === "from") simulation.network.cut(leader, peer);
       else simulation.network.cut(peer, leader);
+    }
     await replaced(2500);
     expect(await simulation.runUntil(() => raftOn(leader)?.role !== "leader", 1000)).toBe(true);
   });

@@ -43,8 +43,9 @@ async function countingCluster() {
         let role = "follower";
         return (event, effects, after) => {
           stepped?.(event, effects, after);
-          if (logRef.id !== "" && after.role === "candidate" && role !== "candidate")
+          if (logRef.id !== "" && after.role === "candidate" && role !== "candidate") {
             counts.elections++;
+          }
           role = after.role;
         };
       },

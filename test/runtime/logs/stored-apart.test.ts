@@ -33,8 +33,9 @@ describe("the encryption of a named log", () => {
     cluster.stop();
     const fileSystem = gathered(cluster.simulation.hosts).mount();
     let frame: Uint8Array = new Uint8Array(0);
-    for await (const { bytes, header } of dumpFrames(fileSystem, `n1/logs/${map.id}`))
+    for await (const { bytes, header } of dumpFrames(fileSystem, `n1/logs/${map.id}`)) {
       if (header?.type === "data" && bytes !== undefined) frame = bytes;
+    }
     expect(Buffer.from(encryption.forLog(map.id).open(frame)).includes("xxx")).toBe(true);
     expect(() => encryption.open(frame)).toThrow("is not what was encrypted");
   });

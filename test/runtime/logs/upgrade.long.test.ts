@@ -85,8 +85,9 @@ describe.each(SEEDS)("an upgrade with seed %i", (seed) => {
     const upgraded = upgradeOn(cluster, leader.nodeId);
     const after = leader.catalogue.create("after", {});
     expect(await cluster.result(upgraded)).toEqual({ clusterVersion: CLUSTER_VERSION });
-    for (const { id } of await cluster.result(Promise.all([before, after])))
+    for (const { id } of await cluster.result(Promise.all([before, after]))) {
       expect(logOn(leader, id)?.status().clusterVersion).toBe(CLUSTER_VERSION);
+    }
     await untilAllRaised(cluster, 6);
   });
 
@@ -150,8 +151,9 @@ describe("a cluster before version 9", () => {
       () => catalogue.create("wide", {}, { partitions: 2 }),
       () => catalogue.extend(ids[0] ?? "", DEFAULT_LOG_SETTINGS, { partitions: 2 }),
     ];
-    for (const change of changes)
+    for (const change of changes) {
       await expect(cluster.result(change())).rejects.toThrow("does not know partitions");
+    }
     await cluster.result(catalogue.upgrade());
     for (const change of changes) await cluster.result(change());
   });

@@ -12,11 +12,13 @@ async function work(cluster: SmallCluster, durationMs: number, isNarrow: IsNarro
   const { hosts, network, time } = cluster.simulation;
   const untilMs = time.nowMs + durationMs;
   while (time.nowMs < untilMs) {
-    for (const { nodeId: from } of hosts)
-      for (const { nodeId: to } of hosts)
+    for (const { nodeId: from } of hosts) {
+      for (const { nodeId: to } of hosts) {
         network.links.between(from, to).bytesPerMs = isNarrow(from, to)
           ? NARROW_BYTES_PER_MS
           : undefined;
+      }
+    }
     await cluster.append("k", "v");
     await cluster.simulation.runFor(500);
   }

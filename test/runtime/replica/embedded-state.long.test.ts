@@ -101,11 +101,11 @@ describe("the pin of an embedded state", () => {
       expect(oldest()?.explanation).toContain("has not applied it");
 
       const { disk } = cluster.host(leader.nodeId);
-      if (end === "the disk fills")
+      if (end === "the disk fills") {
         disk.capacityBytes = disk
           .files()
           .reduce((sum, path) => sum + disk.readFile(path).length, 2048);
-      else stateOf(leader).pinnedFrom = 60;
+      } else stateOf(leader).pinnedFrom = 60;
       await cluster.until("they are deleted", () => (oldest()?.segment.baseOffset ?? 0) > 20);
       await expect(pinned(20)).rejects.toMatchObject(trimmed);
     },

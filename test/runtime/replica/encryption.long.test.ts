@@ -92,8 +92,9 @@ describe("a log whose nodes have a key", () => {
     const cluster = await EncryptedCluster.with(1, [OLD]);
     for (const value of ["secret 0", "secret 1", "secret 2"]) await cluster.append("key", value);
     expect(await cluster.areEncrypted(0, 1, 2)).toEqual([true, true, true]);
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(await valuesOf(cluster, node)).toEqual(["secret 0", "secret 1", "secret 2"]);
+    }
     expect(cluster.filesWith("secret")).toEqual([]);
   });
 
@@ -285,8 +286,9 @@ describe("a key that is added", () => {
     await cluster.until("the new key is in force", () => cluster.changes.includes(idOf(NEW)));
     await cluster.append("key", "secret 1");
     await cluster.agreed();
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(await valuesOf(cluster, node)).toEqual(["secret 0", "secret 1"]);
+    }
     await cluster.restartWith("n1", [NEW]);
     expect(cluster.host("n1").halted?.message).toContain(`the key ${idOf(OLD)}`);
   });

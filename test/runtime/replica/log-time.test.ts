@@ -28,8 +28,9 @@ class Clocks {
   }
 
   hear(): void {
-    for (const [name, skew] of Object.entries(this.skews))
+    for (const [name, skew] of Object.entries(this.skews)) {
       if (skew !== undefined) this.time.heard(name, this.today + skew);
+    }
   }
 
   /** Answers come and an entry is stamped every second; says how far from today the last one is. */

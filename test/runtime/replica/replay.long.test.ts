@@ -75,8 +75,9 @@ describe("a node that joins after all earlier members have gone", () => {
     await cluster.simulation.runFor(15_000);
     expect(host.node?.defaultLog.status().raft?.prev.index).toBeGreaterThan(0);
     cluster.simulation.kill(host);
-    for (const path of host.disk.files())
+    for (const path of host.disk.files()) {
       if (path.endsWith(".checkpoint")) host.disk.flip(path, 60);
+    }
     await cluster.restarted(host);
     expect(host.halted).toBeUndefined();
     expect((await cluster.append("key", "value")).offset).toBe(100);
@@ -96,9 +97,11 @@ describe("a new disk under the name of a removed member", () => {
     // The node asks twice a second whether it was added, and must do so before the leader fails.
     await simulation.runFor(450);
     const leader = await cluster.leader();
-    for (const other of cluster.nodes)
-      if (other !== leader && other.nodeId !== nodeId)
+    for (const other of cluster.nodes) {
+      if (other !== leader && other.nodeId !== nodeId) {
         simulation.network.cut(leader.nodeId, other.nodeId);
+      }
+    }
     const adding = cluster.changeMembers((present) => ({
       ...present,
       nodes: [...(present.nodes ?? []), { nodeId, peerAddress: nodeId }],

@@ -12,8 +12,9 @@ async function lonelyLeader() {
   const cluster = await SmallCluster.started(1, {});
   await cluster.fill(2);
   const leader = await cluster.leader();
-  for (const host of cluster.simulation.running)
+  for (const host of cluster.simulation.running) {
     if (host.nodeId !== leader.nodeId) cluster.simulation.kill(host);
+  }
   const log = leader.defaultLog;
   const lastIndex = () => log.status().raft?.durableIndex ?? 0;
   /** Begins a write, and waits until its entry is on the leader's disk. */

@@ -228,8 +228,9 @@ describe("a rescue that cuts a log", () => {
     const before = gathered([cluster.host("n1")]);
     await cluster.delete(deleted);
     const disk = await lastDisk(cluster);
-    for (const path of before.files())
+    for (const path of before.files()) {
       if (path.includes(deleted)) disk.put(path, before.readFile(path));
+    }
     corrupt(disk, "n1", '"orders"');
     const { logs, lost } = await rescued(disk, ["n1"]);
     expect([logs.map(({ name }) => name), lost]).toEqual([["orders", "bills"], []]);

@@ -96,9 +96,11 @@ describe("a rescue after a crash", () => {
   ])("keeps the logs of the last survivor if their journal %s", async (_, warning, removed) => {
     const { cluster, orders, disk } = await killedWithJournals(7);
     if (removed !== undefined) disk.remove("n1/journal");
-    else
-      for (const path of disk.files().filter((one) => /^n2\/logs\/.*hard-state/.test(one)))
+    else {
+      for (const path of disk.files().filter((one) => /^n2\/logs\/.*hard-state/.test(one))) {
         disk.put(path.replace("n2", "n1"), disk.readFile(path));
+      }
+    }
     const { gaps, logs, lost } = await rescue(disk.mount(), ["n1"]);
     expect([gaps, lost]).toEqual([[expect.stringMatching(warning)], []]);
     expect(logs[0]?.best.note).toBe("its newest entries may be missing");

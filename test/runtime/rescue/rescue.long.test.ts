@@ -56,8 +56,9 @@ async function startOf(disk: SimDisk, path: string): Promise<Start> {
     const { clusterId } = data.identity.current.cluster ?? {};
     return { clusterId, trusted: data.hardState.trusted, ...tail };
   } catch (thrown) {
-    if (thrown instanceof FatalError && thrown.kind === "config")
+    if (thrown instanceof FatalError && thrown.kind === "config") {
       return { refused: thrown.message };
+    }
     throw thrown;
   }
 }
@@ -148,9 +149,11 @@ describe("a rescue", () => {
       const { commitIndex = 0, configuration } = leader.defaultLog.status().raft ?? {};
       return configuration !== undefined && configuration.index <= commitIndex;
     });
-    for (const { nodeId } of cluster.nodes)
-      if (nodeId !== "n4" && nodeId !== leader.nodeId)
+    for (const { nodeId } of cluster.nodes) {
+      if (nodeId !== "n4" && nodeId !== leader.nodeId) {
         cluster.simulation.kill(cluster.host(nodeId));
+      }
+    }
     const wanted = { voters: [leader.nodeId], learners: ["n4"] };
     begin(leader, wanted).catch(() => undefined);
     const isJoint = () => {

@@ -156,8 +156,9 @@ describe("a backup of many logs", () => {
     const backup = await backUpAll(old, disk);
     const valuesIn = async (cluster: ManyLogsCluster) => {
       const values: string[] = [];
-      for (const log of cluster.replicas(keys))
+      for (const log of cluster.replicas(keys)) {
         values.push((await cluster.recordsIn(log)).flatMap(({ value }) => value ?? []).join());
+      }
       return values;
     };
     expect(await valuesIn(old)).toEqual(Array(3).fill(expect.stringContaining("secret of u7")));
@@ -321,8 +322,9 @@ describe("a restore of many logs", () => {
       left.crash(ALL_LOST);
       if (!left.files().includes("n1/identity.0")) continue;
       withIdentity++;
-      for (const path of ofLogs(whole).filter((one) => !one.endsWith("journal")))
+      for (const path of ofLogs(whole).filter((one) => !one.endsWith("journal"))) {
         expect(left.readFile(path), `${label} ${path}`).toEqual(whole.readFile(path));
+      }
     }
     expect(withIdentity).toBeGreaterThan(0);
   });
@@ -960,10 +962,11 @@ describe("a backup of a topic with partitions", () => {
       await backUp(disk, [toCopy(old), toCopy(old, first)]),
       await backUpAll(old, disk),
     ];
-    for (const { id } of made)
+    for (const { id } of made) {
       expect(String(Buffer.from(disk.readFile(`${FOLDER}/${id}.backup`)))).toContain(
         '"version": 4',
       );
+    }
     expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual(made);
     const { cluster } = await restored(disk, made[1] as Backup);
     expect(lines(await verify(disk, "n1"))).toEqual([]);

@@ -21,8 +21,9 @@ describe("the figures of the Kafka port", () => {
   });
 
   it("read only records that the warm-up of the batches has written", () => {
-    for (const { records } of PORT_LOADS.filter(({ load }) => load === "read"))
+    for (const { records } of PORT_LOADS.filter(({ load }) => load === "read")) {
       expect(records).toBeLessThan(BATCHES.records * BATCHES.warmUps);
+    }
   });
 
   it("are measured when they are named", () => {

@@ -20,9 +20,11 @@ describe("other systems beside Balsa", () => {
 
   it("sync every write", () => {
     const syncing = /sync_interval: always|log\.flush\.interval\.messages=1/;
-    for (const { program, config } of PEER_SYSTEMS)
-      if (program.name !== "etcd")
+    for (const { program, config } of PEER_SYSTEMS) {
+      if (program.name !== "etcd") {
         expect(syncing.test(config(NODES[0]!, NODES).join("\n"))).toBe(true);
+      }
+    }
   });
 
   it("are each reported once, with what to install, if they are missing", () => {

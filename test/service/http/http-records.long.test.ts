@@ -98,8 +98,9 @@ async function* events(url: string, lastEventId?: string) {
     for (let end = text.indexOf("\n\n"); end >= 0; end = text.indexOf("\n\n")) {
       const [, id, data] = /^id: (.*)(?:\ndata: (.*))?$/.exec(text.slice(0, end)) ?? [];
       text = text.slice(end + 2);
-      if (id !== undefined)
+      if (id !== undefined) {
         yield { id, value: data && (JSON.parse(data) as { value: unknown }).value };
+      }
     }
   }
 }
@@ -444,8 +445,9 @@ describe("GET /records", () => {
       fetch(`${url}?from=@${from}&to=3`, { headers: { accept: "text/event-stream", ...more } });
     const streams = [await follow(), await follow({ "last-event-id": "0" })];
     for (const value of ["early", "due", "late"]) await post(url, value);
-    for (const stream of streams)
+    for (const stream of streams) {
       expect((await stream.text()).match(/"value":"\w+"/g)).toEqual(['"value":"due"']);
+    }
     expect((await follow({ "last-event-id": "2" })).status).toBe(204);
   });
 
@@ -584,11 +586,12 @@ describe("an event stream", () => {
       break;
     }
     await post(url, "b");
-    for await (const { value } of events(`${url}?from=end`, last))
+    for await (const { value } of events(`${url}?from=end`, last)) {
       if (value !== undefined) {
         expect(value).toBe("b");
         break;
       }
+    }
   });
 
   it("closes while there is no leader, because any status but 200 is final", async () => {
@@ -859,8 +862,9 @@ describe("The header balsa-run-at of a request", () => {
     const [url] = served.urls;
     const at = (time: number | string) => ({ "balsa-run-at": String(time) });
     const soon = at(Date.now() + 3_600_000);
-    for (const wrong of ["10m", Math.floor(Date.now() / 1000), Date.now() + 2 * 86_400_000])
+    for (const wrong of ["10m", Math.floor(Date.now() / 1000), Date.now() + 2 * 86_400_000]) {
       expect((await post(url, "refused\n", at(wrong))).status).toBe(400);
+    }
     await post(url, "text\n", soon);
     await post(url, '{"value":"json"}\n', { ...NDJSON, ...soon });
     const lines = (await (await fetch(`${url}?from=start`)).text()).trim().split("\n");

@@ -51,11 +51,12 @@ async function post(url: string, body: string | Buffer, more: Record<string, str
 describe("The objects of a shipper", () => {
   it("are refused without the parameter, which the hint names", async () => {
     await using served = await serve();
-    for (const body of [LINES, ARRAY, OBJECTS.join("")])
+    for (const body of [LINES, ARRAY, OBJECTS.join("")]) {
       expect(await post(served.leader, body)).toMatchObject({
         status: 400,
         hint: expect.stringContaining("?format=objects"),
       });
+    }
   });
 
   it("are stored whole from lines and arrays, with any content type, at any node", async () => {

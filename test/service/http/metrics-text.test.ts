@@ -98,8 +98,9 @@ describe("the metrics of a node", () => {
     const more = new NodeMetrics();
     const counting = new TraceMetrics(more);
     const event = (name: TraceEvent["event"]) => ({ event: name }) as TraceEvent;
-    for (const name of ["election.started", "disk.low", "disk.recovered"] as const)
+    for (const name of ["election.started", "disk.low", "disk.recovered"] as const) {
       counting.traced(event(name));
+    }
     counting.traced({ event: "stream.closed", facts: { peer: "n2" } } as unknown as TraceEvent);
     const then = metricsText(more.collect());
     expect(then).toContain('\nbalsa_peer_stream_resets_total{peer="n2"} 1\n');

@@ -109,8 +109,9 @@ describe("The list of calls", () => {
     for (const name of Object.keys(requests) as CallName[]) {
       const answers: unknown[] = [];
       const works = (): boolean => answers.some((answer) => !(answer instanceof Error));
-      for (const request of requests[name])
+      for (const request of requests[name]) {
         if (!works()) answers.push(...(await node.call(ALL_RIGHTS, id, name, request)));
+      }
       expect.soft(works(), `${name}: ${String(answers[0])}`).toBe(true);
     }
   });
@@ -125,12 +126,13 @@ describe.each(["default", "own"])("One right to the log %s", (own) => {
     for (const [name, requests] of Object.entries(clientRequests(targets))) {
       const before = beyondRight(node, right, own);
       const named = new Set<string>();
-      for (const { id } of targets.logs)
+      for (const { id } of targets.logs) {
         for (const request of requests) {
           const answers = await node.call([`${right}:${own}`], id, name as CallName, request);
           const given = [...known, ...secretsIn(request)];
           for (const secret of secretsIn(answers)) if (!given.includes(secret)) named.add(secret);
         }
+      }
       // Metrics are public at the HTTP port.
       if (name !== "Diagnostics" || !readsDefault) expect.soft([...named], name).toEqual([]);
       expect.soft(beyondRight(node, right, own), name).toEqual(before);
@@ -162,8 +164,9 @@ describe("A group whose member may only inspect its source", () => {
   it("reads and appends, and lets retention delete only once it has the right read", async () => {
     const node = await GuardedNode.create();
     const sourceId = await node.createTopic("jobs", KEEPS_UNPROCESSED);
-    for (let i = 0; i < 30; i++)
+    for (let i = 0; i < 30; i++) {
       await node.call(ALL_RIGHTS, node.log("jobs").id, "Append", { batch });
+    }
     const call = async (right: Right, name: CallName, fields: object): Promise<unknown> =>
       (await node.call(["read", "append", right], DEFAULT_LOG.id, name, fields))[0];
     const join = async (right: Right): Promise<object> =>

@@ -132,8 +132,9 @@ function shortenFaults(simulation: Simulation, kinds: readonly FaultName[], ms: 
   let endMs = Infinity;
   simulation.watchers.push({
     struck: (kind) => {
-      if (awaited.delete(kind) && awaited.size === 0)
+      if (awaited.delete(kind) && awaited.size === 0) {
         endMs = simulation.time.nowMs + AFTER_STRIKES_MS;
+      }
     },
   });
   const runFor = simulation.runFor.bind(simulation);

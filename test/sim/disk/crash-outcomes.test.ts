@@ -17,13 +17,15 @@ async function residues(
   const from = new SimDisk();
   from.put("d/f", bytes("old"));
   const all = [];
-  for await (const stopped of everyBoundary(() => [] as string[], run, from))
-    for (const { label, disk } of crashOutcomes(stopped.disk))
+  for await (const stopped of everyBoundary(() => [] as string[], run, from)) {
+    for (const { label, disk } of crashOutcomes(stopped.disk)) {
       all.push({
         promised: stopped.notes.at(-1) ?? "nothing",
         found: read(disk, path),
         label: `${stopped.label}; ${label}`,
       });
+    }
+  }
   return all;
 }
 
@@ -83,8 +85,9 @@ describe("crash outcomes", () => {
       zero(512) + n(988),
       o(1024) + n(476),
       zero(1500),
-    ])
+    ]) {
       expect(found).toContain(content);
+    }
     const garbled = [...found].filter(
       (content) => /^n{512}[^no]/.test(content) && !/\0{9}/.test(content),
     );
@@ -121,8 +124,9 @@ describe("a run at every boundary", () => {
       await file.write([bytes("abc")], 0);
       notes.push("written");
     };
-    for await (const { label, notes } of everyBoundary(() => [] as string[], run))
+    for await (const { label, notes } of everyBoundary(() => [] as string[], run)) {
       seen.push(`${label} [${notes.join()}]`);
+    }
     expect(seen).toEqual([
       "before 1: create f []",
       "after 1: create f []",

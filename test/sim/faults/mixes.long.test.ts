@@ -34,8 +34,9 @@ describe("a mix of faults", () => {
     // Compaction and remote storage, the last two, exclude each other.
     expect(drawn.filter((features) => features.endsWith("xx"))).toEqual([]);
     expect(new Set(drawn).size).toBe(2 ** 5 * 3);
-    for (const largest of ["xxxxxx-", "xxxxx-x"])
+    for (const largest of ["xxxxxx-", "xxxxx-x"]) {
       expect(drawn.filter((features) => features === largest).length).toBeGreaterThan(300);
+    }
   });
 
   it("finds mixes and kinds by name, and lists all names when one is unknown", () => {

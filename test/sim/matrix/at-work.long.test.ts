@@ -92,8 +92,9 @@ describe("corruption in the log of a leader", () => {
     for (const seed of seedsUntil(missing, SEEDS)) {
       const cluster = new RestartedCluster(withoutFetching(image, 2500), seed);
       const { simulation } = cluster;
-      for (const { file, position } of entriesOf(image, "last"))
+      for (const { file, position } of entriesOf(image, "last")) {
         cluster.host("n1").disk.flip(file, position + 100);
+      }
       cluster.start();
       await simulation.runFor(2000);
       const began = simulation.trace.findIndex(
@@ -119,8 +120,9 @@ describe("corruption in the log of a leader", () => {
       const { simulation } = cluster;
       const leader = simulation.running.find(isLeader);
       if (leader === undefined) throw new Error("somebody leads");
-      for (const other of simulation.hosts)
+      for (const other of simulation.hosts) {
         if (other !== leader) simulation.network.links.between(leader.nodeId, other.nodeId).cuts++;
+      }
       await simulation.runFor(200);
       const { lastIndex = 0, commitIndex = 0 } = leader.node?.defaultLog.status().raft ?? {};
       expect(lastIndex).toBeGreaterThan(commitIndex);

@@ -113,8 +113,9 @@ describe("corruption of files beside the log, and of compressed ones", () => {
     async (kind) => {
       const image = await prepareImage(kind);
       const results = [];
-      for (const [seed, fault] of thinned(faultsOf(image, "n1", "missing")).entries())
+      for (const [seed, fault] of thinned(faultsOf(image, "n1", "missing")).entries()) {
         results.push(await runFileCell(image, fault, seed + 1));
+      }
       const { failures, reported } = countFiles(results);
       expect(failures).toEqual([]);
       expect(reported).toBe(0);
@@ -148,8 +149,9 @@ describe("corruption of the files of one node", () => {
     async (kind) => {
       const image = await prepareImage();
       const results = [];
-      for (const [seed, fault] of sampleOf(image, kind).entries())
+      for (const [seed, fault] of sampleOf(image, kind).entries()) {
         results.push(await runFileCell(image, fault, seed + 1));
+      }
       const { cells, clean, repaired, halt, failures } = countFiles(results);
       expect(failures).toEqual([]);
       expect(clean + repaired + halt).toBe(cells);

@@ -41,8 +41,9 @@ function flips(twice: boolean, needed: boolean): readonly InflictedFault[] {
 async function sample(faults: readonly InflictedFault[], count: number): Promise<FileCounts> {
   const every = Math.ceil(faults.length / count);
   const results = [];
-  for (const [number, fault] of faults.entries())
+  for (const [number, fault] of faults.entries()) {
     if (number % every === 0) results.push(await runFileCell(image, fault, number + 1));
+  }
   expect(results).not.toEqual([]);
   return countFiles(results);
 }

@@ -10,8 +10,9 @@ import { isSampled } from "../../support/sample.ts";
 /** One node's copies of entries in a sealed and in the active segment are corrupt. */
 function damaged(image: ClusterImage): RestartedCluster {
   const cluster = new RestartedCluster(image, 9);
-  for (const { file, position } of entriesOf(image, "across"))
+  for (const { file, position } of entriesOf(image, "across")) {
     cluster.host("n1").disk.flip(file, position + 100);
+  }
   return cluster;
 }
 

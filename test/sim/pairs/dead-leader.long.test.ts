@@ -6,8 +6,9 @@ describe.each([
   { nodes: 5, part: /^(remove-follower entry 1 replicated|replace-disk entry 2 appended)/ },
 ])("$nodes nodes whose leader stays dead", ({ nodes, part }) => {
   const trials = deadLeaderTrials(nodes).filter(({ name }) => part.test(name));
-  for (const [seed, trial] of trials.entries())
+  for (const [seed, trial] of trials.entries()) {
     it(`serve after its death at ${trial.name}`, async () => {
       expect(await trial.run(seed)).toBeUndefined();
     });
+  }
 });

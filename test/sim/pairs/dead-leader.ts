@@ -109,12 +109,15 @@ export function deadLeaderTrials(nodes: number): DeadLeaderTrial[] {
         run: (seed) => new Trial(seed, voters, log).run(begin).catch(String),
       });
     for (const point of SNAPSHOT_POINTS) plan(point, nodes, (one) => sendSnapshot(one, point));
-    for (const change of CHANGES.filter(({ minNodes = 0 }) => nodes >= minNodes))
-      for (let entry = 1; entry <= change.entries[log]; entry++)
-        for (const stage of STAGES)
+    for (const change of CHANGES.filter(({ minNodes = 0 }) => nodes >= minNodes)) {
+      for (let entry = 1; entry <= change.entries[log]; entry++) {
+        for (const stage of STAGES) {
           plan(`${change.name} entry ${entry} ${stage}`, nodes + (change.extraVoters ?? 0), (one) =>
             changeMembers(one, change, entry, stage),
           );
+        }
+      }
+    }
   }
   return trials;
 }
@@ -156,8 +159,9 @@ class Trial {
     await cluster.start();
     this.log.watchers.push({ traced: ({ event, facts }, host) => this.#pass(event, host, facts) });
     await begin(this);
-    if (!(await cluster.simulation.runUntil(() => this.hasKilled, 15_000)))
+    if (!(await cluster.simulation.runUntil(() => this.hasKilled, 15_000))) {
       return "the point is never reached";
+    }
     return (await cluster.serves(LIMIT_MS, WATCH_MS)).failure;
   }
 
@@ -176,8 +180,12 @@ class Trial {
   /** A follower first writes `incoming.meta` when it begins to verify a small snapshot. */
   #withSlowVerification(nodeId: string, ports: NodePorts): NodePorts {
     const open: FileSystem["open"] = async (path, ...rest) => {
-      if (path.endsWith("incoming.meta.tmp") && this.#pass("verifying", this.cluster.host(nodeId)))
+      if (
+        path.endsWith("incoming.meta.tmp") &&
+        this.#pass("verifying", this.cluster.host(nodeId))
+      ) {
         await sleep(ports.scheduler, VERIFY_MS);
+      }
       return plainOpen(path, ...rest);
     };
     const plainOpen = ports.fileSystem.open.bind(ports.fileSystem);

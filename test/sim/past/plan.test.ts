@@ -11,10 +11,11 @@ describe("the plan of a past", () => {
     const drawn = plans("drawn").filter((plan) => plan.length > 0);
     expect(drawn.length).toBeGreaterThan(160);
     expect(drawn.length).toBeLessThan(260);
-    for (const one of PAST_KINDS)
+    for (const one of PAST_KINDS) {
       expect(new Set(drawn.filter((plan) => plan.includes(one)).flat())).toEqual(
         new Set(PAST_KINDS),
       );
+    }
   });
 
   it("gives all seeds or no seed a past on request", () => {

@@ -20,8 +20,9 @@ describe("a simulation with every fault violates no check", () => {
       faults: "remote",
       seeds,
       inspect: ({ record }, tally) => {
-        for (const { facts } of record.trace)
+        for (const { facts } of record.trace) {
           if (facts["why"] === "local retention") tally.add("a freed segment");
+        }
       },
       moreThan: { "event segment.uploaded": 5 * seeds, "a freed segment": 5 * seeds },
     });

@@ -22,8 +22,9 @@ const CALL_KINDS = ["Segments", "segment", "checkpoint", "manifest", "compacted"
 /** Returns an error with which a command may end, and throws any other. */
 export function refusal(thrown: unknown): Error {
   if (thrown instanceof LogError) return thrown;
-  if (thrown instanceof FatalError && ["config", "corruption", "io"].includes(thrown.kind))
+  if (thrown instanceof FatalError && ["config", "corruption", "io"].includes(thrown.kind)) {
     return thrown;
+  }
   throw thrown;
 }
 
@@ -47,11 +48,12 @@ export async function backUp(site: Site): Promise<void> {
     notes: [],
   }).catch(refusal);
   cluster.copiedMs = site.time.nowMs;
-  if (made === undefined)
+  if (made === undefined) {
     return demand(
       site.logs.every(({ records }) => records.length === 0),
       "a backup finds nothing to copy",
     );
+  }
   const why = made instanceof Error ? made.message : made.missing?.[0]?.why;
   site.note(
     why === undefined ? "backup" : "backup failed",
@@ -66,13 +68,14 @@ export async function backUp(site: Site): Promise<void> {
   demand(why === undefined || hasCause, `a backup fails without a fault: ${why}`);
   if (made instanceof Error) return;
   cluster.backups.set(made.id, { ...site.moment(), isComplete: why === undefined });
-  if (site.hasFaults && site.chance(0.12))
+  if (site.hasFaults && site.chance(0.12)) {
     corruptByte(
       site,
       cluster.backupDisk,
       anyFile(site, cluster.backupDisk),
       "corrupt byte in a backup",
     );
+  }
 }
 
 async function sourcesOf(
@@ -141,9 +144,11 @@ function nodeFiles(
 
 async function passingIn(fileSystem: FileSystem): Promise<readonly string[]> {
   const passing: string[] = [];
-  for (const backup of (await listBackups(fileSystem, FOLDER)).backups)
-    if ((await faultsOf({ fileSystem, folder: FOLDER }, backup)).length === 0)
+  for (const backup of (await listBackups(fileSystem, FOLDER)).backups) {
+    if ((await faultsOf({ fileSystem, folder: FOLDER }, backup)).length === 0) {
       passing.push(backup.id);
+    }
+  }
   return passing;
 }
 
@@ -161,11 +166,12 @@ export async function verify(site: Site): Promise<void> {
     const passes = !(passing instanceof Error) && passing.includes(id);
     site.note(passes ? "verify passed" : "verify failed", id);
     if (passes) demand(isComplete, `the incomplete backup ${id} passes verify`);
-    else
+    else {
       demand(
         !isComplete || backupDisk.corrupt || hasFailed(),
         `the backup ${id} succeeded, and fails verify`,
       );
+    }
   }
 }
 
@@ -176,15 +182,17 @@ export async function prune(site: Site): Promise<void> {
   const keep = site.between(1, 2);
   const { fileSystem, hasFailed } = mountForCommand(site, backupDisk);
   const pruned = await pruneBackups(fileSystem, FOLDER, (all) => all.slice(-keep)).catch(refusal);
-  if (pruned instanceof Error)
+  if (pruned instanceof Error) {
     demand(backupDisk.corrupt || hasFailed(), `prune fails without a fault: ${pruned.message}`);
-  else
+  } else {
     for (const { id } of pruned.backups) {
       backups.delete(id);
       site.note("backup pruned", id);
     }
+  }
   const after = await verifiedBackups(site);
   demand(before.length === 0 || after.length > 0, "prune has deleted the last complete backup");
-  for (const id of before)
+  for (const id of before) {
     demand(!backups.has(id) || after.includes(id), `prune has damaged the backup ${id}`);
+  }
 }

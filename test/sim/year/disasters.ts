@@ -27,17 +27,20 @@ const STARTS = 3;
 
 /** Leaves out the copies that a rescue has replaced, which the operator is told to delete. */
 function copyDirectory(from: SimDisk, path: string, to: SimDisk, newPath: string): void {
-  for (const file of from.files())
-    if (file.startsWith(`${path}/`) && !file.includes(".replaced-"))
+  for (const file of from.files()) {
+    if (file.startsWith(`${path}/`) && !file.includes(".replaced-")) {
       to.put(newPath + file.slice(path.length), from.readFile(file).slice());
+    }
+  }
 }
 
 /** Copies these directories to the machines of a new cluster. */
 export function install(site: Site, disk: SimDisk, nodes: readonly Directory[]): void {
   if (!site.isDrill) stopAll(site);
   site.cluster = site.newCluster(nodes.map(({ nodeId }) => nodeId));
-  for (const [at, host] of site.simulation.hosts.entries())
+  for (const [at, host] of site.simulation.hosts.entries()) {
     copyDirectory(disk, (nodes[at] as Directory).path, host.disk, DATA_DIRECTORY);
+  }
 }
 
 /** Starts a new cluster from these directories three times, and reads all logs each time. */
@@ -133,11 +136,12 @@ function promisedByRestore(
   mustBeWhole: boolean,
 ): ToldLog[] {
   // No backup knows of a log that was created after the end of the restored default log.
-  for (const { name } of logs[0].endsAtPoint ? wanted.logs : [])
+  for (const { name } of logs[0].endsAtPoint ? wanted.logs : []) {
     demand(
       [...logs, ...leftOut].some((one) => one.name === name),
       `the restore does not mention ${name}`,
     );
+  }
   return logs.map((planned) => {
     const { contents, isLater, missing, name } = planned;
     const today = now.logs.find((one) => one.name === name);
@@ -149,8 +153,9 @@ function promisedByRestore(
         : (then ?? { name, settings: today.settings, records: [], trimmedTo: 0 });
     // The default log stores the Kafka commits of all logs.
     if (!mustBeWhole && logs[0].missing.length > 0) log.kafkaCommit = undefined;
-    if (!mustBeWhole && missing.length > 0)
+    if (!mustBeWhole && missing.length > 0) {
       keepOnly(log, firstOffsetOf(planned), contents.end.offset);
+    }
     demand(
       contents.end.offset === endOf(log),
       `the restore ends ${name} at ${contents.end.offset}, not at ${endOf(log)}`,
@@ -187,13 +192,14 @@ function gatherSurvivors(site: Site): { disk: SimDisk; paths: readonly string[] 
     copyDirectory(host.disk, DATA_DIRECTORY, disk, path);
     return path;
   });
-  if (site.chance(0.6))
+  if (site.chance(0.6)) {
     corruptByte(
       site,
       disk,
       site.chance(0.5) ? anyFile(site, disk) : site.oneOf(newestSegments(disk)),
       "corrupt byte before a rescue",
     );
+  }
   return { disk, paths };
 }
 

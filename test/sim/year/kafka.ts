@@ -29,9 +29,11 @@ export async function commitWithKafka(site: Site, log: ToldLog): Promise<void> {
 export async function seekStoppedGroup(site: Site): Promise<void> {
   const { admin } = site.client;
   await site.insist("move a stopped group", async () => {
-    for (const { source, stopped } of (await admin.names()).kafkaGroups)
-      if (stopped && source)
+    for (const { source, stopped } of (await admin.names()).kafkaGroups) {
+      if (stopped && source) {
         await admin.seekGroup(KAFKA_GROUP, "end", { kafka: true, source: exactName(source) });
+      }
+    }
   });
 }
 

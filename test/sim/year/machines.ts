@@ -11,8 +11,9 @@ import { deleteKey, trim } from "./writing.ts";
 /** Whether every node that should run is a healthy voter of every log. */
 export function isSettled({ cluster, logs, simulation }: Site): boolean {
   const hosts = simulation.hosts.filter((host) => host !== cluster.stopped);
-  for (const { halted, nodeId } of hosts.filter((host) => host !== cluster.faulty))
+  for (const { halted, nodeId } of hosts.filter((host) => host !== cluster.faulty)) {
     demand(halted === undefined, `${nodeId} has halted: ${halted?.message}`);
+  }
   return hosts.every(
     ({ node }) =>
       node?.defaultLog.healthy === true &&
@@ -156,8 +157,9 @@ async function isListed(site: Site, log: ToldLog, keyId: string): Promise<boolea
     const answer = await site.insist("list the keys", () =>
       site.handle(log).admin.segments({ member, keys: true }),
     );
-    if ([...answer.segments, answer.stateKeys].some((one) => one?.keyIds.includes(keyId)))
+    if ([...answer.segments, answer.stateKeys].some((one) => one?.keyIds.includes(keyId))) {
       return true;
+    }
   }
   return false;
 }

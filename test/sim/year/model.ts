@@ -96,6 +96,7 @@ export function judgeRecords(log: ToldLog, read: readonly ReadRecord[]): void {
     return !found.has(offset) && !mayBeGone && !(mayBeCompacted && isObsolete);
   });
   demand(lost.length === 0, `${name} lacks ${lost.length} records, from offset ${lost[0]?.offset}`);
-  for (const { key, value } of newestByKey(read).values())
+  for (const { key, value } of newestByKey(read).values()) {
     demand(value === newest.get(key)?.value, `in ${name}, ${key} has an old value again`);
+  }
 }

@@ -73,7 +73,7 @@ export abstract class Operator {
 
   /** Repeats a command that fails, as an operator would. */
   async insist<T>(what: string, command: () => Promise<T>): Promise<T> {
-    for (let attempt = 1; ; attempt++)
+    for (let attempt = 1; ; attempt++) {
       try {
         return await command();
       } catch (thrown) {
@@ -81,5 +81,6 @@ export abstract class Operator {
         if (attempt === ATTEMPTS) throw new Violation(`cannot ${what}: ${thrown.message}`);
         await this.sleep(500 * attempt);
       }
+    }
   }
 }

@@ -49,11 +49,12 @@ async function judgeGroups(site: Site, log: ToldLog): Promise<void> {
   if (log.groupOffset === undefined && log.kafkaCommit === undefined) return;
   const { groups } = await site.insist("list the groups", () => site.handle(log).admin.names());
   const offset = groups.find(({ name }) => name === GROUP)?.nextOffset;
-  if (log.groupOffset !== undefined)
+  if (log.groupOffset !== undefined) {
     demand(
       offset === log.groupOffset,
       `the group of ${log.name} is at ${offset}, not at ${log.groupOffset}`,
     );
+  }
   if (log.kafkaCommit === undefined) return;
   await judgeKafkaCommit(site, log);
   const { kafkaGroups } = await site.insist("list the groups", () => site.client.admin.names());
@@ -110,11 +111,12 @@ function fileWith(
   { keys, simulation }: Site,
   values: ReadonlySet<string | null>,
 ): string | undefined {
-  for (const { disk, nodeId } of keys.length > 0 ? [] : simulation.running)
+  for (const { disk, nodeId } of keys.length > 0 ? [] : simulation.running) {
     for (const path of disk.files()) {
       const text = Buffer.from(disk.readFile(path)).toString("latin1");
       const found = text.match(/<value \d+ x*>/g)?.find((value) => values.has(value));
       if (found !== undefined) return `${path} of ${nodeId} has ${found}`;
     }
+  }
   return undefined;
 }

@@ -41,12 +41,13 @@ export async function learnLog(site: Operator, name: string): Promise<ToldLog> {
 }
 
 export function firstSettings(site: Operator): Partial<LogSettings> {
-  if (site.chance(0.55))
+  if (site.chance(0.55)) {
     return {
       cleanupPolicy: site.oneOf(["compact", "compact,delete"]),
       ...site.oneOf([{}, { maxCompactionLagMs: DEADLINE_MS }, { minCompactionLagMs: HOUR_MS }]),
       snapshotMaxRecordBytes: site.oneOf([1024, 1 << 20]),
     };
+  }
   return site.chance(0.7)
     ? { remoteStorageEnable: true, localRetentionBytes: 1 }
     : { retentionMs: HOUR_MS };
@@ -65,8 +66,9 @@ export async function addLog(site: Operator, log: ToldLog): Promise<void> {
     const count = partitionsOf(site, log).length;
     name = partitionName(topicOf(log), count);
     await site.insist("extend a topic", async () => {
-      if ((await logs.list()).every((one) => one.name !== name))
+      if ((await logs.list()).every((one) => one.name !== name)) {
         await logs.extend(topicOf(log), count + 1);
+      }
     });
     site.note("topic extended", name);
   }
@@ -110,8 +112,9 @@ export async function deleteKey(site: Operator, log: ToldLog): Promise<void> {
     const { highWatermark } = await site.insist("ask for offsets", () =>
       site.handle(one).offsets(),
     );
-    while (endOf(one) < highWatermark)
+    while (endOf(one) < highWatermark) {
       one.records.push({ key, value: null, offset: endOf(one), sentMs });
+    }
     const { value = null } = newestByKey(await readRecords(site, one)).get(key) ?? {};
     demand(value === null, `the deleted key ${key} lives on in ${one.name}`);
   }
@@ -137,20 +140,21 @@ export async function changeSettings(site: Operator, log: ToldLog): Promise<void
   const { compactionKeepLastRecord, deleteRetentionMs, minCompactionLagMs, remoteStorageEnable } =
     log.settings;
   const choices: Partial<LogSettings>[] = [{ segmentBytes: site.oneOf([512, 2048, 16_384]) }];
-  if (isCompacted(log))
+  if (isCompacted(log)) {
     choices.push(
       { minCompactionLagMs: 0, maxCompactionLagMs: DEADLINE_MS },
       { minCompactionLagMs: HOUR_MS - minCompactionLagMs, maxCompactionLagMs: null },
       { deleteRetentionMs: deleteRetentionMs > 0 ? 0 : HOUR_MS },
       { compactionKeepLastRecord: !compactionKeepLastRecord },
     );
-  else
+  } else {
     choices.push(
       { retentionMs: site.oneOf([null, 10_000]) },
       remoteStorageEnable
         ? { localRetentionBytes: site.oneOf([1, 4096]) }
         : { remoteStorageEnable: true },
     );
+  }
   await applySettings(site, log, { ...site.oneOf(choices), ...site.oneOf(choices) });
 }
 
@@ -168,10 +172,11 @@ export async function applySettings(
 }
 
 export async function commitGroup(site: Operator, log: ToldLog): Promise<void> {
-  for (let commits = site.between(1, 6); commits > 0; commits--)
+  for (let commits = site.between(1, 6); commits > 0; commits--) {
     log.groupOffset = await site.insist("move a group", () =>
       site.handle(log).admin.seekGroup(GROUP, "end"),
     );
+  }
   site.note("group commit", log.name);
 }
 

@@ -223,8 +223,9 @@ describe("pruning", () => {
     const fileSystem = disk.mount();
     const names = ["film.part", "letter.txt"];
     await fileSystem.makeDirectory(`${FOLDER}/files`);
-    for (const name of names)
+    for (const name of names) {
       await withFile(fileSystem, `${FOLDER}/files/${name}`, "create", (file) => file.sync());
+    }
     const pruned = await pruneBackups(fileSystem, FOLDER, () => []);
     expect(pruned).toEqual({ backups: [], files: 0, bytes: 0 });
     await backUp(fileSystem, [nodeOn(await writtenDisk())]);

@@ -23,7 +23,7 @@ describe("a backup that is interrupted", () => {
       told.done = true;
     };
     const found = new Set<number>();
-    for await (const stopped of everyBoundary(() => ({ done: false }), run))
+    for await (const stopped of everyBoundary(() => ({ done: false }), run)) {
       for (const { disk, label } of fewOutcomes(stopped.disk)) {
         const names = await disk.mount().list(FOLDER);
         const { backups, corrupt } =
@@ -37,6 +37,7 @@ describe("a backup that is interrupted", () => {
         const next = await backUp(disk.mount(), [nodeOn(source)]);
         await expectIntact(disk.mount(), [next as Backup]);
       }
+    }
     expect(found).toEqual(new Set([0, 1]));
   });
 });

@@ -94,9 +94,11 @@ describe("each command for backups", () => {
   const options = WANTED === undefined ? {} : { timeout: 600_000 };
   it("costs at most twelve times as much with ten times the segments", options, async () => {
     const [few, many] = [await costsWith(SEGMENTS), await costsWith(10 * SEGMENTS)];
-    for (const [command, counts] of Object.entries(few))
-      for (const [what, count] of Object.entries(counts))
+    for (const [command, counts] of Object.entries(few)) {
+      for (const [what, count] of Object.entries(counts)) {
         expect.soft(many[command]?.[what], `${command}: ${what}`).toBeLessThanOrEqual(12 * count);
+      }
+    }
   });
 });
 

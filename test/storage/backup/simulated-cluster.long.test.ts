@@ -90,9 +90,11 @@ describe("a simulated cluster", () => {
     await restoreBackup({ fileSystem, folder: FOLDER, backups: [backup], nodes, random });
     for (const { nodeId, disk: own } of hosts) {
       expect(lines(await verify(disk, `new/${nodeId}`))).toEqual([]);
-      for (const path of disk.files())
-        if (path.startsWith(`new/${nodeId}/`))
+      for (const path of disk.files()) {
+        if (path.startsWith(`new/${nodeId}/`)) {
           own.put(path.replace(`new/${nodeId}`, DATA_DIRECTORY), disk.readFile(path));
+        }
+      }
     }
     restored.start();
     const appended = () => restored.acknowledged.length > 2;

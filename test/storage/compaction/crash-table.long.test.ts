@@ -69,7 +69,7 @@ async function survivesEveryCrash(
     await compactAll(compacted, from.source, rules);
   };
   const runs = everyBoundary(() => hardStateOf(from), run, from.disk);
-  for await (const { label, disk, notes: hardState } of runs)
+  for await (const { label, disk, notes: hardState } of runs) {
     for (const outcome of sampledOutcomes(disk, LIMITS)) {
       const key = stateOf(outcome.disk, hardState);
       if (seen.has(key)) continue;
@@ -79,6 +79,7 @@ async function survivesEveryCrash(
         throw new Error(crash, { cause });
       });
     }
+  }
   return seen.size;
 }
 
@@ -101,9 +102,11 @@ async function judge(
 
 function stateOf(disk: SimDisk, hardState: FakeHardState): string {
   const hash = createHash("sha1").update(String(hardState.current.compactedTo));
-  for (const path of disk.files().filter((name) => name.startsWith(SNAPSHOTS)))
-    for (const bytes of [disk.readFile(path), disk.readDurable(path)])
+  for (const path of disk.files().filter((name) => name.startsWith(SNAPSHOTS))) {
+    for (const bytes of [disk.readFile(path), disk.readDurable(path)]) {
       hash.update(`${path} ${bytes.length} `).update(bytes);
+    }
+  }
   for (const { label } of [...disk.pendingChanges(), ...disk.pendingEntries()]) hash.update(label);
   return hash.digest("hex");
 }
@@ -138,7 +141,7 @@ describe("a crash at any file operation", () => {
       await opened.compacted.compact(orderTo(source), source.segments);
     };
     const runs = everyBoundary(() => hardStateOf({ compactedTo }), run, disk);
-    for await (const { disk: stopped, notes } of runs)
+    for await (const { disk: stopped, notes } of runs) {
       for (const outcome of sampledOutcomes(stopped, LIMITS)) {
         const again = await openOn(
           outcome.disk.mount(),
@@ -147,6 +150,7 @@ describe("a crash at any file operation", () => {
         if (again.compacted.upTo.index === 0) await compactAll(again.compacted, source);
         expect(await readAll(again.compacted)).toEqual(states.get(source.lastIndex));
       }
+    }
   });
 
   it.each([

@@ -138,8 +138,9 @@ describe("random logs, compacted by key", () => {
       let start = 0;
       for (let round = 0; round < ORDERS; round++) {
         grow(random, source, small.disk);
-        for (const { file } of source.segments)
+        for (const { file } of source.segments) {
           large.disk.put(`data/log/${file}`, small.disk.readFile(`data/log/${file}`));
+        }
         if (chance(random, 0.2)) start = randomInteger(random, start, source.nextOffset >> 1);
         const rules = { ...randomRules(random), minCleanableDirtyRatio: 0 };
         const next = { ...orderTo(source, rules), logStartOffset: start as Offset };

@@ -254,7 +254,7 @@ describe("a repair that a crash interrupts", () => {
     };
     const seen = new Set<string>();
     const runs = everyBoundary(() => hardStateOf(twin), run, corrupt);
-    for await (const { label, disk, notes: hardState } of runs)
+    for await (const { label, disk, notes: hardState } of runs) {
       for (const outcome of crashOutcomes(disk, LIMITS)) {
         const state = outcome.disk.files().map((path) => [path, outcome.disk.readFile(path)]);
         const key = createHash("sha1").update(JSON.stringify(state)).digest("hex");
@@ -271,6 +271,7 @@ describe("a repair that a crash interrupts", () => {
         if (compacted.corruption.length > 0) await repairFrom(compacted, twin, fileSystem);
         expect(await readAll(compacted), where).toEqual(records);
       }
+    }
     return seen.size;
   }
 

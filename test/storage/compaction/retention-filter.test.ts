@@ -18,11 +18,13 @@ function newest(table: OffsetMap, key: string): number | undefined {
 describe("the offset map", () => {
   it("knows the newest offset of every key, however many there are", () => {
     const table = new OffsetMap(1 << 24);
-    for (let offset = 0; offset < 30_000; offset++)
+    for (let offset = 0; offset < 30_000; offset++) {
       expect(table.add(bytes(`key ${offset % 9000}`), offset)).toBe(true);
+    }
     expect(table.size).toBe(9000);
-    for (let i = 0; i < 9000; i++)
+    for (let i = 0; i < 9000; i++) {
       expect(newest(table, `key ${i}`)).toBe(i < 3000 ? 27_000 + i : 18_000 + i);
+    }
     expect(newest(table, "key 9000")).toBeUndefined();
   });
 

@@ -132,7 +132,7 @@ describe("compressing the files of a compacted log", () => {
       const mount = inflatingFileSystem(beneath);
       await compressAll(mount, await opened(mount, made));
     };
-    for await (const { label, disk } of everyBoundary(() => undefined, run, made.disk))
+    for await (const { label, disk } of everyBoundary(() => undefined, run, made.disk)) {
       for (const outcome of sampledOutcomes(disk, LIMITS)) {
         cells++;
         // Different crashes often leave the same bytes.
@@ -148,6 +148,7 @@ describe("compressing the files of a compacted log", () => {
         const left = outcome.disk.files().filter((path) => path.endsWith(".deflate"));
         expect(left, `stopped ${label}; ${outcome.label}`).toEqual([]);
       }
+    }
     expect(cells).toBeGreaterThan(byTier(50, 100));
   });
 

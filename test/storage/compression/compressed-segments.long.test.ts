@@ -122,13 +122,14 @@ async function survivesEveryCrash(
     (mount) => compressAndTake(inflatingFileSystem(planted(mount))),
     made.disk,
   );
-  for await (const { label, disk } of boundaries)
+  for await (const { label, disk } of boundaries) {
     for (const outcome of sampledOutcomes(disk, LIMITS)) {
       cells++;
       await expectAll(outcome.disk, made).catch((cause: unknown) => {
         throw new Error(`stopped ${label}; ${outcome.label}`, { cause });
       });
     }
+  }
   return cells;
 }
 

@@ -86,9 +86,11 @@ async function* afterTwoCrashes(outcome: CrashOutcome): AsyncIterable<CrashOutco
     await open(fileSystem);
   };
   const isTried = (boundary: string) => isSampled(`${outcome.label} ${boundary}`);
-  for await (const stopped of everyBoundary(() => undefined, boot, outcome.disk, isTried))
-    for (const { label, disk } of sampledOutcomes(stopped.disk))
+  for await (const stopped of everyBoundary(() => undefined, boot, outcome.disk, isTried)) {
+    for (const { label, disk } of sampledOutcomes(stopped.disk)) {
       yield { label: `${outcome.label}; then ${stopped.label}; ${label}`, disk };
+    }
+  }
 }
 
 describe("hard state after a crash", () => {
@@ -96,13 +98,15 @@ describe("hard state after a crash", () => {
     const from = await diskWithVote();
     const fresh = (): Promised => ({ asked: 0, told: 0 });
     let cells = 0;
-    for await (const stopped of everyBoundary(fresh, vote, from))
-      for (const outcome of crashOutcomes(stopped.disk))
+    for await (const stopped of everyBoundary(fresh, vote, from)) {
+      for (const outcome of crashOutcomes(stopped.disk)) {
         for await (const { label, disk } of afterTwoCrashes(outcome)) {
           const store = await open(disk.mount());
           expectNoLostVote(store, stopped.notes, `${stopped.label}; ${label}`);
           cells++;
         }
+      }
+    }
     expect(cells).toBeGreaterThan(byTier(200, 1_000));
   });
 
@@ -159,7 +163,7 @@ describe("a first boot after a crash", () => {
   it("is repeated, and keeps a reported disk id and cluster", async () => {
     let cells = 0;
     const fresh = (): { diskId?: string; formed?: boolean } => ({});
-    for await (const stopped of everyBoundary(fresh, boot))
+    for await (const stopped of everyBoundary(fresh, boot)) {
       for (const outcome of crashOutcomes(stopped.disk)) {
         const label = `${stopped.label}; ${outcome.label}`;
         const directory = await openDataDirectory(outcome.disk.mount(), "data/n1", {
@@ -176,6 +180,7 @@ describe("a first boot after a crash", () => {
         });
         cells++;
       }
+    }
     expect(cells).toBeGreaterThan(200);
   });
 });

@@ -9,8 +9,9 @@ const NAMES = ["a", "b", "c", "d"].map((name) => `data/${name}`);
 
 async function contentsOf(fileSystem: FileSystem): Promise<Record<string, string>> {
   const contents: Record<string, string> = {};
-  for (const name of (await fileSystem.list("data")) ?? [])
+  for (const name of (await fileSystem.list("data")) ?? []) {
     contents[name] = Buffer.from(await readWhole(fileSystem, `data/${name}`)).toString("hex");
+  }
   return contents;
 }
 

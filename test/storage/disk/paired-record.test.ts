@@ -105,16 +105,19 @@ describe("a record file", () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const flipped = bytes.slice();
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      if (decodeRecord(HARD_STATE_FORMAT, flipped).kind !== "corrupt")
+      if (decodeRecord(HARD_STATE_FORMAT, flipped).kind !== "corrupt") {
         expect.fail(`bit ${bit} went unseen`);
+      }
     }
   });
 
   it("is corrupt if it has the wrong length", () => {
     const bytes = encodeRecord(HARD_STATE_FORMAT, 300, hardState);
-    for (let length = 0; length < bytes.length; length++)
-      if (decodeRecord(HARD_STATE_FORMAT, bytes.subarray(0, length)).kind !== "corrupt")
+    for (let length = 0; length < bytes.length; length++) {
+      if (decodeRecord(HARD_STATE_FORMAT, bytes.subarray(0, length)).kind !== "corrupt") {
         expect.fail(`length ${length} went unseen`);
+      }
+    }
     const longer = Buffer.concat([bytes, Buffer.alloc(1)]);
     expect(decodeRecord(HARD_STATE_FORMAT, longer).kind).toBe("corrupt");
   });

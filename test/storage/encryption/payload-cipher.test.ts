@@ -101,8 +101,9 @@ describe("an encrypted payload", () => {
       other[at] = (other[at] ?? 0) ^ 1;
       expect(() => cipher.open(other), `byte ${at}`).toThrowError(/is not what was encrypted/);
     }
-    for (const length of [88, 88 + 39, bytes.length - 1])
+    for (const length of [88, 88 + 39, bytes.length - 1]) {
       expect(() => cipher.open(bytes.subarray(0, length))).toThrowError(/not what was encrypted/);
+    }
   });
 
   it("names the missing key instead of giving garbage if a node has other keys", () => {

@@ -65,8 +65,9 @@ describe("the frames that only the journal of a killed node has", () => {
     expect(frames.map(({ index }) => index)).toEqual(frames.map((_, at) => at + 1));
     const journaled = structures.slice(-3);
     expect(journaled.map(({ file }) => file)).toEqual(Array(3).fill("data/journal"));
-    for (const { fields, index } of journaled)
+    for (const { fields, index } of journaled) {
       expect(fields.find(({ name }) => name === "index")?.value).toBe(String(index));
+    }
   });
 });
 

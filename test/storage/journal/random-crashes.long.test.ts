@@ -72,9 +72,9 @@ class Life {
     const fixed = Math.max(log.promise.committed, log.log.start.last.index);
     if (choice < 0.78) log.append(pick(random, SIZES));
     else if (choice < 0.81) log.append("roll", 100);
-    else if (choice < 0.91 && log.last > fixed)
+    else if (choice < 0.91 && log.last > fixed) {
       log.cut(randomInteger(random, Math.max(fixed + 1, log.last - 5), log.last));
-    else if (choice < 0.95) log.uncut();
+    } else if (choice < 0.95) log.uncut();
     else if (choice < 0.985) log.commit();
     else if (!log.isResetting) void log.reset(await log.receiveSnapshot());
   }
@@ -127,10 +127,11 @@ describe("logs that share a small journal", () => {
   it(`keep what they acknowledged in many crashes (${SEEDS} seeds)`, async () => {
     let timesFull = 0;
     const missing = () => (timesFull > 0 ? [] : ["a full journal"]);
-    for (const seed of seedsUntil(missing, { least: SEEDS, most: SEEDS + 30 }))
+    for (const seed of seedsUntil(missing, { least: SEEDS, most: SEEDS + 30 })) {
       timesFull += await lives(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });
+    }
     expect(timesFull).toBeGreaterThan(0);
   });
 });

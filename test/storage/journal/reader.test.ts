@@ -97,8 +97,9 @@ async function fillUpTo(next: number, records: number) {
 }
 
 function overwriteSlots(from: number, count: number, copy: Uint8Array) {
-  for (let slot = from; slot < from + count; slot++)
+  for (let slot = from; slot < from + count; slot++) {
     for (const position of copiesOf(shape, slot)) disk.patch(PATH, position, copy);
+  }
 }
 
 describe.each(EXTENT_FILLS)("an extent of %s", (fill) => {
@@ -259,13 +260,14 @@ describe("a journal", () => {
   it("loses nothing when one copy of a slot is corrupt, whichever it is", async () => {
     const frames = after(segment, 1, 2, 3000);
     await write(segment, frames);
-    for (const copy of [1, 2].flatMap((slot) => copiesOf(shape, slot)))
+    for (const copy of [1, 2].flatMap((slot) => copiesOf(shape, slot))) {
       for (let byte = 0; byte < JOURNAL_COPY_BYTES; byte += byte < 64 ? 1 : 251) {
         disk.flip(PATH, copy + byte);
         expect(await foundAfter(segment)).toEqual(frames.map(nameOf));
         expect(await contents()).toMatchObject({ brokenCopies: [copy], lost: undefined });
         disk.flip(PATH, copy + byte);
       }
+    }
   });
 
   it.each([2, 3, 4])("ignores the newest record if its slot %i is torn", async (slot) => {

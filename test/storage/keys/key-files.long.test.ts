@@ -42,8 +42,9 @@ class Files {
   /** Writes a file in which the record at `from + i` has the key `keys[i]`. */
   write(from: number, keys: readonly number[]): Promise<KeyFile> {
     const table = new KeyTable();
-    for (const [at, key] of keys.entries())
+    for (const [at, key] of keys.entries()) {
       table.add(digestOf(key), from + at, isTombstone(from + at));
+    }
     const range = rangeOf(from, from + keys.length);
     return this.folder.write(range, encodePairs(range, table.sorted()));
   }
@@ -115,10 +116,11 @@ describe("a key file", () => {
       Array.from({ length: 50_000 }, (_, at) => 3 * at),
     );
     const cache = new KeyBlockCache();
-    for (let key = 0; key < 1000; key++)
+    for (let key = 0; key < 1000; key++) {
       expect(
         await files.find((search) => search.newest(file, digestOf(1e6 + 3 * key)), cache),
       ).toBeUndefined();
+    }
     expect(files.reads).toBeLessThan(16 + 40);
   });
 
@@ -127,8 +129,9 @@ describe("a key file", () => {
     const keys = randomKeys(1, 45_000);
     const ends = [0, 13_056, 13_057, 13_300, 45_000];
     const inputs: KeyFile[] = [];
-    for (const [at, end] of ends.slice(1).entries())
+    for (const [at, end] of ends.slice(1).entries()) {
       inputs.push(await files.write(ends[at] as number, keys.slice(ends[at], end)));
+    }
     const cursors = inputs.map(
       (file) => new PairCursor(file, (first, count) => files.folder.read(file, first, count)),
     );

@@ -69,11 +69,12 @@ describe("a flipped byte", () => {
   it("is repaired from the frames in every .index file", async () => {
     for (const sealed of [0, 2] as const) {
       const made = await threeSegments(sealed);
-      for (const base of [0, 8, 16])
+      for (const base of [0, 8, 16]) {
         await eachByte(made, `${LOG}/${String(base).padStart(20, "0")}.index`, (verdict) => {
           expect(faultyOf(verdict)).toEqual([]);
           expectWhole(verdict, made);
         });
+      }
     }
   });
 
@@ -117,11 +118,12 @@ describe("a cut file", () => {
   it("is rebuilt from the frames if it is an .index file", async () => {
     for (const sealed of [0, 2] as const) {
       const made = await threeSegments(sealed);
-      for (const base of [0, 8, 16])
+      for (const base of [0, 8, 16]) {
         await eachLength(made, `${LOG}/${String(base).padStart(20, "0")}.index`, (verdict) => {
           expect(faultyOf(verdict)).toEqual([]);
           expectWhole(verdict, made);
         });
+      }
     }
   });
 
@@ -141,7 +143,7 @@ describe("a cut file", () => {
 describe("an entry whose frame and index entry are corrupt", () => {
   it("stops the log, which names the entry", async () => {
     const made = await oneSegment();
-    for (let entry = 1; entry <= 4; entry++)
+    for (let entry = 1; entry <= 4; entry++) {
       for (const byte of [0, 9, 70, 83]) {
         const harmed = made.disk.fork();
         const position = (entry - 1) * FRAME_BYTES;
@@ -152,6 +154,7 @@ describe("an entry whose frame and index entry are corrupt", () => {
           new RegExp(`0\\.log: byte ${position} \\(entry ${entry}.*its index entry is corrupt too`),
         );
       }
+    }
   });
 
   it("is still identified if the header of its frame is intact", async () => {
@@ -297,8 +300,9 @@ describe("a log directory with wrong files", () => {
         /of a version that this program does not know/,
       );
       const log = newer.files().filter((name) => name.startsWith(LOG));
-      for (const name of log)
+      for (const name of log) {
         expect(before[newer.files().indexOf(name)]?.equals(newer.readFile(name))).toBe(true);
+      }
     }
   });
 });

@@ -50,11 +50,12 @@ async function survivesEveryCrash(
   wrap?: (fileSystem: FileSystem) => FileSystem,
 ): Promise<number> {
   const seen = new Set<string>();
-  for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act, wrap))
+  for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act, wrap)) {
     for (const outcome of fewOutcomes(disk, { ...tearsWithJournal(), ...limits })) {
       if (!isNew(seen, outcome.disk, tracked)) continue;
       await judged(`stopped ${label}; ${outcome.label}`, expectRecovery(outcome.disk, tracked));
     }
+  }
   return seen.size;
 }
 
@@ -66,20 +67,22 @@ async function survivesCrashesOfRecovery(
 ): Promise<number> {
   const seen = new Set<string>();
   const reopen = (fileSystem: FileSystem): Promise<void> => new TrackedLog().open(fileSystem);
-  for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act))
+  for await (const { label, disk, notes: tracked } of crashesDuring(beginning, act)) {
     for (const outcome of fewOutcomes(disk, limits)) {
       if (!isNew(seen, outcome.disk, tracked)) continue;
       const crash = `stopped ${label}; ${outcome.label}`;
       await judged(crash, expectRecovery(outcome.disk.fork(), tracked));
       const isTried = (boundary: string) => isSampled(`${crash} ${boundary}`);
       const recoveries = everyBoundary(() => undefined, reopen, outcome.disk, isTried);
-      for await (const recovery of recoveries)
+      for await (const recovery of recoveries) {
         for (const end of fewOutcomes(recovery.disk, limits)) {
           if (!isNew(seen, end.disk, tracked)) continue;
           const crashes = `${crash}; recovery ${recovery.label}`;
           await judged(`${crashes}; ${end.label}`, expectRecovery(end.disk, tracked));
         }
+      }
     }
+  }
   return seen.size;
 }
 

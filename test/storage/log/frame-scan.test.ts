@@ -79,11 +79,11 @@ async function storyOf(bytes: Uint8Array, known?: Known): Promise<string> {
   const walk = await walkOf(bytes, known);
   const story: string[] = [];
   for (let found = await walk.examine(); found !== undefined; found = await walk.examine()) {
-    if (found.kind === "frames")
+    if (found.kind === "frames") {
       story.push(...found.frames.frames().map(({ header }) => String(header.index)));
-    else if (found.kind === "faulty")
+    } else if (found.kind === "faulty") {
       story.push(`${found.indexEntry.index} corrupt (${found.what}; ${found.proof})`);
-    else {
+    } else {
       story.push(`lost at ${found.fault.index} (${found.error.message}; ${found.proof})`);
       if (!(await walk.skip(found.fault))) return [...story, "no more"].join(", ");
     }
@@ -123,9 +123,13 @@ describe("a walk through a segment", () => {
     const frames = bytesOf(stamped(1, [10, 1 << 20, 10, MAX_BATCH_BYTES]));
     const walk = await walkOf(Buffer.concat([frames, BYTES]), { end: frames.length, proven: 0 });
     const chunks: Uint8Array[] = [];
-    for (let found = await walk.next(); found?.kind === "frames"; found = await walk.next())
-      // The next call overwrites them.
+    for (
+      let found = await walk.next();
+      found?.kind === "frames";
+      found = await walk.next() // The next call overwrites them.
+    ) {
       chunks.push(Buffer.from(found.frames.bytes));
+    }
     expect(Buffer.concat(chunks).equals(frames)).toBe(true);
     expect(walk.torn?.fault).toBe("end");
   });
@@ -174,13 +178,15 @@ describe("a walk through a segment", () => {
       { length: FRAME_HEADER_BYTES - 1 },
       { length: FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES + 1 },
     ];
-    for (const change of wrong)
+    for (const change of wrong) {
       expect(
         await storyOf(bytes, { entries: entriesWith(change) }),
         JSON.stringify(change),
       ).toMatch(/^1, 2, lost at 3 \(.*its index entry does not continue the entry before it/);
-    for (const length of [FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES])
+    }
+    for (const length of [FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES]) {
       expect(await storyOf(bytes, { entries: entriesWith({ length }) })).toContain("3 corrupt");
+    }
   });
 
   it("refuses an index entry that contradicts an intact header", async () => {
@@ -193,8 +199,9 @@ describe("a walk through a segment", () => {
 
   it("recognizes a frame from another position or another history", async () => {
     const [first, second, third] = FRAMES;
-    if (first === undefined || second === undefined || third === undefined)
+    if (first === undefined || second === undefined || third === undefined) {
       throw new Error("there are five entries");
+    }
     const rest = BYTES.subarray(positionOf(4));
     const repeated = Buffer.concat([first.bytes, second.bytes, second.bytes, Buffer.of(0), rest]);
     expect(await storyOf(repeated)).toBe(
@@ -224,7 +231,7 @@ describe("a walk through a segment", () => {
       { baseOffset: Offset(9) },
       { segmentFirstIndex: LogIndex(9) },
     ];
-    for (const at of [1, 3])
+    for (const at of [1, 3]) {
       for (const change of wrong) {
         const { header, bytes } = FRAMES[at - 1] ?? failInvariant("there are five entries");
         const chain = FRAMES[at - 2]?.header.chain ?? SEED;
@@ -235,6 +242,7 @@ describe("a walk through a segment", () => {
         expect(await storyOf(changed)).toContain(`${at} corrupt (another entry's frame is there`);
         expect(await storyOf(changed, { entries: [] })).toMatch(/unknown which entry it was/);
       }
+    }
   });
 
   it("checks the first entry against the end of the segment before", async () => {

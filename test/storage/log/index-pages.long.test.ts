@@ -167,11 +167,11 @@ const GROWTHS: ReadonlyMap<string, Growth> = new Map<string, Growth>([
 ]);
 
 describe("a lookup in the index entries of a sealed segment without a cache", () => {
-  for (const [name, growth] of GROWTHS)
+  for (const [name, growth] of GROWTHS) {
     it(`takes two reads at most where keys grow ${name}`, async () => {
       const indexEntries = sealed(90_000, growth);
       const random = seededRandom(1);
-      for (const key of ["offset", "timestamp"] as const)
+      for (const key of ["offset", "timestamp"] as const) {
         for (const target of targetsOf(indexEntries, key, random)) {
           const { pages, count } = cold(indexEntries.bytes);
           expect(await lookUp(indexEntries, pages, key, target)).toBe(
@@ -179,7 +179,9 @@ describe("a lookup in the index entries of a sealed segment without a cache", ()
           );
           expect(count.reads, `${key} ${target}`).toBeLessThanOrEqual(2);
         }
+      }
     });
+  }
 
   it("reads one page where keys grow evenly", async () => {
     const indexEntries = sealed(90_000, () => [3, 2]);
@@ -208,7 +210,7 @@ describe("a segment whose pages were surveyed", () => {
     const { pages, count } = cold(indexEntries.bytes);
     await lookUp(indexEntries, pages, "offset", indexEntries.segment.nextOffset >> 1);
     expect(count.reads).toBe(2);
-    for (const key of ["offset", "timestamp"] as const)
+    for (const key of ["offset", "timestamp"] as const) {
       for (const target of targetsOf(indexEntries, key, random)) {
         count.reads = 0;
         expect(await lookUp(indexEntries, pages, key, target)).toBe(
@@ -217,6 +219,7 @@ describe("a segment whose pages were surveyed", () => {
         expect(count.reads).toBeLessThanOrEqual(key === "offset" ? 1 : 2);
         expect(count.largest).toBeLessThan(5 << 20);
       }
+    }
   });
 
   it("is surveyed once for several lookups at the same time", async () => {

@@ -69,8 +69,9 @@ async function lives(seed: number): Promise<void> {
     const timers = new Timers();
     await tracked.open(disk.mount(), timers);
     tracked.commit(committed);
-    for (let acts = randomInteger(random, 3, 40); acts > 0; acts--)
+    for (let acts = randomInteger(random, 3, 40); acts > 0; acts--) {
       await act(tracked, timers, random);
+    }
     expect(tracked.failures).toEqual([]);
     disk.crash(random.next() < 0.3 ? ALL_LOST : randomOutcomes(random));
     for (let crashes = randomInteger(random, 0, 3); crashes > 0; crashes--) {
@@ -99,10 +100,11 @@ async function journaled(count: number): Promise<SimDisk> {
 
 describe("a log with a journal", () => {
   it(`keeps what it acknowledged when it loses power many times (${SEEDS} seeds)`, async () => {
-    for (let seed = SEED; seed < SEED + SEEDS; seed++)
+    for (let seed = SEED; seed < SEED + SEEDS; seed++) {
       await lives(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });
+    }
   });
 
   // The group is merged with one of the largest size. If an intact frame were too far after a torn
@@ -137,8 +139,9 @@ describe("a log with a journal", () => {
     fileSystem.open = async (path, ...how) => {
       const file = await open(path, ...how);
       const write = file.writeAndSync.bind(file);
-      if (path.endsWith(".index"))
+      if (path.endsWith(".index")) {
         file.writeAndSync = (...bytes) => indexDisk.then(() => write(...bytes));
+      }
       return file;
     };
     const { log, heard } = await openLog(fileSystem, new Heard(), timers);

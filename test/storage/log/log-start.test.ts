@@ -16,8 +16,9 @@ beforeEach(async () => {
       await tracked.append(1, 9);
       await tracked.append(3, 5);
       await tracked.seal(13);
-      for (const index of [4, 8, 12])
+      for (const index of [4, 8, 12]) {
         await tracked.checkpoint(startAfterSegment(tracked.log, index));
+      }
     },
     await newDisk(),
   );
@@ -329,8 +330,9 @@ describe("a log that is reset to a snapshot", () => {
     const { checkpoints } = opened.data;
     const stranger = { ...startAfterSegment(log, 12), chain: 1 };
     const other13 = { ...FAR_AHEAD, last: { ...FAR_AHEAD.last, index: LogIndex(13) } };
-    for (const start of [other13, FAR_AHEAD, stranger])
+    for (const start of [other13, FAR_AHEAD, stranger]) {
       await checkpoints.save({ start, state: new Uint8Array(2) });
+    }
     expect((await newestInLog(checkpoints, log))?.start).toEqual(startAfterSegment(log, 8));
   });
 });

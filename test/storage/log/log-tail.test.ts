@@ -211,8 +211,9 @@ describe("received frames", () => {
   });
 
   it("are returned, however few they are", () => {
-    for (const count of [0, 1, 2, 3])
+    for (const count of [0, 1, 2, 3]) {
       expect(parseFrames([bytesOf(frames.slice(0, count))], SEED)).toEqual(frames.slice(0, count));
+    }
   });
 
   it("are refused if the term falls between them", () => {

@@ -23,8 +23,9 @@ async function logWithout(lost: RegExp, Failure = LostFileError) {
     withOverrides(beneath, {
       exists: async (path) => !isLost(path) && beneath.exists(path),
       async open(path, mode, writes) {
-        if (isLost(path))
+        if (isLost(path)) {
           throw new Failure("open", `cannot open ${path}`, "put it back", undefined);
+        }
         return beneath.open(path, mode, writes);
       },
     }),

@@ -31,9 +31,9 @@ async function act(tracked: TrackedLog, random: Random, life: number): Promise<v
           : data(at, randomInteger(random, 1, 5), randomInteger(random, 0, 300)),
       ),
     );
-  } else if (choice < 0.75 && last > tracked.committed)
+  } else if (choice < 0.75 && last > tracked.committed) {
     tracked.truncate(randomInteger(random, tracked.committed + 1, last));
-  else if (choice < 0.9) tracked.commit(tracked.required.length);
+  } else if (choice < 0.9) tracked.commit(tracked.required.length);
   else await tracked.settle();
 }
 
@@ -75,10 +75,11 @@ async function recovered(disk: SimDisk): Promise<readonly Frame[]> {
  */
 describe("a log that loses power many times", () => {
   it(`keeps what it acknowledged (${SEEDS} seeds, ${LIVES} starts each)`, async () => {
-    for (let seed = SEED; seed < SEED + SEEDS; seed++)
+    for (let seed = SEED; seed < SEED + SEEDS; seed++) {
       await lives(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });
+    }
   });
 
   it("never cuts what is committed", async () => {

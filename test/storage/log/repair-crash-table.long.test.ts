@@ -54,7 +54,7 @@ async function survivesEveryCrash(
   const seen = new Set<string>();
   const run = (fileSystem: FileSystem, told: Told) => mend(wrap(fileSystem), told, made);
   const stops = everyBoundary<Told>(() => ({ repaired: new Set() }), run, from);
-  for await (const { label, disk, notes: told } of stops)
+  for await (const { label, disk, notes: told } of stops) {
     for (const outcome of fewOutcomes(disk, LIMITS)) {
       const key = `${digestOf(outcome.disk)} ${[...told.repaired].join()}`;
       if (seen.has(key)) continue;
@@ -63,6 +63,7 @@ async function survivesEveryCrash(
         throw new Error(`stopped ${label}; ${outcome.label}`, { cause });
       });
     }
+  }
   return seen.size;
 }
 

@@ -99,9 +99,11 @@ describe("repair", () => {
     const { log } = await corrupt(made, [1]);
     await expect(read(log, 1)).rejects.toMatchObject({ code: "CORRUPT" });
     const mended = log.repair(frameAt(made.frames, 1));
-    for (let round = 0; round < 50; round++)
-      for (const index of [2, 3, 4])
+    for (let round = 0; round < 50; round++) {
+      for (const index of [2, 3, 4]) {
         expect(await read(log, index)).toEqual(Buffer.from(frameAt(made.frames, index)));
+      }
+    }
     await mended;
   });
 
@@ -128,8 +130,9 @@ describe("repair", () => {
       flipped,
       frameAt(made.frames, 2).subarray(0, 90),
       bytesOf(stranger.frames.slice(1, 3)),
-    ])
+    ]) {
       await expect(log.repair(bytes)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
     expect(indexes(log.faulty)).toEqual([2]);
   });
 
@@ -281,8 +284,9 @@ describe("a log with corrupt entries", () => {
       for (const stranger of [
         { index, term: (term + 1) as Term, chain },
         { index: (index + 10) as LogIndex, term, chain },
-      ])
+      ]) {
         expect(await log.possession(stranger)).toEqual({ kind: "dontHave" });
+      }
     }
     const empty = await openLog((await newDisk()).mount());
     const anyEntry = { index: 1 as LogIndex, term: 1 as Term, chain: 0 };

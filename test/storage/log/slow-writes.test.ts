@@ -18,12 +18,13 @@ function withSlowFrames(fileSystem: FileSystem, meanwhile: () => Promise<void> |
   fileSystem.open = async (path, mode) => {
     const file = await open(path, mode);
     const writeAndSync = file.writeAndSync.bind(file);
-    if (path.endsWith(".log"))
+    if (path.endsWith(".log")) {
       file.writeAndSync = async (...given) => {
         await Promise.resolve();
         await meanwhile();
         return writeAndSync(...given);
       };
+    }
     return file;
   };
   return fileSystem;
@@ -34,8 +35,9 @@ describe("entries that arrive during a write", () => {
     const disk = await newDisk();
     const frames: Frame[] = [];
     const appendMore = (): void => {
-      for (let left = frames.length < 400 ? 100 : 0; left > 0; left--)
+      for (let left = frames.length < 400 ? 100 : 0; left > 0; left--) {
         frames.push(...append(log, 1, [data(frames.length)], LARGE_SEGMENTS));
+      }
     };
     const fileSystem = withSlowFrames(disk.mount(), appendMore);
     const { heard, log } = await openLog(fileSystem, undefined, undefined, 4096);

@@ -97,11 +97,13 @@ function run(steps: readonly Step[]): void {
       }
     }
     expect(cache.firstIndex).toBeLessThanOrEqual(written + 1);
-    for (let index = cache.firstIndex - 1; index <= frames.length; index++)
+    for (let index = cache.firstIndex - 1; index <= frames.length; index++) {
       expect(cache.chainAt(index as LogIndex)).toBe(frames[index - 1]?.header.chain ?? SEED);
+    }
   }
-  for (const { chunks, expected } of taken)
+  for (const { chunks, expected } of taken) {
     expect(Buffer.concat(chunks).equals(expected)).toBe(true);
+  }
 }
 
 describe("the cache of recent frames", () => {

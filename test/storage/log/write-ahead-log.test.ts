@@ -32,11 +32,12 @@ function withSlowIndex(beneath: FileSystem, released: Promise<void>): FileSystem
     open: async (name, mode) => {
       const file = await beneath.open(name, mode);
       const writeAndSync = file.writeAndSync.bind(file);
-      if (name.endsWith(".index"))
+      if (name.endsWith(".index")) {
         file.writeAndSync = async (chunks, position) => {
           await released;
           await writeAndSync(chunks, position);
         };
+      }
       return file;
     },
   });
@@ -76,8 +77,9 @@ describe("a log", () => {
           nodeId: "n1",
           random: seededRandom(1),
         });
-        if (data.identity.current.cluster === undefined)
+        if (data.identity.current.cluster === undefined) {
           await data.identity.save({ ...data.identity.current, cluster: CLUSTER });
+        }
         return { data, log: await data.openLog(heard) };
       };
       const heard = new Heard();

@@ -71,7 +71,7 @@ describe("verify of a compacted log", () => {
   });
 
   it("names file and byte, whichever byte is flipped", async () => {
-    for (const file of [MANIFEST, COMPACTED])
+    for (const file of [MANIFEST, COMPACTED]) {
       for (let at = 0; at < disk.readFile(file).length; at++) {
         const flipped = disk.fork();
         flipped.flip(file, at);
@@ -80,6 +80,7 @@ describe("verify of a compacted log", () => {
         for (const finding of found) expect(finding).toMatchObject({ kind: "damaged", file });
         if (file === COMPACTED) expect(found[0]?.byte, `${file}:${at}`).toBeLessThanOrEqual(at);
       }
+    }
   });
 
   it("names the entry of a frame with a flipped byte if the header is intact", async () => {
@@ -90,7 +91,7 @@ describe("verify of a compacted log", () => {
   });
 
   it("names the file, whatever length it is cut to", async () => {
-    for (const file of [MANIFEST, COMPACTED])
+    for (const file of [MANIFEST, COMPACTED]) {
       for (let length = 0; length < disk.readFile(file).length; length++) {
         const cut = disk.fork();
         cut.cut(file, length);
@@ -98,6 +99,7 @@ describe("verify of a compacted log", () => {
         expect(first, `${file}:${length}`).toMatchObject({ kind: "damaged", file });
         expect(first?.byte).toBeLessThanOrEqual(length);
       }
+    }
   });
 
   it("says which file is absent, and which file refers to it", async () => {
@@ -154,8 +156,9 @@ describe("verify of a compacted log", () => {
     const found = await verify(disk);
     expect(found.filter(isCorruption)).toEqual([]);
     const reported = lines(found).map((line) => line.replace(`${SNAPSHOTS}/`, ""));
-    for (const name of left.slice(0, 4))
+    for (const name of left.slice(0, 4)) {
       expect(reported.join("\n")).toContain(`torn ${name}: a file`);
+    }
     expect(reported).toContain("torn incoming: a snapshot on its way in: incoming, incoming.meta");
     expect(reported).toContain(
       "foreign holiday.jpg: not a checkpoint, a manifest or a compacted file",
@@ -184,8 +187,9 @@ describe("verify during a compaction", () => {
     };
     const counts = noCounts();
     const stale = [...names, old];
-    for await (const one of checkCompactedLog(disk.mount(), SNAPSHOTS, stale, now, counts))
+    for await (const one of checkCompactedLog(disk.mount(), SNAPSHOTS, stale, now, counts)) {
       found.push(one);
+    }
     expect(lines(found)).toEqual([]);
     expect(counts).toMatchObject({ manifests: 1, compactedFiles: 1 });
   });
@@ -215,8 +219,9 @@ describe("verify during a compaction", () => {
       };
       const names = (await live.mount().list(SNAPSHOTS)) ?? [];
       const found: VerifyFinding[] = [];
-      for await (const one of checkCompactedLog(live.mount(), SNAPSHOTS, names, now, noCounts()))
+      for await (const one of checkCompactedLog(live.mount(), SNAPSHOTS, names, now, noCounts())) {
         found.push(one);
+      }
       if (seen[0] === before && hardState.current.compactedTo > before) replaced++;
       expect(lines(found.filter(isCorruption)), `moment ${moment}`).toEqual([]);
       await working;
@@ -230,8 +235,9 @@ describe("verify during a compaction", () => {
     const names = (await disk.mount().list(SNAPSHOTS)) ?? [];
     const now = () => Promise.resolve(LogIndex(27));
     const found: VerifyFinding[] = [];
-    for await (const one of checkCompactedLog(disk.mount(), SNAPSHOTS, names, now, noCounts()))
+    for await (const one of checkCompactedLog(disk.mount(), SNAPSHOTS, names, now, noCounts())) {
       found.push(one);
+    }
     expect(found).toMatchObject([{ kind: "damaged", file: COMPACTED, byte: 0 }]);
   });
 });

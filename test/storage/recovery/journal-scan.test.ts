@@ -42,8 +42,9 @@ function movingAfter(opens: number): FileSystem {
 
 async function filesOfRecords(fileSystem: FileSystem, path: string): Promise<readonly string[]> {
   const files: string[] = [];
-  for await (const { file, header } of dumpFrames(fileSystem, path))
+  for await (const { file, header } of dumpFrames(fileSystem, path)) {
     if (header?.type === "data") files.push(file);
+  }
   return files;
 }
 
@@ -63,8 +64,9 @@ async function journalReadsOfVerify(disk: SimDisk): Promise<number> {
 describe("the offline tools, on named logs with entries in the shared journal", () => {
   it("show those entries", async () => {
     const fileSystem = killed.fork().mount();
-    for (const path of [orders, `${orders}/`])
+    for (const path of [orders, `${orders}/`]) {
       expect(await filesOfRecords(fileSystem, path)).toEqual([JOURNAL, JOURNAL]);
+    }
     const [segment] = await listSegments(fileSystem, orders);
     expect(segment?.nextOffset).toBe(2);
     const file = `${orders}/log/${segment?.file}`;
@@ -79,8 +81,9 @@ describe("the offline tools, on named logs with entries in the shared journal", 
   });
 
   it("miss no entry that a running node moves while they read", async () => {
-    for (let opens = 0; opens < 15; opens++)
+    for (let opens = 0; opens < 15; opens++) {
       expect(await filesOfRecords(movingAfter(opens), orders)).toHaveLength(2);
+    }
   });
 
   it("show the bytes of an entry that a running node moves while they read", async () => {
@@ -105,16 +108,18 @@ describe("the offline tools, on named logs with entries in the shared journal", 
     const absent = { kind: "absent", file: JOURNAL, next: expect.stringContaining("balsa rescue") };
     expect(await verify(disk, orders)).toMatchObject([absent]);
     expect(await verify(disk, "n1")).toMatchObject([absent, ...paths.map(() => absent)]);
-    for (const only of [undefined, [orders]])
+    for (const only of [undefined, [orders]]) {
       expect(await repairDataDirectory(disk.mount(), "n1", { apply: false, only })).toMatchObject([
         { kind: "stuck", file: JOURNAL },
       ]);
+    }
   });
 
   it("report the directory of a log that was copied without the journal", async () => {
     const disk = killed.fork();
-    for (const path of disk.files().filter((one) => one.startsWith(orders)))
+    for (const path of disk.files().filter((one) => one.startsWith(orders))) {
       disk.put(path.replace(orders, "home/me/copy"), disk.readFile(path));
+    }
     expect(lines(await verify(disk, "home/me/copy"))).toEqual([
       expect.stringMatching(/^absent home\/me\/copy: copied .* without that node's journal$/),
     ]);

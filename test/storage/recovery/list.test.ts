@@ -87,8 +87,9 @@ describe("the compacted segments of a directory", () => {
     expect(segments.reduce((sum, { records }) => sum + records, 0)).toBe(30);
     expect(segments[0]?.baseOffset).toBe(0);
     expect(segments.at(-1)?.nextOffset).toBe(60);
-    for (const [at, next] of segments.slice(1).entries())
+    for (const [at, next] of segments.slice(1).entries()) {
       expect(next.baseOffset).toBe(segments[at]?.nextOffset);
+    }
   });
 
   it("are not listed if nothing was compacted, or if the path is one segment file", async () => {

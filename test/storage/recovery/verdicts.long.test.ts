@@ -46,8 +46,9 @@ async function start(disk: SimDisk): Promise<Started> {
   const fileSystem = inflatingFileSystem(disk.mount());
   const heard = new Heard();
   const lengths = new Map<string, number>();
-  for (const path of disk.files().filter((name) => name.endsWith(".log")))
+  for (const path of disk.files().filter((name) => name.endsWith(".log"))) {
     lengths.set(path, (await readWhole(fileSystem, path)).length);
+  }
   const none = { faulty: [], cut: [], footers: [], notes: [] };
   try {
     const directory = await openDataDirectory(fileSystem, "data", {
@@ -149,8 +150,9 @@ async function disagreements(
     const fork = disk.fork();
     for (const corruption of corruptions) inflict(fork, corruption);
     const differs = await disagreement(fork);
-    if (differs !== undefined)
+    if (differs !== undefined) {
       found.push(`${corruptions.map(corruptionText).join(", ")}: ${differs}`);
+    }
   }
   return found;
 }

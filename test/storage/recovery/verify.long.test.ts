@@ -51,8 +51,9 @@ describe("verify, on a clean directory", () => {
 
   it("checks the log directory alone, and any single file of it", async () => {
     const disk = await writtenDisk();
-    for (const path of ["data/log", ...disk.files().filter((file) => !file.endsWith("LOCK"))])
+    for (const path of ["data/log", ...disk.files().filter((file) => !file.endsWith("LOCK"))]) {
       expect(lines(await verify(disk, path))).toEqual([]);
+    }
   });
 
   it("takes no lock and changes nothing", async () => {
@@ -77,7 +78,7 @@ describe("verify, with one byte flipped", () => {
     const disk = await writtenDisk();
     const active = (await listSegments(disk.mount(), "data")).at(-1)?.file.replace(".log", "");
     let flips = 0;
-    for (const file of disk.files())
+    for (const file of disk.files()) {
       for (const byte of bytesToFlip(file, disk.readFile(file).length)) {
         if (!isSampled(`${file} ${byte}`)) continue;
         const fork = disk.fork();
@@ -88,6 +89,7 @@ describe("verify, with one byte flipped", () => {
         // The last index entry of the active segment may be a torn write; everything else is not.
         if (!found.some(isCorruption)) expect(file).toBe(`data/log/${active}.index`);
       }
+    }
     expect(flips).toBeGreaterThan(byTier(1_000, 4_000));
   });
 
@@ -143,7 +145,10 @@ describe("verify, with files that are absent or truncated", () => {
 
   it("detects every wrong length of a sealed segment's files", async () => {
     const disk = await writtenDisk();
-    for (const file of ["data/log/00000000000000000000.log", "data/log/00000000000000000000.index"])
+    for (const file of [
+      "data/log/00000000000000000000.log",
+      "data/log/00000000000000000000.index",
+    ]) {
       for (let length = 0; length <= disk.readFile(file).length + 64; length += 7) {
         if (length === disk.readFile(file).length) continue;
         const fork = disk.fork();
@@ -151,6 +156,7 @@ describe("verify, with files that are absent or truncated", () => {
         const found = (await verify(fork)).filter((finding) => finding.file === file);
         if (!found.some(isCorruption)) expect.fail(`${file} of ${length} bytes went unseen`);
       }
+    }
   });
 
   it("finds acknowledged frames that were cut off the active segment", async () => {

@@ -106,8 +106,9 @@ describe("a deletion that the bucket answers with 404", () => {
     for (const [name, value] of Object.entries(await bucket.listen())) vi.stubEnv(name, value);
     const store = await openRemoteStore(bucket.location);
     for (let at = 0; at < 14; at++) bucket.objects.set(`c/${at}`, Buffer.alloc(1));
-    for (const object of await store.list("c"))
+    for (const object of await store.list("c")) {
       for (const name of [object, `${object}.keys`]) await store.delete(name);
+    }
     expect(bucket.objects.size).toBe(0);
     const misspelt = await openRemoteStore("s3://bukcet");
     await expect(misspelt.delete("c/1")).rejects.toMatchObject({ name: "NoSuchBucket" });

@@ -115,8 +115,9 @@ describe("a segment in the remote store", () => {
     // They all have the offset 300, over several index entries.
     const indexes = Array.from({ length: 400 }, (_, at) => (last - at) as LogIndex);
     const found: number[] = [];
-    for (const index of [...indexes, ...indexes.toReversed()])
+    for (const index of [...indexes, ...indexes.toReversed()]) {
       found.push(headerIndexAt(viewOf(await log.frameOf(index, 300 as Offset)), 0));
+    }
     expect(found).toEqual([...indexes, ...indexes.toReversed()]);
   });
 
@@ -221,8 +222,9 @@ describe("an upload", () => {
       () => store.get("c1/1", 0, 1),
       () => store.delete("c1/1"),
       () => store.list("c1"),
-    ])
+    ]) {
       await expect(call()).rejects.toThrow("there is no such folder");
+    }
     expect(disk.files()).toEqual([]);
   });
 

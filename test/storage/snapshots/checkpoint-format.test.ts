@@ -28,8 +28,9 @@ describe("a checkpoint file", () => {
     head.write("BALSACKP");
     head.writeUInt32LE(1, 8);
     head.writeUInt32LE(20, 12);
-    for (const [at, value] of [963n, 12n, 48_211n, 1_700_000_000_123n].entries())
+    for (const [at, value] of [963n, 12n, 48_211n, 1_700_000_000_123n].entries()) {
       head.writeBigUInt64LE(value, 16 + at * 8);
+    }
     head.writeUInt32LE(0xdead_beef, 48);
     const body = Buffer.concat([head, checkpoint.state]);
     expect(bytes.subarray(0, -32)).toEqual(body);
@@ -58,9 +59,11 @@ describe("a checkpoint file", () => {
 
   it("is corrupt if it has the wrong length", () => {
     const bytes = encodeCheckpoint(checkpoint);
-    for (let length = 0; length < bytes.length; length++)
-      if (decodeCheckpoint(bytes.subarray(0, length)).kind !== "corrupt")
+    for (let length = 0; length < bytes.length; length++) {
+      if (decodeCheckpoint(bytes.subarray(0, length)).kind !== "corrupt") {
         expect.fail(`length ${length} went unseen`);
+      }
+    }
     for (const more of [1, 32, 512]) {
       const longer = Buffer.concat([bytes, Buffer.alloc(more)]);
       expect(decodeCheckpoint(longer).kind).toBe("corrupt");

@@ -147,7 +147,7 @@ describe("a crash at any file operation", () => {
       // One boundary more: whatever was not synced by now can still be lost.
       await fileSystem.open(`${FOLDER}/later`, "create");
     };
-    for await (const stopped of everyBoundary(() => ({ done: false }), run, from))
+    for await (const stopped of everyBoundary(() => ({ done: false }), run, from)) {
       for (const outcome of crashOutcomes(stopped.disk, { grainBytes: 32, maxTears: 6 })) {
         const label = `stopped ${stopped.label}; ${outcome.label}`;
         const store = await open(outcome.disk.mount());
@@ -165,6 +165,7 @@ describe("a crash at any file operation", () => {
         if (!allowed(listed, stopped.notes.done)) expect.fail(`${label}: ${listed.join()}`);
         cells++;
       }
+    }
     return cells;
   }
 

@@ -41,7 +41,7 @@ describe("a snapshot that is being received, after a crash", () => {
     let cells = 0;
     const seen = new Set<string>();
     const fresh = (): Told => ({ finished: false, extracted: false, discarded: false });
-    for await (const stopped of everyBoundary(fresh, run))
+    for await (const stopped of everyBoundary(fresh, run)) {
       for (const { label: outcome, disk } of crashOutcomes(stopped.disk)) {
         const label = `${stopped.label}; ${outcome}`;
         const incoming = await open(disk.mount());
@@ -56,13 +56,15 @@ describe("a snapshot that is being received, after a crash", () => {
             label,
           ).toBe(0);
         }
-        if (stopped.notes.finished && !stopped.notes.extracted)
+        if (stopped.notes.finished && !stopped.notes.extracted) {
           expect(staged?.bytes, label).toBe(SECOND.content.length);
+        }
         if (stopped.notes.discarded) expect(staged, label).toBeUndefined();
         await stage(incoming, SECOND);
         await incoming.finish();
         cells++;
       }
+    }
     // Every step of the way was met: nothing, both records of the first, several of the second.
     expect(seen.size).toBeGreaterThanOrEqual(4);
     expect(cells).toBeGreaterThan(300);
@@ -73,12 +75,13 @@ describe("a snapshot that is being received, after a crash", () => {
     const lying = (fileSystem: FileSystem, told: Told) =>
       run(withoutSync(/incoming$/, fileSystem), told);
     let lost = 0;
-    for await (const stopped of everyBoundary(fresh, lying))
+    for await (const stopped of everyBoundary(fresh, lying)) {
       for (const { disk } of crashOutcomes(stopped.disk)) {
         const { finished, extracted } = stopped.notes;
         if (!finished || extracted) continue;
         if ((await open(disk.mount())).staged === undefined) lost++;
       }
+    }
     expect(lost).toBeGreaterThan(0);
   });
 

@@ -27,8 +27,9 @@ describe("a snapshot that is being received", () => {
     await stage(incoming, SNAPSHOT);
     const parts = await incoming.finish();
     expect(parts.map(({ name }) => name)).toEqual(SNAPSHOT.files.map(({ name }) => name));
-    for (const [at, part] of parts.entries())
+    for (const [at, part] of parts.entries()) {
       expect(await incoming.read(part)).toEqual(SNAPSHOT.files[at]?.bytes);
+    }
     const staged = await incoming.extract(parts.slice(1));
     for (const [at, { name, path }] of staged.entries()) {
       expect(name).toBe(SNAPSHOT.files[at + 1]?.name);

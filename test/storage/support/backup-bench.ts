@@ -75,8 +75,9 @@ export async function openRestored(fileSystem: FileSystem, path = "new/n1") {
   });
   const { cluster } = data.identity.current;
   const { currentTerm } = data.hardState.current;
-  if (cluster === undefined)
+  if (cluster === undefined) {
     return { cluster, currentTerm, tail: undefined, frames: Buffer.alloc(0) };
+  }
   const log = await data.openLog(new Heard());
   const frames = await readAll(log);
   const { tail } = log;

@@ -262,8 +262,9 @@ async function addJson(
     // An earlier release lacks the command.
     if (code === BAD_FLAGS && !fails) continue;
     if (fails) surface.add(`exit code of \`${line}\``, String(code));
-    for (const value of valuesIn(fails ? stderr : stdout.toString()))
+    for (const value of valuesIn(fails ? stderr : stdout.toString())) {
       surface.addKeys(`json \`${line}\``, withoutChance(value));
+    }
   }
 }
 
@@ -299,8 +300,9 @@ async function addPages(
     if (response.status === 404 || response.status === 405) continue;
     const [type = ""] = (response.headers.get("content-type") ?? "").split(";");
     surface.add(`route ${request}`, String(response.status), type);
-    if (type.includes("json"))
+    if (type.includes("json")) {
       for (const value of valuesIn(text)) surface.addKeys(`json \`${request}\``, value);
+    }
     if (path === "/metrics") addMetrics(surface, text);
   }
 }
@@ -311,7 +313,8 @@ function addMetrics(surface: Surface, page: string): void {
   for (const line of page.split("\n")) {
     const [, name, type] = /^# TYPE (\S+) (\S+)/.exec(line) ?? [];
     if (type !== undefined) surface.add((owner = `metric ${name}`), type);
-    else if (!line.startsWith("#"))
+    else if (!line.startsWith("#")) {
       surface.add(owner, ...(line.match(/(?<=[{,])\w+=(?=")/g) ?? []));
+    }
   }
 }

@@ -33,8 +33,9 @@ export async function runLines(
     maxBuffer: 64 << 20,
   });
   const [out, err] = [stdout.split("\0"), stderr.split("\0")];
-  if (out.length !== 2 * lines.length + 1)
+  if (out.length !== 2 * lines.length + 1) {
     throw new Error(`\`${lines[(out.length - 1) / 2]}\` ended the process: ${stderr}`);
+  }
   return lines.map((line, at) => ({
     line,
     code: Number(out[2 * at + 1]),

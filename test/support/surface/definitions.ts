@@ -55,14 +55,16 @@ export async function addTables(surface: Surface, root: string): Promise<void> {
     return import(pathToFileURL(join(root, `dist/${path}.js`)).href) as Promise<T>;
   };
   const { CONFIG_KEYS } = await load<{ CONFIG_KEYS: ConfigKey[] }>("runtime/config/keys");
-  for (const { key, flag, choices = [] } of CONFIG_KEYS)
+  for (const { key, flag, choices = [] } of CONFIG_KEYS) {
     surface.add(`config ${key}`, `--${flag}`, ...choices);
+  }
   const { ERROR_CODES } = await load<{ ERROR_CODES: string[] }>("common/errors");
   surface.add("error codes", ...ERROR_CODES);
   const { EXIT } = await load<{ EXIT: object }>("cli/exit-codes", "cli/failure");
   surface.add("exit codes", ...Object.entries(EXIT).map(([name, code]) => `${name}=${code}`));
-  for (const file of filesIn(join(root, "src"), ".ts"))
+  for (const file of filesIn(join(root, "src"), ".ts")) {
     surface.add("variables", ...(readFileSync(file, "utf8").match(/(?<=")BALSA_\w+(?=")/g) ?? []));
+  }
 }
 
 interface Descriptor {
@@ -86,12 +88,13 @@ export function addProtobuf(surface: Surface, root: string): void {
         surface.add(owner, `${one["name"]}=${one["number"]}:${type}${list}`);
       }
       surface.add(owner, ...value.map((one) => `${one.name}=${one.number}`));
-    } else
+    } else {
       for (const [method, call] of Object.entries(definition)) {
         const request = messageText(call.requestType.type, call.requestStream);
         const response = messageText(call.responseType.type, call.responseStream);
         surface.add(owner, `${method}(${request}):${response}`);
       }
+    }
   }
 }
 

@@ -89,8 +89,9 @@ class Members {
     for (const { step, type } of steps) {
       if (step !== "") this.#surface.add(owner, step);
       // A method that returns its own object leads to nothing new.
-      if (!/\.on$/.test(owner) || step !== "()")
+      if (!/\.on$/.test(owner) || step !== "()") {
         this.#add(owner + step, type, step === "" ? depth : depth + 1);
+      }
     }
   }
 
@@ -99,13 +100,15 @@ class Members {
     if (type.isUnionType()) return type.getTypes().map((one) => ({ step: "", type: one }));
     if (type.isStringLiteralType()) return [{ step: `"${type.value}"`, type: undefined }];
     // A fixed type may become a parameter whose constraint still allows that type.
-    if (type.isTypeParameter())
+    if (type.isTypeParameter()) {
       return [{ step: "", type: checker.getConstraintOfTypeParameter(type) }];
+    }
     if (!type.isObjectType() && !type.isIntersectionType()) return [];
     const symbol = type.getSymbol();
     // In a promise, a list or an iterable, only the content is a type of Balsa.
-    if (symbol !== undefined && !this.#isOwn(symbol) && type.isTypeReference())
+    if (symbol !== undefined && !this.#isOwn(symbol) && type.isTypeReference()) {
       return [{ step: "", type: checker.getTypeArguments(type)[0] }];
+    }
     const calls = checker
       .getSignaturesOfType(type, SignatureKind.Call)
       .flatMap((signature) => [

@@ -14,18 +14,20 @@ export class Surface {
 
   add(owner: string, ...names: readonly string[]): void {
     const words = names.map((name) => name.replaceAll(/\s/g, "_"));
-    if (words.length > 0)
+    if (words.length > 0) {
       this.#names.set(owner, new Set([...(this.#names.get(owner) ?? []), ...words]));
+    }
   }
 
   /** Adds the keys of `value`, and of everything nested in it. */
   addKeys(owner: string, value: unknown): void {
     if (Array.isArray(value)) for (const item of value) this.addKeys(`${owner}[]`, item);
-    else if (typeof value === "object" && value !== null)
+    else if (typeof value === "object" && value !== null) {
       for (const [key, item] of Object.entries(value)) {
         this.add(owner, key);
         this.addKeys(`${owner}.${key}`, item);
       }
+    }
   }
 
   /** Returns the names that this surface has and `later` lacks. */

@@ -40,10 +40,12 @@ export function brokenLinks(
         const [file = "", anchor] = link.split("#");
         const target = file === "" ? path : posix.join(posix.dirname(path), file);
         const page = pages.get(target);
-        if (page === undefined && !exists(target))
+        if (page === undefined && !exists(target)) {
           return [{ path, line: at + 1, sentence: `a link to ${target}, which is not there` }];
-        if (anchor === undefined || page === undefined || anchorsOf(page.text).has(anchor))
+        }
+        if (anchor === undefined || page === undefined || anchorsOf(page.text).has(anchor)) {
           return [];
+        }
         return [{ path, line: at + 1, sentence: `${target} has no heading #${anchor}` }];
       }),
     ),

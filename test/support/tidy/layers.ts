@@ -78,8 +78,9 @@ function refusal(found: Import): string | undefined {
   const layer = LAYERS[folder];
   // A lab replaces one file of rules, so it names that file.
   const isLabsRule = folder === "labs" && found.target?.startsWith("src/raft/rules/");
-  if (folder !== "raft" && !isLabsRule && INSIDE_CORE.test(found.target ?? ""))
+  if (folder !== "raft" && !isLabsRule && INSIDE_CORE.test(found.target ?? "")) {
     return "the core is imported through src/raft/index.ts";
+  }
   if (folder === "cli") return undefined;
   if (layer === undefined) return `src/${folder} is not in the table of layers`;
   if (found.target === undefined) {
@@ -89,11 +90,13 @@ function refusal(found: Import): string | undefined {
   }
   if (!found.target.startsWith("src/")) return `src/ may not import ${found.target}`;
   const target = folderOf(found.target);
-  if (folder === "sim" && NODE_ADAPTER.test(found.target))
+  if (folder === "sim" && NODE_ADAPTER.test(found.target)) {
     return `sim brings its own adapter in place of ${found.target}`;
+  }
   if (target === folder || layer.folders.includes(target)) return undefined;
-  if (layer.types?.includes(target))
+  if (layer.types?.includes(target)) {
     return found.typeOnly ? undefined : `${folder} may import only types from ${target}`;
+  }
   return `${folder} may not import ${target}`;
 }
 

@@ -49,8 +49,9 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
       const { index } = await crash.reached;
       const { peers } = await statusOf(client, leader);
       // The list is empty if a starved leader has lost its role.
-      for (const { nodeId, matchIndex } of peers)
+      for (const { nodeId, matchIndex } of peers) {
         if (nodeId === follower) expect(matchIndex).toBeLessThan(index);
+      }
       expect((await restartAlone(cluster, client, follower)).lastIndex).toBe(index);
     },
   },
@@ -122,11 +123,12 @@ export const MOMENT_PROOFS: Readonly<Record<MomentName, Proof>> = {
       const [node] = othersOf(cluster, await cluster.leader()) as [string];
       await cluster.kill(node);
       const lastIndex = await trimAll(client);
-      for (const other of othersOf(cluster, node))
+      for (const other of othersOf(cluster, node)) {
         await cluster.until(async () => {
           const [first] = (await statusOf(client, other)).segments;
           return (first?.firstIndex ?? 0) > lastIndex;
         }, LONG_TIMEOUT);
+      }
       const crash = await cluster.failAt("snapshot.halfway", LONG_TIMEOUT);
       await cluster.restart(node);
       const reached = await crash.reached;

@@ -51,8 +51,9 @@ describe("a lookup", () => {
     const seen: string[] = [];
     simulation.hosts[0]?.disk.observe(({ kind, path, detail = "" }) => {
       const [position, bytes] = detail.split("+");
-      if (kind === "read")
+      if (kind === "read") {
         seen.push(`read ${bytes} bytes of ${path.split("/").at(-1)}, from byte ${position}`);
+      }
     });
     sandbox.act(find(4001, "300"));
     await sandbox.runTo(4050);

@@ -29,8 +29,9 @@ describe("the producer of the sandbox", () => {
         acknowledged.map((_, at) => [at + 1, at]),
       );
       const lostLeader = unknown[0]?.to;
-      for (const append of resolved)
+      for (const append of resolved) {
         expect(append.resolved).toBe(append.to === lostLeader ? "found" : "sentAgain");
+      }
     },
   );
 });

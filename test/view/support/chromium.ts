@@ -116,8 +116,9 @@ export async function openPage(browser: Browser, errors: string[]): Promise<Page
   const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
   page.setDefaultTimeout(HANG_MS);
   await page.addInitScript(FEW_FRAMES);
-  if (!IS_SECOND_TIER && process.env["SCREENSHOTS"] === undefined)
+  if (!IS_SECOND_TIER && process.env["SCREENSHOTS"] === undefined) {
     await page.addInitScript(NO_PIXELS);
+  }
   const isShortRequest = (url: URL) => url.protocol === "http:" && url.pathname !== "/scene";
   await page.route(isShortRequest, fetchOutsideBrowser);
   page.on("pageerror", (error) => errors.push(error.stack ?? error.message));

@@ -56,9 +56,10 @@ export class Learner {
 
   /** Does each action in turn. A number is a wait. */
   async play(moves: readonly (Action | number)[]): Promise<void> {
-    for (const move of moves)
+    for (const move of moves) {
       if (typeof move === "number") await this.wait(move);
       else this.do([move]);
+    }
   }
 
   async wait(ms: number): Promise<void> {
@@ -85,14 +86,15 @@ export class Learner {
       if (run.wrongTurn !== undefined) return;
       if (waitedMs > STEP_MS_MAX) throw new Error(`step ${step + 1} stays open: ${this.address}`);
       const actions = run.solutionAt(sandbox.nowMs);
-      if (!isClicked)
+      if (!isClicked) {
         for (const [at, action] of actions.entries()) {
           if (at > 0 && betweenClicksMs > 0) await this.wait(betweenClicksMs);
           this.do([action]);
           isClicked = true;
         }
-      else if (waitedMs % APPEND_AGAIN_MS < LOOK_EVERY_MS)
+      } else if (waitedMs % APPEND_AGAIN_MS < LOOK_EVERY_MS) {
         this.do(actions.filter(({ verb }) => verb === "append"));
+      }
       await this.wait(LOOK_EVERY_MS);
     }
   }

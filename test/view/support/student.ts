@@ -63,8 +63,9 @@ export class Student {
     const done = this.lesson.locator(`.finished, .steps li:nth-child(${steps}).done`);
     const limitMs = Number(await this.page.evaluate("viewer.nowMs")) + 60_000;
     while ((await done.count()) === 0) {
-      if (Number(await this.page.evaluate("viewer.nowMs")) > limitMs)
+      if (Number(await this.page.evaluate("viewer.nowMs")) > limitMs) {
         throw new Error(`step ${steps} does not come true: ${this.page.url()}`);
+      }
       await again?.();
       await this.skip();
     }

@@ -98,10 +98,11 @@ describe("a plain AppendStream request", () => {
     const opening = { open, appends: [append] };
     expect(encodePlainRequest(opening)).toBeUndefined();
     expect(decodePlainRequest(stock.requestSerialize(opening))).toBeUndefined();
-    for (const wrong of [-1, 0.5, 2 ** 53, Number.NaN])
+    for (const wrong of [-1, 0.5, 2 ** 53, Number.NaN]) {
       expect(encodePlainRequest({ open: null, appends: [{ ...append, sequence: wrong }] })).toBe(
         undefined,
       );
+    }
   });
 
   it("is decoded as protobufjs does, whatever bytes were changed", () => {

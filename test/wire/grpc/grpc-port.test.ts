@@ -149,8 +149,9 @@ describe("a gRPC port", () => {
     const { port, session } = await serve({ requestBytes: 64 * KIB });
     const { stream, ended } = call(session, "Single");
     stream.write(message(4 * KIB, 0));
-    while (!stream.closed && port.calls.refused.memory === 0)
+    while (!stream.closed && port.calls.refused.memory === 0) {
       await new Promise((resolve) => stream.write(Buffer.of(1), resolve));
+    }
     expect(await ended).toBe(11);
   });
 

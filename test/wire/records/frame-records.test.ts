@@ -103,8 +103,9 @@ describe("raw frames", () => {
       expectCorrupt(damaged, `byte ${at}`);
     }
     const first = frame(4, 10, ["a", "b"]).length;
-    for (let length = 1; length < bytes.length; length++)
+    for (let length = 1; length < bytes.length; length++) {
       if (length !== first) expectCorrupt(bytes.subarray(0, length), `${length} bytes`);
+    }
   });
 
   it("are refused when their number of records is wrong", () => {

@@ -7,9 +7,11 @@ function split(input: string | Buffer, chunkBytes = 1 << 16): string[] {
   const bytes = Buffer.from(input);
   const splitter = new ObjectSplitter();
   const objects: string[] = [];
-  for (let at = 0; at < bytes.length; at += chunkBytes)
-    for (const object of splitter.split(bytes.subarray(at, at + chunkBytes)))
+  for (let at = 0; at < bytes.length; at += chunkBytes) {
+    for (const object of splitter.split(bytes.subarray(at, at + chunkBytes))) {
       objects.push(object.toString());
+    }
+  }
   splitter.rest();
   return objects;
 }

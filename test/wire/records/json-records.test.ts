@@ -73,8 +73,9 @@ describe("asUtf8", () => {
   };
 
   it("converts UTF-16 of both byte orders, and leaves UTF-8", async () => {
-    for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from(text)])
+    for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from(text)]) {
       expect(await convert(bytes)).toBe(text);
+    }
   });
 
   it("refuses UTF-16 that is cut off", async () => {

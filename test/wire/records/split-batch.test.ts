@@ -26,8 +26,9 @@ describe("a split batch", () => {
     expect(split.map(({ tombstone }) => tombstone)).toEqual(
       records.map(({ value }) => value === undefined),
     );
-    for (const [i, { key }] of split.entries())
+    for (const [i, { key }] of split.entries()) {
       expect(key && Buffer.from(key)).toEqual(records[i]?.key && Buffer.from(records[i].key));
+    }
   });
 
   it("has the same bytes when it is joined again, completely or in part", () => {

@@ -175,8 +175,9 @@ describe.each(["in each party's file", "in the file of authorities"])(
     it("loses its connections when the root is replaced", async () => {
       const { n1, isEnded } = await connected();
       const other = await stranger.files("balsa:node:n1");
-      for (const part of ["ca", "cert", "key"] as const)
+      for (const part of ["ca", "cert", "key"] as const) {
         writeFileSync(n1.files[part] ?? "", readFileSync(other[part]));
+      }
       await n1.refresh();
       expect(isEnded()).toBe(true);
     });
@@ -246,8 +247,9 @@ describe("a TLS port", () => {
     expect(await answer(again)).toBe("its certificate was revoked");
 
     const next = await stranger.files("balsa:node:n1");
-    for (const name of ["ca", "cert", "key"] as const)
+    for (const name of ["ca", "cert", "key"] as const) {
       writeFileSync(files[name], readFileSync(next[name]));
+    }
     expect(await credentials.refresh()).toBe(true);
     credentials.endInvalid();
     await until(() => second.destroyed);
@@ -277,8 +279,9 @@ describe("a TLS port", () => {
     const called = call(relayPort, alice, { address: `127.0.0.1:${relayPort}` });
     await hello.promise;
     const next = await stranger.files("balsa:node:n1");
-    for (const name of ["ca", "cert", "key"] as const)
+    for (const name of ["ca", "cert", "key"] as const) {
       writeFileSync(files[name], readFileSync(next[name]));
+    }
     expect(await credentials.refresh()).toBe(true);
     removed.resolve();
     const socket = await called;

@@ -9,13 +9,14 @@ export async function nats(addresses, value) {
   const { streams } = await jetstreamManager(any);
   const client = jetstream(any);
   const append = async (log) => {
-    for (;;)
+    for (;;) {
       try {
         return await client.publish(`log-${log}`, value, { timeout: 2000 });
       } catch {
         // Its client does not wait for a new leader by itself.
         await sleep(20);
       }
+    }
   };
   return {
     create: (log) => streams.add({ name: `log-${log}`, subjects: [`log-${log}`], num_replicas: 3 }),

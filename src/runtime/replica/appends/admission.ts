@@ -68,9 +68,11 @@ export class Admission {
    * @param entries the entries from which `frames` were made
    */
   stamped(frames: FrameBlock, entries: readonly ProposedEntry[]): void {
-    if (this.#keys !== undefined)
-      for (const [at, { payload, type }] of entries.entries())
+    if (this.#keys !== undefined) {
+      for (const [at, { payload, type }] of entries.entries()) {
         if (type === "data") this.#keys.stamped(payload, frames.header(at).baseOffset);
+      }
+    }
     if (this.#keys?.useless === true) this.#keys = undefined;
     for (let at = 0; at < frames.count; at++) {
       if (!changesState(frames.header(at))) continue;
@@ -110,8 +112,9 @@ export class Admission {
 
   /** @throws LogError if a named producer may not append in this epoch */
   checkEpoch(id: number, epoch: number): void {
-    if (id >= FIRST_NAMED_ID && this.#cursors.get(id)?.epoch !== epoch)
+    if (id >= FIRST_NAMED_ID && this.#cursors.get(id)?.epoch !== epoch) {
       throw epochProblem(this.#cursors, id, epoch);
+    }
   }
 }
 
@@ -172,13 +175,15 @@ export class AppendChecks {
     const name = this.#cursors.get(id);
     if (name?.epoch !== epoch) return () => epochProblem(this.#cursors, id, epoch);
     const next = this.#next.get(id) ?? name.next;
-    if (name.kind === "kafkaProducer")
+    if (name.kind === "kafkaProducer") {
       return continuesKafkaProducer(sequence, next)
         ? undefined
         : () => this.#kafkaFirstCopy(id, sequence, recordCount);
+    }
     if (name.kind === "group" ? sequence > next : sequence >= next) return undefined;
-    if (nextAfter(name.kind, sequence, recordCount) > next)
+    if (nextAfter(name.kind, sequence, recordCount) > next) {
       return () => overlapping(sequence, next);
+    }
     return () => this.#firstCopy(name.kind, id, sequence, recordCount);
   }
 
@@ -200,8 +205,9 @@ export class AppendChecks {
     // The log remembers every append since the oldest one in `latest`, so this append was never
     // written.
     if (first === undefined && sequence >= (latest[0]?.sequence ?? 0)) return skipped(sequence);
-    if (first === undefined || endOfRun(latest, first) < nextAfter(kind, sequence, count))
+    if (first === undefined || endOfRun(latest, first) < nextAfter(kind, sequence, count)) {
       return OFFSET_UNKNOWN;
+    }
     const { index, offset, term } = first;
     return { offset: (offset + sequence - first.sequence) as Offset, term, index, duplicate: true };
   }
@@ -214,8 +220,9 @@ export class AppendChecks {
     const { latest = [], next = 0 } = this.#context.state.cursors.get(id) ?? {};
     const after = kafkaSequenceAfter(sequence, recordCount);
     const first = latest.find((one) => one.sequence === sequence && one.next === after);
-    if (first !== undefined)
+    if (first !== undefined) {
       return { offset: first.offset, term: first.term, index: first.index, duplicate: true };
+    }
     return kafkaEpochOf(sequence) < kafkaEpochOf(next)
       ? new LogError("PRODUCER_FENCED", "the Kafka producer has written in a later epoch")
       : new LogError("SEQUENCE_CONFLICT", "the batch does not follow the producer's last one");
@@ -269,8 +276,9 @@ const NO_KEY = new LogError("INVALID_ARGUMENT", "a condition on a key needs a re
  */
 function endOfRun(latest: readonly RememberedAppend[], first: RememberedAppend): number {
   let end = first.next;
-  for (const { next, offset, sequence } of latest)
+  for (const { next, offset, sequence } of latest) {
     if (sequence === end && offset - first.offset === sequence - first.sequence) end = next;
+  }
   return end;
 }
 
@@ -279,11 +287,12 @@ const OFFSET_UNKNOWN = { offset: 0, term: 0, index: 0, duplicate: true } as Appe
 /** Returns the error for an append whose epoch is not the current one. */
 function epochProblem(cursors: CursorTable, id: number, epoch: number): LogError {
   const { kind } = cursors.get(id) ?? {};
-  if (kind === undefined)
+  if (kind === undefined) {
     return new LogError("SEQUENCE_CONFLICT", `the log has forgotten the producer ${id}`, {
       outcome: "unknown",
       hint: "its name was not used for too long, or was deleted: open it again",
     });
+  }
   return new LogError("PRODUCER_FENCED", `epoch ${epoch} of this ${kind} has ended`, {
     outcome: "unknown",
     hint: "another program, or another connection of this one, has opened the same name",

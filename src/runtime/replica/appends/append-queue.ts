@@ -37,8 +37,9 @@ export class AppendQueue {
   /** Adds an append to the next group. Returns false if the queue is full. */
   gather(append: ProposedEntry): boolean {
     const { bytes } = append;
-    if (this.#gatheredBytes + bytes > this.#maxGatheredBytes && this.#gathered.length > 0)
+    if (this.#gatheredBytes + bytes > this.#maxGatheredBytes && this.#gathered.length > 0) {
       return false;
+    }
     this.#gathered.push(append);
     this.#gatheredBytes += bytes;
     return true;
@@ -80,8 +81,9 @@ export class AppendQueue {
   acknowledge(upTo: LogIndex, term: Term): void {
     let count = 0;
     while ((this.#stamped[count]?.index ?? Number.POSITIVE_INFINITY) <= upTo) count++;
-    for (const { index, offset, settle } of this.#stamped.splice(0, count))
+    for (const { index, offset, settle } of this.#stamped.splice(0, count)) {
       settle({ offset, term, index });
+    }
   }
 
   /**

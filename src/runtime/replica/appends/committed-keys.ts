@@ -104,8 +104,9 @@ export class CommittedKeys {
         resolve();
       });
       const loadAll = async () => {
-        for (let left = waiting; left.length > 0 && !isLate; left = left.filter(isOnDisk))
+        for (let left = waiting; left.length > 0 && !isLate; left = left.filter(isOnDisk)) {
           await history.load(search);
+        }
       };
       loadAll().finally(cancel).then(resolve, reject);
     });

@@ -112,10 +112,12 @@ export function ignoredRetention({
   const { clusterVersion } = originOf(directory.identity.current);
   if (clusterVersion >= SINCE_VERSION.keepUnprocessed) return undefined;
   const lacking = ["retention.keep.unprocessed=true"];
-  if (retentionBytes !== undefined && settings.retentionBytes === undefined)
+  if (retentionBytes !== undefined && settings.retentionBytes === undefined) {
     lacking.push(`retention.bytes=${retentionBytes}`);
-  if (retentionMs !== undefined && settings.retentionMs === undefined)
+  }
+  if (retentionMs !== undefined && settings.retentionMs === undefined) {
     lacking.push(`retention.ms=${retentionMs}`);
+  }
   return (
     `the default log began at cluster version ${clusterVersion}, ` +
     `so it lacks the configured ${lacking.join(" ")}`

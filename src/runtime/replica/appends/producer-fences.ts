@@ -36,8 +36,9 @@ export class ProducerFences {
 
   /** Returns the error for an append whose epoch is not open here, or undefined if it is open. */
   check(producer: ProducerStamp | undefined): LogError | undefined {
-    if (producer === undefined || this.#epochs.get(producer.id) === producer.epoch)
+    if (producer === undefined || this.#epochs.get(producer.id) === producer.epoch) {
       return undefined;
+    }
     return fenced(producer.id, producer.epoch);
   }
 

@@ -350,9 +350,10 @@ export class ProposalQueue {
       const cut = this.#refusedSuffixes.get(group);
       // Entries that the core refused were not written, so an answer that depends on them would be
       // wrong.
-      for (const { append, answer, after } of answers)
+      for (const { append, answer, after } of answers) {
         if (cut !== undefined && cut.from < after) this.#refuseForNow(append, cut.error);
         else if (append.settle !== undefined) this.#answer(answer, append.settle);
+      }
       admission = undefined;
       records = 0;
       answers = [];

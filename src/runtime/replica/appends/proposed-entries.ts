@@ -19,10 +19,11 @@ import type { AppendAck, AppendBatch, AppendCallback } from "./append-api.ts";
  * made it, but once in the log, the entry would stop all nodes.
  */
 export function checkReadable({ payload, type }: ProposedEntry): void {
-  if (payload.length > MAX_BATCH_BYTES)
+  if (payload.length > MAX_BATCH_BYTES) {
     throw new Error(
       `a new ${type} entry has ${payload.length} bytes; the limit is ${MAX_BATCH_BYTES}`,
     );
+  }
   try {
     if (type === "control") decodeControl(payload);
   } catch (cause) {

@@ -19,8 +19,9 @@ export class TracedEntries {
   between(prev: LogIndex, last: LogIndex): readonly TracedEntry[] | undefined {
     if (this.#spans.size === 0) return undefined;
     const traced: TracedEntry[] = [];
-    for (const [index, { traceparent }] of this.#spans)
+    for (const [index, { traceparent }] of this.#spans) {
       if (index > prev && index <= last) traced.push({ index, traceparent });
+    }
     return traced;
   }
 

@@ -144,8 +144,9 @@ function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | unde
   const term = termAt(log.terms(), index);
   const chain = log.chainAt(index);
   if (term === undefined || index <= log.start.last.index) return undefined;
-  if (chain === undefined)
+  if (chain === undefined) {
     throw new LogError("UNAVAILABLE", `the chain of entry ${index} is not available`);
+  }
   return { last: { index, term }, nextOffset, chain, timestamp: lastTimestamp };
 }
 
@@ -172,8 +173,9 @@ export async function deriveImage(
     .filter((one) => one !== undefined)
     .filter((one) => start <= one.start.last.index && one.start.last.index <= index)
     .sort((a, b) => b.start.last.index - a.start.last.index);
-  if (base === undefined && start > 0)
+  if (base === undefined && start > 0) {
     throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
+  }
   const state = base === undefined ? new LogState(origin) : stateAt(base);
   const leftOut: LogIndex[] = [];
   for await (const frame of changesBehind(log, state, leftOut, index)) state.apply(frame);
@@ -270,8 +272,9 @@ async function survey(
     if (configuration !== undefined) configurations.push(configuration);
     const control = checkControl(frame);
     if (control?.control === "trim") trimmedTo = Math.max(trimmedTo, control.logStartOffset);
-    if (control?.control === "key" && control.keyId !== keys.at(-1)?.keyId)
+    if (control?.control === "key" && control.keyId !== keys.at(-1)?.keyId) {
       keys.push({ from: frame.header.baseOffset, keyId: control.keyId });
+    }
   }
   const unread: LogIndex[] = [];
   for (const index of leftOut) if (await mayNameMembers(log, index)) unread.push(index);

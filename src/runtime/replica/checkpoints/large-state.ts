@@ -32,8 +32,9 @@ export function withLongerSegments(
 ): LogSettings & RollSettings {
   const minBytes = largeBytes(state);
   const segmentBytes = segmentLimit(settings);
-  if (minBytes === 0)
+  if (minBytes === 0) {
     return segmentBytes === settings.segmentBytes ? settings : { ...settings, segmentBytes };
+  }
   const { segmentMs } = settings;
   return {
     ...settings,

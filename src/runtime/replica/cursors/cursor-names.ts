@@ -24,8 +24,9 @@ export function nextOpening(
   lastEpoch: number,
   known: Cursor | undefined,
 ): Pick<OpenedCursor, "epoch" | "id"> {
-  if (lastEpoch >= MAX_EPOCH)
+  if (lastEpoch >= MAX_EPOCH) {
     throw new LogError("BACKPRESSURE", "names were opened too often in this log");
+  }
   const epoch = lastEpoch + 1;
   return { id: known?.id ?? FIRST_NAMED_ID + epoch, epoch };
 }
@@ -46,10 +47,11 @@ export function checkKept(group: string, next: number, logStartOffset: number): 
  */
 export function checkName(context: ReplicaContext, kind: CursorKind, name: string): void {
   const bytes = Buffer.byteLength(name);
-  if (bytes === 0 || bytes > MAX_NAME_BYTES)
+  if (bytes === 0 || bytes > MAX_NAME_BYTES) {
     throw new LogError(
       "INVALID_ARGUMENT",
       `the name of a ${kind} must have 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`,
     );
+  }
   requireFeature(context, kind.startsWith("kafka") ? "kafka" : "names");
 }

@@ -92,10 +92,11 @@ export class Cursors implements CursorsApi {
       if (next !== undefined) checkKept(name, next, start);
       // Fail if another member has created the group while this call was waiting. If this older
       // call went on, it would fence that member.
-      else if (this.#proposals.stampedCursors.find(kind, hash) !== position)
+      else if (this.#proposals.stampedCursors.find(kind, hash) !== position) {
         throw new LogError("UNAVAILABLE", `the group ${name} was created meanwhile`, {
           hint: "join again",
         });
+      }
       return this.#open(kind, name, {
         ...opening,
         first: firstMayRise ? Math.max(first, start) : first,
@@ -127,8 +128,9 @@ export class Cursors implements CursorsApi {
 
   async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
     const group = this.#proposals.stampedCursors.get(id);
-    if (!mayGoBack || group?.epoch !== epoch || !needsHold(group, next))
+    if (!mayGoBack || group?.epoch !== epoch || !needsHold(group, next)) {
       return this.#move(id, epoch, next, mayGoBack);
+    }
     const position = { source: group.source, offset: next };
     return this.#consumers.whileHeld([position], () => this.#move(id, epoch, next, true));
   }
@@ -143,8 +145,9 @@ export class Cursors implements CursorsApi {
       const name = cursors.get(id);
       if (name?.epoch !== epoch) throw replaced();
       // A seek may have put the group beyond the end.
-      if (isBounded && next > Math.max(name.next, log.tail.nextOffset))
+      if (isBounded && next > Math.max(name.next, log.tail.nextOffset)) {
         throw commitBeyondEnd(next, log.tail.nextOffset);
+      }
       // A commit may arrive late, after appends of the group have already moved its position
       // further.
       const position = mayGoBack ? next : Math.max(next, name.next);
@@ -292,8 +295,9 @@ export class Cursors implements CursorsApi {
     const { log, time } = this.#context;
     if (others.length < MAX_NAMES) return [];
     const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
-    if (kind === "kafkaProducer")
+    if (kind === "kafkaProducer") {
       return [replacedKafkaProducer(oldest, time.nowMs(log.tail.timestamp))];
+    }
     const lasts = kind === "group" && this.#namesLast;
     if (!lasts && hasExpired(oldest, log.tail.timestamp)) return [oldest.id];
     // Waiting does not help, so the error is one that clients do not retry.

@@ -187,12 +187,13 @@ export class GroupCoordinator {
     }
     this.#next = undefined;
     // Each of these members leaves when it gets the error, and that calls `#assignPlace` again.
-    for (const { member } of replaced)
+    for (const { member } of replaced) {
       member.ended(
         new LogError("PRODUCER_FENCED", `another member reads for the group ${this.#name} now`, {
           hint: "nothing was heard of this one for longer than its lease: join again",
         }),
       );
+    }
     this.#assignPlace();
   }
 }

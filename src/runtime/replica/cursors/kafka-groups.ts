@@ -163,9 +163,9 @@ export class KafkaGroups implements KafkaGroupsApi {
       const metadata = this.#storedMetadata(hash, known, text);
       const growth = (metadata?.text.length ?? 0) - (known?.metadata?.text.length ?? 0);
       if (known?.stopped === true) refusals.set(source, "stopped");
-      else if (metadataBytes + growth > MAX_KAFKA_METADATA_BYTES)
+      else if (metadataBytes + growth > MAX_KAFKA_METADATA_BYTES) {
         refusals.set(source, "metadataFull");
-      else if (known !== undefined) changes.push(...this.#move(known, next, metadata));
+      } else if (known !== undefined) changes.push(...this.#move(known, next, metadata));
       else if (next === undefined) continue;
       else if (!fits(source)) refusals.set(source, "full");
       else changes.push(this.#open(group, { source, next, metadata }, lastEpoch++));
@@ -246,8 +246,9 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   async seek(group: string, source: LogId, next: number): Promise<void> {
     checkName(this.#context, KIND, group);
-    if (next > MAX_RECEIVED_NUMBER)
+    if (next > MAX_RECEIVED_NUMBER) {
       throw new LogError("INVALID_ARGUMENT", "the position is too large");
+    }
     const knownIn = (cursors: CursorTable) =>
       cursorsOf(cursors, group).find((one) => one.source === source);
     const checkRoom = (cursors: CursorTable): void => {
@@ -311,10 +312,12 @@ export class KafkaGroups implements KafkaGroupsApi {
   ): readonly CursorControl[] {
     const { log, state, time } = this.#context;
     const { source } = positionOf(known);
-    if (source !== DEFAULT_LOG.id && hasDeleted(state.catalogue, source))
+    if (source !== DEFAULT_LOG.id && hasDeleted(state.catalogue, source)) {
       return this.#move(known, undefined);
-    if (used.has(known.hash) || this.#read.has(known.hash))
+    }
+    if (used.has(known.hash) || this.#read.has(known.hash)) {
       return this.#move(known, known.next, known.metadata);
+    }
     if (this.#mayHoldRecords(source)) return [];
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;

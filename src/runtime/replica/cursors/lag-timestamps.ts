@@ -42,14 +42,16 @@ export class LagTimestamps {
   /** Updates the timestamps, waiting only briefly. Slow lookups finish in the background. */
   async refresh(readerOf: ReaderOf): Promise<void> {
     const { state } = this.#context;
-    for (const id of this.#found.keys())
+    for (const id of this.#found.keys()) {
       if (state.cursors.get(id) === undefined) this.#found.delete(id);
-    for (const group of state.cursors.all().filter(isGroup))
+    }
+    for (const group of state.cursors.all().filter(isGroup)) {
       this.#lookups.start(
         group.id,
         () => this.#lookUp(group, readerOf),
         () => this.#found.delete(group.id),
       );
+    }
     await this.#lookups.waitBriefly();
   }
 

@@ -26,8 +26,9 @@ export class PositionQuota {
   constructor(state: Pick<LogState, "catalogue" | "clusterVersion">, cursors: CursorTable) {
     this.#logNames = new Map(state.catalogue.logs.map(({ id, name }) => [id, name]));
     this.#isLarge = state.clusterVersion >= SINCE_VERSION.kafkaMembers;
-    for (const [source, { nameBytes, positions }] of cursors.kafkaUsage.sources)
+    for (const [source, { nameBytes, positions }] of cursors.kafkaUsage.sources) {
       this.#add(source, positions, nameBytes);
+    }
   }
 
   /**

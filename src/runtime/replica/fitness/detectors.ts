@@ -82,9 +82,9 @@ export class KeyIndexMonitor {
    */
   keepsUp(position: number | undefined, highWatermark: number): boolean {
     const isNew = this.#position === 0;
-    if (position === undefined || position >= (this.#highWatermark ?? highWatermark))
+    if (position === undefined || position >= (this.#highWatermark ?? highWatermark)) {
       this.#keepsUp = true;
-    else if (isNew || position <= this.#position) this.#keepsUp = false;
+    } else if (isNew || position <= this.#position) this.#keepsUp = false;
     this.#position = position ?? 0;
     this.#highWatermark = highWatermark;
     return this.#keepsUp;

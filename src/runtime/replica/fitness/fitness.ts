@@ -128,8 +128,9 @@ export class Fitness implements FitnessApi {
     // `#disk` suspects a slow disk if entries are committed before this node has synced them. On a
     // follower, a slow network can have the same effect. So a follower's disk is watched only if it
     // was already found slow while the node was the leader.
-    if (leader.role === "leader" || this.#isDiskSlow)
+    if (leader.role === "leader" || this.#isDiskSlow) {
       this.#disk.applied(index, budgets.processor.listenedMs());
+    }
   }
 
   /** Called when this node has the entries up to `index` on disk. */
@@ -178,12 +179,14 @@ export class Fitness implements FitnessApi {
 
   #sourceFault(): string | undefined {
     const { state, whyUnreadable } = this.#context;
-    for (const { definition } of state.queues.all())
+    for (const { definition } of state.queues.all()) {
       if (definition.source !== undefined) this.needsSource(definition.source);
+    }
     // With this setting, retention must keep the records that any queue or consumer group has not
     // processed. Their progress may be stored in any log, so all logs must be readable.
-    if (state.settings?.retentionKeepUnprocessed === true)
+    if (state.settings?.retentionKeepUnprocessed === true) {
       for (const id of allLogIds(this.#context)) this.needsSource(id);
+    }
     for (const id of this.#missedSources) {
       const reason = whyUnreadable(id);
       if (reason !== undefined) return reason;
@@ -224,10 +227,12 @@ export class Fitness implements FitnessApi {
     if (this.#statusAsLeader === undefined) return;
     // `stalled` may ask the peers to test their network links. That costs CPU time, so it is
     // skipped if this node is short of CPU time.
-    if (hasStalled(before, this.#statusAsLeader) && !budgets.processor.isShort)
+    if (hasStalled(before, this.#statusAsLeader) && !budgets.processor.isShort) {
       validation.link.stalled();
-    if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS)
+    }
+    if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS) {
       core.post({ type: "linkSaturated", unheard: validation.link.unheard });
+    }
   }
 
   #considerHandOver(): void {

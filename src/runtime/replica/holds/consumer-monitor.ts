@@ -50,13 +50,19 @@ export class ConsumerMonitor {
   unprocessed(): Unprocessed | undefined {
     const { holds, logStartOffset: start } = this.#context.state;
     const { complete = this.#areOthersReplayed(), logs = [] } = holds.consumerLogs ?? {};
-    if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log)))
+    if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log))) {
       return { offset: start, by: "unknown" };
+    }
     const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
-    if (consumers.every(({ kind }) => kind === "hold"))
+    if (consumers.every(({ kind }) => kind === "hold")) {
       return holds.consumerLogs && { offset: start, by: "no consumer" };
-    if (holds.consumerLogs && consumers.every(({ kind, observes }) => kind === "hold" || observes))
+    }
+    if (
+      holds.consumerLogs &&
+      consumers.every(({ kind, observes }) => kind === "hold" || observes)
+    ) {
       return { offset: start, by: "only observers" };
+    }
     const slowest = consumers.reduce((slow, next) => (next.offset < slow.offset ? next : slow));
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }
@@ -148,8 +154,9 @@ export class ConsumerMonitor {
    */
   #mayMissGroups(): boolean {
     const { logRef, state } = this.#context;
-    if (state.holds.consumerLogs === undefined || partitionOf(logRef.name).partition === 0)
+    if (state.holds.consumerLogs === undefined || partitionOf(logRef.name).partition === 0) {
       return false;
+    }
     return findLog(catalogueIn(this.#context).logs, logRef.id) === undefined;
   }
 

@@ -56,8 +56,9 @@ export type VisibilityCheck = (log: string) => boolean;
 /** Explains why retention keeps records. It names the consumer only if the caller may see it. */
 export function unprocessedText({ by, offset }: Unprocessed, maySee: VisibilityCheck): string {
   if (by === "no consumer") return "no queue or group reads the log yet";
-  if (by === "only observers")
+  if (by === "only observers") {
     return "the groups that read the log have only the right inspect to it, and need read";
+  }
   if (by === "unknown") return "this node has yet to read the queues and groups of another log";
   if (by.kind === "hold") return `a queue or a group is about to read from offset ${offset}`;
   const name = maySee(by.log.name) ? by.name() : undefined;

@@ -115,8 +115,9 @@ export class StoredConsumers implements SiblingLog {
       found.push({ kind: "Kafka group", log, offset: start, name, lacksPosition: true });
     }
     const hold = state.holds.taken.find((one) => one.source === source);
-    if (hold !== undefined)
+    if (hold !== undefined) {
       found.push({ kind: "hold", log, offset: hold.offset, name: () => undefined });
+    }
     return found;
   }
 
@@ -196,8 +197,9 @@ export class StoredConsumers implements SiblingLog {
   ): Promise<T> {
     const { leader, logRef } = this.#context;
     const holds = positions.map(({ offset, source = logRef.id }) => ({ offset, source }));
-    if (holds.every(({ source }) => source === logRef.id && !this.#keepsUnprocessed(source)))
+    if (holds.every(({ source }) => source === logRef.id && !this.#keepsUnprocessed(source))) {
       return change(holds.map(() => 0));
+    }
     if (!this.#proposals.open) throw leader.refusal();
     const { term } = leader;
     for (const hold of holds) this.#wanted.add(hold);
@@ -278,8 +280,9 @@ export class StoredConsumers implements SiblingLog {
       if (state === undefined) break;
       const { consumerLogs } = state.holds;
       if (consumerLogs === undefined) return 0;
-      if (consumerLogs.logs.some((log) => log.id === logRef.id && log.index >= index))
+      if (consumerLogs.logs.some((log) => log.id === logRef.id && log.index >= index)) {
         return state.logStartOffset;
+      }
       await sleep(scheduler, POLL_MS, stopped);
     }
     throw unconfirmed();

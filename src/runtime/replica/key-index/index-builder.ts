@@ -138,8 +138,9 @@ export class IndexBuilder {
     if (file && (await this.#isOfThisLog(file))) {
       await this.save();
       keys.add(file);
-    } else if (!keys.files.some(({ from, end }) => from === span.from && end === span.end))
+    } else if (!keys.files.some(({ from, end }) => from === span.from && end === span.end)) {
       await folder.remove(span);
+    }
   }
 
   async #open(span: KeySpan): Promise<KeyFile | undefined> {
@@ -167,8 +168,9 @@ export class IndexBuilder {
     const last = Offset(file.end - 1);
     // A start must not depend on the remote store, so its segments are judged by their bounds.
     const segment = remote.segments().find(({ nextOffset }) => last < nextOffset);
-    if (last < log.logStartOffset && segment !== undefined && segment.baseOffset <= last)
+    if (last < log.logStartOffset && segment !== undefined && segment.baseOffset <= last) {
       return segment.firstIndex <= file.index && file.index <= segment.lastIndex;
+    }
     if (last < compactedTo) return true;
     if (last < reader.logStartOffset) return false;
     const { index, term, timestamp } = await within(signal, reader.locate(last));

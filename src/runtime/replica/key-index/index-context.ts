@@ -50,8 +50,9 @@ export function isFault(thrown: unknown): thrown is Error {
  * @throws LogError STORAGE_FULL if the file would take space that the log needs
  */
 export function claimSpace({ replica }: IndexContext, pairs: number): void {
-  if (!replica.directory.space.takeSpare(keyFileBytes(pairs)))
+  if (!replica.directory.space.takeSpare(keyFileBytes(pairs))) {
     throw new LogError("STORAGE_FULL", "the disk has no room for a key file");
+  }
 }
 
 /**

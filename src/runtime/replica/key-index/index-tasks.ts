@@ -97,8 +97,9 @@ export class IndexTasks {
     const uploadedTo = state.remote?.segments.at(-1)?.nextOffset ?? 0;
     const inputs = [keys.files, reader.logStartOffset, this.#builder.hasUsedAll, leader.term];
     const all = [...inputs, state.remote?.segments, keys.end >= uploadedTo];
-    if (all.some((input, at) => input !== this.#maintenanceInputs[at]))
+    if (all.some((input, at) => input !== this.#maintenanceInputs[at])) {
       this.#wake(this.#maintenance);
+    }
     this.#maintenanceInputs = all;
   }
 

@@ -117,8 +117,9 @@ export class IndexedKeys {
   #digests(key: Uint8Array): (hashId: number) => KeyDigest {
     let last: { readonly hashId: number; readonly digest: KeyDigest } | undefined;
     return (hashId) => {
-      if (last?.hashId !== hashId)
+      if (last?.hashId !== hashId) {
         last = { hashId, digest: (this.#hashers.find(hashId) as KeyHasher).digest(key) };
+      }
       return last.digest;
     };
   }

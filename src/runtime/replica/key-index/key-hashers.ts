@@ -25,8 +25,9 @@ export class KeyHashers {
     const log = `${directory.identity.current.cluster?.clusterId} ${logRef.id}`;
     this.#state = state;
     this.#plain = plainHasher(log);
-    for (const keyId of encryption?.keyIds ?? [])
+    for (const keyId of encryption?.keyIds ?? []) {
       this.#keyed.set(keyId, keyedHasher(encryption?.indexSecret(keyId, log) as Uint8Array));
+    }
   }
 
   /** The function for the records that are indexed next. Undefined if this node lacks the key. */

@@ -159,11 +159,12 @@ export class KeyIndex implements KeyIndexApi {
     const { clock, options, state } = this.#context;
     // The first leader has left the setting out.
     const isTooOld = state.settings !== undefined && state.clusterVersion < SINCE_VERSION.keyIndex;
-    if (options.settings.keyIndex && isTooOld)
+    if (options.settings.keyIndex && isTooOld) {
       return (
         "key.index needs a newer cluster version: run `balsa upgrade` first, " +
         "and then `balsa config set key.index=true`; an upgrade cannot be undone"
       );
+    }
     const isLasting = (one: { readonly sinceMs: number } | undefined) =>
       one && clock.nowMs() >= one.sinceMs + LASTING_MS;
     const failure = [this.#index?.tasks.failure, this.#rebuilding].find(isLasting);
@@ -217,8 +218,9 @@ export class KeyIndex implements KeyIndexApi {
   #isValid(index: RunningIndex): boolean {
     const { manifest } = this.#context.compacted;
     if (!this.isOn || index.keys.from > this.#reader.logStartOffset) return false;
-    if (manifest !== index.manifest && compactionId(this.#context) !== index.compaction)
+    if (manifest !== index.manifest && compactionId(this.#context) !== index.compaction) {
       return false;
+    }
     index.manifest = manifest;
     return true;
   }

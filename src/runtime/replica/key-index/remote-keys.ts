@@ -103,8 +103,9 @@ export class RemoteKeys {
     await within(signal, store.delete(name));
     await within(signal, store.put(name, folder.contentOf(file, signal), file.bytes));
     // If retention was faster, nothing else would delete the object.
-    if (!replica.state.remote?.segments.some((one) => one.object === object))
+    if (!replica.state.remote?.segments.some((one) => one.object === object)) {
       await within(signal, store.delete(name));
+    }
   }
 
   async #exists(store: RemoteStore, { object }: RemoteSegment): Promise<boolean> {

@@ -144,8 +144,9 @@ export class Cleaner {
     if (failure !== undefined) return `cannot delete or compact segments: ${failure.error.message}`;
     const { log, state } = this.#context;
     const obstacle = state.remote && this.plan().obstacle;
-    if (obstacle?.kind === "gap")
+    if (obstacle?.kind === "gap") {
       return `${gapText(obstacle.range)}; ${trimAdvice(this.#context, obstacle.range.nextOffset)}`;
+    }
     const isDue = (this.#tooLarge?.upTo ?? 0) > log.start.last.index;
     return isDue && this.#compacts ? "its disk has no room for a compaction" : undefined;
   }
@@ -207,8 +208,9 @@ export class Cleaner {
       if (!this.#suspended) await this.#pass();
     } catch (thrown) {
       if (thrown instanceof LogError && thrown.code === "ABORTED") return;
-      if (thrown instanceof LogError && thrown.message !== this.#task.failure?.error.message)
+      if (thrown instanceof LogError && thrown.message !== this.#task.failure?.error.message) {
         this.#context.tracer.trace("upkeep.delayed", { reason: thrown.message });
+      }
       throw thrown;
     }
   }
@@ -216,8 +218,9 @@ export class Cleaner {
   async #pass(): Promise<void> {
     const { budgets, compacted, replay, state } = this.#context;
     const start = state.logStartOffset;
-    if (compacted.segments().some(({ nextOffset }) => nextOffset <= start))
+    if (compacted.segments().some(({ nextOffset }) => nextOffset <= start)) {
       await compacted.trim(start);
+    }
     this.#isDeleting = true;
     try {
       await this.#deleteSegments();
@@ -287,8 +290,9 @@ export class Cleaner {
     const kept = new Set(intact.slice(-2).map(({ index }) => index));
     kept.add(firstCheckpoint(log, store) ?? log.start.last.index);
     kept.add(compacted.upTo.index);
-    for (const entry of log.faulty)
+    for (const entry of log.faulty) {
       kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
+    }
     const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
     const start = log.start.last.index;
     const hasPassed = store.list().some((one) => one.corruption !== undefined && one.index < start);
@@ -345,9 +349,9 @@ export class Cleaner {
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
       this.#tooLarge = undefined;
-      if (outcome.kind === "skipped")
+      if (outcome.kind === "skipped") {
         this.#skipped = { upTo: snapshotMark.index, ratio, dirtyRatio: outcome.dirtyRatio };
-      else this.#task.wake();
+      } else this.#task.wake();
       const { bytesWritten, recordsDropped } = compacted.counters;
       tracer.trace("compaction.finished", {
         upTo: snapshotMark.index,
@@ -356,8 +360,9 @@ export class Cleaner {
         recordsDropped: recordsDropped - before.recordsDropped,
       });
     } catch (thrown) {
-      if (thrown instanceof LogError && thrown.code === "STORAGE_FULL")
+      if (thrown instanceof LogError && thrown.code === "STORAGE_FULL") {
         this.#tooLarge = { upTo: snapshotMark.index, spareBytes };
+      }
       throw thrown;
     } finally {
       if (isPermitted) cleaning.end(job);

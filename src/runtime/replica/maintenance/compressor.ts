@@ -117,8 +117,9 @@ export class Compressor {
       const { storedBytes } = result;
       if (await take(storedBytes)) tracer.trace("segment.compressed", { file, bytes, storedBytes });
     } else if (result.kind !== "noRoom") this.#refused.add(file);
-    if (result.kind === "corrupt")
+    if (result.kind === "corrupt") {
       tracer.trace("upkeep.delayed", { reason: `${file} is not what its footer says` });
+    }
     return result.kind;
   }
 }

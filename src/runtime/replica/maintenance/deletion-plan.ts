@@ -71,8 +71,9 @@ export function planDeletion<Pin extends PinLimit>(input: DeletionInput<Pin>): D
 
   // The checkpoint at the new log start must show that older records may be in remote storage.
   // Otherwise a restarted node would report them as deleted until it has applied more.
-  if ((going.at(-1)?.lastIndex ?? 0) < remoteSince)
+  if ((going.at(-1)?.lastIndex ?? 0) < remoteSince) {
     keepFrom({ kind: "early checkpoint" }, (one) => !isObsolete(parts, one));
+  }
 
   return { going, waiting: candidates.slice(going.length), obstacle, released };
 }

@@ -140,8 +140,9 @@ export class LogMaintenance implements MaintenanceApi {
 
   /** Rewrites the checkpoints (saved copies of the state) that were corrupt when the log opened. */
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
-    for (const { file, corruption = "it cannot be used" } of corrupt)
+    for (const { file, corruption = "it cannot be used" } of corrupt) {
       this.#context.tracer.trace("snapshot.damaged", { file, reason: corruption });
+    }
     for (const { index, image } of captured) this.#cleaner.checkpointer.captured(index, image);
     this.#cleaner.wake();
   }
@@ -234,11 +235,13 @@ export class LogMaintenance implements MaintenanceApi {
       this.#periodIndex = period.index;
       tracer.trace("period.started", { ...period });
     }
-    if (logStartOffset === this.#logStartOffset && snapshotMark.index === this.#snapshotIndex)
+    if (logStartOffset === this.#logStartOffset && snapshotMark.index === this.#snapshotIndex) {
       return;
+    }
     if (logStartOffset !== this.#logStartOffset) tracer.trace("log.trimmed", { logStartOffset });
-    if (snapshotMark.index !== this.#snapshotIndex)
+    if (snapshotMark.index !== this.#snapshotIndex) {
       tracer.trace("snapshot.taken", { upTo: snapshotMark.index });
+    }
     this.#logStartOffset = logStartOffset;
     this.#snapshotIndex = snapshotMark.index;
     this.#cleaner.wake();
@@ -295,8 +298,9 @@ export class LogMaintenance implements MaintenanceApi {
     if (logStartOffset > state.logStartOffset) {
       const refusal = embedded && trimRefusal(embedded, logStartOffset);
       if (refusal !== undefined) throw refusal;
-      if (logStartOffset === embedded?.savedTo)
+      if (logStartOffset === embedded?.savedTo) {
         tracer.trace("state.saved", { logStartOffset, bytes: embedded.savedBytes ?? 0 });
+      }
       await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
     }
     this.checkRetention();
@@ -314,8 +318,9 @@ export class LogMaintenance implements MaintenanceApi {
     this.#needLeader();
     if (this.#purges.isUseful) return this.#purges.order();
     const index = LogIndex((await this.roll()) - 1);
-    if (index <= Math.max(state.snapshotMark.index, log.start.last.index))
+    if (index <= Math.max(state.snapshotMark.index, log.start.last.index)) {
       return state.snapshotMark.index;
+    }
     await this.#rolls.sealedAt(index);
     // With remote storage, a snapshot entry would let nodes delete the segments that
     // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
@@ -349,8 +354,9 @@ export class LogMaintenance implements MaintenanceApi {
         isEmbedded: embedded !== undefined,
         isPurged: (state.purge?.index ?? 0) >= index,
       });
-      if (saved === "late")
+      if (saved === "late") {
         return { index, offset, snapshot, cleanup: { ...cleanup, ...STILL_SAVING } };
+      }
       const report: SnapshotReport = {
         index,
         offset,
@@ -389,12 +395,13 @@ export class LogMaintenance implements MaintenanceApi {
   stateKeys(): readonly string[] {
     const { compacted, logRef, nodeId, state } = this.#context;
     // The caller adds the keys of the listed files, and takes all others for unneeded.
-    if (compacted.manifest === undefined)
+    if (compacted.manifest === undefined) {
       throw new LogError(
         "UNAVAILABLE",
         `${nodeId} does not know the keys of the log ${logRef.name}: its manifest is corrupt`,
         { hint: "remove no key until `balsa check` shows that the file is repaired" },
       );
+    }
     return stateKeys(state);
   }
 
@@ -453,8 +460,9 @@ export class LogMaintenance implements MaintenanceApi {
       from !== undefined &&
       !this.#isMeasured &&
       !settingsInForce(this.#context).retentionKeepUnprocessed
-    )
+    ) {
       this.#measureSegments().catch(fail);
+    }
   }
 
   /**
@@ -464,8 +472,9 @@ export class LogMaintenance implements MaintenanceApi {
   async #measureSegments(): Promise<void> {
     const { log, unexpected } = this.#context;
     this.#isMeasured = true;
-    for (const { firstIndex } of log.segments())
+    for (const { firstIndex } of log.segments()) {
       await log.measureNonData(firstIndex).catch(unexpected);
+    }
     this.#isMeasured = log
       .segments()
       .every(({ firstIndex }) => log.nonDataBytes(firstIndex) !== undefined);

@@ -48,8 +48,9 @@ export class PurgeDeadline {
     const stays = compacted.hasReplacedFiles || (isSame && isEarlier(before, found));
     if (before === undefined || !stays) this.#oldest = found;
     if (this.#oldest?.offset !== before?.offset) this.#firstPurgeIndex = undefined;
-    if ((state.purge?.nextOffset ?? 0) > (this.#oldest?.offset ?? Infinity))
+    if ((state.purge?.nextOffset ?? 0) > (this.#oldest?.offset ?? Infinity)) {
       this.#firstPurgeIndex ??= state.purge?.index;
+    }
   }
 
   /**
@@ -60,8 +61,9 @@ export class PurgeDeadline {
     const lagMs = state.settings?.maxCompactionLagMs;
     if (lagMs === undefined) return undefined;
     this.review();
-    if (this.#oldest === undefined || clock.nowMs() <= this.#oldest.sinceMs + lagMs)
+    if (this.#oldest === undefined || clock.nowMs() <= this.#oldest.sinceMs + lagMs) {
       return undefined;
+    }
     return (
       "its files may hold values that were deleted or replaced more than " +
       `max.compaction.lag.ms (${ageText(lagMs)}) ago: ${this.#cause(this.#oldest)}`
@@ -91,13 +93,15 @@ export class PurgeDeadline {
     if (corrupt !== undefined) return `${corrupt.file} must be repaired first`;
     if (this.#cleaner.delay !== undefined) return this.#cleaner.delay;
     if (nextOffset > offset && index > compacted.upTo.index) return "the compaction has not ended";
-    if (compacted.hasReplacedFiles || log.start.last.index < compacted.upTo.index)
+    if (compacted.hasReplacedFiles || log.start.last.index < compacted.upTo.index) {
       return "a backup or another node still reads the old files";
-    if (nextOffset > offset && this.#isTimeStuck())
+    }
+    if (nextOffset > offset && this.#isTimeStuck()) {
       return (
         "min.compaction.lag.ms still keeps them, because the log's time stands still until the " +
         "leader's clock has caught up with it"
       );
+    }
     return "the leader's order to compact has not arrived, which needs a majority and free space";
   }
 

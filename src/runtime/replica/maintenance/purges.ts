@@ -83,8 +83,9 @@ export class Purges {
         let index = LogIndex((await this.#rolls.roll()) - 1);
         // A node compacts only once for each snapshot. If this index is in a snapshot already,
         // start another segment, so that there is a higher index for a new snapshot.
-        if (index <= Math.max(state.snapshotMark.index, log.start.last.index))
+        if (index <= Math.max(state.snapshotMark.index, log.start.last.index)) {
           index = LogIndex((await this.#rolls.force()) - 1);
+        }
         await this.#rolls.sealedAt(index);
         const next = log.segments().find(({ firstIndex }) => firstIndex > index);
         const purgeTo = next?.baseOffset ?? log.start.nextOffset;
@@ -145,8 +146,9 @@ function purgeDueMs(
   if (lastMs < coveredMs + minCompactionLagMs) due.push(lastMs + waitMs);
   // The last forced compaction had to keep tombstones younger than `delete.retention.ms`. Schedule
   // another to remove them, because a log without appends gets no ordinary compaction.
-  if (lastMs < coveredMs + deleteRetentionMs)
+  if (lastMs < coveredMs + deleteRetentionMs) {
     due.push(Math.max(lastMs + waitMs, coveredMs + deleteRetentionMs));
+  }
   return due.length === 0 ? undefined : Math.min(...due);
 }
 
@@ -169,8 +171,9 @@ function hasNewRecords({ highWatermark, purge }: State): boolean {
  * Both are minus infinity if there was no purge.
  */
 function timesOf({ period, purge }: State): Record<"coveredMs" | "lastMs", number> {
-  if (purge === undefined)
+  if (purge === undefined) {
     return { coveredMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY };
+  }
   return {
     coveredMs: writtenMs(period, purge.period, purge.coveredMs),
     lastMs: writtenMs(period, purge.period, purge.timestamp),

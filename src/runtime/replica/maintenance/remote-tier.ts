@@ -191,8 +191,9 @@ export class RemoteTier {
   /** Writes a fencing token if the members have changed. */
   wakeFence(): void {
     const { remote, state } = this.#context;
-    if (remote.store === undefined || (state.configuration?.index ?? 0) <= this.#raisedIndex)
+    if (remote.store === undefined || (state.configuration?.index ?? 0) <= this.#raisedIndex) {
       return;
+    }
     // The tokens of the default log also guard against the deletion of named logs.
     const isNeeded = state.remote !== undefined || state.catalogue.logs.length > 0;
     if (isNeeded && this.#leads) this.#fencing.wake();
@@ -293,8 +294,9 @@ export class RemoteTier {
     const isOn = state.settings?.remoteStorageEnable === true;
     // Check the topic's setting too. This partition's own setting may be outdated, because a leader
     // without a store cannot adopt `remoteStorageEnable` from the topic.
-    if (remote.store === undefined)
+    if (remote.store === undefined) {
       return isOn || this.#settings.ofTopic?.remoteStorageEnable === true;
+    }
     if (!isOn) return false;
     return [...this.#failures.values()].some(
       ({ count, lastMs }) => count >= LASTING_FAILURES && clock.nowMs() - lastMs < UNUSABLE_MS,
@@ -371,8 +373,9 @@ export class RemoteTier {
       const { sha256 } = await (readsAll
         ? verifyObject(store, file, segment)
         : footerOf(file, segment));
-      if (!Buffer.from(sha256).equals(kept.sha256))
+      if (!Buffer.from(sha256).equals(kept.sha256)) {
         throw new FileCorruption(object, 0, "it is not equal to the segment of this node");
+      }
       this.#replaceAtMs.delete(object);
     } catch (thrown) {
       const isLost =
@@ -406,12 +409,13 @@ export class RemoteTier {
             .segments()
             .find((one) => one.firstIndex > last && !isDeleted(one, state.logStartOffset));
     if (next?.state !== "sealed" || next.lastIndex > state.appliedIndex) return false;
-    if (!continues(segments, next, state.logStartOffset))
+    if (!continues(segments, next, state.logStartOffset)) {
       throw new LogError(
         "UNAVAILABLE",
         `entries ${last + 1} to ${next.firstIndex - 1} are neither here nor in the remote ` +
           `storage, so nothing after them is copied; ${trimAdvice(this.#context, next.baseOffset)}`,
       );
+    }
     await this.#upload(store, next);
     return true;
   }
@@ -474,8 +478,9 @@ export class RemoteTier {
     const named = new Set([...segments.map(({ object }) => object), ...leaving, running?.object]);
     const listed = await store.list(this.#folder);
     const present = new Set(listed);
-    for (const { object } of segments)
+    for (const { object } of segments) {
       if (this.#isOurs(object) && !present.has(object)) remote.noteMissing(object);
+    }
     await this.#findInherited(store, segments);
     const isUnknown = (object: string) => this.#isOurs(object) && !named.has(object);
     const unknown = listed.filter((name) => isUnknown(segmentObjectOf(name)));
@@ -511,8 +516,9 @@ export class RemoteTier {
       .map(({ object }) => object);
     for (const folder of new Set(needed.map(directoryOf))) {
       const present = new Set(await store.list(folder));
-      for (const object of needed)
+      for (const object of needed) {
         if (isObjectOf(folder, object) && !present.has(object)) remote.noteMissing(object);
+      }
     }
   }
 
@@ -542,16 +548,18 @@ export class RemoteTier {
       : await this.#read(kept ?? segment, copy);
     // The segment was trimmed meanwhile.
     if (copied === undefined) return;
-    if (before !== undefined && copied.sha256 !== before.sha256)
+    if (before !== undefined && copied.sha256 !== before.sha256) {
       throw new FileCorruption(before.object, 0, "this node has another segment in its place");
+    }
     const isCounted = state.clusterVersion >= SINCE_VERSION.keepUnprocessed;
     const measured = isCounted ? log.nonDataBytes(firstIndex) : undefined;
     const nonDataBytes = before === undefined ? measured : before.nonDataBytes;
     const stored = { ...segment, nonDataBytes, object, ...copied };
     await this.#proposals.appendMaintenance([{ control: "uploaded", segment: stored }]);
     const taken = state.remote?.segments.findLast((one) => one.object === object);
-    if (taken === undefined && !isDeleted(segment, state.logStartOffset))
+    if (taken === undefined && !isDeleted(segment, state.logStartOffset)) {
       throw new LogError("UNAVAILABLE", `the log did not take over the new object ${object}`);
+    }
     const { bytes, lastIndex } = segment;
     tracer.trace("segment.uploaded", { object, lastIndex, bytes });
   }
@@ -568,8 +576,9 @@ export class RemoteTier {
     try {
       // Nobody would delete an object that is written long after its upload was abandoned.
       const isNamed = this.#context.state.remote?.upload?.object === call[0];
-      if (waits && (this.#stopped || !this.#copies || !isNamed))
+      if (waits && (this.#stopped || !this.#copies || !isNamed)) {
         throw new LogError("ABORTED", "the upload was abandoned before its turn");
+      }
       await store.put(...call);
     } finally {
       uploads.release();
@@ -645,22 +654,25 @@ export function remoteStorageProblem(
   const { compacted, remote, state } = context;
   const { settings } = state;
   if (changes.remoteStorageEnable === true && settings?.remoteStorageEnable !== true) {
-    if (remote.store === undefined)
+    if (remote.store === undefined) {
       return "this node has no remote storage: set remote.storage.location on every node first";
-    if (hasCompactedRecords(context) && usesCompacted(context))
+    }
+    if (hasCompactedRecords(context) && usesCompacted(context)) {
       return (
         "a log that was compacted by key stays on the nodes until that part is deleted; " +
         trimAdvice(context, compacted.upTo.nextOffset)
       );
+    }
   }
   const willCompact = settings !== undefined && compacts({ ...settings, ...changes });
   // A segment without records may remain in the store at the log start, and does not count.
   const holdsRecords = state.remote?.segments.some((one) => one.nextOffset > state.logStartOffset);
   const isRemote = settings?.remoteStorageEnable === true || holdsRecords === true;
-  if (willCompact && isRemote)
+  if (willCompact && isRemote) {
     return (
       "the remote storage has a part of this log, which cannot be compacted by key: switch " +
       "remote.storage.enable off, and wait until retention or a trim has deleted that part"
     );
+  }
   return undefined;
 }

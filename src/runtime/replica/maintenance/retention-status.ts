@@ -43,8 +43,9 @@ export function retentionStatusOf(
       goesAtWallMs,
       object: objects.get(segment.firstIndex),
     };
-    if (segment.nextOffset <= (survey.unprocessed?.offset ?? Number.POSITIVE_INFINITY))
+    if (segment.nextOffset <= (survey.unprocessed?.offset ?? Number.POSITIVE_INFINITY)) {
       return status;
+    }
     return {
       ...status,
       unprocessedBytes: input.recordBytes(segment) ?? segment.bytes,
@@ -96,18 +97,21 @@ function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey 
 function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
   const { settings } = input;
   const { bytes } = segment;
-  if (segment.state === "active")
+  if (segment.state === "active") {
     return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`];
+  }
   const compacted = survey.compacted.has(segment);
   const remote = segment.state === "remote";
-  if (!compacted && !remote && !isSealed(input, segment))
+  if (!compacted && !remote && !isSealed(input, segment)) {
     return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
+  }
   const planned = compacted || remote ? undefined : inPlan(input, segment);
   if (planned !== undefined) return planned;
   const { decision, expiredAt } = survey;
   const at = expiredAt.get(segment) ?? -1;
-  if (at >= 0 && at < decision.goes)
+  if (at >= 0 && at < decision.goes) {
     return ["goes next", `${decision.expired[at]?.why} no longer keeps it`];
+  }
   if (at >= 0) return heldBack(input, decision);
   if (survey.awaited.has(segment)) return ["unprocessed", survey.whyAwaited];
   if (compacted) return ["compacted", `holds the newest record of each of its keys`];
@@ -153,8 +157,9 @@ function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDeci
 
 function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
   const { settings, snapshotMark } = input;
-  if (compacts(settings) && segment.lastIndex <= snapshotMark.index)
+  if (compacts(settings) && segment.lastIndex <= snapshotMark.index) {
     return ["waits for compaction", `snapshot ${snapshotMark.index} covers it`];
+  }
   if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
   const { retentionBytes, retentionMs } = settings;
   const reasons: string[] = [];
@@ -197,8 +202,9 @@ function goesAt(
 ): number | undefined {
   const { settings } = input;
   const { retentionMs } = settings;
-  if (!deletes(settings) || retentionMs === undefined || segment.state === "active")
+  if (!deletes(settings) || retentionMs === undefined || segment.state === "active") {
     return undefined;
+  }
   if (reason !== "retained" && reason !== "unprocessed" && reason !== "compacted") return undefined;
   return newestMs(input, segment) + retentionMs;
 }

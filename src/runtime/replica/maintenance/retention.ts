@@ -304,11 +304,13 @@ function snapshotToCompact(input: RetentionInput): {
   readonly needsRoll: boolean;
 } {
   const behind = uncovered(input);
-  if (!compacts(input.settings) || !hasContent(behind) || !isSnapshotDue(input, behind))
+  if (!compacts(input.settings) || !hasContent(behind) || !isSnapshotDue(input, behind)) {
     return { index: 0, needsRoll: false };
+  }
   const sealed = behind.filter((segment) => isSealed(input, segment));
-  if (sealed.length === 0)
+  if (sealed.length === 0) {
     return { index: 0, needsRoll: behind.length === 1 && behind[0]?.state === "active" };
+  }
   const { goes } = heldBack(input, sealed);
   return { index: sealed[goes - 1]?.lastIndex ?? 0, needsRoll: false };
 }

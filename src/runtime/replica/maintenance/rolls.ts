@@ -50,11 +50,12 @@ export class Rolls {
   }
 
   segmentSealed(): void {
-    for (const [index, { resolve }] of this.#waiting)
+    for (const [index, { resolve }] of this.#waiting) {
       if (this.#isSealed(index)) {
         this.#waiting.delete(index);
         resolve();
       }
+    }
   }
 
   /** Rejects all waiting calls of {@link sealedAt}. */

@@ -48,8 +48,9 @@ function whyNoneIsKept(
   { compactedTo, isPurged, settings }: CleanupInput,
 ): CleanupReason {
   if (index === 0) return { reason: "empty", explanation: "the log holds no record" };
-  if (deleted.length > 0 && compactedTo >= index)
+  if (deleted.length > 0 && compactedTo >= index) {
     return { reason: "compacted", explanation: compactionRules(settings, isPurged) };
+  }
   return { reason: "deleted", explanation: "no segment that the snapshot covers is left" };
 }
 
@@ -58,39 +59,47 @@ function compactionRules(
   isPurged: boolean,
 ): string {
   const rules = ["compaction keeps the newest record of each key, and all records without a key"];
-  if (minCompactionLagMs > 0)
+  if (minCompactionLagMs > 0) {
     rules.push(`min.compaction.lag.ms keeps those of the last ${ageText(minCompactionLagMs)}`);
-  if (compactionStrategy !== "key" && !isPurged)
+  }
+  if (compactionStrategy !== "key" && !isPurged) {
     rules.push(`compaction.strategy=${compactionStrategy} may leave superseded records`);
+  }
   return rules.join("; ");
 }
 
 function whyKept(oldest: SegmentStatus, input: CleanupInput): CleanupReason {
   const { compactedTo, obstacle, settings } = input;
-  if (compacts(settings) && oldest.lastIndex > compactedTo)
+  if (compacts(settings) && oldest.lastIndex > compactedTo) {
     return obstacle ?? inProgress("compaction");
+  }
   const { reason, explanation = "" } = retentionStatusOf(input, () => [oldest])[0] ?? {};
   const waitsFor = input.plan.obstacle?.kind;
-  if (reason === "goes next" || waitsFor === "unverified")
+  if (reason === "goes next" || waitsFor === "unverified") {
     return obstacle ?? inProgress("deletion");
-  if (reason === "held back for a follower" || reason === "pinned by a transfer")
+  }
+  if (reason === "held back for a follower" || reason === "pinned by a transfer") {
     return { reason: "follower", explanation: `the oldest segment is ${reason}: ${explanation}` };
-  if (waitsFor === "early checkpoint" || waitsFor === "gap")
+  }
+  if (waitsFor === "early checkpoint" || waitsFor === "gap") {
     return { reason: "remote storage", explanation: `the oldest segment stays: ${explanation}` };
-  if (settings.remoteStorageEnable)
+  }
+  if (settings.remoteStorageEnable) {
     return {
       reason: "remote storage",
       explanation:
         "a node deletes its copy of a segment when the remote storage has it, and " +
         "local.retention.bytes or local.retention.ms is set and exceeded",
     };
-  if (input.isEmbedded)
+  }
+  if (input.isEmbedded) {
     return {
       reason: "embedded state",
       explanation:
         "a program builds its state from this log, and trims the log itself when it has saved " +
         "the state (snapshotEveryBytes)",
     };
+  }
   return {
     reason: "retained",
     explanation: `cleanup.policy=delete leaves deleting to retention and trims: ${explanation}`,

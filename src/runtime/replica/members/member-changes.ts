@@ -92,8 +92,9 @@ export class MemberChanges implements MembersApi {
     requireFeature(this.#context, "members");
     const { commitIndex, configuration } = core.status();
     const { index, membership } = configuration;
-    if (membership.outgoing !== undefined || index > commitIndex)
+    if (membership.outgoing !== undefined || index > commitIndex) {
       throw leader.refusal("membersChanging");
+    }
     return membership;
   }
 
@@ -152,10 +153,11 @@ export class MemberChanges implements MembersApi {
   async #change(present: Membership, wanted: Membership): Promise<void> {
     const described = { ...wanted, nodes: describeMembers(this.#context, wanted) };
     const problem = voterProblem(this.#context, described);
-    if (problem !== undefined)
+    if (problem !== undefined) {
       throw new LogError("UNAVAILABLE", problem, {
         hint: "start it, and wait until it has the log",
       });
+    }
     const isJoint = changeTo(present, wanted).outgoing !== undefined;
     try {
       const { index } = await this.#propose(described);
@@ -187,8 +189,9 @@ export class MemberChanges implements MembersApi {
     wanted: Membership,
   ): { readonly logged: string; readonly configured: string } | undefined {
     const { members, nodeId, options, policy } = this.#context;
-    if (!policy.managesCluster || members.peers.length > 0 || membersOf(wanted).size === 1)
+    if (!policy.managesCluster || members.peers.length > 0 || membersOf(wanted).size === 1) {
       return undefined;
+    }
     const [logged, configured] = [members.node(nodeId)?.peerAddress, options.peerAddress];
     if (logged === undefined || configured === undefined || logged === configured) return undefined;
     return { logged, configured };
@@ -270,8 +273,9 @@ export class MemberChanges implements MembersApi {
     const { clock, options } = this.#context;
     const nowMs = clock.nowMs();
     const catchUp = this.#learners.get(peer.peer);
-    if (catchUp === undefined || !isConnected(peer, nowMs, options.electionTimeoutMsMax))
+    if (catchUp === undefined || !isConnected(peer, nowMs, options.electionTimeoutMsMax)) {
       return false;
+    }
     return catchUp.isClose(nowMs, options.electionTimeoutMsMin);
   }
 
@@ -361,8 +365,9 @@ export class MemberChanges implements MembersApi {
     const { clock, core } = this.#context;
     const { lastIndex } = core.status();
     const nowMs = clock.nowMs();
-    for (const nodeId of this.#learners.keys())
+    for (const nodeId of this.#learners.keys()) {
       if (!learners.includes(nodeId)) this.#learners.delete(nodeId);
+    }
     for (const peer of peers) {
       if (!learners.includes(peer.peer)) continue;
       const catchUp = this.#learners.get(peer.peer) ?? new CatchUp(nowMs, lastIndex);
@@ -519,8 +524,9 @@ export class CatchUp {
   ): Pick<LearnerProgress, "missingBytes" | "bytesPerSecond" | "remainingMs"> {
     const [first] = this.#samples;
     const seconds = (nowMs - (first?.atMs ?? nowMs)) / 1000;
-    if (first === undefined || seconds === 0)
+    if (first === undefined || seconds === 0) {
       return { missingBytes, bytesPerSecond: 0, remainingMs: undefined };
+    }
     const caughtUp = first.missingBytes - missingBytes;
     const received = Math.max(0, caughtUp + bytesAfter(segments, first.lastIndex));
     return {

@@ -37,8 +37,9 @@ function founder(context: ReplicaContext, nodeId: NodeId): Member {
   // After a rescue the voters in the options are those of the lost cluster.
   const configured = members.peers.length > 0 ? options.voterAddresses?.get(nodeId) : undefined;
   const peerAddress = configured ?? members.peerAddress(nodeId);
-  if (peerAddress !== undefined)
+  if (peerAddress !== undefined) {
     return { nodeId, peerAddress, diskId: foundingDisk(context, nodeId) };
+  }
   throw new LogError("INVALID_ARGUMENT", `other nodes would not find ${nodeId}`, {
     hint:
       nodeId === self
@@ -93,8 +94,9 @@ export function voterProblem(context: ReplicaContext, wanted: Membership): strin
     // After a restart, the leader does not know the disk of the learner until the learner answers.
     if (learner?.state !== "replicate") return `${nodeId} cannot vote yet: it lacks the log`;
     const isNamed = known?.diskId === diskId;
-    if (!isNamed || learner.matchIndex < configuration.index)
+    if (!isNamed || learner.matchIndex < configuration.index) {
       return `${nodeId} cannot vote yet: its log does not name its disk`;
+    }
   }
   return undefined;
 }

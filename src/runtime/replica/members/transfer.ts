@@ -40,16 +40,18 @@ export class LeadershipTransfer {
    */
   request(to: NodeId | undefined): Promise<NewLeader> {
     const { core, leader, nodeId, options, members } = this.#context;
-    if (to !== undefined && !members.voters.includes(to))
+    if (to !== undefined && !members.voters.includes(to)) {
       return Promise.reject(
         new LogError("INVALID_ARGUMENT", `there is no voter ${to}`, {
           hint: `voters: ${members.voters.join(", ")}`,
         }),
       );
+    }
     if (leader.role !== "leader") return Promise.reject(leader.refusal());
     if (to === nodeId) return Promise.resolve({ leaderId: nodeId, term: leader.term });
-    if (members.peers.length === 0)
+    if (members.peers.length === 0) {
       return Promise.reject(new LogError("INVALID_ARGUMENT", `${nodeId} is the only voter`));
+    }
     if (this.#running !== undefined) return Promise.reject(leader.refusal("transferring"));
     const done = deferred<NewLeader>();
     const cancelTimer = this.#expireAfter(2 * options.electionTimeoutMsMax);
@@ -174,11 +176,14 @@ export class PreferredLeader {
         .map(({ peer }) => peer),
     );
     this.#commitIndex = commitIndex;
-    for (const nodeId of this.#healthySinceMs.keys())
+    for (const nodeId of this.#healthySinceMs.keys()) {
       if (!healthy.has(nodeId) || !better.includes(nodeId)) this.#healthySinceMs.delete(nodeId);
-    for (const nodeId of better)
-      if (healthy.has(nodeId) && !this.#healthySinceMs.has(nodeId))
+    }
+    for (const nodeId of better) {
+      if (healthy.has(nodeId) && !this.#healthySinceMs.has(nodeId)) {
         this.#healthySinceMs.set(nodeId, nowMs);
+      }
+    }
     const next = better.find(
       (nodeId) => nowMs - (this.#healthySinceMs.get(nodeId) ?? nowMs) >= this.#waitMs,
     );

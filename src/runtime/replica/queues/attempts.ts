@@ -32,8 +32,9 @@ export function afterFailure(
   if (job.step === "bury") return { ...unchanged(job), step: "park", error };
   if (retryAfterMs !== undefined) return { ...unchanged(job), error, delayMs: retryAfterMs };
   const counted = { ...unchanged(job), failures: job.failures + 1, error };
-  if (givesUp || counted.failures >= worker.maxAttempts)
+  if (givesUp || counted.failures >= worker.maxAttempts) {
     return { ...counted, step: deadStep(worker) };
+  }
   const { retryDelayMs } = worker;
   const doubledMs = retryDelayMs * 2 ** Math.min(job.failures, 32);
   const delayMs = Math.max(retryDelayMs, Math.min(doubledMs, LONGEST_DOUBLED_DELAY_MS));

@@ -41,9 +41,9 @@ export function* planCommand(queue: Queue, command: QueueCommand, limits: Comman
   const { id } = queue;
   if (command.kind === "retry") yield* retry(queue, command, limits);
   else if (command.kind === "drop") yield* drop(queue, command, limits);
-  else if (command.kind === "delete")
+  else if (command.kind === "delete") {
     yield { control: { control: "deleteQueue", id }, count: 0, isLast: true };
-  else {
+  } else {
     const settings = { ...queue.settings, ...command.settings };
     yield { control: { control: "changeQueue", id, settings }, count: 0, isLast: true };
   }
@@ -63,9 +63,11 @@ function* retry(queue: Queue, command: Retry, { logMs, name, roundJobs }: Comman
   for (const { isLast, jobs } of pagesOf(queue, named, select, roundJobs)) {
     // A job whose record was deleted cannot run again. If only such jobs are selected, `checkRetry`
     // throws, so that the caller learns why nothing was retried.
-    if (isFirst && jobs.length === 0)
-      for (const job of queue.jobs.values())
+    if (isFirst && jobs.length === 0) {
+      for (const job of queue.jobs.values()) {
         if (isSelected(job)) checkRetry(job, logStartOffset, name);
+      }
+    }
     isFirst = false;
     yield {
       control: { ...emptyDeal(queue), release: jobs.map(afterRetry) },
@@ -81,13 +83,14 @@ function checkRetry(job: OpenJob, logStartOffset: number, name: string): void {
     const message = `the job ${offset} is ${stateOf(job)}, not parked or delayed`;
     throw new LogError("INVALID_ARGUMENT", message, { hint: "it gets its next attempt by itself" });
   }
-  if (offset < logStartOffset)
+  if (offset < logStartOffset) {
     throw new LogError("OFFSET_TRIMMED", `the record of the job ${offset} is deleted`, {
       logStartOffset,
       hint:
         `\`balsa queue drop ${nameInCommand(name)} --lost\` ` +
         "gives up all jobs whose records are deleted",
     });
+  }
 }
 
 function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits): Entries {

@@ -58,7 +58,8 @@ export class HashTable {
     const old = this.#slots;
     this.#slots = new Float64Array(factor * old.length);
     this.#size = 0;
-    for (let at = 0; at < old.length; at += 2)
+    for (let at = 0; at < old.length; at += 2) {
       if (old[at] !== FREE) this.set(old[at] as number, old[at + 1] as number);
+    }
   }
 }

@@ -110,8 +110,9 @@ export class JobAssigner {
       return undefined;
     }
     if (job.step === "bury") return "dead";
-    if (!isSuspect(job))
+    if (!isSuspect(job)) {
       return this.#loads.some((load) => isLastAttempt(job, load)) ? "lastAttempt" : "retry";
+    }
     this.#drainWorkerFor(job, choices.flat());
     return "suspect";
   }
@@ -121,8 +122,9 @@ export class JobAssigner {
    * to fail, and the riskier ones that are acceptable because the job has waited long enough.
    */
   #choices(job: OpenJob, dueMs: number): readonly (readonly Load[])[] {
-    if (job.step === "bury")
+    if (job.step === "bury") {
       return [this.#loads.filter(({ worker }) => worker.options.deadLetters !== undefined)];
+    }
     if (job.failures === 0) return [this.#loads];
     const hasFailed = ({ worker }: Candidate): boolean =>
       this.#health.hasFailed(worker.holder.id, job.offset);
@@ -163,8 +165,9 @@ export class JobAssigner {
    * below half of its capacity. Several may do so only if they are at most half of the workers.
    */
   #mayReduceCapacity(load: Load, job: OpenJob): boolean {
-    if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load))
+    if (!isBelowHalfCapacity(load, capacityAfter(job, load)) || isBelowHalfCapacity(load)) {
       return true;
+    }
     const working = this.#loads.filter(({ isThrottled }) => !isThrottled);
     const reserved = working.filter((one) => isBelowHalfCapacity(one)).length;
     return reserved === 0 || 2 * (reserved + 1) <= working.length;
@@ -204,8 +207,9 @@ function isLastAttempt({ failures }: OpenJob, { worker }: Candidate): boolean {
 
 function leastBusy(loads: readonly Load[], canTake: (load: Load) => boolean): Load | undefined {
   let best: Load | undefined;
-  for (const load of loads)
+  for (const load of loads) {
     if (canTake(load) && (best === undefined || shareOf(load) < shareOf(best))) best = load;
+  }
   return best;
 }
 

@@ -232,10 +232,11 @@ export class JobDispatcher {
       sinceMs: (job) => this.pool.sinceMs(job),
       seal: (text) => this.#texts.seal(text),
     });
-    if (deal === undefined && results.length === 0)
+    if (deal === undefined && results.length === 0) {
       return this.#wakeAfter(
         Math.min(dueMs, leaseLookMs, spaceLookMs, this.#schedule.nextLookMs(moment)) - nowMs,
       );
+    }
     this.pool.served(deal?.give ?? [], nowMs);
     this.#commit(results, deal, (error) => {
       if (error !== undefined) return;
@@ -300,8 +301,9 @@ export class JobDispatcher {
    * the cached records.
    */
   #followSource(): void {
-    if (this.#reader === undefined || this.pool.connected().length === 0)
+    if (this.#reader === undefined || this.pool.connected().length === 0) {
       return this.#stopReading();
+    }
     const { jobs, limits } = this.#context.budgets;
     jobs.caching.add(this);
     const records: JobRecords =

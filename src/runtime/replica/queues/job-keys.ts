@@ -58,8 +58,9 @@ export class JobKeys {
   get newSecret(): StoredText | undefined {
     const { secret: stored = "" } = this.#queue;
     // The same secret gets another ciphertext after a change of the encryption key.
-    if (this.#compared?.stored !== stored)
+    if (this.#compared?.stored !== stored) {
       this.#compared = { stored, isSet: this.#texts.open(stored) === this.#secret };
+    }
     return this.#compared.isSet ? undefined : this.#texts.seal(this.#secret);
   }
 
@@ -80,8 +81,9 @@ export class JobKeys {
       key !== undefined &&
       this.#keyPrefixes.size < MAX_DETAILED_JOBS &&
       !this.#keyPrefixes.has(hash)
-    )
+    ) {
       this.#keyPrefixes.set(hash, Buffer.from(key.subarray(0, SHOWN_BYTES)).toString("latin1"));
+    }
     return hash;
   }
 
@@ -101,8 +103,9 @@ export class JobKeys {
     if (
       this.#keyPrefixes.size + this.#keysToRead.length < MAX_DETAILED_JOBS &&
       !this.#keyPrefixes.has(hash)
-    )
+    ) {
       this.#keysToRead.push(offset);
+    }
   }
 
   /** Called when the last unfinished job of a key has left the queue. */

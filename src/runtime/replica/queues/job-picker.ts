@@ -62,9 +62,9 @@ export class JobPicker {
     while (this.#mayStart) if (!this.#dealFrom("suspect")) break;
     while (this.#mayStart) {
       if (schedule.dealtSinceNewJob >= OPEN_JOBS_PER_NEW_JOB && this.#dealNew(opener)) continue;
-      if (this.#dealFrom("lastAttempt") || this.#dealFrom("retry") || this.#dealFrom("any"))
+      if (this.#dealFrom("lastAttempt") || this.#dealFrom("retry") || this.#dealFrom("any")) {
         schedule.dealtSinceNewJob++;
-      else if (!this.#mayStart || this.#jobsLeftToExamine === 0 || !this.#dealNew(opener)) break;
+      } else if (!this.#mayStart || this.#jobsLeftToExamine === 0 || !this.#dealNew(opener)) break;
     }
     for (const { due, lane } of this.#passedOver) schedule.lanes[lane].push(due);
   }

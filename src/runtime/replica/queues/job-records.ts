@@ -109,8 +109,9 @@ export class JobRecords implements KnownRecords {
       const record = this.#ahead.take(offset) as LogRecord;
       // Keep the records of running jobs. While the cache is less than half full, also keep those
       // of jobs without a delay.
-      if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0))
+      if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0)) {
         this.#open.add(record);
+      }
     }
     for (const offset of this.compacted) if (!jobs.has(offset)) this.compacted.delete(offset);
     // This comes last, because it may throw. A record left in the buffer would become a job again.
@@ -144,8 +145,9 @@ export class JobRecords implements KnownRecords {
     this.#open.shrink();
     // Refill the buffer only when it is less than half full, because many small refills would read
     // the same batch again and again.
-    if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset)
+    if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset) {
       this.#aheadLoop.run(this.#readAhead());
+    }
     if (!this.#openLoop.isIdle) return;
     const needed = [...new Set([...wanted, ...schedule.unknownKeys(KEYS_AT_ONCE)])];
     const offsets = needed.length > 0 ? needed : schedule.keys.takeKeysToRead(KEYS_AT_ONCE);
@@ -162,8 +164,9 @@ export class JobRecords implements KnownRecords {
     using scope = new Scope().limit(this.#scheduler, QUIET_MS);
     const reader = this.#reader();
     await within(scope.signal, reader.offsets("linearizable"));
-    if (this.#failedAt !== undefined)
+    if (this.#failedAt !== undefined) {
       await within(scope.signal, reader.read(this.#failedAt, OPEN_READ_BYTES, "local"));
+    }
   }
 
   close(): void {
@@ -250,8 +253,9 @@ export class JobRecords implements KnownRecords {
     for (const record of records) {
       if (kept.isHalfFull) return;
       const job = this.#queue.jobs.get(record.offset);
-      if (job !== undefined && stateOf(job) === "waiting" && !this.#open.has(record.offset))
+      if (job !== undefined && stateOf(job) === "waiting" && !this.#open.has(record.offset)) {
         kept.add(copyOf(record));
+      }
     }
   }
 
@@ -293,8 +297,9 @@ interface Page {
 
 /** Decodes one frame at a time, because the caller may not have room for all records. */
 function* recordsOf(frames: readonly Frame[], from: number): Iterable<LogRecord> {
-  for (const frame of frames)
+  for (const frame of frames) {
     for (const record of frameRecords(frame)) if (record.offset >= from) yield record;
+  }
 }
 
 /** Records by their offsets, in the order in which they were added. */
@@ -382,8 +387,9 @@ export async function readPage(
     const end = Math.max(nextOffset, baseOffset + recordCount);
     if (end > from) return { frames, end };
     // A read may return only entries without records. The next read continues after those entries.
-    if (run.last.index <= passedIndex)
+    if (run.last.index <= passedIndex) {
       throw new LogError("UNAVAILABLE", `offset ${from} cannot be read yet`);
+    }
     passedIndex = run.last.index;
   }
 }

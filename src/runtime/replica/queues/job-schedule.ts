@@ -127,11 +127,13 @@ export class JobSchedule {
    * still have to be added to the schedule.
    */
   nextLookMs(moment: Moment): number {
-    if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next))
+    if (this.#scheduledTo < (this.#lacksKey ? this.#keyedTo : this.#queue.next)) {
       return moment.nowMs;
+    }
     let lookMs = monotonic(this.#futureJobs.dueMs, moment);
-    for (const { dueMs } of Object.values(this.lanes))
+    for (const { dueMs } of Object.values(this.lanes)) {
       if (dueMs > moment.nowMs) lookMs = Math.min(lookMs, dueMs);
+    }
     return lookMs;
   }
 
@@ -156,8 +158,9 @@ export class JobSchedule {
    */
   scheduleNextOfKey(keyHash: number, moment: Moment, closed?: ReadonlySet<number>): void {
     const offset = this.firstOf(keyHash, closed);
-    if (offset !== undefined)
+    if (offset !== undefined) {
       this.#schedule(this.#queue.jobs.get(offset) as OpenJob, moment, moment.nowMs);
+    }
   }
 
   /**
@@ -179,8 +182,9 @@ export class JobSchedule {
    * cached, because counting may have to walk over many failed jobs that are kept for operators.
    */
   trimmed(logStartOffset: number): number {
-    if (this.#trimmed?.logStartOffset !== logStartOffset || this.#trimmed.count > 0)
+    if (this.#trimmed?.logStartOffset !== logStartOffset || this.#trimmed.count > 0) {
       this.#trimmed = { logStartOffset, count: trimmedCount(this.#queue, logStartOffset) };
+    }
     return this.#trimmed.count;
   }
 
@@ -241,8 +245,9 @@ export class JobSchedule {
   #schedule(job: OpenJob, moment: Moment, earliestMs = Number.NEGATIVE_INFINITY): void {
     if (!isWaiting(job)) return;
     const { attempt, delayMs, offset, sinceMs } = job;
-    if (isScheduled(job) && sinceMs + delayMs > moment.logMs)
+    if (isScheduled(job) && sinceMs + delayMs > moment.logMs) {
       return this.#futureJobs.push({ dueMs: sinceMs + delayMs, offset, attempt });
+    }
     const dueMs = monotonic(Math.min(sinceMs, moment.logMs) + delayMs, moment);
     this.lanes[laneOf(job)].push({ dueMs: Math.max(dueMs, earliestMs), offset, attempt });
   }

@@ -23,8 +23,9 @@ export class JobSummaries {
   forQueue(queue: Queue, nowMs: number): JobSummary {
     const { size } = queue.jobs;
     const latest = size > LARGE_QUEUE_JOBS ? this.#latest.get(queue) : undefined;
-    if (latest !== undefined && Math.abs(nowMs - latest.atMs) < size / JOBS_PER_MS)
+    if (latest !== undefined && Math.abs(nowMs - latest.atMs) < size / JOBS_PER_MS) {
       return latest.survey;
+    }
     const survey = surveyOf(queue, nowMs);
     this.#latest.set(queue, { survey, atMs: nowMs });
     return survey;

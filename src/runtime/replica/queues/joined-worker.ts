@@ -94,8 +94,9 @@ export class JoinedWorker {
   endTimeLimits(): void {
     for (const { id } of this.outcomes) {
       const delivery = this.delivered.get(id.offset);
-      if (delivery !== undefined && isSame(delivery.id, id))
+      if (delivery !== undefined && isSame(delivery.id, id)) {
         this.delivered.set(id.offset, { ...delivery, sinceMs: Number.POSITIVE_INFINITY });
+      }
     }
   }
 
@@ -130,8 +131,9 @@ export class JoinedWorker {
   /** Updates `isLost`, and returns the time at which the lease must be checked again. */
   checkLease(nowMs: number): number {
     // The heartbeats of a paused stream are not read, which is not the worker's fault.
-    if (this.stream !== undefined && this.#outcomeBytes >= this.#maxOutcomeBytes)
+    if (this.stream !== undefined && this.#outcomeBytes >= this.#maxOutcomeBytes) {
       this.#lease.renew(nowMs);
+    }
     const lookMs = this.#lease.nextLookMs(nowMs);
     this.isLost = lookMs <= nowMs;
     return this.isLost ? Number.POSITIVE_INFINITY : lookMs;

@@ -38,8 +38,9 @@ function difference(
   wanted: WantedQueue,
   { definition: queue, settings }: Queue,
 ): string | undefined {
-  if (wanted.source !== queue.source)
+  if (wanted.source !== queue.source) {
     return queue.source === undefined ? "has no source" : "reads another source";
+  }
   if (wanted.byKey !== queue.byKey) return queue.byKey ? "is ordered by key" : "has no order";
   const { window = queue.window } = wanted;
   if (wanted.id !== undefined) return undefined;
@@ -54,10 +55,11 @@ function difference(
 export function noRoom(name: string, window: number, table: QueueTable): LogError {
   const unused =
     "delete a queue that `balsa queue list` shows, with its open jobs, or use another log";
-  if (table.all().length >= MAX_QUEUES)
+  if (table.all().length >= MAX_QUEUES) {
     return new LogError("INVALID_ARGUMENT", `the log has ${MAX_QUEUES} queues already`, {
       hint: unused,
     });
+  }
   const message =
     `the queue "${name}" does not fit: its window is ${window}, and the other queues ` +
     `leave ${table.room()} of the log's ${MAX_OPEN_JOBS} open jobs`;

@@ -66,8 +66,9 @@ export class Queues implements QueuesApi {
   async join(wanted: WantedQueue, worker: JoiningWorker): Promise<WorkerSession> {
     const { id, name } = wanted;
     const known = await this.#confirmed(name);
-    if (id !== undefined && known?.id !== id)
+    if (id !== undefined && known?.id !== id) {
       throw known === undefined ? deletedQueue(name) : replacedQueue(name);
+    }
     const queue = known ?? (await this.#create(wanted, worker));
     const mismatch = optionsMismatch(wanted, queue);
     if (mismatch !== undefined) throw mismatch;

@@ -90,11 +90,12 @@ class RoundPlanner {
     const held = jobsByWorker(this.#queue);
     const jobsOf = ({ holder }: JoinedWorker): OpenJob[] =>
       (held.get(holder.id) ?? []).filter((job) => !this.#isChanged(job));
-    for (const worker of upToDate)
+    for (const worker of upToDate) {
       this.#takeBack(
         worker,
         jobsOf(worker).filter(({ offset }) => !this.#unstored.has(offset)),
       );
+    }
     const runningOn = (worker: JoinedWorker): OpenJob[] =>
       jobsOf(worker).filter((job) => this.#usesCapacity(job, worker));
     const assigner = new JobAssigner(workers, runningOn, health, nowMs);
@@ -165,8 +166,9 @@ class RoundPlanner {
     // that log up in the worker's current options, because a worker may choose another dead-letter
     // log when it reconnects.
     const log = holder.deadLetters;
-    if (log !== undefined)
+    if (log !== undefined) {
       this.#letterEnds.set(log, Math.max(this.#letterEnds.get(log) ?? 0, letterOffset + 1));
+    }
   }
 
   /**
@@ -185,8 +187,9 @@ class RoundPlanner {
       if (this.#takenBack >= roundJobs && !isLast) continue;
       if (delivery === undefined) {
         const isStuck = worker.isStuck(this.#input.sinceMs(job));
-        if (isLost || isStuck || records?.isGone(job.offset) === true)
+        if (isLost || isStuck || records?.isGone(job.offset) === true) {
           this.#release(unchanged(job));
+        }
       } else if (isLost) this.#release(afterCrash(job, holder, ranAlone));
       else if (worker.isOverdue(delivery)) this.#fail(job, timedOut(options.jobTimeoutMs), worker);
       if (!this.#released.has(job.offset)) continue;
@@ -221,8 +224,9 @@ class RoundPlanner {
     const { schedule } = this.#input;
     for (const offset of this.#closed) {
       const keyHash = schedule.keys.hashOf(this.#queue.jobs.get(offset) as OpenJob);
-      if (schedule.firstOf(keyHash) === offset)
+      if (schedule.firstOf(keyHash) === offset) {
         schedule.scheduleNextOfKey(keyHash, this.#input, this.#closed);
+      }
     }
   }
 

@@ -69,12 +69,13 @@ export class SourceSurveys {
   }
 
   refresh(sourceOf: SourceOf): Promise<void> {
-    for (const queue of this.#context.state.queues.all())
+    for (const queue of this.#context.state.queues.all()) {
       this.#lookups.start(
         queue.id,
         () => this.#survey(queue, sourceOf),
         () => this.#caches.delete(queue),
       );
+    }
     return this.#lookups.waitBriefly();
   }
 
@@ -155,8 +156,9 @@ export class SourceSurveys {
     if (keptMs === Number.POSITIVE_INFINITY) return 0;
     const { clock } = this.#context;
     const atMs = clock.nowMs();
-    if (open !== undefined && atMs - open.atMs < Math.floor(queue.jobs.size / JOBS_PER_MS))
+    if (open !== undefined && atMs - open.atMs < Math.floor(queue.jobs.size / JOBS_PER_MS)) {
       return open.expiring;
+    }
     cache.open = { expiring: countExpiring(queue, source, keptMs, clock.wallMs()), atMs };
     return cache.open.expiring;
   }

@@ -46,8 +46,9 @@ export class SpaceWait {
   }
 
   #whatWaits(): string | undefined {
-    if (lackOfSpace(this.#context, "allowance") !== undefined)
+    if (lackOfSpace(this.#context, "allowance") !== undefined) {
       return "no job can be started or closed";
+    }
     if (this.#waiting.size === 0) return undefined;
     return `${[...this.#waiting].join(" and ")} cannot be stored`;
   }

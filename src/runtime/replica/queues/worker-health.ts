@@ -83,8 +83,9 @@ export class WorkerHealth {
     this.#streaks.delete(workerId);
     this.#workersWithSuccess.add(workerId);
     this.#successes++;
-    for (const other of this.#streaks.values())
+    for (const other of this.#streaks.values()) {
       other.firstSuccessMs = Math.min(other.firstSuccessMs, sinceMs);
+    }
     const streak = this.#streakOf(offset);
     if (streak === undefined) return;
     this.#failedIn.delete(offset);
@@ -121,8 +122,9 @@ export class WorkerHealth {
     if (
       this.#workersWithSuccess.has(holder.id) ||
       (streak && this.#workersWithSuccess.has(streak.workerId))
-    )
+    ) {
       return false;
+    }
     const [oldest] = delivered.values();
     const isBusy =
       oldest !== undefined && (oldest.isEarlier ?? nowMs - oldest.sinceMs >= QUICK_FAILURE_MS);

@@ -76,8 +76,9 @@ export class WorkerPool {
   join(joining: JoiningWorker): WorkerSession {
     const { clock, random } = this.#context;
     const { id = randomInteger(random, 1, 2 ** 48), stream } = joining;
-    if (!this.#workers.has(id) && this.connected().length >= MAX_QUEUE_WORKERS)
+    if (!this.#workers.has(id) && this.connected().length >= MAX_QUEUE_WORKERS) {
       throw tooManyWorkers(this.#name);
+    }
     let worker: JoinedWorker | undefined;
     return {
       queueId: this.#queue.id,
@@ -168,8 +169,9 @@ export class WorkerPool {
   /** Triggers the failpoint `job.finished` for each successful job among the committed outcomes. */
   reachFinished(committed: ReadonlySet<Outcome>): void {
     if (this.#context.failpoint === undefined) return;
-    for (const { error, id } of committed)
+    for (const { error, id } of committed) {
       if (error === undefined) this.#failpoint("job.finished", id);
+    }
   }
 
   #failpoint(moment: "job.dealt" | "job.finished", { attempt, dead, offset }: JobId): void {

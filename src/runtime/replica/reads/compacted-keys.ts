@@ -144,11 +144,13 @@ export class CompactedKeys implements CompactedKeysApi {
 
   /** Returns an error if `newest` does not know all records below `offset`. */
   problem(offset: Offset): LogError | undefined {
-    if (this.#records !== undefined)
+    if (this.#records !== undefined) {
       return this.#position < offset ? (this.#lost ?? notRead(offset)) : undefined;
+    }
     if (this.#full !== undefined) return tooManyKeys(this.#full.limit, this.#budgets.keys.limit);
-    if (this.#context.state.settings === undefined)
+    if (this.#context.state.settings === undefined) {
       return new LogError("UNAVAILABLE", "this node does not know the settings of the log yet");
+    }
     return notCompacted(this.#context.state.settings.keyIndex);
   }
 

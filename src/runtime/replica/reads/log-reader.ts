@@ -62,8 +62,9 @@ export class LogReader {
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
     // A reader that is woken now will most likely wait again.
-    if (this.#readersWait && this.#waiters.areAllPatient && !this.#awaitsCommit)
+    if (this.#readersWait && this.#waiters.areAllPatient && !this.#awaitsCommit) {
       this.#reportReaders(false);
+    }
     const { highWatermark, logStartOffset } = this.#context.state;
     this.#waiters.advance(highWatermark);
     if (logStartOffset === this.#trimmedTo) return;
@@ -145,10 +146,11 @@ export class LogReader {
     const trail = new LookupTrail();
     const wanted =
       "offset" in target ? target.offset : await this.#recordAtTime(target.timestamp, trail);
-    if (wanted >= this.#context.state.highWatermark)
+    if (wanted >= this.#context.state.highWatermark) {
       throw new LogError("OFFSET_BEYOND_END", `there is no record at offset ${wanted} yet`, {
         hint: `the next record will get offset ${this.#context.state.highWatermark}`,
       });
+    }
     const location = await this.locate(wanted, trail);
     const { index, baseOffset, recordCount } = location;
     await this.#source.readLocated(index, trail).catch(lostAsCorrupt);
@@ -281,31 +283,35 @@ export class LogReader {
 
   /** Reads again when records moved from the log to the compacted log during the read. */
   async #retried<T>(read: () => Promise<T>): Promise<T> {
-    for (let attempt = 1; ; attempt++)
+    for (let attempt = 1; ; attempt++) {
       try {
         return await read().catch(lostAsCorrupt);
       } catch (thrown) {
         const gone = thrown instanceof LogError && thrown.code === "OFFSET_TRIMMED";
-        if (!gone || thrown.logStartOffset === this.logStartOffset || attempt === MAX_ATTEMPTS)
+        if (!gone || thrown.logStartOffset === this.logStartOffset || attempt === MAX_ATTEMPTS) {
           throw thrown;
+        }
       }
+    }
   }
 
   #checkRange(from: Offset, isPinned = false): void {
     const { logStartOffset } = this;
     const { highWatermark } = this.#context.state;
     const isKept = isPinned && from >= this.#context.log.logStartOffset;
-    if (from < logStartOffset && !isKept)
+    if (from < logStartOffset && !isKept) {
       throw new LogError(
         "OFFSET_TRIMMED",
         `offset ${from} is gone; the log starts at ${logStartOffset}`,
         { logStartOffset, hint: `read from ${logStartOffset} on` },
       );
-    if (from > highWatermark)
+    }
+    if (from > highWatermark) {
       throw new LogError("OFFSET_BEYOND_END", `offset ${from} is past the end ${highWatermark}`, {
         logStartOffset,
         hint: `the next record will get offset ${highWatermark}`,
       });
+    }
   }
 
   async #pass(consistency: Consistency, options: ReadOptions): Promise<void> {
@@ -318,10 +324,11 @@ export class LogReader {
       if (!mayServe) throw lostEntry;
     }
     if (consistency === "linearizable") await this.gate.pass();
-    else if (!this.#readable)
+    else if (!this.#readable) {
       throw new LogError("UNAVAILABLE", "this node has not learned yet what is committed", {
         hint: "it needs to hear from a leader; try again or ask another node",
       });
+    }
     const { scheduler, state } = this.#context;
     if ((options.minHighWatermark ?? 0) > state.highWatermark) this.#reportReaders(true);
     await awaitHighWatermark(this.#waiters, scheduler, options);

@@ -30,13 +30,13 @@ export class KeyHash {
       const at = 4 * round;
       let word = 0;
       if (round === wordCount) v2 ^= 0xff;
-      else if (round < wordCount - 1)
+      else if (round < wordCount - 1) {
         word =
           (key[at] as number) |
           ((key[at + 1] as number) << 8) |
           ((key[at + 2] as number) << 16) |
           ((key[at + 3] as number) << 24);
-      else if (round < wordCount) {
+      } else if (round < wordCount) {
         word = length << 24;
         for (let i = at; i < length; i++) word |= (key[i] as number) << (8 * (i - at));
       }
@@ -135,8 +135,9 @@ export class NewestRecords {
   #grow(number: number): Uint32Array {
     const old = this.#tables[number] as Uint32Array;
     const kept: number[] = [];
-    for (let slot = 0; slot < old.length; slot += SLOT_WORDS)
+    for (let slot = 0; slot < old.length; slot += SLOT_WORDS) {
       if (!isFree(old, slot) && this.#isNeeded(recordIn(old, slot))) kept.push(slot);
+    }
     let slots = FIRST_SLOTS;
     while (slots < 2 * kept.length) slots *= 2;
     const table = new Uint32Array(slots * SLOT_WORDS);

@@ -27,8 +27,9 @@ export function segmentAtTime(
     const { from, to, sinceMs } = stretch;
     if (sinceMs > timestamp) continue;
     const last = segments[to - 1]?.lastTimestamp ?? 0;
-    if (timestamp <= last)
+    if (timestamp <= last) {
       return segments.slice(from, to).find((segment) => segment.lastTimestamp >= timestamp);
+    }
     if (to === segments.length && timestamp <= nowMs) return undefined;
     missed ??= stretch;
   }
@@ -45,8 +46,9 @@ function* stretchesOf(
   let to = segments.length;
   for (let at = to - 1; at >= 0; at--) {
     const [before, segment] = [segments[at - 1], segments[at]];
-    if (before !== undefined && segment !== undefined && periodOf(before) === periodOf(segment))
+    if (before !== undefined && segment !== undefined && periodOf(before) === periodOf(segment)) {
       continue;
+    }
     const period = segment && periods[periodOf(segment)];
     yield { from: at, to, sinceMs: period?.timestamp ?? segment?.firstTimestamp ?? 0 };
     to = at;

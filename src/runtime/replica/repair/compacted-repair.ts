@@ -134,8 +134,9 @@ export class CompactedRepair {
     const wanted = lacking.filter(({ sha256 }) => !this.#files.paths.has(sha256));
     const totalBytes = bytesOf(wanted);
     const { freeBytes, low } = await this.#context.directory.space.check();
-    if (wanted.length > 0 && (low || freeBytes < totalBytes))
+    if (wanted.length > 0 && (low || freeBytes < totalBytes)) {
       throw new LogError("STORAGE_FULL", `no room for ${totalBytes} bytes`);
+    }
     const receiving = { peer, totalBytes, bytes: 0 };
     this.#receiving = receiving;
     try {

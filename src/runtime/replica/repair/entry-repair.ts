@@ -160,12 +160,14 @@ export class EntryRepair {
       if (answer === undefined) unanswered.push(peer);
       else if (answer.kind === "dontHave") deniedBy.push(peer);
       // The peer has sent the entry, or has a snapshot in its place.
-      else if (answer.kind === "have" || answer.isHeld !== true)
+      else if (answer.kind === "have" || answer.isHeld !== true) {
         return unrepaired.searched(entry, undefined);
+      }
     }
     if (answers.length === 0 && !validation.marks.isAlone) unanswered.push("the other members");
-    if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry))
+    if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry)) {
       unanswered.push(REMOTE_STORE);
+    }
     const records = await log.locateEntry(entry.index).catch(unlessLogError);
     unrepaired.searched(entry, records && { unanswered, deniedBy, records });
   }

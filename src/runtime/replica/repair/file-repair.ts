@@ -38,8 +38,9 @@ export class FileRepair {
   /** Starts a repair if anything is corrupt. */
   repairIfCorrupt(): void {
     if (this.#stopped) return;
-    for (const { file, position, what } of this.#context.compacted.corruption)
+    for (const { file, position, what } of this.#context.compacted.corruption) {
       this.#traceOnce("snapshot.damaged", { file, reason: `byte ${position}: ${what}` });
+    }
     if (!this.#context.validation.marks.isAlone && this.#isNeeded()) this.#task.wake();
   }
 
@@ -126,7 +127,8 @@ export class FileRepair {
 
   #traceOnce<Name extends TraceEventName>(event: Name, facts: FactsOf<Name>): void {
     const { size } = this.#traced;
-    if (this.#traced.add(JSON.stringify(facts)).size > size)
+    if (this.#traced.add(JSON.stringify(facts)).size > size) {
       this.#context.tracer.trace(event, facts);
+    }
   }
 }

@@ -112,11 +112,12 @@ export class UnrepairedCorruption {
   /** Returns the error for a read of a corrupt compacted file. */
   fileError(cause: LogError): LogError {
     const message = `a compacted segment is corrupt here: ${cause.message}`;
-    if (this.#areFilesLost)
+    if (this.#areFilesLost) {
       return new LogError("CORRUPT", `${message}; no other node has it`, {
         hint: this.#fixOfFiles(),
         cause,
       });
+    }
     return new LogError("UNAVAILABLE", message, {
       hint: "read from another node, or try again: it is being repaired from the other nodes",
       cause,
@@ -161,20 +162,22 @@ export class UnrepairedCorruption {
     const path = `${this.#folder(LOG_DIRECTORY)}${file}`;
     const what = `entry ${index}${offsetsText(records)} is corrupt (${path}, byte ${position})`;
     const stopsLog = !this.#isCovered(entry);
-    if (unanswered.length > 0)
+    if (unanswered.length > 0) {
       return {
         what: `${what}, and there is no answer from ${joinNames(unanswered)}`,
         fix: `make ${joinNames(unanswered)} reachable: the entry may be intact there`,
         isLost: false,
         stopsLog,
       };
-    if (stopsLog && this.#mayBeCut(entry, search))
+    }
+    if (stopsLog && this.#mayBeCut(entry, search)) {
       return {
         what: `${what}, and no other node has it`,
         fix: "wait for a leader: it cuts off an entry that was never committed",
         isLost: false,
         stopsLog,
       };
+    }
     const fix = stopsLog
       ? "the log cannot go on: restore a backup, or end it before the entry with " +
         "`balsa rescue DIR`; either way the later records are lost"

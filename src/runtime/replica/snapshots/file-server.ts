@@ -70,8 +70,9 @@ export class FileServer {
   async piece(from: NodeId, { file, position }: PieceRequest): Promise<FilePiece | undefined> {
     if (this.#stopped) return undefined;
     try {
-      if (file.kind === "checkpoint")
+      if (file.kind === "checkpoint") {
         return await this.#checkpointPiece(file.index, position, from === BACKUP_READER);
+      }
       const found = await this.#find(from, file, position);
       if (found === undefined) return undefined;
       const left = Math.max(0, found.bytes - position);
@@ -138,8 +139,9 @@ export class FileServer {
     if (end < bytes.length) {
       const cancel = this.#context.scheduler.after(KEPT_MS, () => this.#dropCheckpoint(key));
       this.#checkpoints.set(key, { bytes, cancel });
-      for (const older of [...this.#checkpoints.keys()].slice(0, -MAX_KEPT_CHECKPOINTS))
+      for (const older of [...this.#checkpoints.keys()].slice(0, -MAX_KEPT_CHECKPOINTS)) {
         this.#dropCheckpoint(older);
+      }
     }
     return { totalBytes: bytes.length, bytes: bytes.subarray(position, end) };
   }

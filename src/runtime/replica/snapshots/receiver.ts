@@ -125,13 +125,15 @@ export class SnapshotReceiver {
   async offered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink> {
     await this.#untilFree();
     const { currentTerm } = this.#context.core.status();
-    if (offer.term < currentTerm)
+    if (offer.term < currentTerm) {
       throw this.#refused(from, new LogError("ABORTED", `term ${offer.term} is over`));
+    }
     if (this.#holds(offer.last)) return this.#needless(from, offer);
     // A follower may offer a snapshot to repair its leader. Such an offer does not replace a
     // running transfer.
-    if (offer.leaderId !== from && this.#receiving !== undefined)
+    if (offer.leaderId !== from && this.#receiving !== undefined) {
       throw this.#refused(from, new LogError("BACKPRESSURE", "another one is on its way"));
+    }
     return this.#run(async (incoming) => {
       // The previous transfer may have ended meanwhile, and `begin` would delete its files.
       this.#checkFree();
@@ -213,8 +215,9 @@ export class SnapshotReceiver {
     const { from } = receiving;
     const ifCurrent = (work: (incoming: IncomingSnapshot) => Promise<void>) =>
       this.#run(async (incoming) => {
-        if (this.#receiving !== receiving)
+        if (this.#receiving !== receiving) {
           throw new LogError("ABORTED", "another transfer took its place");
+        }
         await work(incoming).catch((thrown: unknown) => {
           this.#receiving = undefined;
           throw thrown instanceof LogError ? this.#refused(from, thrown) : thrown;
@@ -243,8 +246,9 @@ export class SnapshotReceiver {
     const [first, ...rest] = await incoming.finish();
     const decoded = first?.name === CHECKPOINT_PART && decodeCheckpoint(await incoming.read(first));
     const checkpoint = decoded && decoded.kind === "valid" ? decoded.checkpoint : undefined;
-    if (checkpoint === undefined || !isSame(checkpoint.start.last, offer.last))
+    if (checkpoint === undefined || !isSame(checkpoint.start.last, offer.last)) {
       return discardCorrupt(incoming, "the snapshot holds no checkpoint of what was offered");
+    }
     const fault = checkpointFault(this.#context.state, checkpoint);
     if (fault !== undefined) return discardCorrupt(incoming, fault);
     // The files are extracted before the core knows, because nothing may fail once it decides to
@@ -346,8 +350,9 @@ export class SnapshotReceiver {
 
   #checkFree(): void {
     if (this.#stopped) throw new LogError("CLOSED", "the node is stopping");
-    if (this.#installing)
+    if (this.#installing) {
       throw new LogError("BACKPRESSURE", "another snapshot is being installed here");
+    }
     const conflict = conflictOf(this.#context);
     if (conflict !== undefined) throw new LogError("UNAVAILABLE", conflict);
   }
@@ -395,15 +400,17 @@ function checkpointFault(
   { start, state: image }: Checkpoint,
 ): string | undefined {
   const { last, nextOffset, timestamp } = start;
-  if (nextOffset > MAX_RECEIVED_NUMBER || timestamp > MAX_RECEIVED_NUMBER)
+  if (nextOffset > MAX_RECEIVED_NUMBER || timestamp > MAX_RECEIVED_NUMBER) {
     return "the checkpoint has a number that is too large";
+  }
   const tooLow = last.index >= appliedIndex && nextOffset < highWatermark;
   const tooHigh = last.index <= appliedIndex && nextOffset > highWatermark;
-  if (tooLow || tooHigh)
+  if (tooLow || tooHigh) {
     return (
       `offset ${nextOffset} follows entry ${last.index} there, ` +
       `and ${highWatermark} follows ${appliedIndex} here`
     );
+  }
   try {
     const { logStartOffset } = decodeStateImage(image);
     return logStartOffset > nextOffset ? "the checkpoint's log begins after its end" : undefined;

@@ -202,10 +202,11 @@ export class SnapshotSender {
   async #openContent(): Promise<SnapshotContent> {
     const { index } = this.#context.log.start.last;
     try {
-      if (!reachesSegments(this.#context.compacted.upTo.index, index))
+      if (!reachesSegments(this.#context.compacted.upTo.index, index)) {
         return contentOf(await this.#context.directory.checkpoints.readFile(index), [], () =>
           Promise.resolve(),
         );
+      }
       const exported = await this.#context.compacted.exportFiles();
       try {
         const checkpoint = await this.#context.directory.checkpoints.readFile(exported.index);
@@ -276,8 +277,9 @@ export class ContentSource implements SnapshotSource {
     const within = position - part.position;
     const bytes = Buffer.allocUnsafeSlow(Math.min(maxBytes, part.bytes - within));
     const filled = await file.read(bytes, within);
-    if (filled < bytes.length)
+    if (filled < bytes.length) {
       throw new LogError("CORRUPT", `${part.name} ends at ${within + filled} of ${part.bytes}`);
+    }
     return bytes;
   }
 

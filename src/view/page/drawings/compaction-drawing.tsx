@@ -18,19 +18,21 @@ import { Stepper, useSteps } from "./stepper.tsx";
  */
 export function Compactions({ viewer, node }: ToolProps) {
   const [chosen, choose] = useState<number | undefined>(undefined);
-  if (!viewer.isSimulated)
+  if (!viewer.isSimulated) {
     return <p>Only the sandbox draws a compaction. Records shows the offsets that it removed.</p>;
+  }
   const events = viewer.history.eventsBetween(-1, viewer.nowMs);
   const all = compactionsIn(events.filter((one) => one.node === node));
   const at = Math.min(chosen ?? Infinity, all.length - 1);
   const compaction = all[at];
-  if (compaction === undefined)
+  if (compaction === undefined) {
     return (
       <p>
         {node} has not compacted its log yet. A log with <code>cleanup.policy=compact</code> does so
         when enough segments are sealed. The drawing then appears here.
       </p>
     );
+  }
   const answer = viewer.layouts(node, [compaction.beforeMs, compaction.afterMs]);
   const [before, after] = answer.value ?? [];
   return (

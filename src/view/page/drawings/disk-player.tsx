@@ -30,8 +30,9 @@ const KINDS: Readonly<Record<DiskStep["kind"], string>> = {
  */
 export function DiskPlayer({ viewer }: { readonly viewer: Viewer }) {
   const recording = viewer.head?.disk;
-  if (recording === undefined || recording.steps.length === 0)
+  if (recording === undefined || recording.steps.length === 0) {
     return <p class="failure">{recording?.broken?.sentence ?? "This run has no steps."}</p>;
+  }
   return <Player recording={recording} />;
 }
 

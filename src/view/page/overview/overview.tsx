@@ -39,12 +39,13 @@ export function OverviewView({ viewer }: Props) {
     () => overview && <Tables viewer={viewer} overview={overview} filter={filter} />,
     [viewer, overview, filter],
   );
-  if (overview === undefined)
+  if (overview === undefined) {
     return (
       <p class={error === undefined ? "overview" : "overview failure"} role="status">
         {error === undefined ? "Asking the nodes …" : `The cluster cannot be checked: ${error}`}
       </p>
     );
+  }
   const time = new Date(seenMs).toTimeString().slice(0, 8);
   return (
     <div class={isStale ? "overview stale" : "overview"}>

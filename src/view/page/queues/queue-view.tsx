@@ -54,8 +54,9 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
   const { mayChange, queues, shown } = page;
   const send = async ({ id, name }: ShownQueue, change: QueueChange): Promise<void> => {
     const what = `${change.verb} ${targetOf(change, name)}`;
-    if (change.verb === "drop" && !confirm(`Really ${what}? A dropped job never runs again.`))
+    if (change.verb === "drop" && !confirm(`Really ${what}? A dropped job never runs again.`)) {
       return;
+    }
     setOutcome({ value: `Asking the nodes to ${what} …` });
     try {
       await source.changeQueue({ ...change, queue: id });

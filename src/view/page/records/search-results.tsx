@@ -85,12 +85,15 @@ function remarksOn(
   if (step === undefined || wanted === undefined || searched === undefined) return [];
   const remarks: string[] = [];
   if (wanted.from === wanted.to) remarks.push(`${query.node} has no records in that range.`);
-  if (searched.to > searched.from)
+  if (searched.to > searched.from) {
     remarks.push(`Searched on ${query.node}: offsets ${searched.from} to ${searched.to - 1}.`);
-  if (isDone && (query.to ?? query.toTime) === undefined && end > wanted.to)
+  }
+  if (isDone && (query.to ?? query.toTime) === undefined && end > wanted.to) {
     remarks.push(`The offsets from ${wanted.to} on were not searched.`);
-  if (wanted.from > (query.from ?? 0) && wanted.from <= step.logStartOffset)
+  }
+  if (wanted.from > (query.from ?? 0) && wanted.from <= step.logStartOffset) {
     remarks.push("Earlier records were deleted.");
+  }
   if (missed > 0) remarks.push(`${missed} offsets were deleted before the search reached them.`);
   return remarks;
 }

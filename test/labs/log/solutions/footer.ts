@@ -46,8 +46,9 @@ class FooterLog implements Log {
   get(name: string, position: number): { content: unknown; end: number } | undefined {
     if (position + 8 > this.disk.size(name)) return undefined;
     const frame = this.disk.read(name, position, this.numberAt(name, position + 4));
-    if (frame.length < 8 || this.crc32(frame.subarray(4)) !== this.numberAt(name, position))
+    if (frame.length < 8 || this.crc32(frame.subarray(4)) !== this.numberAt(name, position)) {
       return undefined;
+    }
     const content: unknown = JSON.parse(new TextDecoder().decode(frame.subarray(8)));
     return { content, end: position + frame.length };
   }
@@ -99,8 +100,9 @@ class FooterLog implements Log {
 
   trim() {
     if (this.covered() > this.next) this.begin(this.covered());
-    while (this.bases.length > 1 && this.bases[1]! <= this.covered())
+    while (this.bases.length > 1 && this.bases[1]! <= this.covered()) {
       this.disk.remove(nameOf(this.bases.shift()!));
+    }
   }
 
   replace(name: string, fill: (temporary: string) => void) {
@@ -113,7 +115,7 @@ class FooterLog implements Log {
   }
 
   rewrite(base: number, kept: Row[]) {
-    if (kept.length > 0)
+    if (kept.length > 0) {
       return this.replace(nameOf(base), (name) => {
         const list: Mark[] = [];
         let position = 0;
@@ -123,6 +125,7 @@ class FooterLog implements Log {
         }
         this.seal(name, position, list);
       });
+    }
     this.disk.remove(nameOf(this.bases.splice(this.bases.indexOf(base), 1)[0]!));
     this.disk.syncDirectory();
   }
@@ -146,8 +149,9 @@ class FooterLog implements Log {
     const base = this.bases.findLast((first) => first <= wanted);
     if (base === undefined || wanted < this.covered()) return undefined;
     const from = this.marksOf(base).findLast(([offset]) => offset <= wanted)?.[1];
-    for (const [[offset, key, value]] of this.rows(base, from))
+    for (const [[offset, key, value]] of this.rows(base, from)) {
       if (offset >= wanted) return offset === wanted ? { key, value } : undefined;
+    }
     return undefined;
   }
 

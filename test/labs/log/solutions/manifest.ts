@@ -91,8 +91,9 @@ class ManifestLog implements Log {
 
   load() {
     const used = new Set(this.manifest.segments.map(({ file }) => file));
-    for (const file of this.disk.list())
+    for (const file of this.disk.list()) {
       if (file.startsWith("data") && !used.has(file)) this.disk.remove(file);
+    }
     this.tail = this.parse<Row>(this.last().file);
     this.size = bytesOf(this.tail.map(this.lineOf).join("")).length;
   }

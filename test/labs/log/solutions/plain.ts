@@ -46,11 +46,13 @@ class PlainLog implements Log {
     this.bases.sort((a, b) => a - b);
     if (this.bases.length === 0) this.begin(0);
     else this.recover();
-    if (names.includes("snapshot"))
+    if (names.includes("snapshot")) {
       this.saved = JSON.parse(decoder.decode(disk.read("snapshot", 0, disk.size("snapshot"))));
+    }
     this.dropCovered();
-    for (const base of this.bases.slice(0, -1))
+    for (const base of this.bases.slice(0, -1)) {
       if (!names.includes(`${base}.index`)) this.writeIndex(base);
+    }
   }
 
   get base(): number {
@@ -184,8 +186,9 @@ class PlainLog implements Log {
   dropCovered() {
     const covered = this.saved?.offset ?? 0;
     if (covered > this.nextOffset()) this.begin(covered);
-    while (this.bases.length > 1 && this.bases[1]! <= covered)
+    while (this.bases.length > 1 && this.bases[1]! <= covered) {
       this.removeSegment(this.bases.shift()!);
+    }
   }
 
   snapshot() {
@@ -194,8 +197,9 @@ class PlainLog implements Log {
 
   compact(before: number) {
     const newest = new Map<string, number>();
-    for (const base of this.bases)
+    for (const base of this.bases) {
       for (const { key, offset } of this.scan(base)) if (offset < before) newest.set(key, offset);
+    }
     const isNeeded = ({ key, value, offset }: Frame) =>
       newest.get(key) === offset && (value !== null || offset >= (this.saved?.offset ?? Infinity));
     const closed = this.bases.filter((_, at) => (this.bases[at + 1] ?? Infinity) <= before);

@@ -83,8 +83,9 @@ class PlainNode implements RaftNode {
     this.votes = [this.id];
     this.resetTimer();
     const { term, lastIndex: lastLogIndex, lastTerm: lastLogTerm } = this;
-    for (const peer of this.peers)
+    for (const peer of this.peers) {
       this.host.send(peer, { type: "RequestVote", term, lastLogIndex, lastLogTerm });
+    }
   }
 
   receive(from: string, message: Message) {
@@ -141,8 +142,9 @@ class PlainNode implements RaftNode {
   replicate(peer: string) {
     const { term, base: snapshot, commitIndex: leaderCommit } = this;
     const prevLogIndex = this.nextIndex[peer]! - 1;
-    if (snapshot && prevLogIndex < this.baseIndex)
+    if (snapshot && prevLogIndex < this.baseIndex) {
       return this.host.send(peer, { type: "InstallSnapshot", term, snapshot });
+    }
     const prevLogTerm = this.termAt(prevLogIndex)!;
     const entries = this.log.slice(prevLogIndex - this.baseIndex);
     const type = "AppendEntries";

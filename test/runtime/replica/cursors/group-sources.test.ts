@@ -50,10 +50,11 @@ describe("a group with a source", () => {
     const { cursors } = (await cluster.leader()).defaultLog.replica();
     const { epoch, id } = await cluster.result(cursors.open("group", "g", { source: orders }));
     await cluster.result(cursors.move(id, epoch, Offset(70)));
-    for (const source of [undefined, "", other])
+    for (const source of [undefined, "", other]) {
       await expect(cluster.result(cursors.seek("g", Offset(0), source))).rejects.toThrow(
         "the group g has another source",
       );
+    }
     expect(cursors.find("group", "g")).toMatchObject({ next: 70, source: orders });
   });
 });

@@ -47,8 +47,9 @@ describe("A node whose disk is nearly full", () => {
     expect(ledBy(leader)).toBe(3);
     fill(leader);
     await cluster.until("it leads nothing", () => ledBy(leader) === 0, 4000);
-    for (const id of ids)
+    for (const id of ids) {
       expect(await append(await cluster.leaderOf(id))).toHaveProperty("offset", 0);
+    }
     const { transfer } = (await cluster.leadingLog()).replica();
     const before = terms();
     await simulation.runFor(25_000);

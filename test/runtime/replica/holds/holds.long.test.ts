@@ -63,8 +63,9 @@ describe("retention.bytes", () => {
       const { cursors } = await replicaOf(SOURCE);
       const { epoch, id } = await cluster.result(cursors.open("group", "slow"));
       await set({ ...settings, retentionBytes: 9000 });
-      for (let commit = 0; commit < 150; commit++)
+      for (let commit = 0; commit < 150; commit++) {
         await cluster.result(cursors.move(id, epoch, Offset(0)));
+      }
       expect(await settledStart()).toBe(0);
       await restart();
       expect(await settledStart()).toBe(0);
@@ -82,8 +83,9 @@ describe("retention.bytes", () => {
     const { cursors } = await replicaOf(SOURCE);
     const { epoch, id } = await cluster.result(cursors.open("group", "fast"));
     await set({ retentionBytes: 9000 });
-    for (let commit = 0; commit < 100; commit++)
+    for (let commit = 0; commit < 100; commit++) {
       await cluster.result(cursors.move(id, epoch, Offset(2)));
+    }
     expect(await settledStart()).toBe(0);
     muted.add(other);
     await restart();
@@ -192,8 +194,9 @@ describe("retention.keep.unprocessed", () => {
     await cluster.result((await replicaOf(other)).settings.change(KEEP));
     const host = await cluster.follower();
     simulation.kill(host);
-    for (const path of filesOf(host, other).filter((one) => one.includes("hard-state")))
+    for (const path of filesOf(host, other).filter((one) => one.includes("hard-state"))) {
       host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
+    }
     await cluster.restarted(host);
     await simulation.runFor(2000);
     await cluster.result((await replicaOf(SOURCE)).transfer.request(host.nodeId));

@@ -22,7 +22,7 @@ describe("the key index on a faulty disk", () => {
       /sync.*keys$/,
       /unlink.*keys/,
     ];
-    for (const place of places)
+    for (const place of places) {
       for (const side of ["before", "after"] as const) {
         const host = await cluster.follower();
         void host.disk.stopAtOperation(place, side);
@@ -34,6 +34,7 @@ describe("the key index on a faulty disk", () => {
         await cluster.restarted(host);
         await cluster.indexed();
       }
+    }
     await cluster.expectRight();
     await simulation.runFor(1000);
     // No unfinished or replaced file stays behind.

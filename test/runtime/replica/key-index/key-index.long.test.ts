@@ -141,9 +141,11 @@ describe("a log with key.index", () => {
         const path = cluster.keyFiles(host)[0] as string;
         if (fault === "flipped") host.disk.flip(path, 4100);
         else if (fault === "cut") host.disk.cut(path, 5000);
-        else
-          for (const one of cluster.keyFiles(host).slice(0, fault === "missing" ? 1 : 99))
+        else {
+          for (const one of cluster.keyFiles(host).slice(0, fault === "missing" ? 1 : 99)) {
             host.disk.remove(one);
+          }
+        }
         if (other === undefined) continue;
         const source = other.host(host.nodeId);
         for (const one of other.keyFiles(source)) host.disk.put(one, source.disk.readFile(one));

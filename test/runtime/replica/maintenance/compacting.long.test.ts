@@ -29,9 +29,10 @@ describe("compaction", () => {
       expect(records.length).toBeLessThan(100);
       expect(new Set(records.map(({ offset }) => offset)).size).toBe(records.length);
       const read = new Map<string | undefined, string>();
-      for (const { key, value } of records)
+      for (const { key, value } of records) {
         if (value === undefined) read.delete(key);
         else read.set(key, value);
+      }
       expect(read).toEqual(map);
       expect(node.defaultLog.status().segments[0]?.firstIndex).toBeGreaterThan(1);
     }

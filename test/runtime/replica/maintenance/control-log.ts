@@ -61,8 +61,9 @@ export class ControlLog {
 
   segments() {
     const found: { lastIndex: LogIndex; state: string }[] = [];
-    for (let last = 3; last < this.tail.last.index; last += 3)
+    for (let last = 3; last < this.tail.last.index; last += 3) {
       found.push({ lastIndex: LogIndex(last), state: "sealed" });
+    }
     return found;
   }
 

@@ -24,11 +24,14 @@ function corruptOnDisk(host: SimHost, { footer }: { readonly footer: boolean }):
 
 async function removeCheckpoints(host: SimHost): Promise<void> {
   const fileSystem = host.disk.mount();
-  for (const path of host.disk.files())
+  for (const path of host.disk.files()) {
     if (path.endsWith(".checkpoint")) await fileSystem.unlink(path);
-  for (const path of host.disk.files())
-    if (path.endsWith("identity.0"))
+  }
+  for (const path of host.disk.files()) {
+    if (path.endsWith("identity.0")) {
       await fileSystem.syncDirectory(path.replace("identity.0", "snapshots"));
+    }
+  }
   host.disk.kill();
 }
 

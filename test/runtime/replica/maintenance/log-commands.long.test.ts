@@ -28,8 +28,9 @@ describe("an operator", () => {
       other.defaultLog.replica().maintenance.roll(),
       other.defaultLog.replica().maintenance.triggerSnapshot(),
     ];
-    for (const asked of asks)
+    for (const asked of asks) {
       await expect(cluster.result(asked)).rejects.toMatchObject({ code: "NOT_LEADER" });
+    }
     expect(other.defaultLog.replica().settings.current()).toEqual(settings.current());
   });
 

@@ -96,8 +96,9 @@ describe("segments without records, before the first record", () => {
     await cluster.append("first", "record");
     await cluster.restarted(host);
     await cluster.agreed();
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(await cluster.records(node)).toEqual([{ offset: 0, key: "first", value: "record" }]);
+    }
     expect(host.halted).toBeUndefined();
   });
 });
@@ -137,11 +138,12 @@ describe("an active segment", () => {
     const cluster = await SmallCluster.started(4, { segmentMs: 10_000 });
     await cluster.fill(3);
     await cluster.simulation.runFor(60_000);
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(node.defaultLog.status().segments.map(({ state }) => state)).toEqual([
         "sealed",
         "active",
       ]);
+    }
   });
 });
 

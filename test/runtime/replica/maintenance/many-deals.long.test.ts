@@ -24,8 +24,9 @@ async function withQueue(settings: Partial<LogSettings> = {}) {
   await cluster.result(proposals.appendMaintenance([{ control: "createQueue", queue, next: 0 }]));
   const deal = async (count: number, bytes: number): Promise<void> => {
     const entry = dealOf(bytes);
-    for (let done = 0; done < count; done++)
+    for (let done = 0; done < count; done++) {
       await cluster.result(proposals.appendMaintenance([entry]));
+    }
   };
   const logBytes = () => log.status().segments.reduce((sum, { bytes }) => sum + bytes, 0);
   return { cluster, log, reader, deal, logBytes };

@@ -88,10 +88,13 @@ async function restoredFrom(
     nodes,
     random: seededRandom(4),
   });
-  for (const { nodeId, disk: own } of hosts)
-    for (const path of disk.files())
-      if (path.startsWith(`new/${nodeId}/`))
+  for (const { nodeId, disk: own } of hosts) {
+    for (const path of disk.files()) {
+      if (path.startsWith(`new/${nodeId}/`)) {
         own.put(path.replace(`new/${nodeId}`, "data"), disk.readFile(path));
+      }
+    }
+  }
   for (const host of hosts) restored.simulation.start(host);
   return restored;
 }
@@ -262,10 +265,12 @@ async function expectRestored(restored: RemoteCluster, from: number, end: number
   await restored.agreed();
   const { clusterId } = (await restored.leader()).defaultLog.status();
   const own = objectsOf(restored, clusterId);
-  for (const name of restored.store.objects.keys())
+  for (const name of restored.store.objects.keys()) {
     if (!own.includes(name)) restored.store.objects.delete(name);
-  for (const node of restored.nodes)
+  }
+  for (const node of restored.nodes) {
     expect(await restored.offsetsOf(node)).toEqual(upTo(end + 10).slice(from));
+  }
 }
 
 describe("a store with objects from before and after cluster version 12", () => {

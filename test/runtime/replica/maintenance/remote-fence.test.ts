@@ -51,8 +51,9 @@ describe("an old copy that leads while its cluster is down", () => {
 
     killAll(cluster);
     putBack(real, alone);
-    for (const host of what === "members" ? [alone, spare] : [alone])
+    for (const host of what === "members" ? [alone, spare] : [alone]) {
       cluster.simulation.start(host);
+    }
     await trim();
     await cluster.until("the real cluster deletes objects", () => deleted().length > 0);
   });

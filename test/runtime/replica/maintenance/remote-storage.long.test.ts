@@ -156,9 +156,11 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
     await cluster.agreed();
-    for (const { disk } of cluster.simulation.hosts)
-      for (const path of disk.files().filter((one) => /log\/0+\.log$/.test(one)))
+    for (const { disk } of cluster.simulation.hosts) {
+      for (const path of disk.files().filter((one) => /log\/0+\.log$/.test(one))) {
         disk.flip(path, Buffer.from(disk.readFile(path)).indexOf("xxx"));
+      }
+    }
     for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();
@@ -200,8 +202,9 @@ describe("a log with remote storage", () => {
         .some(({ object, segment }) => segment.lastIndex === index && object !== undefined),
     );
     await cluster.simulation.runFor(20_000);
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(node.defaultLog.status().segments[0]?.baseOffset).toBe(0);
+    }
   });
 
   it("reports a leader that has no store", async () => {
@@ -276,8 +279,9 @@ it("copies segments again after the advised trim over a gap", async () => {
   await cluster.fill(100);
   await cluster.moved();
   // No known fault leaves a gap, so the nodes are made to forget all objects but the first.
-  for (const { remote } of cluster.openLogs.map((one) => one.replica().state))
+  for (const { remote } of cluster.openLogs.map((one) => one.replica().state)) {
     Object.assign(remote ?? {}, { segments: remote?.segments.slice(0, 1) });
+  }
   await cluster.fill(30);
   const log = await cluster.leadingLog();
   const advised = () => /--before-offset (\d+) --log default`/.exec(log.problems()[0]?.what ?? "");

@@ -44,8 +44,9 @@ class Storm {
       if (host?.process.alive !== true) continue;
       if (simulation.random.next() < 0.5) simulation.kill(host);
       else simulation.crash(host, randomOutcomes(simulation.random));
-      if (simulation.random.next() < 0.6)
+      if (simulation.random.next() < 0.6) {
         await this.#append(randomInteger(simulation.random, 1, 60));
+      }
       await simulation.runFor(randomInteger(simulation.random, 0, 3000));
       simulation.start(host);
       await simulation.runFor(randomInteger(simulation.random, 0, 1500));
@@ -90,8 +91,9 @@ describe.each(POLICIES)("the log survives repeated crashes under %s", (_policy, 
       const newest = logs.map((log) => new Map(log.map(({ key, value }) => [key, value])));
       expect(newest[1], `seed ${seed}`).toEqual(newest[0]);
       expect(newest[2], `seed ${seed}`).toEqual(newest[0]);
-      if (settings.cleanupPolicy === "compact")
+      if (settings.cleanupPolicy === "compact") {
         expect(newest[0], `seed ${seed}`).toEqual(storm.newest);
+      }
       const kept = nodes.map(
         (node) => node.defaultLog.replica().maintenance.retentionStatus().length,
       );

@@ -41,8 +41,9 @@ class Clocks extends SmallCluster {
     await this.append("key", "value");
     const sinceMs = simulation.time.nowMs;
     const isGone = () => this.starts.includes(1);
-    for (let round = 0; round < 8 && !(await simulation.runUntil(isGone, everyMs)); round++)
+    for (let round = 0; round < 8 && !(await simulation.runUntil(isGone, everyMs)); round++) {
       await disturb(round);
+    }
     return Math.round((simulation.time.nowMs - sinceMs) / 1000);
   }
 

@@ -48,8 +48,9 @@ describe("the removal of one of three voters", () => {
       await simulation.runFor(3000);
       await cluster.result(admin.transferLeadership(next.nodeId));
       await cluster.result(admin.removeMember(leader.nodeId));
-      for (const log of simulation.logs)
+      for (const log of simulation.logs) {
         expect(log.configuration.membership.voters).not.toContain(leader.nodeId);
+      }
     },
   );
 
@@ -62,8 +63,9 @@ describe("the removal of one of three voters", () => {
     const startMs = simulation.time.nowMs;
     await cluster.result(admin.removeMember(third.nodeId));
     expect(simulation.time.nowMs - startMs).toBeLessThan(2500);
-    for (const log of simulation.logs)
+    for (const log of simulation.logs) {
       expect(log.configuration.membership.voters).not.toContain(third.nodeId);
+    }
   });
 
   it("is not begun in a named log that another voter has just stopped answering", async () => {
@@ -72,8 +74,9 @@ describe("the removal of one of three voters", () => {
       traced: () => {
         const { outgoing, voters } = simulation.membership;
         if (outgoing !== undefined || voters.length === 3) return;
-        for (const log of simulation.liveLogs)
+        for (const log of simulation.liveLogs) {
           third.node?.find(log.id)?.recoveredReplica?.core.hold();
+        }
       },
     });
     admin.removeMember(next.nodeId).catch(() => undefined);

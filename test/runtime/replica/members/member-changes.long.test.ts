@@ -164,8 +164,9 @@ describe("a change of members", () => {
     const cluster = await SmallCluster.started(4, {}, { nodes: 4 });
     const leader = await cluster.leader();
     const voters = ["n1", "n2", "n3", "n4"].slice(0, 3);
-    for (const { nodeId } of cluster.nodes)
+    for (const { nodeId } of cluster.nodes) {
       if (nodeId !== leader.nodeId) cluster.simulation.kill(cluster.host(nodeId));
+    }
     await expect(
       cluster.result(leader.defaultLog.replica().members.change({ voters })),
     ).rejects.toMatchObject({

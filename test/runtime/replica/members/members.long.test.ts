@@ -250,8 +250,9 @@ describe("a cluster whose members change", () => {
 
     const n1 = cluster.host("n1");
     corrupt(n1, '"voters":["n1","n2","n4"]');
-    for (const path of n1.disk.files())
+    for (const path of n1.disk.files()) {
       if (!hasCheckpoint && path.endsWith(".checkpoint")) n1.disk.remove(path);
+    }
     // Both founded the cluster, with n2: they would be a majority.
     for (const nodeId of ["n1", "n3"]) await cluster.restarted(cluster.host(nodeId));
     await cluster.simulation.runFor(5000);
@@ -300,7 +301,8 @@ describe("a cluster whose members change", () => {
     for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
     for (const host of cluster.simulation.hosts) await cluster.restarted(host);
     await cluster.append("k", "after");
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(membersOf(node)).toMatchObject({ voters: ["n1", "n2", "n3"], learners: ["n4"] });
+    }
   });
 });

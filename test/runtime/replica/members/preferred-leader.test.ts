@@ -9,8 +9,9 @@ it("forgets a preferred leader's failures once it has led for five minutes", () 
   let nowMs = 0;
   const waitMs = (): number => {
     const fromMs = nowMs;
-    while (!preference.choose(nowMs, ["n2"], [peer as PeerProgressStatus], LogIndex(1)))
+    while (!preference.choose(nowMs, ["n2"], [peer as PeerProgressStatus], LogIndex(1))) {
       nowMs += 1000;
+    }
     preference.handedOver(nowMs);
     return nowMs - fromMs;
   };

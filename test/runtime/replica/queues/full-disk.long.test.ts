@@ -69,8 +69,9 @@ describe("A queue on nearly full disks", () => {
 
     for (const { disk } of simulation.hosts) disk.capacityBytes = Infinity;
     await simulation.runFor(4000);
-    for (const log of ["results", "dead"])
+    for (const log of ["results", "dead"]) {
       expect((await cluster.result(client.log(log).offsets())).highWatermark).toBe(1);
+    }
     expect([runs.length, reporters().length]).toEqual([6, 0]);
     expect(notices.at(-1)).toContain("no longer waits");
     await cluster.result(Promise.all([queue.close(), working]));
@@ -93,8 +94,9 @@ describe("A queue on nearly full disks", () => {
     const stop = new AbortController();
     const offsets: number[] = [];
     const read = async () => {
-      for await (const { offset } of client.group("mail", { signal: stop.signal }))
+      for await (const { offset } of client.group("mail", { signal: stop.signal })) {
         offsets.push(offset);
+      }
     };
     const reading = read();
     await cluster.until("it has committed", () => replica.cursors.all()[0]?.next === 3);
@@ -120,8 +122,9 @@ describe("A queue on nearly full disks", () => {
       const { cluster, simulation } = await withBacklog(30);
       const leader = cluster.host((await cluster.leader()).nodeId);
       const markBytes = lowBytes(simulation.options);
-      for (const host of simulation.hosts)
+      for (const host of simulation.hosts) {
         if ((host === leader) === (tight === "leader")) leaveFree(host, 0.625 * markBytes);
+      }
       await simulation.runFor(2000);
       const worker = await RawWorker.join(cluster, { maxAttempts: 1000, places: 30 });
       for (let round = 0; round < 100; round++) {
@@ -130,8 +133,9 @@ describe("A queue on nearly full disks", () => {
       }
       expect(worker.closed.length).toBeGreaterThan(5);
       expect(worker.closed.length).toBeLessThan(60);
-      for (const { disk } of simulation.hosts)
+      for (const { disk } of simulation.hosts) {
         expect(disk.freeBytes).toBeGreaterThan(markBytes / 4);
+      }
       expect(worker.waitsForSpace).toMatch(/^no job can be started or closed, because too little/);
       simulation.kill(leader);
       await cluster.restarted(leader);

@@ -12,8 +12,9 @@ it("reads a backlog in a few large pieces, and not once for each deal", async ()
   const record = { key: undefined, value: Buffer.alloc(100), headers: [] };
   const payload = encodeRecordBatch(Array.from({ length: places }, () => record));
   const batch = { payload, recordCount: places, producer: undefined };
-  for (let done = 0; done < batches; done++)
+  for (let done = 0; done < batches; done++) {
     await cluster.result(new Promise((settle) => proposals.append(batch, settle)));
+  }
   using reads = vi.spyOn(LogReader.prototype, "read");
   const worker = await RawWorker.join(cluster, { places });
   for (let done = 0; done < batches * places; done += places) {

@@ -113,8 +113,9 @@ describe("Beside thousands of waiting jobs", () => {
     const limits = { ...drawLimits(seededRandom(1)), ...NODE_LIMITS, openJobs: 2000 };
     const { add, cluster, status } = await started({ nodes: 1, limits });
     await add(3000, () => "busy");
-    for (const queue of ["jobs", "other"])
+    for (const queue of ["jobs", "other"]) {
       await RawWorker.join(cluster, { queue, byKey: true, places: 2 });
+    }
     const both = [await status(), await status("other")];
     expect(both.map((one) => [one?.queue.jobs.size, one?.isOverBudget()])).toEqual([
       [2000, true],

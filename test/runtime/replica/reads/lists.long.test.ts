@@ -67,10 +67,12 @@ describe("lists by prefix and gets", () => {
         );
         const refusal = new LogError("UNAVAILABLE", "ask another node");
         for (const spy of refusals) spy?.mockRejectedValue(refusal);
-        for (const prefix of ["", "1", "1/", "7/3", "none"])
+        for (const prefix of ["", "1", "1/", "7/3", "none"]) {
           expect(await cluster.result(entriesOf(view, prefix))).toEqual(expectedOf(prefix));
-        for (const key of ["1/0", "1/1", "5/2", "11/5"])
+        }
+        for (const key of ["1/0", "1/1", "5/2", "11/5"]) {
           expect(await cluster.result(view.get(key))).toBe(expected.get(key)?.[1]);
+        }
         vi.restoreAllMocks();
       }
     };
@@ -126,8 +128,9 @@ describe("lists by prefix and gets", () => {
   it("read only the parts of the log that hold the keys", async () => {
     const large = { snapshotMaxRecordBytes: 1 << 30 };
     const { cluster, view, change, expectedOf } = await keyedCluster({ nodes: 1 }, large);
-    for (let at = 0; at < 200; at++)
+    for (let at = 0; at < 200; at++) {
       await cluster.result(change([[`${at % 50}/${at}`, "x".repeat(1000)]]));
+    }
     await cluster.result(view.ready());
     const read = vi.spyOn((await cluster.leader()).defaultLog.replica().reader, "read");
     expect(await cluster.result(entriesOf(view, "7/"))).toEqual(expectedOf("7/"));

@@ -27,9 +27,10 @@ describe("ordered keys", () => {
     const change = fc.tuple(name, fc.constantFrom(0, 0, 200, 900, 5000), fc.nat(3));
     const property = fc.property(fc.array(change, { size: "large" }), name, (changes, last) => {
       const { known, add, withPrefix } = knownKeys();
-      for (const [start, length, kind] of changes)
+      for (const [start, length, kind] of changes) {
         if (kind === 0) known.delete(start.padEnd(length, "."));
         else add(start.padEnd(length, "."));
+      }
       for (let length = 0; length <= last.length; length++) {
         const prefix = last.slice(0, length);
         expect(new Set(withPrefix(prefix)?.filter((one) => known.has(one)))).toEqual(

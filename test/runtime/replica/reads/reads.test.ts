@@ -370,8 +370,9 @@ class ShrinkingLog {
   }
 
   async read(first: LogIndex): Promise<FrameRun> {
-    if (first <= this.start.last.index)
+    if (first <= this.start.last.index) {
       throw new LogError("OFFSET_TRIMMED", "gone", { logStartOffset: this.logStartOffset });
+    }
     await Promise.resolve();
     this.meanwhile();
     return runOf(first);

@@ -193,8 +193,9 @@ describe("an entry of a sealed segment that no node has intact", () => {
       leader.defaultLog.replica().cursors.open("producer", "import"),
     );
     leader.defaultLog.replica().proposals.openProducer(id, epoch);
-    for (let sequence = 0; sequence < 60; sequence++)
+    for (let sequence = 0; sequence < 60; sequence++) {
       await bench.appendOnce(leader, { id, epoch, sequence });
+    }
     await bench.corrupt([await bench.indexOf(3)]);
     await bench.startAll();
     await bench.lost();

@@ -158,8 +158,9 @@ describe("a node whose compacted log is corrupt", () => {
 
   it("continues without the corrupt file when no node has it any more", async () => {
     const cluster = await compacted(45);
-    for (const host of cluster.simulation.hosts)
+    for (const host of cluster.simulation.hosts) {
       host.disk.flip(pathsOf(host, "compacted")[0] ?? "", 120);
+    }
     await cluster.until("all have noticed", () =>
       cluster.simulation.hosts.every((host) => told(cluster, host, "snapshot.damaged").length > 0),
     );
@@ -253,7 +254,8 @@ describe("a node without an intact checkpoint to start from", () => {
     const { cluster, host } = await trimmed(48, { ports });
     await cluster.restarted(host);
     expect(host.halted).toMatchObject({ kind: "corruption" });
-    for (const path of pathsOf(host, "checkpoint"))
+    for (const path of pathsOf(host, "checkpoint")) {
       expect(host.halted?.message).toContain(path.split("/").at(-1));
+    }
   });
 });

@@ -231,10 +231,11 @@ function entries(): ReadEntry[] {
 
 function trace(): TraceEvent[] {
   const trace = new TraceBuilder();
-  for (const node of NODES)
+  for (const node of NODES) {
     trace
       .add(10, node, 0, "node.started", { incarnation: 1 })
       .add(20, node, 0, "log.opened", { lastIndex: 0, terms: FORMED });
+  }
   trace.add(100, "n1", 1, "election.won", { term: 1 });
   for (const node of ["n2", "n3"]) trace.add(110, node, 1, "leader.followed", { leaderId: "n1" });
   for (const index of [1, 2, 3]) trace.replicate(index * 100, 1, index, NODES);

@@ -228,8 +228,9 @@ export const LIFE: readonly OptionOverrides[] = [
         outcome: "acknowledged",
         offset: 5,
       });
-      for (const log of run.logs)
+      for (const log of run.logs) {
         log.entries.push({ index: 7, term: 2, chain: 702, baseOffset: 5, values: ["a1-1-0"] });
+      }
       Object.assign(run, {
         names: [{ nodeId: "n1", appliedIndex: 7, names: [{ kind: "group", name: "g", next: 6 }] }],
       });
@@ -292,8 +293,9 @@ export const LIFE: readonly OptionOverrides[] = [
     check: "stamps",
     title: "timestamps fall within a time period",
     plant: broken((run) => {
-      for (const log of run.logs)
+      for (const log of run.logs) {
         log.entries = log.entries.map((entry) => ({ ...entry, timestamp: 100 - entry.index }));
+      }
     }),
     message: "n1: entry 2 is stamped 1 ms too early",
   },
@@ -337,8 +339,9 @@ export const LIFE: readonly OptionOverrides[] = [
     title: "a deletion is gone, and a record that it deleted is not",
     plant: compacted((run) => {
       change(run.appends, 3, { deletes: [true] });
-      for (const log of run.logs)
+      for (const log of run.logs) {
         log.entries.splice(1, 1, { index: 2, term: 1, chain: 201, baseOffset: 0, values: ["a"] });
+      }
       for (const log of run.logs) log.entries.sort((a, b) => a.baseOffset - b.baseOffset);
     }),
     message: "n1 has a at 0, and not d, which deletes it",

@@ -50,8 +50,9 @@ export const STABILITY: readonly OptionOverrides[] = [
         },
         offset: 5,
       });
-      for (const log of run.logs)
+      for (const log of run.logs) {
         log.entries.push({ index: 7, term: 2, chain: 702, baseOffset: 5, values: ["g"] });
+      }
     }),
     message: "a one-way cut from 3000 to 6000 ms stops everything: none of 1 appends",
   },

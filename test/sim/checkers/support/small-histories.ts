@@ -121,28 +121,34 @@ function perturb(run: Run, { kind, at, by }: Perturbation): void {
   const entries = logs[0]?.entries ?? [];
   const batches = entries.map(({ values }) => values);
   const picked = batches[at % Math.max(1, batches.length)];
-  if (kind === "call later")
+  if (kind === "call later") {
     replace(run, operation, { invokedMs: (operation?.invokedMs ?? 0) + by });
-  if (kind === "answer earlier")
+  }
+  if (kind === "answer earlier") {
     replace(run, operation, { settledMs: (operation?.settledMs ?? 0) - by });
+  }
   if (kind === "all of it later") replace(run, operation, moved(operation, by));
   if (kind === "all of it earlier") replace(run, operation, moved(operation, -by));
-  if (kind === "other offset" && append?.offset !== undefined)
+  if (kind === "other offset" && append?.offset !== undefined) {
     replace(run, append, { offset: Math.max(0, append.offset - 3 + by) });
+  }
   if (kind === "other watermark" && read?.answer !== undefined) {
     const highWatermark = Math.max(0, read.answer.highWatermark - 3 + by);
     const values = read.answer.values.slice(0, Math.max(0, highWatermark - read.from));
     replace(run, read, { answer: { ...read.answer, highWatermark, values } });
   }
-  if (kind === "other value" && read?.answer !== undefined && read.answer.values.length > 0)
+  if (kind === "other value" && read?.answer !== undefined && read.answer.values.length > 0) {
     replace(run, read, { answer: { ...read.answer, values: [`v${by}-0`] } });
-  if ((kind === "swap entries" || kind === "other order") && batches.length > 1)
+  }
+  if ((kind === "swap entries" || kind === "other order") && batches.length > 1) {
     batches.push(...batches.splice(at % (batches.length - 1), 1));
+  }
   if (kind === "other order") tellAsItLies(run, batches);
   if (kind === "drop entry") batches.splice(at % Math.max(1, batches.length), 1);
   if (kind === "repeat entry" && picked !== undefined) batches.push(picked);
-  if (kind === "other outcome" && append !== undefined)
+  if (kind === "other outcome" && append !== undefined) {
     replace(run, append, { outcome: "failed", offset: undefined });
+  }
   entries.length = 0;
   for (const values of batches) entries.push(entryAfter(entries, values));
 }
@@ -155,14 +161,17 @@ function moved(operation: AppendOperation | ReadOperation | undefined, byMs: num
 /** All answers agree with the log, so only their times can contradict it. */
 function tellAsItLies(run: Run, batches: readonly (readonly string[])[]): void {
   const log = batches.flat();
-  for (const append of [...run.appends])
-    if (append.offset !== undefined)
+  for (const append of [...run.appends]) {
+    if (append.offset !== undefined) {
       replace(run, append, { offset: log.indexOf(append.values[0] ?? "") });
-  for (const read of [...run.reads])
+    }
+  }
+  for (const read of [...run.reads]) {
     if (read.answer !== undefined) {
       const values = log.slice(read.from, read.answer.highWatermark);
       replace(run, read, { answer: { ...read.answer, values } });
     }
+  }
 }
 
 /** No answer may precede its call, because no driver records such a history. */

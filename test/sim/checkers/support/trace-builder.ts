@@ -40,8 +40,9 @@ export class TraceBuilder {
     index: number,
     [leader, ...others]: readonly [NodeId, ...NodeId[]],
   ): this {
-    for (const node of [leader, ...others])
+    for (const node of [leader, ...others]) {
       this.append(time, node, term, index).sync(time + 1, node, term, index);
+    }
     this.commit(time + 2, leader, term, index);
     this.add(time + 2, leader, term, "append.acknowledged", { upTo: index, ofTerm: term });
     for (const node of others) this.commit(time + 3, node, term, index);

@@ -111,14 +111,16 @@ async function watch(read: Read): Promise<void> {
 
   const seen: Seen[] = [];
   try {
-    for await (const { key, offset, value } of view.watch(options))
+    for await (const { key, offset, value } of view.watch(options)) {
       seen.push({ key, offset, value });
+    }
   } catch (thrown) {
     // The times of removed records are gone too, so a time just after them may be refused.
     const first = isByTime ? Math.max(0, from - 1) : from;
     const oracle = read.oracle();
-    if (isTrimmed(thrown) && (oracle.mayLackTombstones(first) || oracle.mayBeTrimmed(first)))
+    if (isTrimmed(thrown) && (oracle.mayLackTombstones(first) || oracle.mayBeTrimmed(first))) {
       return;
+    }
     throw thrown;
   }
 

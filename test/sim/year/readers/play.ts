@@ -120,8 +120,9 @@ async function missSnapshot(site: Site, log: ToldLog, shape: Shape): Promise<voi
   await write(site, log, shape);
   await appendRecords(site, log, shape);
   await snapshot(site, log);
-  if (!isCompacted(log) && !log.settings.remoteStorageEnable)
+  if (!isCompacted(log) && !log.settings.remoteStorageEnable) {
     await trim(site, log, log.records.length);
+  }
   await appendRecords(site, log, shape);
   await site.sleep(REST_MS);
 
@@ -168,7 +169,8 @@ async function purge(site: Site, log: ToldLog): Promise<void> {
   await snapshot(site, log);
   await site.sleep(REST_MS);
   if (!isCompacted(log)) return;
-  for (const record of sentTo(log))
+  for (const record of sentTo(log)) {
     record.isPurged = record.replacedAt !== undefined && record.value !== null;
+  }
   site.note("purge", log.name);
 }

@@ -170,9 +170,11 @@ function recordsOf(frame: Frame): SourceRecord[] {
 /** What a reader who applies `records` in order ends with. */
 export function viewOf(records: readonly SourceRecord[]): Map<string, string> {
   const view = new Map<string, string>();
-  for (const { key, value } of records)
-    if (key !== undefined)
+  for (const { key, value } of records) {
+    if (key !== undefined) {
       if (value === undefined) view.delete(key);
       else view.set(key, value);
+    }
+  }
   return view;
 }

@@ -63,8 +63,9 @@ export class SourceLog {
     );
     this.#chain = frame.header.chain;
     this.#frames.push(frame);
-    for (const write of writes)
+    for (const write of writes) {
       this.records.push({ ...write, offset: this.nextOffset, timestamp: this.timestamp });
+    }
     return this;
   }
 

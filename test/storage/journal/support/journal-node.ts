@@ -91,8 +91,9 @@ export class JournalNode {
   async start(slots = TINY_SLOTS): Promise<this> {
     await this.openDefault();
     for (const id of this.named.list.logs.keys()) await this.open(id);
-    for (const [id, { mayBeDeleted }] of this.#before)
+    for (const [id, { mayBeDeleted }] of this.#before) {
       expect(mayBeDeleted, `the log ${id} is missing`).toBe(true);
+    }
     this.#before.clear();
     await this.startJournal(slots);
     return this;
@@ -106,8 +107,9 @@ export class JournalNode {
       space: { lowBytes: 0, reserveBytes: 0 },
       budgets,
     });
-    if (root.identity.current.cluster === undefined)
+    if (root.identity.current.cluster === undefined) {
       await root.identity.update((identity) => ({ ...identity, cluster: CLUSTER }));
+    }
     const diskForgot = async (reason: string) => void this.forgot.push(reason);
     const named = new NamedDirectories(this.#fileSystem, "data", root, {
       diskForgot,
@@ -249,8 +251,9 @@ export async function fullJournal() {
   const node = await newNode(disk);
   await node.append(100, A);
   const resume = node.stall(segmentsOf(A));
-  for (let records = 0; records < TINY_SLOTS; records++)
+  for (let records = 0; records < TINY_SLOTS; records++) {
     if (node.log(B).isDurable) await node.append(TWO_SLOTS, B);
+  }
   expect(node.journal.isFull).toBe(true);
   return { disk, node, resume };
 }

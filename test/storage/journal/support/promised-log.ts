@@ -72,8 +72,9 @@ export class PromisedLog extends Heard {
     const start = log.start.last.index;
     const isFound = (state: State) =>
       state.start === start && this.#chainAt(state.last) === state.chain;
-    if (states.length > 0 && !states.some(isFound))
+    if (states.length > 0 && !states.some(isFound)) {
       throw new Error(`found ${start + 1} to ${this.last}, promised ${JSON.stringify(states)}`);
+    }
     const strangers = this.#frames.filter(({ header }) => !appended.has(header.chain));
     expect(strangers.map(({ header }) => header.index)).toEqual([]);
     expect(log.faulty).toEqual([]);

@@ -113,7 +113,7 @@ export async function look(
 }
 
 async function readEach(log: WriteAheadLog, frames: readonly Frame[]): Promise<void> {
-  for (let index = 1; index <= log.tail.last.index; index++)
+  for (let index = 1; index <= log.tail.last.index; index++) {
     try {
       const { chunks } = await log.read(index as LogIndex, 1, index as LogIndex);
       expect(Buffer.concat(chunks).equals(frameAt(frames, index))).toBe(true);
@@ -122,6 +122,7 @@ async function readEach(log: WriteAheadLog, frames: readonly Frame[]): Promise<v
       expect(thrown.code).toBe("CORRUPT");
       expect(log.faulty.map((entry) => entry.index)).toContain(index);
     }
+  }
 }
 
 async function expectRepaired(disk: SimDisk, mount: FileSystem, bytes: Buffer): Promise<void> {

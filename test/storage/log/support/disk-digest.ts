@@ -15,8 +15,9 @@ function digestOfFile(bytes: Uint8Array): string {
 /** Two disks have the same digest if they have the same files and the same unsynced changes. */
 export function digestOf(disk: SimDisk): string {
   const parts: string[] = [];
-  for (const path of disk.files())
+  for (const path of disk.files()) {
     parts.push(path, digestOfFile(disk.readFile(path)), digestOfFile(disk.readDurable(path)));
+  }
   for (const { label } of [...disk.pendingChanges(), ...disk.pendingEntries()]) parts.push(label);
   return createHash("sha1").update(parts.join("\n")).digest("hex");
 }

@@ -111,11 +111,12 @@ export class TrackedPrefix extends Heard {
   }
 
   async prune(keeps: (index: number) => boolean): Promise<void> {
-    for (const index of [...this.saved])
+    for (const index of [...this.saved]) {
       if (!keeps(index)) {
         this.saved.delete(index);
         this.begun.add(index);
       }
+    }
     await this.opened.data.checkpoints.prune(keeps);
   }
 
@@ -181,12 +182,14 @@ export async function expectOneSimulation(disk: SimDisk, tracked: TrackedPrefix)
     const beginning = bytesOf(frames.slice(0, found.length)).equals(bytesOf(found));
     return same && beginning && found.length >= owed;
   });
-  if (matches.length === 0)
+  if (matches.length === 0) {
     expect.fail(`begins after ${log.start.last.index}, has ${found.length} entries`);
+  }
   expectCheckpoints(first, tracked);
   expectNoStrangers(disk, log);
-  for await (const { file, what } of verifyDataDirectory(disk.fork().mount(), "data"))
+  for await (const { file, what } of verifyDataDirectory(disk.fork().mount(), "data")) {
     expect.fail(`verify: ${file}: ${what}`);
+  }
 
   const lost = disk.fork();
   lost.crash(ALL_LOST);
@@ -207,8 +210,9 @@ function expectCheckpoints({ data: { checkpoints } }: OpenLog, tracked: TrackedP
   for (const { file, corruption } of listed) expect(corruption, file).toBe(undefined);
   const found = listed.map(({ index }) => index);
   for (const index of tracked.saved) expect(found).toContain(index);
-  for (const index of found)
+  for (const index of found) {
     if (!tracked.saved.has(index) && !tracked.begun.has(index)) expect.fail(`checkpoint ${index}`);
+  }
 }
 
 function expectNoStrangers(disk: SimDisk, log: WriteAheadLog): void {
@@ -274,12 +278,13 @@ async function crashesOfRecovery(
     await openLog(fileSystem);
   };
   const isTried = (boundary: string) => isSampled(`${rest.label} ${boundary}`);
-  for await (const recovery of everyBoundary(() => undefined, reopen, disk, isTried))
+  for await (const recovery of everyBoundary(() => undefined, reopen, disk, isTried)) {
     for (const end of sampledOutcomes(recovery.disk, rest.limits)) {
       if (!isNew(rest.seen, end.disk, tracked)) continue;
       const label = `${rest.label}; recovery ${recovery.label}; ${end.label}`;
       await judged(label, expectOneSimulation(end.disk, tracked));
     }
+  }
 }
 
 /** Different crashes often leave the same bytes and guarantees, so only one of them is checked. */

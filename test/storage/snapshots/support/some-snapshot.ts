@@ -46,6 +46,7 @@ export async function stage(
   until = content.length,
   pieceBytes = 300,
 ): Promise<void> {
-  for (let at = await incoming.begin(offer); at < until; at += pieceBytes)
+  for (let at = await incoming.begin(offer); at < until; at += pieceBytes) {
     await incoming.write(at, content.slice(at, Math.min(at + pieceBytes, until)));
+  }
 }

@@ -62,8 +62,10 @@ export async function connectThrough(
       'give the addresses of members, as "127.0.0.1:7101" or ["127.0.0.1:7101"]',
     );
   }
+
   usageWarnings.checkOptions("connect()", given, CLIENT_OPTIONS);
   usageWarnings.checkOptions("connect(…, options)", call, { ...CALL_OPTIONS, ...IDENTITY });
+
   // `connect(address, { tls })` clearly asks for TLS, and must not connect without it.
   const misplaced = call as Identity | null;
   const { tls = misplaced?.tls, token = misplaced?.token } = given;
@@ -72,6 +74,7 @@ export async function connectThrough(
   checkIdentity({ tls, token });
   refuseOtherLog(given);
   refuseOtherLog(call);
+
   // Load the service definition here. In the first call, a failure to load it would look like a
   // node that does not answer.
   logService();
@@ -145,6 +148,7 @@ export function readEndpoints(given: unknown): readonly string[] {
       hint: "name at least one member, as in 127.0.0.1:7101",
     });
   }
+
   for (const endpoint of endpoints) {
     const port = Number(ADDRESS.exec(endpoint)?.[2]);
     if (!(port >= 1 && port <= 65_535)) {

@@ -87,6 +87,7 @@ export async function openClient(
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
   const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1), isFixed);
+
   const closing = new AbortController();
   // Every pending call adds a listener, so a large number of them is not a leak.
   allowManyListeners(closing.signal);
@@ -95,6 +96,7 @@ export async function openClient(
     network.close();
   };
   network.onLost?.(end);
+
   const binding = new ClusterBinding({ network, scheduler, endpoints, clusterId, end });
   const shared = {
     endpoints,
@@ -106,8 +108,10 @@ export async function openClient(
   };
   const learnMembers = (address: string): Promise<boolean> => learnMembersAt(context, address);
   const context = firstContext({ ...ports, ...shared, learnMembers }, binding);
+
   const news = new MemberNews();
   network.onMembersChanged?.((address) => news.announced(address));
+
   try {
     const spare = await firstContact(context, binding, call);
     void followMembers(context, news, spare);
@@ -115,6 +119,7 @@ export async function openClient(
     network.close();
     throw thrown;
   }
+
   return new LogClient(context, new OpenWriters(), end);
 }
 
@@ -124,11 +129,13 @@ function firstContext(
   cluster: ClusterBinding,
 ): ClientContext {
   const { scheduler, endpoints } = shared;
+
   const forLog = (name: string, id?: string): ClientContext => {
     if (checkLog(name, id) === DEFAULT_LOG_NAME) return first;
     const binding = new LogBinding(cluster, scheduler, name, id);
     return { ...shared, endpoints: endpoints.forLog(), binding, forLog, seenEnd: 0 };
   };
+
   const binding = new LogBinding(cluster, scheduler, DEFAULT_LOG_NAME);
   const first = { ...shared, binding, forLog, seenEnd: 0 };
   return first;
@@ -211,6 +218,7 @@ async function firstContact(
   using scope = new Scope()
     .follow(options.signal)
     .limit(scheduler, options.timeoutMs ?? CONNECT_TIMEOUT_MS);
+
   let isOver = false;
   const ask = async (address: string): Promise<void> => {
     const retries = new Retries(context, "member");
@@ -221,11 +229,13 @@ async function firstContact(
         const error = binding.failed(address, thrown);
         const isSilent = error.code === "UNAVAILABLE" && clock.nowMs() - startedMs >= SILENT_MS;
         if (!isSilent || isFailure(error.message, "refused")) throw error;
+
         await retries.pause(error, scope.signal);
         if (scope.signal.aborted) throw error;
       }
     }
   };
+
   const answers = endpoints.addresses.map(ask);
   try {
     await Promise.any(answers);
@@ -238,12 +248,14 @@ async function firstContact(
     // Further attempts would outlive the client, and keep its process from ending.
     isOver = true;
   }
+
   if (binding.mayMissMembers) {
     // The first answer may come from an old copy of a node, which only a later member can show.
     using others = new Scope().follow(scope.signal).limit(scheduler, OTHER_ENDPOINTS_MS);
     await within(others.signal, Promise.allSettled(answers)).catch(() => undefined);
     if (scope.error?.code === "ABORTED") throw scope.error;
   }
+
   if (endpoints.given.length > 1) return [];
   const asked = membersBy(context, endpoints.anyMember()).catch(() => []);
   const spare = await within(scope.signal, asked).catch(() => []);
@@ -277,20 +289,24 @@ async function followMembers(
   let delayMs = FIRST_MEMBERS_DELAY_MS;
   let asked: string | undefined;
   let hasLearned = false;
+
   for (;;) {
     const announcer = await news.next(delayMs, context);
     if (closing.aborted) return;
     delayMs = MEMBERS_EVERY_MS;
+
     const { addresses } = endpoints;
     const inTurn =
       asked === undefined ? addresses.indexOf(endpoints.anyMember()) : addresses.indexOf(asked) + 1;
     const first = announcer === undefined ? inTurn : Math.max(0, addresses.indexOf(announcer));
+
     for (asked of [...addresses.slice(first), ...addresses.slice(0, first)]) {
       if (closing.aborted) return;
       if (!(await learnMembersAt(context, asked))) continue;
       hasLearned = true;
       break;
     }
+
     if (!hasLearned) endpoints.learned([...endpoints.addresses, ...spare]);
   }
 }
@@ -315,13 +331,16 @@ async function membersBy(context: ClientContext, address: string): Promise<reado
   using scope = new Scope()
     .follow(closing)
     .limit(scheduler, MEMBERS_TIMEOUT_MS, binding.congestion(address));
+
   const channel = await binding.channel(address, scope.signal);
   const { members } = await channel.unary("Members", { local: true }, scope.signal);
   const named = members
     .map(({ clientAddress }) => clientAddress)
     .filter((one) => one !== "" && !ANY_ADDRESS.test(one));
+
   const isKept = (known: string) => named.includes(known) || endpoints.given.includes(known);
   if (endpoints.addresses.every(isKept)) return named;
+
   const { nodes } = await channel.unary("Status", { cluster: false, brief: true }, scope.signal);
   return nodes[0]?.role === "leader" ? named : [...endpoints.addresses, ...named];
 }
@@ -354,15 +373,18 @@ class MemberNews {
 function noAnswer(addresses: readonly string[], errors: readonly LogError[]): LogError {
   const mismatch = errors.findLast(({ code }) => code === "CLUSTER_MISMATCH");
   if (mismatch !== undefined) return mismatch;
+
   const [first] = errors;
   const isCertain = (error: LogError) => isFinal(error) || reasonOf(error) === "noTls";
   if (first !== undefined && errors.every(isCertain)) return first;
+
   const message = `no member answers at ${addresses.join(", ")}`;
   const other = errors.find((error) => !isFailure(error.message, "refused"));
   if (other === undefined) {
     const hint = "is the cluster up? `balsa cluster up` starts one; --endpoints names another";
     return new LogError("UNAVAILABLE", message, { hint, cause: first });
   }
+
   const hint =
     other.hint ??
     "check the address, and what lies between (a firewall, a proxy); a node with TLS needs tls.ca";

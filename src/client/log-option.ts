@@ -15,6 +15,7 @@ export function refuseOtherLog(options: object | undefined, own: string = DEFAUL
       hint: 'write them as { name: value }; client.log("orders") is the handle for another log',
     });
   }
+
   const log = isHandle(given?.log) ? given.log.name : given?.log;
   if (typeof log !== "string" || log === own) return;
   throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {

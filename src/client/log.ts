@@ -166,6 +166,7 @@ export class LogHandle implements Log {
         () => `knows only the event "leader", and takes ${JSON.stringify(event)} for it.`,
       );
     }
+
     this.#context.endpoints.onLeader(listener, (thrown) => {
       const { message } = LogError.from(thrown);
       const text = () => `has a listener that failed: ${message}. Catch errors in the listener.`;

@@ -108,6 +108,7 @@ export function encodeInputs<V>(
       hint: `a batch has 1 to ${MAX_BATCH_RECORDS} records`,
     });
   }
+
   // A program's codec may write every value into the same buffer.
   const copies = inputs.length > 1 && codec !== (plainValues as unknown);
   const records: BatchRecord[] = [];
@@ -124,6 +125,7 @@ export function encodeInputs<V>(
     const where = `record ${records.length + 1} of the batch`;
     throw new LogError("INVALID_ARGUMENT", `${where}: ${message}`, { hint, cause });
   }
+
   records.forEach(checkRecord);
   const payload = encodeRecordBatch(records);
   if (payload.length > MAX_BATCH_BYTES) throw batchTooLarge(payload.length);
@@ -164,15 +166,18 @@ export function toBatchRecord<V>(
   if (typeof input === "string" || isBytes(input)) {
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
   }
+
   if (Array.isArray(input)) {
     throw invalid("the record is an array", "appendBatch(records) appends several records");
   }
   if (typeof input !== "object" || input === null || isOtherBytes(input)) {
     throw invalid(`the record is ${kindOf(input)}`, isOtherBytes(input) ? BYTES_HINT : RECORD_HINT);
   }
+
   const { key, value, headers, createTime } = input;
   const hasValidTime = createTime === undefined || isCreateTime(createTime);
   if (value === undefined) throw noValue(input);
+
   let hasOthers = false;
   for (const name in input) {
     if (name === "value" || name === "key" || name === "headers") continue;
@@ -182,6 +187,7 @@ export function toBatchRecord<V>(
     }
     hasOthers = true;
   }
+
   if (typeof (input as { readonly log?: unknown }).log === "string") {
     throw invalid('a record has no "log"', `${RECORD_HINT}; client.log(name) chooses the log`);
   }
@@ -190,6 +196,7 @@ export function toBatchRecord<V>(
     const hasTime = hasValidTime && "createTime" in input;
     mistakes?.checkFields(input, hasTime ? { ...known, createTime: true } : known);
   }
+
   return {
     key: key === undefined || key === null ? undefined : bytesOf(key, "the key"),
     value: value === null ? undefined : encode(value, codec),
@@ -219,6 +226,7 @@ function encode<V>(value: V, codec: Codec<V>): Uint8Array {
     const message = `the codec cannot encode the value: ${messageOf(cause)}`;
     throw new LogError("INVALID_ARGUMENT", message, { cause });
   }
+
   if (isBytes(encoded)) return encoded;
   throw invalid(
     `the codec made ${kindOf(encoded)} of the value`,
@@ -263,6 +271,7 @@ function wellFormed(string: string, what: string): string {
 
 function wireHeaders(headers: unknown): readonly RecordHeader[] {
   if (headers === undefined || headers === null) return NO_WIRE_HEADERS;
+
   const hint = 'headers are an object or a Map: { source: "shop" }';
   if (
     typeof headers !== "object" ||
@@ -270,6 +279,7 @@ function wireHeaders(headers: unknown): readonly RecordHeader[] {
   ) {
     throw invalid(`the headers are ${kindOf(headers)}`, hint);
   }
+
   const pairs: unknown[] =
     Symbol.iterator in headers ? [...(headers as Iterable<unknown>)] : Object.entries(headers);
   return pairs.map((pair) => {
@@ -298,6 +308,7 @@ export function addRecords<V>(
   const batch = frameBatch(frame);
   const skip = Math.max(0, from - header.baseOffset);
   const end = Math.min(batch.length, to - header.baseOffset);
+
   for (let i = skip; i < end; i++) {
     const { key, value, headers, createTime } = batch[i] as BatchRecord;
     const { producer } = header;

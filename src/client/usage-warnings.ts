@@ -93,12 +93,14 @@ export class UsageWarnings {
       const text = () => `ignores ${kindOf(given)} as ${place}. Write { ${listOf(names)} }.`;
       return this.report(call, path, text);
     }
+
     let hasUnknown = false;
     for (const name in given) {
       const rule = Object.hasOwn(names, name) ? names[name] : undefined;
       if (rule === undefined) hasUnknown = true;
       else if (rule !== true) this.#checkValue(call, path + name, given[name], rule);
     }
+
     // The program may pass a record, an entry or an acknowledgement in place of `{ offset }`.
     const isPlace = hasUnknown && "offset" in names && ("term" in given || "value" in given);
     if (isPlace) return;
@@ -110,6 +112,7 @@ export class UsageWarnings {
   checkFields(record: object, names: AnyNames): void {
     const fields = this.#newNames("a record", record as Record<string, unknown>, names, "");
     if (fields.length === 0) return;
+
     const meant = nearestOf(fields, names);
     const verb = fields.length === 1 ? "is" : "are";
     const delay = fields.find((field) => field === "delayMs" || field === "runAt");
@@ -136,6 +139,7 @@ export class UsageWarnings {
     const checked = methods.map(([name, method]) => {
       const call = `${prefix}${name}()`;
       const rules = signatures[name as keyof Api] as readonly Rule[];
+
       const checkedMethod = (...args: unknown[]): unknown => {
         for (const [at, rule] of rules.entries()) {
           if (typeof rule !== "object" || typeof args[at] === "string") continue;
@@ -147,12 +151,14 @@ export class UsageWarnings {
       };
       return [name, checkedMethod];
     });
+
     return Object.fromEntries(checked) as Api;
   }
 
   #checkValue(call: string, name: string, value: unknown, rule: Exclude<Rule, true>): void {
     if (rule === "opaque" || value === undefined || value === null) return;
     if (rule === "time") return this.#checkTime(call, name, value);
+
     const choices = rule === "boolean" ? undefined : (rule["oneOf"] as AnyNames | undefined);
     if (rule !== "boolean" && choices === undefined) {
       // An option with nested names may also be a string or a boolean: `from: "end"`, `retry:
@@ -162,6 +168,7 @@ export class UsageWarnings {
       }
       return;
     }
+
     const isText = typeof value === "string";
     if (choices ? isText && Object.hasOwn(choices, value) : typeof value === "boolean") return;
     this.report(call, name, () => {
@@ -241,6 +248,7 @@ export function rejectUnknownOptions(
     const place = path === "" ? `the options of ${call} are` : `${path.slice(0, -1)} is`;
     throw invalid(`${place} ${kindOf(given)}`, `write { ${listOf(names)} }`);
   }
+
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined) continue;
     const rule = Object.hasOwn(names, name) ? names[name] : undefined;
@@ -250,6 +258,7 @@ export function rejectUnknownOptions(
         adviceFor(name, names) ?? `The names are ${listOf(names)}.`,
       );
     }
+
     if (typeof rule !== "object") continue;
     const choices = rule["oneOf"] as AnyNames | undefined;
     if (choices === undefined) {

@@ -22,21 +22,27 @@ import type { Configuration, TermRun } from "./types.ts";
 /** Handles an AppendEntries RPC at the receiver (Figure 2; section 5.3). */
 export function recvAppendEntries(state: RaftState, from: NodeId, message: AppendEntries): void {
   if (message.term < state.hardState.currentTerm) return rejectOldLeader(state, from);
+
   const leader = followLeader(state, from, message.term);
   const newRound = message.readRound > leader.readRound;
   leader.readRound = Math.max(leader.readRound, message.readRound);
+
   // A snapshot is replacing the log that the message refers to.
   if (state.installing !== undefined) return acknowledge(state, leader);
+
   const conflict = findConflict(state, message);
   // A rejected message proves nothing about what is committed here (Figure 2).
   if (conflict !== undefined) return acknowledge(state, leader, conflict);
+
   const last = larger(storeEntries(state, message), verifiedByCommit(state, message));
   leader.verifiedIndex = larger(leader.verifiedIndex, last);
+
   // Commit only verified entries: the rest of this log may come from another leader (Figure 2).
   const follower = { commitIndex: state.commitIndex, lastIndex: state.log.lastIndex };
   const committed = followerCommit(follower, message.leaderCommit, leader.verifiedIndex);
   const isNewCommit = committed > state.commitIndex;
   if (isNewCommit) commitTo(state, committed as LogIndex);
+
   if (newRound) acknowledge(state, leader);
   else if (message.entries.length > 0) acknowledgeAppend(state, leader, last);
   else if (!isNewCommit || hasNews(state, leader)) acknowledge(state, leader);
@@ -49,10 +55,12 @@ function findConflict(
 ): AppendConflict | undefined {
   if (prevLogIndex < log.prev.index) return undefined;
   if (matches(log, prevLogIndex, prevLogTerm)) return undefined;
+
   const term = log.termAt(prevLogIndex);
   if (term === undefined) {
     return { prevLogIndex, conflictTerm: undefined, conflictIndex: next(log.lastIndex) };
   }
+
   assert(
     prevLogIndex > commitIndex,
     `entry ${prevLogIndex} is committed here and another one at its leader`,
@@ -80,12 +88,14 @@ function storeEntries(state: RaftState, message: AppendEntries): LogIndex {
   const { log } = state;
   const conflict = firstConflict(log, overlapOf(log, message));
   if (conflict !== undefined) truncateConflict(state, conflict as LogIndex);
+
   const fresh: TermRun[] = [];
   let last = message.prevLogIndex;
   for (const { term, count } of message.entries) {
     last = plus(last, count);
     if (last > log.lastIndex) fresh.push({ term, count: Math.min(count, last - log.lastIndex) });
   }
+
   if (fresh.length > 0) append(state, fresh, message.configurations);
   followConfiguration(state);
   return last;
@@ -133,6 +143,7 @@ export function acknowledge(
   const { disk, hardState, installing, log, nowMs, outbox } = state;
   leader.repliedMs = nowMs;
   leader.repliedMatch = durableMatch(state, leader);
+
   outbox.send(
     leader.leaderId,
     {
@@ -226,10 +237,12 @@ export function recvAppendEntriesResult(
   if (role.role !== "leader" || result.term < hardState.currentTerm) return;
   const follower = role.followers.get(from);
   if (follower === undefined) return;
+
   follower.answered(nowMs, result);
   if (result.conflict === undefined) follower.matched(result.matchIndex, role.reads.started);
   else recordConflict(state, role, from, follower, result.conflict, result.readRound);
   follower.corruptFrom(result.firstFaulty);
+
   advanceCommitIndex(state, role);
   confirmReads(state, role);
   replicateTo(state, role, from, follower);
@@ -250,6 +263,7 @@ function recordConflict(
     // acknowledged, so the leader sends them again.
     if (!countsForQuorum(state, from)) follower.reset(next(conflict.prevLogIndex));
   }
+
   if (follower.isFresh(conflict.prevLogIndex)) follower.probeAt(backtrackIndex(state, conflict));
 }
 

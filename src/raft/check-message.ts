@@ -28,6 +28,7 @@ export function checkMessage(
   message: ReceivedMessage,
 ): Refusal | undefined {
   if (!hasRoom(message)) return "a number in it is too large";
+
   switch (message.type) {
     case "RequestVote":
       return checkRequestVote(state, from, message);
@@ -80,6 +81,7 @@ function checkRequestVote(
   if (candidateId !== from) return "it asks for a vote for another node";
   // A request from an older term is answered with the newer term, whatever else it contains.
   if (term < hardState.currentTerm) return undefined;
+
   // The term of a candidate is newer than its last entry.
   if (lastLogTerm >= term || !isEntryId({ index, term: lastLogTerm })) {
     return `no candidate of term ${term} has a log that ends with ${index}@${lastLogTerm}`;
@@ -108,10 +110,12 @@ function checkAppendEntries(
   const { entries, leaderId, prevLogIndex, prevLogTerm, term } = message;
   if (leaderId !== from) return "it speaks for another leader";
   if (term < state.hardState.currentTerm) return undefined;
+
   const prev = { index: prevLogIndex, term: prevLogTerm };
   if (prevLogTerm > term || !isEntryId(prev)) {
     return `no leader of term ${term} has an entry ${prevLogIndex}@${prevLogTerm}`;
   }
+
   return (
     checkRuns(message) ??
     checkOneLeader(state, from, term) ??
@@ -154,6 +158,7 @@ function checkHeld(
 ): Refusal | undefined {
   const shared = smaller(sharedIndex(state, from, term), state.log.lastIndex);
   if (prev.index <= shared && differs(state, prev)) return otherEntry(state, prev);
+
   let first = next(prev.index);
   for (const run of entries) {
     const last = smaller(plus(first, run.count - 1), shared);
@@ -164,6 +169,7 @@ function checkHeld(
     }
     first = plus(first, run.count);
   }
+
   return undefined;
 }
 
@@ -200,6 +206,7 @@ function checkAppendEntriesResult(
 ): string | undefined {
   if (role.role !== "leader" || term !== hardState.currentTerm) return undefined;
   if (!role.followers.has(from)) return undefined;
+
   if (matchIndex > log.lastIndex) {
     return `it matches entry ${matchIndex}, and its leader's log ends with ${log.lastIndex}`;
   }
@@ -207,6 +214,7 @@ function checkAppendEntriesResult(
     return `it echoes round ${readRound}, and ${role.reads.started} have begun`;
   }
   if (firstFaulty === 0) return "it reports a corrupt entry 0";
+
   if (conflict === undefined) return undefined;
   const { conflictIndex, conflictTerm = ZERO_INDEX, prevLogIndex } = conflict;
   if (prevLogIndex > log.lastIndex || conflictIndex < 1 || conflictIndex > prevLogIndex) {
@@ -225,10 +233,12 @@ function checkInstallSnapshot(
   }
   // `recvInstallSnapshot` decides about entries that a follower returns.
   if (leaderId !== from || term < state.hardState.currentTerm) return undefined;
+
   const committed = knownCommit(state);
   const committedTerm = state.log.termAt(committed) ?? 0;
   if (last.index > committed && last.term < committedTerm) {
     return `it ends with term ${last.term}, and term ${committedTerm} is committed before that`;
   }
+
   return checkOneLeader(state, from, term) ?? checkHeld(state, from, term, last, []);
 }

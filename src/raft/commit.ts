@@ -33,10 +33,12 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): void 
   if (isStorageFull(state, role, proposals)) {
     return reject(state, 0, "storageFull", state.config.nodeId);
   }
+
   const membership = proposals[0]?.membership;
   if (membership !== undefined && !mayChangeTo(state, membership)) {
     return reject(state, 0, "membersChanging", state.config.nodeId);
   }
+
   const { count, bytes } = acceptable(state, role, proposals);
   if (count > 0) appendGroup(state, role, count, bytes, membership);
   if (count < proposals.length) reject(state, count, "backpressure", state.config.nodeId);
@@ -76,6 +78,7 @@ function appendGroup(
   log.append({ term: hardState.currentTerm, count });
   if (membership !== undefined) configure(state, membership);
   leader.uncommitted.add(log.lastIndex, bytes);
+
   outbox.push({ type: "appendEntries", first, last: log.last, source: "proposals" });
   replicateToAll(state, leader);
 }
@@ -96,6 +99,7 @@ export function advanceCommitIndex(state: RaftState, leader: LeaderState): void 
   const stored = durableOnQuorum(state, leader);
   const index = nextCommitIndex({ currentTerm, commitIndex }, log, stored) as LogIndex;
   if (index <= commitIndex) return;
+
   const first = state.commitIndex < leader.noopIndex;
   commitTo(state, index);
   leader.uncommitted.committed(index);

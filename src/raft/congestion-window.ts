@@ -47,8 +47,10 @@ export class CongestionWindow {
     const delivered = bytesAhead + bytes;
     // Small writes take a faster way to the disk, so they say nothing about large ones.
     if (delivered < QUEUE_BYTES) return;
+
     const tookMs = Math.max(1, nowMs - sentMs);
     this.#baseMs = Math.min(this.#baseMs, tookMs);
+
     if (this.#drainingSinceMs === undefined) {
       this.#resize(delivered / tookMs, bytes, tookMs);
       if (nowMs - this.#measuredMs > DRAIN_FACTOR * this.#baseMs) this.#drainingSinceMs = nowMs;

@@ -81,6 +81,7 @@ function requestVotes(state: RaftState, term: Term, preVote: boolean, transfer =
     preVote,
     ...(configurationIndex > 0 && { configurationIndex }),
   };
+
   for (const peer of otherVoters(state)) {
     outbox.send(
       peer,
@@ -104,8 +105,10 @@ export function recvRequestVoteResult(
   const { hardState, peers, role } = state;
   if (preVote && role.role === "preCandidate") role.yielding.delete(from);
   if (!preVote && !voteGranted && role.role === "candidate") role.refusals.add(from);
+
   if (!voteGranted) return observeTerm(state, term);
   if (peers.get(from)?.admitted !== true) return;
+
   const wanted = preVote ? "preCandidate" : "candidate";
   const askedFor = preVote ? hardState.currentTerm + 1 : hardState.currentTerm;
   if (role.role === wanted && term === askedFor) countVote(state, from);

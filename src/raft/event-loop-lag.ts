@@ -16,11 +16,13 @@ export function extendTimeouts(state: RaftState, ms: number): void {
   const { disk, role } = state;
   disk.extendTimeout(ms);
   if (role.role === "leader") return extendLeaderTimeouts(role, ms);
+
   const leader = role.role === "follower" ? role.leader : undefined;
   // If the connection to the leader has closed, the leader is probably gone, and its silence is not
   // due to this node's pause. So the election is not postponed.
   if (leader?.streamOpen === false) return;
   role.electionDeadlineMs += leader === undefined ? LEADERLESS_SHARE * ms : ms;
+
   if (leader === undefined) return;
   leader.contactMs = Math.min(state.nowMs, leader.contactMs + ms);
   leader.reads.postpone(ms);

@@ -32,11 +32,14 @@ export class InvariantChecker {
     if (event.type === "started" || event.type === "hardStatePersisted") {
       this.#durable = event.hardState;
     }
+
     checkState(after);
     const durable = this.#durable;
     checkStep({ before: this.#before, event, effects, after, durable });
+
     this.#begin(event);
     for (const effect of effects) this.#follow(effect, after);
+
     const canAsk = after.role === "leader" || after.role === "follower";
     if (after.resting && this.#waitingReads.size > 0) {
       failInvariant(`${after.nodeId}: no read waits at a node that rests`);
@@ -44,6 +47,7 @@ export class InvariantChecker {
     if (!canAsk && this.#waitingReads.size > 0) {
       failInvariant(`${after.nodeId}: a read waits only at a leader or a follower`);
     }
+
     this.#before = after;
   }
 

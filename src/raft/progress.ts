@@ -181,8 +181,10 @@ export class Progress {
       this.#matchIndex = matchIndex;
       this.#matchRound = round;
     }
+
     if (this.#canReplicate(advances, matchIndex)) this.#startReplicating();
     this.#nextIndex = larger(this.#nextIndex, next(this.#matchIndex));
+
     while (this.#inflight[0] !== undefined && this.#inflight[0].last <= this.#matchIndex) {
       if (this.sharesLink) this.#congestion.acknowledged(this.#inflight[0], this.answeredMs);
       this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;

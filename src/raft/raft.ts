@@ -97,15 +97,19 @@ export class Raft {
       this.#started = true;
       this.#state = initialState(this.#config, this.#random, event);
     }
+
     const state = this.#state;
     state.nowMs = Math.max(state.nowMs, nowMs);
     if (state.resting && event.type !== "heardAtRest") wake(state, event);
+
     handle(state, event);
+
     finishChange(state);
     continueTransfer(state);
     state.disk.observe(state);
     observeFollowers(state);
     armDeadline(state);
+
     return state.outbox.take(state.hardState);
   }
 
@@ -164,6 +168,7 @@ function handle(state: RaftState, event: RaftEvent): void {
       return snapshotInstalled(state, event.last);
     case "readRequested":
       return requestRead(state, event.requestId);
+
     // Beyond the paper: flow control, idle logs, faulty disks and changes of the leader.
     case "firstElectionDue":
       return campaignFirst(state);
@@ -229,14 +234,17 @@ const NOTHING_ON_DISK: OnDisk = {
 function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftState {
   const { committed = ZERO_INDEX, settled = ZERO_INDEX } = onDisk;
   const log = new RaftLog(onDisk.log, onDisk.firstFaulty, config.membership);
+
   const peers = new Map<NodeId, Peer>();
   const { current: peersOf } = log.configurations;
   for (const member of membersOf(peersOf.membership)) {
     if (member !== config.nodeId) peers.set(member, { admitted: true, forgotIn: undefined });
   }
+
   const hardState = atLeastTermOf(log, onDisk.hardState);
   const commitIndex = larger(log.prev.index, committed);
   assert(commitIndex <= log.lastIndex, "a checkpoint covers no more than the log");
+
   return {
     config,
     random,
@@ -400,10 +408,12 @@ function peerAdmitted(state: RaftState, nodeId: NodeId, admitted: boolean): void
     if (!admitted) return revokeVoting(state);
     state.mayVote = true;
   }
+
   const peer = state.peers.get(nodeId);
   if (peer === undefined) return;
   const changes = peer.admitted !== admitted;
   peer.admitted = admitted;
+
   const { role } = state;
   if (role.role === "leader") {
     if (changes) role.followers.get(nodeId)?.reset(firstProbe(state, role));
@@ -531,6 +541,7 @@ function leaderTimedOut(state: RaftState, leader: LeaderState): void {
     state.outbox.push({ type: "trace", event: "disk.stalled", facts: { syncedIndex, lastIndex } });
     return stepDown(state);
   }
+
   if (restIfIdle(state, leader)) return;
   if (state.nowMs >= leader.heartbeatDueMs) sendHeartbeats(state, leader, !leader.reads.underWay);
   else if (state.nowMs >= (leader.commitNoticeDueMs ?? Number.POSITIVE_INFINITY)) {

@@ -145,6 +145,7 @@ function rejectRead(
     outbox.push({ type: "readRejected", requestId, reason, leaderId });
     return;
   }
+
   const term = hardState.currentTerm;
   outbox.send(from, { type: "ReadIndexResult", term, requestId, readIndex: undefined }, hardState);
 }

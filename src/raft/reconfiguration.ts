@@ -37,12 +37,14 @@ export function followConfiguration(state: RaftState): void {
   const { current } = log.configurations;
   if (state.peersOf === current) return;
   state.peersOf = current;
+
   const members = membersOf(current.membership);
   members.delete(config.nodeId);
   for (const peer of peers.keys()) if (!members.has(peer)) peers.delete(peer);
   for (const peer of members) {
     if (!peers.has(peer)) peers.set(peer, { admitted: false, forgotIn: undefined });
   }
+
   if (role.role === "leader") changeFollowers(state, role);
   outbox.push({ type: "membersChanged", ...current });
 }
@@ -55,6 +57,7 @@ function changeFollowers(state: RaftState, leader: LeaderState): void {
     followers.delete(peer);
     removed.set(peer, follower);
   }
+
   for (const peer of peers.keys()) {
     if (followers.has(peer)) continue;
     const nextIndex = firstProbe(state, leader);

@@ -71,12 +71,15 @@ export function recordMissing(state: RaftState, { peer, term, entry }: EntryMiss
   if (role.role !== "leader" || role.repair === undefined) return;
   if (term !== hardState.currentTerm || !countsForQuorum(state, peer)) return;
   if (index !== log.firstFaulty || ofTerm !== log.termAt(index)) return;
+
   if (role.repair.index !== index) role.repair = { index, deniedBy: new Set() };
   role.repair.deniedBy.add(peer);
   if (!isProvenUncommitted(state, role.repair)) return;
+
   outbox.push({ type: "trace", event: "entry.discarded", facts: { index, ofTerm } });
   truncateFrom(state, index);
   followConfiguration(state);
+
   // The entry that made this node a voter may be among those that were cut off.
   if (!mayLead(state)) return becomeFollower(state, term, undefined);
   resume(state, role);

@@ -22,8 +22,10 @@ export function replicateTo(
   if (leader.repair !== undefined) return;
   if (follower.state === "snapshot") return sendSnapshot(state, to, follower);
   if (follower.nextIndex > state.log.intactIndex) return;
+
   const maxBytes = Math.min(follower.room(state.config), diskRoom(state, leader, follower));
   if (maxBytes <= 0) return;
+
   follower.sendStarted();
   follower.commitSent = state.commitIndex;
   state.outbox.push({
@@ -88,10 +90,12 @@ function needsHeartbeat(state: RaftState, leader: LeaderState, follower: Progres
   if (!mayRest || follower.state !== "replicate" || follower.matchIndex < log.lastIndex) {
     return true;
   }
+
   // A recent notice has told it that everything is committed.
   if (follower.commitSent === log.lastIndex) {
     return nowMs - follower.noticeMs > NOTICE_LASTS * intervalMs;
   }
+
   // The next entries will tell it, or else the next heartbeat, which is still in good time.
   const mayWait = leader.savesNotices && 3 * intervalMs <= electionTimeoutMsMin;
   return !mayWait || nowMs - follower.answeredMs >= intervalMs;
@@ -111,6 +115,7 @@ export function sendHeartbeat(
   // During a repair only committed entries are compared: the others may still be truncated.
   const last = leader.repair === undefined ? follower.nextIndex : next(commitIndex);
   const prev = entryBefore(state, smaller(follower.nextIndex, last));
+
   follower.commitSent = state.commitIndex;
   state.outbox.send(
     to,

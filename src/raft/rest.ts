@@ -16,6 +16,7 @@ export function restIfIdle(state: RaftState, leader: LeaderState): boolean {
   if (!state.mayRest || nowMs - leader.activeMs < config.electionTimeoutMsMin) return false;
   if (!leader.ready || leader.transfer !== undefined || leader.reads.underWay) return false;
   if (!isSettled(state) || fitterFollower(state, leader) !== undefined) return false;
+
   const peers: NodeId[] = [];
   const silent: NodeId[] = [];
   for (const [peer, follower] of leader.followers) {
@@ -24,6 +25,7 @@ export function restIfIdle(state: RaftState, leader: LeaderState): boolean {
     else return false;
   }
   if (!hasQuorum(state, (voter) => !silent.includes(voter))) return false;
+
   rest(state, peers, silent);
   return true;
 }

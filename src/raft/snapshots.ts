@@ -30,6 +30,7 @@ export function recvInstallSnapshot(
     discard(state, last);
     return rejectOldLeader(state, from);
   }
+
   const leader = followLeader(state, from, term);
   if (state.installing !== undefined) discard(state, last);
   else if (!holds(state, last)) return install(state, message, false);
@@ -94,6 +95,7 @@ export function snapshotInstalled(state: RaftState, last: EntryId): void {
     "only the snapshot that was asked for is installed",
   );
   assert(role.role === "follower", "only a follower installs a snapshot");
+
   const { configuration, keepSuffix } = installing;
   state.installing = undefined;
   if (!keepSuffix) log.reset(last, configuration);
@@ -104,9 +106,11 @@ export function snapshotInstalled(state: RaftState, last: EntryId): void {
     }
     log.truncatePrefix(last);
   }
+
   followConfiguration(state);
   state.commitIndex = larger(state.commitIndex, last.index);
   state.appliedIndex = larger(state.appliedIndex, last.index);
+
   if (role.leader === undefined) return;
   role.leader.verifiedIndex = larger(role.leader.verifiedIndex, last.index);
   acknowledge(state, role.leader);

@@ -56,13 +56,16 @@ const SATURATED_TIMEOUTS = 5;
 export function isReplaceable(state: RaftState, unheard: readonly NodeId[]): boolean {
   const { config, nowMs, role } = state;
   if (role.role !== "leader") return false;
+
   const sinceMs = nowMs - SATURATED_TIMEOUTS * config.electionTimeoutMsMax;
   const heard = new Map([...role.followers].filter(([, one]) => one.silentSinceMs >= sinceMs));
+
   const isFitter = (voter: NodeId): boolean => {
     const follower = heard.get(voter);
     if (follower === undefined || follower.state === "snapshot") return false;
     return follower.firstFaulty === undefined && follower.unfitness < unfitnessOf(state);
   };
+
   const runs = (voter: NodeId): boolean => heard.has(voter) || unheard.includes(voter);
   return hasQuorum(state, runs) && membershipOf(state).voters.some(isFitter);
 }
@@ -101,10 +104,12 @@ function obstacle(
   if (!membershipOf(state).voters.includes(peer) || !countsForQuorum(state, peer)) {
     return `${peer} does not vote`;
   }
+
   const silentMs = state.nowMs - follower.silentSinceMs;
   if (silentMs > state.config.electionTimeoutMsMin + allowanceMs) return `${peer} does not answer`;
   if (follower.state !== "replicate") return `${peer} is not up to date`;
   if (follower.firstFaulty !== undefined) return `${peer} repairs its log`;
+
   if (mayTakeOver(follower.unfitness, unfitnessOf(state))) return undefined;
   return `${peer} ${unfitnessText(follower.unfitness)}`;
 }
@@ -117,6 +122,7 @@ function obstacle(
 export function continueTransfer(state: RaftState): void {
   const { appliedIndex, hardState, log, nowMs, outbox, role } = state;
   if (role.role !== "leader" || role.transfer === undefined) return;
+
   const { to, untilMs, allowanceMs, requested } = role.transfer;
   const follower = role.followers.get(to);
   const tooLate = nowMs < untilMs ? undefined : `${to} did not take over in time`;
@@ -126,6 +132,7 @@ export function continueTransfer(state: RaftState): void {
     role.transfer = undefined;
     return fail(state, reason);
   }
+
   const isEqual = follower?.matchIndex === log.lastIndex && appliedIndex === log.lastIndex;
   if (requested || !isEqual) return;
   role.transfer = { to, untilMs, allowanceMs, requested: true };

@@ -62,6 +62,7 @@ export function followLeader(state: RaftState, leaderId: NodeId, term: Term): Fo
     becomeFollower(state, term, leaderId);
     return followedLeader(state);
   }
+
   const { leader } = role;
   leader.contactMs = nowMs;
   leader.streamOpen = true;
@@ -118,6 +119,7 @@ export function becomeCandidate(state: RaftState): void {
 export function becomeLeader(state: RaftState): void {
   assert(state.outbox.isDurable(state.hardState), "a leader's own vote is on disk");
   assert(state.installing === undefined, "a leader has a log");
+
   const { commitIndex, log, nowMs } = state;
   const { firstFaulty } = log;
   const noopIndex = next(log.lastIndex);
@@ -126,6 +128,7 @@ export function becomeLeader(state: RaftState): void {
   for (const peer of state.peers.keys()) {
     followers.set(peer, new Progress(nextIndex, nowMs, log.firstIndex));
   }
+
   enter(
     state,
     {
@@ -170,9 +173,11 @@ function enter(state: RaftState, role: RoleState, hardState: HardState): void {
   const before = { leaderId: leaderIdOf(state), term: state.hardState.currentTerm };
   assert(LEGAL[left.role].includes(role.role), `no way leads from ${left.role} to ${role.role}`);
   assert(hardState.currentTerm >= before.term, "terms never go back");
+
   const writable: Writable = state;
   writable.role = role;
   writable.hardState = hardState;
+
   const { currentTerm: term } = hardState;
   const leaderId = leaderIdOf(state);
   if (leaderId !== undefined) state.voteBackoffMs = VOTE_BACKOFF.firstMs;
@@ -185,6 +190,7 @@ function enter(state: RaftState, role: RoleState, hardState: HardState): void {
   if (left.role === "candidate" && role.role !== "leader") {
     state.outbox.push({ type: "trace", event: "election.lost", facts: { ofTerm: before.term } });
   }
+
   rejectReads(state, left, leaderId);
 }
 

@@ -86,6 +86,7 @@ export function assertConfig(config: RaftConfig): void {
     config.electionTimeoutMsMin <= config.electionTimeoutMsMax,
     "the smallest election timeout is not above the largest",
   );
+
   assert(config.maxAppendEntriesBytes > 0, "a message has room for an entry");
   assert(config.maxInflightMessages > 0, "the inflight window has room for a message");
   assert(config.maxInflightBytes > 0, "the inflight window has room for an entry");

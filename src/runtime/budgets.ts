@@ -109,6 +109,7 @@ export class NodeBudgets {
     this.sharedDisk = sharedDisk(fileSystem, namedLogFiles, limits.syncs);
     this.decrypted = new Budget(limits.decryptedBytes);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
+
     this.processor = new EventLoopMonitor(clock, scheduler, options.heartbeatIntervalMs);
     this.syncs = new SyncMonitor(clock);
     this.peerDelays = new PeerDelays(clock);

@@ -142,6 +142,7 @@ export class ClusterMembers {
   get ignoredVoters(): { readonly configured: string; readonly members: string } | undefined {
     const { voterAddresses } = this.#options;
     if (voterAddresses === undefined) return undefined;
+
     const isMoved = (nodeId: NodeId) => {
       const known = this.#nodes.get(nodeId);
       return known !== undefined && known.peerAddress !== voterAddresses.get(nodeId);
@@ -150,6 +151,7 @@ export class ClusterMembers {
     const isSame =
       voters.length === voterAddresses.size && voters.every((v) => voterAddresses.has(v));
     if (isSame && !voters.some(isMoved)) return undefined;
+
     const listed = (names: readonly NodeId[], addressOf: (nodeId: NodeId) => string | undefined) =>
       names.map((nodeId) => [nodeId, addressOf(nodeId) ?? []].flat().join("=")).join(", ");
     return {

@@ -40,6 +40,7 @@ export class DiskSpaceMonitor {
   ) {
     this.#context = context;
     this.#space = space;
+
     const { lowDisk } = context.budgets;
     lowDisk.onChange(() => changed(lowDisk.isLow));
     lowDisk.onCheckDue(() => {
@@ -68,14 +69,17 @@ export class DiskSpaceMonitor {
     const { lowBytes } = options.space ?? DEFAULT_SPACE_MARKS;
     const space = await this.#space.check();
     if (this.#stopped) return;
+
     this.#free = space;
     const { freeBytes, inodes, low } = space;
     if (low !== budgets.lowDisk.isLow) {
       const ofInodes = lacksInodes(space) && { freeInodes: inodes?.free };
       tracer.trace(low ? "disk.low" : "disk.recovered", { freeBytes, ...ofInodes });
     }
+
     const unclaimedBytes = Math.max(0, freeBytes - this.#space.claimedBytes());
     budgets.lowDisk.measured(low, usableBytes({ freeBytes: unclaimedBytes, inodes }, lowBytes));
+
     const hasFewInodes = inodes !== undefined && inodes.free < NEAR * lowInodes(inodes.total);
     const near = !low && (unclaimedBytes < NEAR * lowBytes || hasFewInodes);
     this.#cancel = scheduler.after(near ? CHECK_NEAR_EVERY_MS : CHECK_EVERY_MS, () => this.start());

@@ -152,13 +152,16 @@ export class EventLoopMonitor implements ProcessorLoad {
     const sinceMs = atMs - last.atMs;
     const lateMs = Math.max(0, sinceMs - this.#everyMs - USUAL_DELAY_MS);
     this.lostMs += lateMs;
+
     const fadedMs = Math.floor(this.delayMs * 0.5 ** (sinceMs / DELAY_HALF_LIFE_MS));
     this.delayMs = Math.max(fadedMs, Math.min(lateMs, MAX_REMEMBERED_MS));
+
     const weight = Math.min(sinceMs, MAX_SAMPLE_MS) / AVERAGE_MS;
     this.lostShare += weight * (lateMs / sinceMs - this.lostShare);
     const wasShort = this.isShort;
     this.isShort = this.lostShare > (wasShort ? SHORT_SHARE.ends : SHORT_SHARE.begins);
     if (this.isShort && !wasShort) this.#onShort();
+
     this.#continueFrom({
       atMs,
       lagMs: this.lagUntil(atMs),

@@ -93,6 +93,7 @@ export class LocalLog implements LogApi {
     this.registry = registry;
     this.#host = host;
     this.#directory = directory;
+
     this.peerHandler = this.#makePeerHandler();
     this.context = logContext(host.ports, {
       options,
@@ -108,18 +109,21 @@ export class LocalLog implements LogApi {
       transport: parts.connect(this.peerHandler),
       fail: parts.fail ?? ((thrown) => host.fail(thrown)),
     });
+
     this.#unexpectedErrors = new UnexpectedErrors(host.ports.clock, this.context.tracer, registry);
     this.problems = () => [
       ...(parts.problems?.() ?? []),
       ...(this.#replica?.problems() ?? []),
       ...this.#unexpectedErrors.problems(),
     ];
+
     addProblemGauge(registry, this.problems);
     addStatusGauges(registry, () => this.status(), this.context.clock);
     addClosedGauge(registry, false);
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
     addReplicaGauges(registry, () => this.#replica?.statistics(host));
     addQueueGauges(registry, () => this.#replica?.queueStatistics(host));
+
     this.validation = new PeerValidation(this.context, directory, {
       admissionChanged: (peer, admitted) =>
         this.#replica?.core.post({ type: "peerAdmitted", peer, admitted }),
@@ -276,6 +280,7 @@ export class LocalLog implements LogApi {
       await replica.close();
       return undefined;
     }
+
     this.#replica = replica;
     this.#waiting = undefined;
     replica.leader.onChange(() => this.changed());
@@ -289,6 +294,7 @@ export class LocalLog implements LogApi {
       this.unexpected(thrown);
       throw visibleError(thrown);
     };
+
     return {
       logName: this.name,
       received: (from, message) => {
@@ -318,8 +324,10 @@ export class LocalLog implements LogApi {
             .report(nodeId, theirs.linkProbe)
             .then((linkReport) => ({ ...validation.handshake(nodeId), linkReport }));
         }
+
         const wallMs = this.context.clock.wallMs();
         validation.called(theirs);
+
         const isRemoved = this.#replica?.hasRemoved(nodeId) === true;
         const standing = isRemoved ? "removed" : validation.standing(theirs.identity);
         const { created = 0, logs = [] } = this.#replica?.state.catalogue ?? {};
@@ -348,6 +356,7 @@ export class LocalLog implements LogApi {
     const { members } = this.context;
     const { stoppedBy } = this.#replica?.leader ?? {};
     if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
+
     if (members.voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
       // `balsa members replace` needs a leader. Without this node's vote, a leader can be elected
@@ -358,6 +367,7 @@ export class LocalLog implements LogApi {
           : "no leader can be elected without it: see `balsa rescue --help`";
       return `does not vote: ${reason}; ${step}`;
     }
+
     return this.#host.whyNotParticipating();
   }
 }

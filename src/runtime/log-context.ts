@@ -64,17 +64,20 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
   const { embedded, fileSystem, policy, recordedEvents, scheduler } = isDefaultLog(logRef)
     ? choicesForDefaultLog(ports)
     : choicesForNamedLog(ports, parts);
+
   const metrics = new RuntimeMetrics(registry, clock);
   const trace = (event: TraceEvent): void => {
     metrics.trace.traced(event);
     ports.trace(event);
   };
+
   const runPorts = {
     fileSystem,
     codec: batchCodec,
     encryption: encryption && { cipher: encryption, random },
     pause: (delayMs: number) => sleep(ports.scheduler, delayMs),
   };
+
   return {
     ...ports,
     nodeId,
@@ -139,10 +142,12 @@ export function asFatal(thrown: unknown, log = DEFAULT_LOG.name): FatalError {
     const { cause, kind, message } = asFatal(thrown);
     return new FatalError(kind, messageAbout(log, message), cause);
   }
+
   if (thrown instanceof FatalError) return thrown;
   if (thrown instanceof LogError && thrown.code === "CORRUPT") {
     return new FatalError("corruption", thrown.message, thrown);
   }
+
   const message = messageOf(thrown);
   const kind = thrown instanceof AssertionError ? "a safety invariant does not hold" : "a bug";
   return new FatalError("invariant", `${kind}: ${message}`, thrown);

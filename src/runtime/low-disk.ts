@@ -88,10 +88,12 @@ export class LowDisk {
       this.#reserveBytes = Math.min(this.#lowBytes / 4, freeBytes / 2);
       this.#reserveUsed.clear();
     }
+
     this.#measuredBytes = low ? freeBytes : Number.POSITIVE_INFINITY;
     this.#takenBeforeCheck = this.#takenSinceCheck;
     this.#takenSinceCheck = 0;
     this.#uncheckedBytes = 0;
+
     if (low !== isLow || this.hasAllowance !== hasAllowance) this.#changed();
   }
 
@@ -121,6 +123,7 @@ export class LowDisk {
     // Entries may arrive faster than the free space can be measured. So once many bytes have
     // arrived since the last measurement, further entries are refused until the next one.
     if (!this.isLow && this.#uncheckedBytes >= MAX_UNCHECKED_SHARE * this.#lowBytes) return false;
+
     const counted = bytes + checkpointBytes / SPACE_PER_BYTE;
     if (this.isLow && !this.fits(counted)) {
       // Each log has its own small share of the last free space, so that it can always store the
@@ -130,6 +133,7 @@ export class LowDisk {
       if (used > this.#lowBytes / (20 * shares)) return false;
       this.#reserveUsed.set(logId, used);
     }
+
     this.take(counted);
     return true;
   }

@@ -64,6 +64,7 @@ export class MessageRecorder {
     if (event === "vote.refused") this.#refusals.set(String(candidateId), reason);
     // Another entry will take the same index, so its acknowledgement must be shown again.
     if (event === "log.truncated") this.#matchIndex = undefined;
+
     if (typeof to !== "string") return;
     if (event === "snapshot.sending") {
       const last = { lastIncludedIndex: lastIndex, lastIncludedTerm: ofTerm };
@@ -88,6 +89,7 @@ export class MessageRecorder {
       const { lastLogIndex, lastLogTerm, preVote, transfer } = message;
       return { lastLogIndex, lastLogTerm, preVote, transfer };
     }
+
     const { type: _type, term: _term, ...fields } = message;
     return fields;
   }
@@ -104,6 +106,7 @@ export class MessageRecorder {
     if (to !== raft.leaderId && matchIndex === 0) {
       return { success: false, reason: "term is older" };
     }
+
     const isNews = matchIndex !== this.#matchIndex;
     this.#matchIndex = matchIndex;
     return isNews || this.#withHeartbeats ? { success: true, matchIndex } : undefined;

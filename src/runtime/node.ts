@@ -98,10 +98,12 @@ export class LogNode implements NodeApi {
       whyUnreadable: (id) => this.#whyUnreadable(id),
       fail: (thrown) => this.#halt(thrown),
     };
+
     this.nodeId = options.nodeId;
     const registry = ports.metrics ?? new NodeMetrics();
     this.#ports = ports;
     this.#directory = directory;
+
     this.#default = new LocalLog(host, {
       logRef: DEFAULT_LOG,
       options,
@@ -115,6 +117,7 @@ export class LogNode implements NodeApi {
     });
     const { context, validation } = this.#default;
     this.#context = context;
+
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
       ...logOptions(options, budgets),
       diskForgot: (reason) => this.#diskForgot(reason),
@@ -125,6 +128,7 @@ export class LogNode implements NodeApi {
     this.#eraser = new RemoteEraser(this.#default);
     this.catalogue = new CatalogueChanges(this.#default);
     this.#space = this.#monitorSpace(context, directory.space);
+
     registry.gauge("balsa_node_info", "Always 1; the label has the name of the node.", () => [
       { labels: { node_id: this.nodeId }, value: 1 },
     ]);
@@ -144,10 +148,12 @@ export class LogNode implements NodeApi {
       () => budgets.processor.lostMs / 1000,
     );
     addReadinessGauges(registry, this, validation.handshakes);
+
     context.members.onChange(() => {
       this.#notAdded = undefined;
       for (const log of this.#named.all()) log.context.members.clusterChanged();
     });
+
     this.#bootstrap = new ClusterBootstrap(
       { ...context, transport },
       directory.identity,
@@ -181,6 +187,7 @@ export class LogNode implements NodeApi {
       space,
       ...logOptions(options, budgets),
     });
+
     const node = new LogNode(options, ports, budgets, directory);
     try {
       await transport.start(node.#peerHandler());
@@ -188,6 +195,7 @@ export class LogNode implements NodeApi {
       await directory.close();
       throw thrown;
     }
+
     budgets.processor.start(() => node.#context.tracer.trace("processor.short"));
     const { incarnation } = directory.hardState.current;
     node.#context.tracer.trace("node.started", { incarnation });
@@ -355,24 +363,29 @@ export class LogNode implements NodeApi {
     const formedBefore = this.#directory.identity.current.cluster?.formed === true;
     const cluster = await this.#bootstrap.join((reason) => this.#wait(reason));
     if (cluster === undefined || this.#closed) return;
+
     members.joined(cluster);
     if (!formedBefore) {
       tracer.trace(marks.ownDiskIsVoter ? "cluster.formed" : "cluster.joined", {
         clusterId: cluster.clusterId,
       });
     }
+
     handshakes.start();
     // The recovery may need a file from a member that only the log names.
     const introduced = this.#bootstrap.introduce(cluster).catch(this.#context.fail);
+
     this.#wait(RECOVERING);
     // A node that is alone leads and writes at once, before the first regular check of the space.
     if (!this.hasPeers) await this.#directory.space.releaseIfLow();
     if (this.#closed) return;
     const replica = await this.#default.start();
     if (replica === undefined) return;
+
     this.#space.start();
     this.#followCluster(replica);
     this.#default.changed();
+
     await introduced;
     handshakes.start();
   }
@@ -386,12 +399,14 @@ export class LogNode implements NodeApi {
         clusterVersion === state.clusterVersion && encryptionKeys === state.encryptionKeys;
       if (!isSame || configuration !== state.configuration) this.#context.budgets.checks.alert();
       ({ clusterVersion, encryptionKeys } = state);
+
       if (catalogue === state.catalogue && configuration === state.configuration) return;
       ({ catalogue, configuration } = state);
       this.#named.catalogueChanged();
       this.#members.wake();
       this.#eraser.wake();
     });
+
     this.#named.start();
     this.#eraser.wake();
     this.#members.wake();
@@ -404,6 +419,7 @@ export class LogNode implements NodeApi {
     const oldCopy = new OldCopyDetector(this.#default, authenticates, (evidence) =>
       this.#retire(evidence),
     );
+
     return {
       ...peerHandler,
       meet: async (theirs) => {
@@ -426,6 +442,7 @@ export class LogNode implements NodeApi {
         if (this.#diskIdReplacement !== undefined) {
           return `${this.nodeId} is getting another disk id`;
         }
+
         const refusal = validation.refusal(peer);
         if (refusal !== undefined) {
           if (validation.isNews(peer, refusal)) {
@@ -433,6 +450,7 @@ export class LogNode implements NodeApi {
           }
           return refusal;
         }
+
         if (answered) this.#refusedBy.delete(peer.nodeId);
         for (const log of this.#all()) log.validation.heard(peer, answered);
         return undefined;
@@ -458,10 +476,12 @@ export class LogNode implements NodeApi {
     for (const log of this.#all()) log.recoveredReplica?.core.hold();
     await this.#saveNewDisk(reason);
     if (this.#closed || this.#halted) return;
+
     metrics.peers.steppedDown();
     this.#ports.transport.introduceAgain();
     this.#diskIdReplacement = undefined;
     tracer.trace("disk.forgot", { reason });
+
     for (const log of this.#all()) {
       log.recoveredReplica?.core.release({ type: "votingRevoked" });
       log.changed();
@@ -494,12 +514,14 @@ export class LogNode implements NodeApi {
     // A node without a log waits anyway, and a leader of a later term may have added the node
     // again.
     if (lastIndex === 0 || term < lastTerm) return;
+
     const { peerAddress = "HOST:PORT" } = this.#context.options;
     const add = `balsa members add ${this.nodeId} ${peerAddress}`;
     if (this.#default.recoveredReplica?.wasMember === false) {
       this.#notAdded = `is not added yet: run \`${add}\``;
       return;
     }
+
     const message =
       `${this.nodeId} was removed from its cluster, says its leader ${leader}, and ends; ` +
       `to use it again, run \`${add}\` before you start it`;

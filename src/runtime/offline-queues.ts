@@ -31,6 +31,7 @@ function sourceFaults(queue: Queue, log: NewLog, logs: readonly NewLog[]): reado
         `\`balsa queue delete ${queueName}${logSuffix(log.name)}\` deletes the queue`,
     ];
   }
+
   const { firstOffset, name, nextOffset } = source;
   const next =
     `\`balsa queue drop ${queueName} --lost${logSuffix(log.name)}\` ` +
@@ -41,6 +42,7 @@ function sourceFaults(queue: Queue, log: NewLog, logs: readonly NewLog[]): reado
         `which ends at ${nextOffset}: ${next}`,
     ];
   }
+
   // A worker can finish a job whose record is deleted, but no worker keeps its jobs here.
   const jobs = queue.jobs.copy();
   for (const job of queue.jobs.held.values()) jobs.set({ ...job, holder: undefined });
@@ -62,6 +64,7 @@ function letterFaults({ deadLetterLogs }: Queue, logs: readonly NewLog[]): reado
         `${log.name}, which ends at ${log.nextOffset}: ${next}`
       );
     }
+
     // An operator who has deleted that log has given up its letters.
     if (logs.some(({ state }) => hasDeleted(state.catalogue, id))) return [];
     return `has lost dead letters, because the new cluster does not have their log ${id}: ${next}`;

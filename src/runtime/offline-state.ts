@@ -25,10 +25,12 @@ export async function findSavedState(
       seen.isEncrypted = true;
       continue;
     }
+
     const header = stateHeadersIn(payloadOf(frame)).find(({ name }) => name === STATE_HEADER);
     const found = header && parseStatePiece(Buffer.from(header.value).toString());
     if (found === undefined) continue;
     seen.hasPieces = true;
+
     const { covered, id, piece, pieces } = found;
     if (piece > 0 && (id !== next.id || piece !== next.piece)) continue;
     next = { id, piece: piece + 1 };
@@ -36,6 +38,7 @@ export async function findSavedState(
       return { ...seen, lastPiece: { offset, timestamp } };
     }
   }
+
   return seen;
 }
 

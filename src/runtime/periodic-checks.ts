@@ -72,6 +72,7 @@ export class PeriodicChecks {
         if (!log.isResting) schedule.idleChecks = 0;
         if (schedule.idleChecks < QUIET_AFTER_CHECKS || schedule.phase === phase) due.push(log);
       }
+
       this.#planRound();
       this.#check(due);
       this.#saveOneCommit();

@@ -29,12 +29,14 @@ export function whyNotReady(
   if (raft === undefined || !defaultLog.healthy) {
     return waiting ?? (raft?.leaderId === undefined ? NO_LEADER : "not yet ready");
   }
+
   const { learners = [], promotions = [] } = raft.configuration.membership;
   // A permanent learner is never needed for a majority.
   const mustVote =
     !learners.includes(raft.nodeId) || promotions.some(({ nodeId }) => nodeId === raft.nodeId);
   const ofDefault = whyNotIn(defaultLog, mustVote);
   if (ofDefault !== undefined) return `log ${DEFAULT_LOG_NAME}: ${ofDefault}`;
+
   const reasons = catalogue.flatMap((log) => {
     const reason = whyNotIn(find(log), mustVote);
     return reason === undefined ? [] : `log ${log.name}: ${reason}`;
@@ -51,6 +53,7 @@ function whyNotIn(log: ReadinessOfLog | undefined, mustVote: boolean): string | 
   // copy of an entry. The node still counts as ready, because otherwise one corrupt log could take
   // every node out of service.
   if (corruption?.stopsLog === true) return undefined;
+
   if (log === undefined || raft === undefined) return "it is not open here yet";
   if (mustVote && !raft.configuration.membership.voters.includes(raft.nodeId)) {
     return "this node does not vote yet";

@@ -70,6 +70,7 @@ export class Scrubber {
       this.#due = new Set([...this.#due, ...this.#rounds.values()]);
       this.#reads = 0;
     }
+
     this.#isReading = true;
     let bytes = 0;
     for (const round of this.#due) {
@@ -80,6 +81,7 @@ export class Scrubber {
       if (bytes > 0 || !read.hasEnded) break;
     }
     this.#isReading = false;
+
     if (this.#rounds.size === 0) return;
     const restMs =
       this.#due.size === 0 ? Math.max(REST_MS, REST_MS_PER_LOG * this.#rounds.size) : 0;
@@ -110,6 +112,7 @@ class Round {
       const part = this.#inCompacted ? compacted : log;
       const { bytes, roundEnded: partEnded } = await part.scrub(maxBytes);
       this.#bytes += bytes;
+
       const hasEnded = partEnded && (this.#inCompacted || compacted.segments().length === 0);
       if (partEnded) this.#inCompacted = !hasEnded;
       if (hasEnded && this.#bytes > 0 && !this.#isStopped) {

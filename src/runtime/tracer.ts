@@ -87,6 +87,7 @@ export class Tracer {
       facts: this.#log === undefined ? facts : withLogOption(facts, this.#log.log),
       ...this.#log,
     };
+
     this.#events.add(traced);
     if (this.isWatched) {
       for (const recorder of this.#recorders.values()) recorder.traced(event, this.term, facts);

@@ -105,11 +105,13 @@ export class AccessControl implements PortGuard {
     const { rights, fault } = this.#identify(call);
     const named = NAMED_NEEDS.get(call.path);
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
+
     const need = REQUIRED_RIGHTS.get(call.path) ?? "any";
     if (log !== DEFAULT_LOG_NAME && rights.length > 0) {
       return grants(rights, need, log) ? undefined : denied(need, log);
     }
     if (suffice(rights, need, nameOf(call))) return undefined;
+
     const missing = `this call needs ${needText(need)}`;
     const message = fault === undefined ? missing : `${missing}, and the caller has none: ${fault}`;
     return new LogError("PERMISSION_DENIED", message);
@@ -156,6 +158,7 @@ export class AccessControl implements PortGuard {
   ended(call: GuardedCall, result: string, log?: string): void {
     const { path, connection } = call;
     if (REQUIRED_RIGHTS.get(path) !== "admin") return;
+
     const { identity } = this.#identify(call);
     const name = nameOf(call);
     // Denied calls are also logged only once, so that a caller without rights cannot flood the log.
@@ -164,6 +167,7 @@ export class AccessControl implements PortGuard {
       if (logged.has(`${name} ${result}`)) return;
       this.#logged.set(connection, logged.add(`${name} ${result}`));
     }
+
     const logId = call.headers[LOG_ID_KEY];
     const named =
       NAMED_NEEDS.has(path) && isLogId(logId) ? this.#withName(logId) : isLogName(log) && { log };
@@ -196,6 +200,7 @@ export class AccessControl implements PortGuard {
     if (grants(rights, need, "")) return undefined;
     const logId = logIdIn(call.headers[LOG_ID_KEY]);
     if (logId instanceof LogError) return logId;
+
     try {
       const name = this.node?.logById(logId).name ?? "";
       if (grants(rights, need, name)) return undefined;
@@ -215,6 +220,7 @@ export class AccessControl implements PortGuard {
       return { identity: "anybody", rights: ALL_RIGHTS };
     }
     if (authorization !== undefined) return this.#holder(authorization, connection);
+
     const { name, fault } = caller ?? {};
     if (name?.kind === "node") return { identity: `balsa:node:${name.name}`, rights: ["read:*"] };
     if (name !== undefined) {

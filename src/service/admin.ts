@@ -76,6 +76,7 @@ export async function transferLeadership(
   // This node may not know a new voter yet, so it catches up first. A transfer to a known voter
   // must not wait for that, because this node's disk may hang.
   if (to !== "" && !voters.includes(to)) await log.replica().reader.offsets("linearizable");
+
   // A new leader has yet to learn how much of the log the voter has, and would refuse it.
   const isProbed = (): boolean => {
     const progress = log.status().raft?.peers.find(({ peer }) => peer === to);
@@ -86,12 +87,14 @@ export async function transferLeadership(
   for (let waitedMs = 0; waitedMs < PROBE_LIMIT_MS && isProbed(); waitedMs += LOOK_EVERY_MS) {
     await sleep(scheduler, LOOK_EVERY_MS);
   }
+
   const { ready, role } = log.status().raft ?? {};
   // Throw a retryable error here, because a leader that is not ready yet would refuse the transfer
   // with an error that clients do not retry.
   if (role === "leader" && ready === false) {
     throw new LogError("UNAVAILABLE", "the leader is not ready yet", { hint: "try again" });
   }
+
   return log.replica().transfer.request(to === "" ? undefined : to);
 }
 
@@ -103,6 +106,7 @@ export async function segments(
 ): Promise<admin.SegmentsResponse> {
   // A node that is starting or lags does not know all keys that it needs.
   if (page.keys === true) await log.replica().reader.offsets("linearizable");
+
   const { logStartOffset, highWatermark } = log.status();
   const maySee = (name: string): boolean => grants(rights, "inspect", name);
   const statuses = log.replica().maintenance.retentionStatus((all) => pageOf(all, page), maySee);
@@ -146,6 +150,7 @@ export async function readFile(
       "the cluster has several logs, and this program would copy only one: use a newer Balsa",
     );
   }
+
   const file = fileOf(request);
   const piece = await log.replica().fileServer.read(file, request.position);
   return piece === undefined

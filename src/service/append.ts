@@ -41,6 +41,7 @@ export async function append(
     context.metrics.refused(error);
     return error;
   });
+
   if (result instanceof LogError) throw result;
   const { duplicate = false, index, offset, term } = result;
   return { offset, term, index, duplicate };
@@ -83,17 +84,20 @@ async function submit(
   const { batch, recordCount: claimed, producerId, producerEpoch, producerSequence } = request;
   const expect = expectationOf(request);
   const recordCount = checkBatch(batch, claimed, producerSequence);
+
   checkProducerId(context, producerId, caller);
   if (producerId !== 0) log.replica().proposals.openProducer(producerId, producerEpoch);
   const producer =
     producerId === 0
       ? undefined
       : { id: producerId, epoch: producerEpoch, sequence: producerSequence };
+
   const release = pending.reserveSingle(batch);
   const span = continueSpan?.(request.traceparent, log.name);
   const result = await new Promise<AppendAck | LogError>((resolve) => {
     appendOrRefuse(log, { payload: batch, recordCount, producer, expect, span }, caller, resolve);
   }).finally(release);
+
   span?.end(result instanceof LogError ? result : undefined);
   metrics.answered(result, recordCount, batch.length);
   return result;
@@ -173,6 +177,7 @@ class AppendStream {
         this.#pauseOrResume();
       },
     });
+
     const { calls, log } = this.#context;
     const unsubscribe = log.onChange(() => this.#checkLeadership());
     this.#stopWatching = () => {
@@ -180,6 +185,7 @@ class AppendStream {
       this.#context.queue.withdraw(this.#turn);
       this.#pending.forget(this.#pauseOrResume);
     };
+
     const signal = calls.track(call, "append");
     const stop = () => {
       if (call.cancelled) this.#leave();
@@ -200,6 +206,7 @@ class AppendStream {
     } catch (thrown) {
       this.#break(thrown);
     }
+
     if (this.#untaken.length > 0 && this.#context.queue.mayBegin()) this.#take();
     else this.#awaitTurn();
   }
@@ -224,6 +231,7 @@ class AppendStream {
     } catch (thrown) {
       this.#break(thrown);
     }
+
     this.#endIfDone();
     this.#awaitTurn();
   }
@@ -249,10 +257,12 @@ class AppendStream {
         hint: "send open { producer_id, producer_epoch } with an id that is not 0",
       });
     }
+
     const { log } = this.#context;
     const { proposals } = log.replica();
     checkProducerId(this.#context, open.producerId, this.#call);
     const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
+
     this.#opened = { ...open, term };
     const opened = { term, barrier, leaderId: log.nodeId, pipelinesConditions: true };
     this.#write({ opened, acks: null, failures: [] });
@@ -264,6 +274,7 @@ class AppendStream {
       if (this.#ending !== undefined) this.#fail(sequence, this.#ending);
       return;
     }
+
     const { continueSpan, log } = this.#context;
     const { checkHeaders, proposals } = log.replica();
     let recordCount: number;
@@ -278,12 +289,14 @@ class AppendStream {
       this.#fail(sequence, thrown);
       return;
     }
+
     const { producerId, producerEpoch } = this.#opened;
     const producer = { id: producerId, epoch: producerEpoch, sequence };
     const span = traceparent === undefined ? undefined : continueSpan?.(traceparent, log.name);
     const release = this.#pending.reserve(batch, this.#share);
     const waiting = { sequence, recordCount, bytes: batch.length, span, release };
     const settle: AppendCallback = (result) => this.#answer(waiting, result);
+
     try {
       proposals.append({ payload: batch, recordCount, producer, expect, span }, settle);
     } catch (thrown) {
@@ -305,6 +318,7 @@ class AppendStream {
     this.#context.metrics.answered(result, recordCount, append.bytes);
     span?.end(result instanceof LogError ? result : undefined);
     append.release();
+
     if (this.#ended) return;
     if (result instanceof LogError) {
       this.#acks.fail(sequence, result);
@@ -315,6 +329,7 @@ class AppendStream {
       this.#acks.acknowledge(sequence, result);
       this.#endIfDone();
     }
+
     this.#pauseOrResume();
   }
 
@@ -364,9 +379,11 @@ class AppendStream {
     // Ask for a callback when the limit on pending appends, which all streams share, has room
     // again. Otherwise a paused stream with no pending append of its own would never resume.
     if (pending.full) pending.whenRoom(this.#pauseOrResume);
+
     const lacksRoom = pending.full || pending.isUsedUp(this.#share);
     const mustPause = lacksRoom || this.#writesBlocked || this.#untaken.length > 0;
     if (mustPause === this.#isPaused) return;
+
     this.#isPaused = mustPause;
     if (mustPause) this.#call.pause();
     else this.#call.resume();
@@ -456,6 +473,7 @@ function expectationOf({
       hint: "set only one of them",
     });
   }
+
   const lastKeyOffset = expectNoKey === true ? null : (expectLastKeyOffset as Offset | undefined);
   const nextOffset = expectNextOffset as Offset | undefined;
   if (nextOffset === undefined && lastKeyOffset === undefined) return undefined;

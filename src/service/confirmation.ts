@@ -29,6 +29,7 @@ export async function confirmedLogs(
       log.unexpected(thrown);
     }
   });
+
   const { promise, resolve } = deferred<void>();
   const cancel = scheduler.after(timeoutMs, resolve);
   await Promise.race([Promise.allSettled(asked), promise]);

@@ -56,6 +56,7 @@ export class ServiceMetrics {
     const counter = (name: string, help: string) => metrics.counter(`balsa_${name}`, help);
     this.#requests = counter("append_requests_total", "Batches that clients sent, by verdict.");
     this.#acknowledged = this.#requests.series({ code: "OK" });
+
     const series = (name: string, help: string) => counter(name, help).series();
     this.#records = series("append_records_total", "Records acknowledged to clients.");
     this.#bytes = series("append_bytes_total", "Bytes of the batches acknowledged to clients.");
@@ -64,6 +65,7 @@ export class ServiceMetrics {
       "Offsets sent to readers: records, and the holes that compaction left among them.",
     );
     this.#fetchedBytes = series("fetch_bytes_total", "Bytes of what was sent to readers.");
+
     metrics.gauge("balsa_client_streams", "Streams of clients that are open, by kind.", () =>
       STREAM_KINDS.map((kind) => ({ labels: { kind }, value: calls.streams(kind) })),
     );

@@ -58,6 +58,7 @@ export async function names(
   const cursors = log.replica().cursors.all();
   const sources = await describeSources(node, cursors, call);
   await measureLags(node, [log]);
+
   const activityOf = (id: number) => {
     const source = sources.get(id);
     // `source` is the log that this group reads. Its name is empty if the caller may not see that
@@ -65,6 +66,7 @@ export async function names(
     if (source?.name === "") return undefined;
     return log.replica().cursors.activityOf(id, source ?? { highWatermark, logStartOffset });
   };
+
   // Leave out Kafka producers, because users do not name them. Also leave out a Kafka group's
   // position if its topic is gone.
   const isListed = ({ id, kind }: CursorStatus): boolean =>
@@ -79,6 +81,7 @@ export async function names(
     source: sources.get(id) ?? null,
     activity: activityOf(id) ?? null,
   }));
+
   return {
     names: found,
     highWatermark,
@@ -127,6 +130,7 @@ export async function forgetName(
       `kind is "${kind}": give "producer" or "group", or "kafkaGroup"`,
     );
   }
+
   await confirmLeader(log);
   if (kind === "kafkaGroup") {
     checkKafkaGroup(context, name, "admin", call);
@@ -192,6 +196,7 @@ class GroupStream {
         hint: `give a number from ${MIN_LEASE_MS} to ${MAX_LEASE_MS}`,
       });
     }
+
     const source = checkedSource(this.#context, group, sourceId, this.#call);
     this.#place = this.#context.log.replica().cursors.join(group, {
       name: firstLine(memberName),

@@ -51,6 +51,7 @@ export class FollowerMonitor {
       this.#cancelLeaderless = undefined;
       return;
     }
+
     this.#hasLostLeader = true;
     this.#cancelLeaderless ??= scheduler.after(LEADERLESS_TIMEOUT_MS, () => {
       this.#cancelLeaderless = undefined;

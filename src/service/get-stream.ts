@@ -13,10 +13,12 @@ export function getStream(
   const share = context.readers.shareOf(call);
   let isOver = false;
   let answered = Promise.resolve();
+
   const end = (thrown?: unknown): void => {
     if (!isOver && !call.cancelled) call.end(thrown);
     isOver = true;
   };
+
   const answer = async (request: Received<GetRequest>): Promise<void> => {
     const response = await getKey(context, accept(request), signal);
     if (isOver) return;
@@ -25,6 +27,7 @@ export function getStream(
     // The node reads no further request while the caller leaves answers unread.
     if (call.write(response, () => share.sent(bytes))) call.resume();
   };
+
   call.listen({
     message: (request) => {
       if (isOver) return;
@@ -34,6 +37,7 @@ export function getStream(
     drain: () => call.resume(),
     end: () => void answered.then(() => end()),
   });
+
   if (signal.aborted) end(signal.reason);
   else signal.addEventListener("abort", () => end(signal.reason));
 }

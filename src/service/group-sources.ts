@@ -48,10 +48,12 @@ export function retentionWarning(
 ): string | undefined {
   // Only a right to all logs covers the empty name.
   if (source === undefined || may(caller, "read", "")) return undefined;
+
   const log = node.logs().find(({ id }) => id === source);
   if (log?.recoveredReplica === undefined || may(caller, "read", log.name)) return undefined;
   const { maintenance, settings } = log.recoveredReplica;
   if (settings.current()?.retentionKeepUnprocessed !== true) return undefined;
+
   // A node that does not know all consumers yet warns too, because the group may never join again.
   const by = maintenance.unprocessed()?.by;
   if (by !== "only observers" && by !== "unknown") return undefined;
@@ -75,9 +77,11 @@ export function checkProducerId({ log, node }: ServiceContext, id: number, calle
       hint: `use the id that OpenName returns, or a random one below ${FIRST_NAMED_ID}`,
     });
   }
+
   if (!may(caller, "read", log.name)) throw denied("read", log.name);
   // Only a right to all logs covers the empty name. Then the source need not be open on this node.
   if (cursor.source === undefined || may(caller, "read", "")) return;
+
   const source = sourceLog(node, cursor.source);
   if (source === undefined || may(caller, "read", source.name)) return;
   if (!may(caller, "inspect", source.name)) throw denied("read", undefined, "the group's source");

@@ -44,6 +44,7 @@ export function addHandlers(server: Server, node: NodeService): void {
       const call = adapt(read, method, node.handlers[name]);
       server.addService({ call: { ...method, path } }, { call });
     };
+
     const twin = namedPath(method.path);
     serve(method.path, twin === undefined ? () => DEFAULT_LOG.id : defaultLog);
     if (twin !== undefined) serve(twin, logIdIn);
@@ -92,6 +93,7 @@ function adapt(
     return (call: ServerDuplexStream<object, object>) =>
       handle(new GrpcDuplex(call, read(call.metadata)));
   }
+
   if (method.responseStream) {
     const handle = handler as (request: object, call: ServerStream<object>) => void;
     return (call: ServerWritableStream<object, object>) => {
@@ -99,6 +101,7 @@ function adapt(
       handle(headers.admit(call.request), new GrpcStream(call, headers));
     };
   }
+
   const handle = handler as (request: object, call: ServerCall) => Promise<object>;
   return (call: ServerUnaryCall<object, object>, reply: sendUnaryData<object>) => {
     const headers = read(call.metadata);

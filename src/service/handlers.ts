@@ -98,6 +98,7 @@ export class NodeService {
       http: {},
       kafka: {},
     };
+
     this.logs = new ServedLogs(shared, metrics);
     this.context = this.logs.defaultContext;
     this.pending = new PendingAppends(node.limits);
@@ -144,6 +145,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
         throw failure(context, thrown);
       }
     };
+
   const stream =
     <Request, Response>(handler: StreamHandler<Request, Response>) =>
     (request: Received<Request>, call: ServerStream<Response>): void => {
@@ -151,6 +153,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
       if (context instanceof LogError) refuse(call, request, context);
       else serveStream(context, call, () => handler(context, request, call));
     };
+
   const duplex =
     <Request, Response>(handler: DuplexHandler<Request, Response>) =>
     (call: ServerDuplex<Request, Response>): void => {
@@ -158,6 +161,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
       if (context instanceof LogError) refuseDuplex(call, context);
       else serveStream(context, call, () => handler(context, call));
     };
+
   return {
     Append: unary((context, request, _signal, call) => append(context, pending, request, call)),
     AppendStream: duplex((context, call) => appendStream(context, pending, call)),

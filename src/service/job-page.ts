@@ -18,6 +18,7 @@ export function jobPage(
 ): Pick<WireQueue, "jobs" | "moreJobsFrom"> {
   inRange("max_jobs", maxJobs, 0, MAX_OPEN_JOBS);
   const isWanted = filterOf(status, jobsFilter);
+
   const jobs: WireOpenJob[] = [];
   for (const job of status.queue.jobs.values(jobsFrom)) {
     if (!isWanted(job)) continue;

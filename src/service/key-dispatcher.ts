@@ -94,11 +94,13 @@ class KeyDispatcher {
     this.#reader = reader;
     this.#unexpected = unexpected;
     this.#pacer = pacer;
+
     const stopWatching = reader.onTrim(() => this.#trimmed());
     this.#stopping.signal.addEventListener("abort", () => {
       stopWatching();
       stopped();
     });
+
     this.#run().catch((thrown: unknown) => {
       this.error = LogError.from(thrown);
       this.#stopping.abort(this.error);
@@ -139,6 +141,7 @@ class KeyDispatcher {
     for (;;) {
       await this.#reader.waitBeyond(this.position, { signal });
       signal.throwIfAborted();
+
       try {
         await this.#dispatchNext(signal);
       } catch (thrown) {
@@ -156,6 +159,7 @@ class KeyDispatcher {
     const frames = [...iterateFrames(bytesOfRun(answer.run))];
     const { baseOffset = this.position, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = answer.nextOffset ?? ((baseOffset + recordCount) as Offset);
+
     // Compaction may have removed a tombstone from the range just read, and nobody knows which key
     // it had. So every tail must read this range itself, whatever its key filter is. Each tail then
     // warns its client that a deletion may be missing.

@@ -30,6 +30,7 @@ export async function getKey(
     readConsistency(consistency),
     options,
   );
+
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
@@ -115,9 +116,11 @@ export class KeySelection {
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
     const compactedKeys = this.#compactedKeys;
     const newestOnly = this.#newestOnly;
+
     // The key index must include these records, and the later ones that replace or delete them.
     const neededTo = Math.max(nextOffset, this.#highWatermark) as Offset;
     if (newestOnly) await compactedKeys.reached(neededTo, { signal });
+
     let supersededTo: number | undefined;
     const supersededBelow = (end: number) => (supersededTo = Math.max(supersededTo ?? 0, end));
     // The records that compaction removed here have newer records below `compactedTo`.
@@ -126,15 +129,18 @@ export class KeySelection {
     // The skipped offsets may hold older records of the listed keys.
     const [lastListed] = this.#listed;
     if (lastListed !== undefined) supersededBelow(lastListed + 1);
+
     const selected = selectRecords(bytes, ({ key }, offset) => {
       if (key === undefined || !startsWith(key, this.#prefix)) return false;
       if (this.#key !== undefined && Buffer.compare(key, this.#key) !== 0) return false;
       if (!newestOnly) return true;
+
       const newest = compactedKeys.newest(key);
       if (newest === undefined || newest.isTombstone) return false;
       if (newest.offset > offset) supersededBelow(newest.offset + 1);
       return newest.offset === offset;
     });
+
     const chunk = Buffer.concat(selected.map((frame) => frame.bytes));
     const run = { ...answer.run, chunks: [chunk], byteLength: chunk.length };
     return { ...answer, run, nextOffset, compactedTo: nextOffset, supersededTo };

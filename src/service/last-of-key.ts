@@ -87,6 +87,7 @@ class BackwardSearch {
     for (let length = FIRST_RANGE; found.offsets.length < count; length *= 2) {
       const from = Math.max(found.from - length, lowest, reader.logStartOffset);
       if (from >= found.from || this.#readBytes >= STEP_BYTES) break;
+
       // The first range of offsets is read without a byte limit, so that a search always advances.
       const maxBytes = length === FIRST_RANGE ? Number.POSITIVE_INFINITY : 2 * STEP_BYTES;
       const range = await this.#inRange(from, found.from, maxBytes);
@@ -107,6 +108,7 @@ class BackwardSearch {
     for (let at = from; at < to; ) {
       const page = this.#readBytes < maxBytes ? await this.#read(at) : undefined;
       if (page === undefined) return undefined;
+
       for (const frame of iterateFrames(page.bytes)) {
         const { baseOffset, recordCount, type } = frame.header;
         if (type !== "data" || baseOffset >= to) continue;
@@ -122,6 +124,7 @@ class BackwardSearch {
       }
       at = Math.max(at, page.nextOffset);
     }
+
     return { offsets: offsets.reverse(), from: first };
   }
 
@@ -133,6 +136,7 @@ class BackwardSearch {
     const signal = this.#signal;
     // Without this pause, reads from memory would all run in one turn of the event loop.
     await new Promise<void>((resolve) => scheduler.defer(resolve));
+
     const read = () => log.replica().reader.read(from as Offset, READ_BYTES, "local", { signal });
     try {
       const { run, nextOffset = from } = await keyReads.run(read, signal);

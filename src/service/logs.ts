@@ -106,12 +106,14 @@ export async function idOfLog(
   const name = checkLogName(given);
   if (name === DEFAULT_LOG.name) return DEFAULT_LOG.id;
   if (!may(caller, "any", name)) throw denied("any", name);
+
   const logs = await namedLogs(node, consistency).catch((thrown: unknown) => {
     throw unconfirmedLog(name, LogError.from(thrown));
   });
   const found = logs.find((log) => log.name === name);
   if (found !== undefined) return found.id;
   if (consistency === "local") return idOfLog(node, name, "linearizable", caller);
+
   const known = logs.map((log) => log.name).filter((other) => may(caller, "any", other));
   throw unknownLog(name, nearest(name, [DEFAULT_LOG.name, ...known]));
 }
@@ -153,8 +155,10 @@ export async function listLogs(
   const isLocal = readConsistency(consistency) === "local";
   const all = await namedLogs(node, readConsistency(consistency));
   const shown = all.filter(({ name }) => may(caller, "any", name));
+
   const asked = isLocal ? [] : shown.flatMap(({ id }) => node.find(id) ?? []);
   const confirmed = new Set([...(await confirmedLogs(asked, scheduler))].map(({ id }) => id));
+
   const logs = [DEFAULT_LOG, ...shown].map(async (log) => {
     // A linearizable read of the catalogue has already confirmed the default log.
     const isConfirmed = isDefaultLog(log) ? !isLocal : confirmed.has(log.id);
@@ -165,6 +169,7 @@ export async function listLogs(
       ...(!isConfirmed && { unconfirmed: true }),
     };
   });
+
   return { logs: await Promise.all(logs), hidden: all.length - shown.length };
 }
 
@@ -181,6 +186,7 @@ async function statusFromLeader(
   const { clientAddresses, closed, clusterId } = log.status();
   const { leaderId } = closed ?? {};
   if (leaderId === undefined) return undefined;
+
   const address = clientAddresses.get(leaderId);
   const status = await members.ask(leaderId, address, clusterId, { brief: true }, id);
   return status.role === "down" ? undefined : status;
@@ -216,6 +222,7 @@ export async function createLog(
 ): Promise<Required<CreateLogResponse>> {
   const { name, partitions = 1, settings: changes, token, unlimited } = request;
   if (!may(caller, "admin", checkLogName(name))) throw denied("admin", name);
+
   const settings = requestedChanges({ changes, unlimited });
   const creation = { partitions, token: token || undefined };
   const id = await createNamedLog(context, name, settings, signal, creation);
@@ -269,6 +276,7 @@ export async function extendLog(
     });
   }
   const log = await administeredLog(node, id, caller);
+
   const replica = node.logById(id).replica();
   const { reader } = replica;
   await reader.offsets("linearizable").catch((thrown: unknown) => {
@@ -278,6 +286,7 @@ export async function extendLog(
   if (settings === undefined) {
     throw new LogError("UNAVAILABLE", `the log ${log.name} is still being created`);
   }
+
   await node.catalogue.extend(id, settings, extension);
   if (extension.onlyChecks !== true) await waitForLeaders(context, log, extension.token, signal);
 }
@@ -302,6 +311,7 @@ async function waitForLeaders(
     scope.end(new LogError("UNAVAILABLE", message));
   };
   const unsubscribe = node.defaultLog.onChange(checkLeadership);
+
   try {
     checkLeadership();
     const logs = partitionsOf(await node.catalogue.list("local"), first.name);
@@ -351,6 +361,7 @@ async function administeredLog(node: NodeApi, id: string, caller: Caller): Promi
       hint: "ResolveLog gives the id for a name",
     });
   }
+
   const found = (await node.catalogue.list("linearizable")).find((log) => log.id === id);
   if (found === undefined) throw deletedLog();
   if (!may(caller, "admin", found.name)) {

@@ -40,6 +40,7 @@ export class MemberStatusClient {
     logId?: LogId,
   ): Promise<WireNodeStatus> {
     if (address === undefined) return downStatus(nodeId, "", "has not answered any member yet");
+
     const channel = this.#network.channel(address, clusterId, logId);
     const limit = new AbortController();
     const sinceCongested = () => this.#network.sinceCongested?.(address) ?? Infinity;
@@ -47,6 +48,7 @@ export class MemberStatusClient {
     const cancel = afterCongestion(processor, MEMBER_STATUS_TIMEOUT_MS, sinceCongested, () =>
       limit.abort(new LogError("TIMEOUT", noAnswerWithin(MEMBER_STATUS_TIMEOUT_MS))),
     );
+
     try {
       const { nodes } = await channel.unary("Status", { ...request, cluster: false }, limit.signal);
       return nodes[0] ?? downStatus(nodeId, address, "answered without a status");

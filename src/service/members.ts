@@ -48,18 +48,21 @@ function knownMembers({ node, log }: ServiceContext): Promise<MembersResponse> {
   if (raft === undefined) {
     throw new LogError("UNAVAILABLE", `${log.nodeId} has not recovered its log yet`);
   }
+
   const { membership } = raft.configuration;
   const { learners = [], outgoing = [], preferred = [], promotions = [], voters } = membership;
   const catchUps = new Map<string, WireCatchUp>();
   for (const { nodeId, isClose: close, ...progress } of log.replica().members.learners()) {
     catchUps.set(nodeId, { ...progress, close });
   }
+
   const roleOf = (nodeId: string, isAwaited: boolean): string => {
     const votesAlready = !isAwaited && (outgoing.length === 0 || outgoing.includes(nodeId));
     if (voters.includes(nodeId)) return votesAlready ? "voter" : "becomes a voter";
     const stays = learners.includes(nodeId) && membership.leaving?.includes(nodeId) !== true;
     return stays ? "learner" : "is being removed";
   };
+
   return Promise.resolve({
     members: [...membersOf(membership)].sort().map((nodeId) => {
       const promotion = promotions.find((one) => one.nodeId === nodeId);
@@ -90,14 +93,17 @@ export async function changeMember(
   await confirmLeader(log);
   const { voters } = replica.members.present();
   await replica.members.awaitAnswers(voters.filter((voter) => voter !== request.nodeId));
+
   const isLost = await losesVoter(replica.members, request);
   const present = replica.members.present();
   const down = new Set(replica.members.unavailable());
   if (isLost) down.add(request.nodeId);
+
   const isRepeated = isNewDisk(request) && isBecomingVoter(node, present, request.nodeId, down);
   const wanted = isRepeated ? undefined : withChange(present, request, down);
   const { refusal, ...effect } = effectOf(present, wanted ?? present, down);
   const earlier = earlierPromotions(present, wanted ?? present, request);
+
   if (wanted === undefined) {
     // The log holds no addresses before the first change, but the node knows those of the founders.
     const nodeId = request.by || request.nodeId;
@@ -106,9 +112,11 @@ export async function changeMember(
     }
     return { ...effect, changes: false, warnings: earlier };
   }
+
   const response = { ...effect, changes: true, warnings: [...effect.warnings, ...earlier] };
   if (request.dryRun) return response;
   if (refusal !== undefined) throw isLost ? notThere(request) : refusal;
+
   // A leader that is to be removed transfers leadership first. The next leader then makes the
   // change, and no client waits for an election.
   if (!wanted.voters.includes(log.nodeId)) {
@@ -118,6 +126,7 @@ export async function changeMember(
       if (LogError.from(thrown).code !== "ABORTED") throw thrown;
     });
   }
+
   await replica.members.change(wanted);
   // Until the node has left every log, another log may still need its vote.
   if (request.change === "remove") await replica.members.left(request.nodeId);
@@ -167,12 +176,14 @@ export async function preferLeaders(
   await confirmLeader(log);
   const present = log.replica().members.present();
   const { preferred = [], voters } = present;
+
   const stranger = nodeIds.find((nodeId) => !voters.includes(nodeId));
   if (stranger !== undefined) {
     throw new LogError("INVALID_ARGUMENT", `there is no voter ${stranger}`, {
       hint: `voters: ${voters.join(", ")}`,
     });
   }
+
   const wanted = isDefaultLog(log) ? [...new Set(nodeIds)] : chosenLeaders(nodeIds);
   if (wanted.join() !== preferred.join()) {
     await log.replica().members.change({ ...present, preferred: wanted });
@@ -202,6 +213,7 @@ export function withChange(
           hint: `wait until it is gone, or keep it: \`balsa members promote ${nodeId}\``,
         });
       }
+
       const isNew = !learners.includes(nodeId);
       const added = isNew ? withLearner(present, request) : present;
       return (
@@ -241,10 +253,12 @@ function withLearner(
   if (membersOf(present).size >= MAX_MEMBERS) {
     throw invalid(`a cluster has at most ${MAX_MEMBERS} members`, "remove one first");
   }
+
   const name = valid(() => parseName(nodeId));
   // The Kafka port may be opened later, when the name cannot be changed any more.
   const collision = brokerCollision([...membersOf(present), name]);
   if (collision !== undefined) throw invalid(collision, "give the new node another name");
+
   const added: Member = { nodeId: name, peerAddress: newAddress(nodes, peerAddress) };
   return { ...present, learners: [...learners, nodeId], nodes: [...nodes, added] };
 }
@@ -278,6 +292,7 @@ function newAddress(others: readonly Member[], peerAddress: string): string {
         `if that name was a mistake, first run \`balsa members remove ${there.nodeId}\``,
     );
   }
+
   if (isReachable(address)) return address;
   throw invalid(
     `nobody can reach a node at ${address}`,
@@ -343,6 +358,7 @@ function withReplacement(
   if (isNewDisk(request)) {
     return withGivenAddress(present, withNewDisk(present, nodeId, down), request);
   }
+
   if (voters.includes(by)) {
     if (!voters.includes(nodeId)) return undefined;
     throw invalid(
@@ -353,6 +369,7 @@ function withReplacement(
   if (!voters.includes(nodeId)) {
     throw invalid(`${nodeId} is not a voter: there is nothing to replace`);
   }
+
   const added = learners.includes(by) ? present : withLearner(present, { ...request, nodeId: by });
   return withGivenAddress(added, withPromotion(added, { nodeId: by, replaces: nodeId }), request);
 }
@@ -391,6 +408,7 @@ function withNewDisk(
     );
   }
   if (voters.length === 1) throw invalid(`${nodeId} is the last voter`);
+
   const rest = withoutMember(present, nodeId);
   return withPromotion(
     { ...rest, learners: [...(rest.learners ?? []), nodeId], nodes },
@@ -425,10 +443,12 @@ export function effectOf(
   const begun = (wanted.promotions ?? []).filter((one) => !old.includes(one));
   const before = votersOf(present);
   const after = votersOf(begun.reduce(promoted, wanted));
+
   const warnings: string[] = [];
   if (after.failures < before.failures) {
     warnings.push(`the cluster will survive ${failuresText(after)}, not ${before.failures}`);
   }
+
   // A learner is promoted only while it is up, so it does not count as down.
   const missing = after.voters.filter(
     (voter) => down.has(voter) && !begun.some(({ nodeId }) => nodeId === voter),
@@ -439,6 +459,7 @@ export function effectOf(
   else if (missing.length > 0 && spare === 0) {
     warnings.push(`${missing.join(", ")} is down: the log will stop if one more voter fails`);
   }
+
   return { before, after, warnings, refusal };
 }
 

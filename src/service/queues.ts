@@ -45,6 +45,7 @@ export function readableSource(
   if (!grants(rights, "inspect", source.name)) {
     throw denied("read", isShown(source, rights) ? source.name : undefined, "the queue's source");
   }
+
   return () => {
     const current = sourceLog(node, sourceId);
     if (current === undefined) throw deletedSource(queue, "queue");
@@ -63,6 +64,7 @@ export async function queues(
   const { local = false, queue: name } = request;
   const isConfirmed = !local && (await confirmedLogs([log], scheduler)).has(log);
   if (!local) await surveySources(context.node, log);
+
   const table = log.replica().queues;
   const found = name === undefined ? table.all() : [table.find(name) ?? []].flat();
   const described = found.map((one) => describe(context, one, rights, request));
@@ -82,6 +84,7 @@ async function describe(
   const { name, queue, workers } = status;
   const { byKey, source: sourceId } = queue.definition;
   const source = await describeSource(node, sourceId ?? log.id, queue.stopped, rights);
+
   const { jobs } = queue;
   const { paused, rate, window } = queue.settings;
   const waiting = jobs.size - jobs.held.size - jobs.parked;
@@ -90,6 +93,7 @@ async function describe(
   const [oldest] = jobs.values();
   // Keys and errors tell something about the records.
   const mayRead = source.name !== undefined && grants(rights, "inspect", source.name);
+
   return {
     ...(name !== undefined && { name }),
     id: queue.id,

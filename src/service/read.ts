@@ -48,16 +48,19 @@ export async function read(
   // Each answer costs its caller a round trip, so it keeps its size while memory is scarce.
   const maxBytes = readBytes(request.maxBytes);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
+
   const { reader } = log.replica();
   const share = readers.shareOf(call);
   const options = { signal, minHighWatermark, takeTurn: () => readers.beginRead(share) };
   const answer = await reader.read(from, maxBytes, consistency, options);
   share.holdRead(answer.run.byteLength);
   readers.endRead(share);
+
   const ends = endsOf(answer);
   if (answer.run.byteLength === 0) {
     return { ...ends, records: [], frames: NO_FRAMES, nextOffset: answer.nextOffset ?? from };
   }
+
   const frames = frameBytes(answer);
   const nextOffset = answer.nextOffset ?? offsetAfterFrames(frames);
   if (request.rawFrames) {
@@ -65,6 +68,7 @@ export async function read(
     metrics.fetched(page.nextOffset - from, page.frames.length);
     return { ...ends, records: [], ...page };
   }
+
   const pages = recordPages(frames, from, maxBytes);
   const page = pages.next().value;
   const last = pages.next().done === true;
@@ -89,12 +93,15 @@ export async function findAppends(
   calls.needLeader(signal);
   const { reader } = log.replica();
   await reader.waitBeyond(from, { signal });
+
   const share = readers.shareOf(call);
   const options = { signal, takeTurn: () => readers.beginRead(share) };
   const answer = await reader.read(from, MAX_READ_BYTES, "local", options);
   readers.endRead(share);
+
   const { compactedTo = 0, nextOffset = from } = answer;
   if (answer.run.byteLength === 0) return { appends: [], nextOffset, compactedTo };
+
   const frames = frameBytes(answer);
   const appends: FoundAppend[] = [];
   for (const { header } of iterateFrames(frames)) {
@@ -120,6 +127,7 @@ export async function offsets(
   const { queues, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
+
   let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
   if (request.withTime === true) answer = { ...answer, nowMs: queues.logTimeMs() };
   if (request.lastOfKey) {
@@ -259,6 +267,7 @@ export function* recordPages(
         records = [];
         bytes = 0;
       }
+
       records.push(record);
       bytes += size;
       nextOffset = (record.offset + 1) as Offset;

@@ -162,10 +162,12 @@ export class ReaderBudget {
       this.#hold(stalled, 0);
       stalled.evict();
     }
+
     for (const [link, turns] of this.#waiting) {
       if (!this.#hasTurns) break;
       const [first] = turns;
       if (first === undefined || !this.#mayRead(link)) continue;
+
       const [share, turn] = first;
       turns.delete(share);
       this.#waiting.delete(link);
@@ -173,6 +175,7 @@ export class ReaderBudget {
       this.#reading.set(share, this.#ticks);
       turn.resolve();
     }
+
     this.#keepTicking();
   }
 
@@ -183,6 +186,7 @@ export class ReaderBudget {
     const isOverdrawn = this.used > 2 * readerBytes;
     // A connection that holds far less than the others has not caused the shortage.
     const sparedBytes = this.#hasReserve ? this.used / this.#heldByLink.byParty.size / 2 : 0;
+
     let olderBytes = 0;
     for (const [share, bytes] of this.#held.byParty) {
       const ticks = this.#ticks - (this.#changedAt.get(share) ?? 0);

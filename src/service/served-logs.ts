@@ -47,12 +47,14 @@ export class ServedLogs {
     const calls = new OpenCalls();
     const context = { ...this.#shared, log, calls, metrics: new ServiceMetrics(registry, calls) };
     const watch = new FollowerMonitor(context);
+
     const end = (reason: LogError): void => {
       this.#served.delete(log);
       watch.stop();
       calls.close(reason);
     };
     log.deleted.addEventListener("abort", () => end(LogError.from(log.deleted.reason)));
+
     this.#served.set(log, { context, end });
     return context;
   }

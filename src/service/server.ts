@@ -88,11 +88,13 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     // clients flood the node with status calls.
     queuedPerConnection: [Status.path, namedPath(Status.path) ?? Status.path],
   });
+
   const server = new Server(SERVER_OPTIONS);
   const endHealth = serveHealth(server, node);
   addHandlers(server, service);
   announceMembers(node, port);
   serveReflection(server);
+
   const stop = () => {
     endHealth();
     service.close();
@@ -101,6 +103,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     stop();
     throw thrown;
   });
+
   return {
     address,
     port,

@@ -27,11 +27,13 @@ export async function changeTopicSettings(
   changes: Partial<LogSettings>,
 ): Promise<LogSettings> {
   if (partitionOf(log.name).partition > 0) throw noOwnSettings(log.name);
+
   const { proposals, settings } = log.replica();
   if (proposals.open) checkPartitions(node, log, changes);
   const changed = await settings.change(changes);
   const untilMs = clock.nowMs() + PARTITIONS_TIMEOUT_MS;
   if (isDefaultLog(log)) return changed;
+
   const confirmed = (logs: readonly LogApi[]): Promise<ReadonlySet<LogApi>> =>
     confirmedLogs(logs, scheduler, Math.max(0, untilMs - clock.nowMs()));
   // This node may not have heard of the newest partitions.
@@ -48,12 +50,14 @@ export async function changeTopicSettings(
     }
     await sleep(scheduler, PARTITIONS_POLL_MS);
   }
+
   const caughtUp = new Set<LogId>();
   for (;;) {
     const further = partitionsOf(await node.catalogue.list("local"), log.name).slice(1);
     // A stale replica may show the wanted settings only because it has missed an earlier change.
     const asked = further.flatMap(({ id }) => (caughtUp.has(id) ? [] : (node.find(id) ?? [])));
     if (asked.length > 0) for (const { id } of await confirmed(asked)) caughtUp.add(id);
+
     // The partitions are compared with the current settings and not with `changed`, because a later
     // change may have replaced this one.
     const wanted = settings.current() ?? changed;
@@ -62,6 +66,7 @@ export async function changeTopicSettings(
       return !caughtUp.has(id) || copied === undefined || !areSameSettings(copied, wanted);
     });
     if (late === undefined) return changed;
+
     if (clock.nowMs() >= untilMs) {
       throw new LogError("TIMEOUT", `the settings have changed, but ${late.name} lacks them yet`, {
         outcome: "unknown",
@@ -130,6 +135,7 @@ export function requestedChanges({
   const settings: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(same)) if (value !== undefined) settings[key] = value;
   if (ratio !== undefined) settings["minCleanableDirtyRatio"] = ratio / MILLION;
+
   const names = [...UNLIMITED_SETTINGS.values()];
   for (const name of unlimited) {
     if (!names.includes(name)) {

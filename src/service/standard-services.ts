@@ -47,6 +47,7 @@ function addWhenCalled(
     if (call === undefined) throw new Error(`the library does not serve ${path}`);
     return call;
   };
+
   for (const shape of calls) {
     const { path } = shape;
     const method: MethodDefinition<unknown, unknown> = {
@@ -115,6 +116,7 @@ function withValidMaps(definitions: PackageDefinition): PackageDefinition {
   const { loadSync } = protoLoader();
   const codec = loadSync("google/protobuf/descriptor.proto")["google.protobuf.FileDescriptorProto"];
   const { deserialize, serialize } = codec as MessageTypeDefinition<object, FileDescriptor>;
+
   const corrected = (bytes: Buffer): Buffer => {
     const file = deserialize(bytes);
     for (const { field: fields = [], nestedType = [] } of file.messageType ?? []) {
@@ -126,6 +128,7 @@ function withValidMaps(definitions: PackageDefinition): PackageDefinition {
     }
     return serialize(file);
   };
+
   return Object.fromEntries(
     Object.entries(definitions).map(([name, definition]) => {
       const files = definition["fileDescriptorProtos"];
@@ -157,17 +160,20 @@ export function serveHealth(server: Server, node: NodeApi): () => void {
   const report = (): void => {
     for (const service of SERVICES) health?.setStatus(service, serving ? "SERVING" : "NOT_SERVING");
   };
+
   const change = (now: boolean): void => {
     if (now === serving) return;
     serving = now;
     report();
   };
+
   const unsubscribe = node.defaultLog.onChange(() => change(node.defaultLog.healthy));
   addWhenCalled(server, HEALTH_CALLS, (host) => {
     health = new (load("grpc-health-check").HealthImplementation)();
     health.addToServer(host);
     report();
   });
+
   return () => {
     unsubscribe();
     change(false);

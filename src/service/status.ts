@@ -54,6 +54,7 @@ export function ownStatus(
   const clientAddress = status.clientAddresses.get(log.nodeId) ?? "";
   const { index: snapshotIndex, transfers } =
     log.recoveredReplica?.maintenance.snapshots() ?? NO_SNAPSHOTS;
+
   return {
     term: raft?.currentTerm ?? 0,
     leaderId: raft?.leaderId ?? "",
@@ -124,10 +125,12 @@ export function watch(
     if (!call.cancelled) call.end(thrown);
   };
   if (request instanceof LogError) return end(request);
+
   let { afterSeq } = request;
   let isWriting = false;
   let toldSegments = 0;
   let cancel: Cancel = () => undefined;
+
   const tell = () => {
     const delayMs = WATCH_EVERY_MS + Math.floor(toldSegments * WATCH_MS_A_SEGMENT);
     cancel = context.scheduler.after(delayMs, tell);
@@ -141,6 +144,7 @@ export function watch(
       end(thrown);
     }
   };
+
   const write = (): void => {
     const status = context.log.status();
     const view = viewOf(context, status, afterSeq);
@@ -151,6 +155,7 @@ export function watch(
     toldSegments = segments.length;
     call.write({ ...ownStatus(context, status, segments), view }, () => (isWriting = false));
   };
+
   signal.addEventListener("abort", () => {
     cancel();
     end(signal.reason);
@@ -175,6 +180,7 @@ function viewOf(
     next += count;
     return { firstIndex, term };
   });
+
   return {
     nowUs: microseconds(clock.nowMs()),
     votedFor: raft?.votedFor ?? "",
@@ -223,6 +229,7 @@ export function trace(
   if (messages !== true) {
     return Promise.resolve({ ...node, events: wireEvents(log.trace(afterSeq)) });
   }
+
   const { id, messages: recorded } = log.watchMessages(heartbeats);
   const events = id === recordingId ? wireEvents(recorded.after(afterSeq)) : [];
   return Promise.resolve({ ...node, events, recordingId: id, lastSeq: recorded.lastSeq });

@@ -56,6 +56,7 @@ async function pump(
     share,
     signal,
   );
+
   try {
     // A `for await` loop would keep the last message in memory while it waits for the next.
     for (;;) {
@@ -104,11 +105,13 @@ export async function* tailMessages(
   const askedBytes = readBytes(request.maxBytes);
   const pageBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
+
   const search = async (at: Offset, maxBytes: number): Promise<ReadAnswer> => {
     const from = selection?.skip(at) ?? at;
     const found = await replica.reader.read(from, maxBytes, "local", { signal });
     return selection === undefined ? found : selection.select(found, signal);
   };
+
   let subscription: KeySubscription | undefined;
   try {
     for (;;) {
@@ -120,6 +123,7 @@ export async function* tailMessages(
           signal,
         );
       }
+
       // Wait until this node has committed records at or after `position`.
       await (subscription?.wait(position) ?? replica.reader.waitBeyond(position, { signal }));
       const from = subscription?.position ?? position;
@@ -128,6 +132,7 @@ export async function* tailMessages(
         position = from;
         continue;
       }
+
       const turn = readers.beginRead(share);
       if (turn !== undefined) await turn;
       const maxBytes = readers.allowed(pageBytes);
@@ -135,6 +140,7 @@ export async function* tailMessages(
         (history && (await history.read(from, maxBytes))) ?? (await search(from, maxBytes));
       share.holdRead(answer.run.byteLength);
       readers.endRead(share);
+
       // The tail has skipped the records from `position` to `from`, which have other keys. If
       // compaction may have dropped tombstones there, send the new position first. Otherwise the
       // client would conclude that it may have missed a deletion of its own key.
@@ -142,6 +148,7 @@ export async function* tailMessages(
         yield positionMessage(replica.reader, from);
         position = from;
       }
+
       let next: TailMessage | undefined;
       for (next of messagesOf(answer, from, request.rawFrames, maxBytes)) {
         yield next;
@@ -150,6 +157,7 @@ export async function* tailMessages(
       if (answer.run.byteLength > 0) {
         context.metrics.fetched(Math.max(0, position - from), answer.run.byteLength);
       }
+
       // A waiting generator keeps all its variables, so every idle tail would keep its last read.
       answer = next = undefined;
       share.holdRead(0);
@@ -176,6 +184,7 @@ function firstMessage(replica: ReplicaApi, request: TailRequest, ends: LogOffset
       hint: `the log now starts at ${logStartOffset}: tail from there`,
     });
   }
+
   const keyIndexed = request.key === undefined ? undefined : replica.keyIndex.isOn;
   return withoutRecords({
     highWatermark,
@@ -215,6 +224,7 @@ function* messagesOf(
   const ends = endsOf(answer);
   const frames = frameBytes(answer);
   let position = from;
+
   if (rawFrames && frames.length > 0) {
     // A raw tail sends whole frames, beginning with the frame that contains the position.
     const end = answer.nextOffset ?? offsetAfterFrames(frames);
@@ -228,6 +238,7 @@ function* messagesOf(
       position = nextOffset;
     }
   }
+
   // If compaction removed the following records, an empty message moves the reader past them.
   const { nextOffset = position } = answer;
   if (nextOffset > position) yield withoutRecords({ ...ends, nextOffset });
@@ -267,10 +278,12 @@ class BoundedWriter {
         if (this.#hasRoom) this.#room?.resolve();
       });
     }
+
     // The signal is checked only after the write, so that a tail which this node aborts can still
     // tell its client at which offset to resume.
     this.#signal.throwIfAborted();
     if (this.#hasRoom) return;
+
     this.#room = deferred();
     await this.#room.promise;
     this.#room = undefined;

@@ -30,6 +30,7 @@ export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions
       hint: "each would be a job again: give another log for them",
     });
   }
+
   // Only the id of the queue tells a worker of this queue from one of a deleted or restored queue.
   if (join.queueId === 0 && (join.workerId !== 0 || join.held.length > 0)) {
     throw new LogError("INVALID_ARGUMENT", "worker_id and held need a queue_id", {
@@ -38,6 +39,7 @@ export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions
   }
   inRange("window", join.window, 0, MAX_QUEUE_WINDOW);
   inRange("the length of held", join.held.length, 0, MAX_OPEN_JOBS);
+
   return {
     name: firstLine(join.workerName),
     places: inRange("places", join.places || places, 1, MAX_OPEN_JOBS),
@@ -75,6 +77,7 @@ export function outcomeOf(sent: JobOutcome): Outcome {
       hint: "append its record to the dead letters, and report the offset that it gets there",
     });
   }
+
   const wishes = Number(givesUp) + Number(retryAfterMs !== undefined);
   if (wishes > Number(error !== undefined)) {
     throw new LogError("INVALID_ARGUMENT", `the outcome of the job ${id.offset} is ambiguous`, {
@@ -82,6 +85,7 @@ export function outcomeOf(sent: JobOutcome): Outcome {
     });
   }
   inRange("retry_after_ms", retryAfterMs ?? 0, 0, MAX_JOB_DELAY_MS);
+
   if (results.length === 0) {
     return {
       id,
@@ -92,6 +96,7 @@ export function outcomeOf(sent: JobOutcome): Outcome {
       retryAfterMs,
     };
   }
+
   if (error !== undefined || id.dead) {
     throw new LogError("INVALID_ARGUMENT", `the job ${id.offset} has failed, and has results`, {
       hint: "send results only for a job that has succeeded",

@@ -61,6 +61,7 @@ class WorkStream implements WorkerStream {
       end: () => this.end(undefined),
       drain: () => undefined,
     });
+
     const signal = this.#context.calls.track(this.#call);
     const stop = (): void => {
       if (this.#call.cancelled) this.end(undefined);
@@ -111,6 +112,7 @@ class WorkStream implements WorkerStream {
       if (isFirst !== (request.join !== null)) {
         throw new LogError("INVALID_ARGUMENT", "the first message joins a queue, and no other");
       }
+
       if (this.#session !== undefined) return this.#report(this.#session, request);
       (this.#early ??= []).push(request);
       if (request.join !== null) {
@@ -126,6 +128,7 @@ class WorkStream implements WorkerStream {
     const sourceId = checkedLogId("source_id", join.sourceId) ?? log.id;
     this.#hasSource = sourceId !== log.id;
     const options = workerOptionsOf(join, sourceId);
+
     const queue = {
       name: join.queue,
       id: join.queueId || undefined,
@@ -137,12 +140,15 @@ class WorkStream implements WorkerStream {
     };
     const id = join.workerId || join.newWorkerId || undefined;
     const worker = { id, held: join.held, options, stream: this };
+
     this.#call.pause();
     const session = await log.replica().queues.join(queue, worker);
     if (this.#hasEnded) return;
+
     const early = this.#early ?? [];
     this.#session = session;
     this.#early = undefined;
+
     const { queueId, term, workerId } = session;
     this.#call.write({ ...NOTHING, joined: { queueId, workerId, term, knowsVerdicts: true } });
     this.#call.resume();
@@ -169,6 +175,7 @@ class WorkStream implements WorkerStream {
         hint: "they would be jobs again: keep the queue in another log, and give it a source",
       });
     }
+
     const { name } = this.#context.log;
     if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
     this.#context.log.recoveredReplica?.checkHeaders?.(outcome.results.payload, this.#call.rights);

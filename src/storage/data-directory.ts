@@ -45,6 +45,7 @@ export async function openDataDirectory(
 ): Promise<DataDirectory> {
   await fileSystem.makeDirectory(path);
   const lock = await fileSystem.lock(path);
+
   try {
     const opened = await openRecords(fileSystem, path, options);
     return {
@@ -75,6 +76,7 @@ async function openRecords(
   const names = (await fileSystem.list(directory)) ?? [];
   const identityPair = await readRecordPair(fileSystem, directory, IDENTITY_FORMAT);
   const hardStatePair = await readRecordPair(fileSystem, directory, HARD_STATE_FORMAT);
+
   const found = winnerOf(identityPair)?.value;
   if (found === undefined) refuseForeign(directory, names);
   else if (found.log !== undefined) {
@@ -90,6 +92,7 @@ async function openRecords(
   } else if (found.retired !== undefined && !forRescue) {
     throw new FatalError("config", `no node may start in ${directory}: ${found.retired}`);
   }
+
   const log = await fileSystem.list(join(directory, LOG_DIRECTORY));
   const empty = !isUsed(names);
   const fresh: DiskIdentity = {
@@ -98,6 +101,7 @@ async function openRecords(
     cluster: undefined,
   };
   const identity = await openIdentity(fileSystem, identityPair, empty ? fresh : undefined, notes);
+
   const { cluster } = identity.current;
   if (cluster !== undefined && cluster.firstChain === undefined) {
     await identity.save({
@@ -105,6 +109,7 @@ async function openRecords(
       cluster: { ...cluster, firstChain: initialChain(cluster) },
     });
   }
+
   // A node neither votes nor appends before it knows its cluster, so until then a missing hard
   // state counts as a fresh one.
   const unused = cluster === undefined && (log ?? []).length === 0;
@@ -117,6 +122,7 @@ async function openRecords(
       withNewDisk(identity.current, random, "its hard state was lost, and with it term and vote"),
     );
   }
+
   const watch = new DirectorySpace(fileSystem, directory, space);
   const storedJournal = options.storedJournal ?? new StoredJournal(fileSystem, directory);
   const records = { identity, hardStatePair, unused, space: watch, notes, storedJournal };

@@ -112,15 +112,18 @@ export async function openLogDirectory(
   if (names.includes(REMOTE_CACHE_DIRECTORY)) {
     await emptyBlockCache(fileSystem, join(path, REMOTE_CACHE_DIRECTORY));
   }
+
   const held = progressOf(hardStatePair);
   const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);
+
   const journal =
     found.journal ?? new NodeJournal({ fileSystem, stored: storedJournal, hardState, space });
   const shared = { space, journal, storedJournal };
   const records = { identity, disks, hardState, held, checkpoints, notes, ...shared };
+
   let log: WriteAheadLog | undefined;
   return {
     ...records,
@@ -152,20 +155,24 @@ async function openLog(
 ): Promise<WriteAheadLog> {
   const { cluster } = identity.current;
   assert(cluster !== undefined, "the log is opened once the cluster is known");
+
   const logDirectory = join(directory, LOG_DIRECTORY);
   const place = { logId: identity.current.log?.id ?? DEFAULT_LOG.id, path: directory };
+
   const { activeSegment, reset } = hardState.current;
   if (!hardState.trusted && activeSegment === undefined && reset === undefined) {
     const snapshots = join(directory, SNAPSHOT_DIRECTORY);
     const manifest = await manifestOfFiles(fileSystem, logDirectory, snapshots);
     await hardState.update({ ...manifest, ...(await storedJournal.guessUse(place)) });
   }
+
   const left = await storedJournal.groupsOf(place, hardState.current);
   // All logs share one journal, so only the default log warns if the journal is corrupt. Otherwise
   // the warning would be repeated for each log.
   if (place.logId === DEFAULT_LOG.id && left !== undefined) notes.push(...corruptionNotes(left));
   // The entries from the journal need room, and the disk may have filled up since the crash.
   if (left !== undefined && left.groups.length > 0) await space.releaseIfLow();
+
   const log = await openSegmentedLog({
     fileSystem,
     directory: logDirectory,
@@ -180,6 +187,7 @@ async function openLog(
     journal: new LogJournal(journal, place.logId, hardState),
   });
   await recordRecovered(fileSystem, place, hardState);
+
   const { term } = log.tail.last;
   // Entries of a new term may become durable before the term does. In that case the node has not
   // sent a vote in that term.
@@ -203,6 +211,7 @@ async function recordRecovered(
   if (oldJournal || (isNamed && journalId !== undefined)) {
     await hardState.update({ oldJournal: false, journalId: undefined });
   }
+
   if (!oldJournal && !isNamed) return;
   const names = (await fileSystem.list(path)) ?? [];
   if (names.includes(JOURNAL_FILE)) await fileSystem.unlink(join(path, JOURNAL_FILE));

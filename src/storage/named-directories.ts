@@ -101,9 +101,11 @@ export class NamedDirectories {
    */
   async recover(): Promise<readonly string[]> {
     if (this.#root.identity.current.hasLogs !== true) return [];
+
     const logs = join(this.#path, LOGS_DIRECTORY);
     const names = (await this.#fileSystem.list(logs)) ?? [];
     await this.#openList(names);
+
     const ready = this.idsOf("ready");
     // A directory that cannot be listed does not count as lost. Opening its log reports the error
     // later.
@@ -113,6 +115,7 @@ export class NamedDirectories {
       await this.#options.diskForgot(missingText(lost));
       await this.#mark(lost, "creating");
     }
+
     const unknown = names.filter((name) => !this.list.logs.has(name));
     await this.removeDeleted();
     return unknown.map((name) => join(logs, name));
@@ -161,16 +164,19 @@ export class NamedDirectories {
     const fileSystem = this.#fileSystem;
     const path = namedLogPath(this.#path, id);
     const notes: string[] = [];
+
     const listed = await fileSystem.list(path);
     const names = listed ?? [];
     if (founding === undefined && !isUsed(names)) throw await this.#missingLog(path);
     if (listed === undefined) await fileSystem.makeDirectory(path);
     // A process that was killed may have made the directory without syncing its name.
     else if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
+
     const { identity, log } = await this.#openIdentity(id, names, founding, notes);
     const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT, names);
     const unused = founding !== undefined && !(await this.#hasEntries(path, names));
     const { space, journal, storedJournal } = this.#root;
+
     const stored = winnerOf(hardStatePair)?.value.record;
     if (!unused && stored === undefined) {
       throw new CorruptionError(
@@ -185,6 +191,7 @@ export class NamedDirectories {
         `the directory of the log ${log.name} is a copy without its journal`,
       );
     }
+
     const records = { identity: withDiskOf(this.#root, identity), hardStatePair, unused };
     const opened = await openLogDirectory(
       fileSystem,
@@ -193,6 +200,7 @@ export class NamedDirectories {
       this.#options,
     );
     await this.#mark([id], "ready");
+
     const openLog: LogDirectory["openLog"] = async (listener) => {
       const recovered = await opened.openLog(listener);
       this.#recovered.add(id);
@@ -213,6 +221,7 @@ export class NamedDirectories {
     const isNeeded = isInPrevious
       ? hardState.current.journalId !== undefined
       : journal.isNeededBy(id);
+
     if (!isNeeded) await this.#repairSavedGroups(id).catch(falseIfUnreadableOrFull);
     const isFree = !isNeeded || (await this.#saveGroups(id).catch(falseIfUnreadableOrFull));
     if (isFree) {
@@ -243,15 +252,18 @@ export class NamedDirectories {
   async removeDeleted(): Promise<void> {
     const ids = this.idsOf("deleting");
     if (ids.length === 0) return;
+
     for (const id of ids) {
       this.#recovered.delete(id);
       this.#root.journal.leave(id);
       this.#root.journal.erase(id);
     }
+
     const logs = join(this.#path, LOGS_DIRECTORY);
     await this.#fileSystem.makeDirectory(logs);
     for (const id of ids) await this.#fileSystem.removeDirectory(namedLogPath(this.#path, id));
     await this.#fileSystem.syncDirectory(logs);
+
     await this.#list?.update((list) => ({
       ...list,
       logs: new Map([...list.logs].filter(([id]) => !ids.includes(id))),
@@ -268,16 +280,19 @@ export class NamedDirectories {
     const { disks, journal, storedJournal } = this.#root;
     if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
     if (!(await this.#wasUsed(id))) return false;
+
     // If an earlier call has already saved the log's journal entries, reuse them. Opening the log
     // removes the saved files. So if they still exist, the log has not been opened since, and has
     // no newer entries.
     const before = await readSavedGroups(fileSystem, path);
     if (before !== undefined && before.saved === undefined) return true;
+
     const source = journal.writer ? new StoredJournal(fileSystem, this.#path) : storedJournal;
     // The entries are stored in two identical files. Both are written even if the entries were
     // saved before, because a crash may have left only one file.
     const saved = before?.saved ?? (await source.extract(id));
     if (saved === undefined) return false;
+
     await this.#list?.update((list) => (list.savesGroups ? list : { ...list, savesGroups: true }));
     await writeSavedGroups(fileSystem, path, saved);
     return true;
@@ -304,6 +319,7 @@ export class NamedDirectories {
       // create again.
       fresh = { created: 0, logs: found };
     }
+
     this.#list = await PairedRecord.open(this.#fileSystem, pair, fresh);
   }
 
@@ -353,21 +369,25 @@ export class NamedDirectories {
   ): Promise<{ readonly identity: DiskIdentity; readonly log: NamedIdentity }> {
     const path = namedLogPath(this.#path, id);
     const { nodeId, diskId } = this.#root.identity.current;
+
     const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT, names);
     const found = winnerOf(pair)?.value;
     const problem = found && misplacedLog(id, found, this.#root.identity.current);
     if (problem !== undefined) {
       throw new FatalError("config", `${path} ${problem}: move it out of ${this.#path}`);
     }
+
     // An intact identity file need not be rewritten. Its content never changes, and it was synced
     // when the log was created.
     if (founding === undefined && found?.log !== undefined && isWhole(pair)) {
       return { identity: found, log: found.log };
     }
+
     const isNew = founding !== undefined && !isUsed(names);
     const fresh = isNew ? { nodeId, diskId, ...founding } : undefined;
     const record = await openIdentity(this.#fileSystem, pair, fresh, notes);
     await record.close();
+
     const identity = record.current;
     assert(identity.log !== undefined, "the directory of a named log says which it is");
     return { identity, log: identity.log };

@@ -78,6 +78,7 @@ export const bareFileSystem: FileSystem = {
     ) {
       missing.unshift(at);
     }
+
     for (const at of missing) {
       const making = fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {
         // Another node may have created the directory meanwhile.
@@ -208,6 +209,7 @@ export class NodeFile implements File {
   write(chunks: readonly Uint8Array[], position: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#check();
+
       const total = byteLengthOf(chunks);
       const written = (error: Error | null, bytes: number): void => {
         if (error !== null) reject(ioError("write", this.path, codeOf(error), error));
@@ -217,6 +219,7 @@ export class NodeFile implements File {
           reject(new AssertionError(`a write to ${this.path} wrote nothing and reported no error`));
         }
       };
+
       const [first] = chunks;
       if (first === undefined || total === 0) resolve();
       else if (chunks.length === 1) callbacks.write(this.#fd, first, 0, total, position, written);
@@ -292,6 +295,7 @@ async function writeInPieces(
     }
     chunkPosition += chunk.length;
   }
+
   // Wait for all writes even if one fails, because the caller closes the file descriptor next.
   await Promise.allSettled(writes);
   await Promise.all(writes);

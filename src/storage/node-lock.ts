@@ -45,13 +45,16 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const file = path.join(directory, LOCK_FILE);
   const withdraw = await claim(directory);
   const claimed = withdraw !== undefined;
+
   let oldName: net.Server | undefined;
   const releaseAll = async () => {
     if (oldName !== undefined) await close(oldName);
     await withdraw?.();
   };
+
   try {
     oldName = await takeOldName(directory, claimed);
+
     const holder = await readHolder(file);
     if (holder !== undefined) {
       // If an invisible process holds the old name, it is either an unrelated process, or the first
@@ -70,6 +73,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
         throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
       }
     }
+
     await writeHolder(file, directory, claimed);
     // The first version takes the old name and then reads `LOCK`. So either it sees our `LOCK`, or
     // this second attempt sees it.
@@ -78,6 +82,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
     await releaseAll();
     throw error;
   }
+
   return {
     async release() {
       await fs.unlink(file).catch(() => undefined);
@@ -108,10 +113,12 @@ async function claim(directory: string): Promise<(() => Promise<void>) | undefin
     let name = `${CLAIM_PREFIX}new.${random}`;
     const server = await listen(directory, path.join(socketBase, name));
     if (server === undefined) return undefined;
+
     const withdraw = async () => {
       await fs.unlink(path.join(directory, name)).catch(() => undefined);
       await close(server);
     };
+
     try {
       name = await makeVisible(directory, name, random);
       // Some shared folders of virtual machines allow creating sockets, but not connecting to them.
@@ -123,6 +130,7 @@ async function claim(directory: string): Promise<(() => Promise<void>) | undefin
       await withdraw();
       throw error;
     }
+
     await withdraw();
     return undefined;
   } finally {
@@ -141,9 +149,11 @@ async function shortPathTo(
     const folder = await failing("open", directory, fs.open(directory, "r"));
     return { socketBase: `/proc/self/fd/${folder.fd}`, forget: () => folder.close() };
   }
+
   const fits = (base: string) => Buffer.byteLength(base) <= MAX_SOCKET_BASE_BYTES;
   const target = path.resolve(directory);
   if (fits(target)) return { socketBase: target, forget: () => Promise.resolve() };
+
   const name = `balsa-${randomBytes(8).toString("hex")}`;
   const link = [path.join(tmpdir(), name)].find(fits) ?? path.join("/tmp", name);
   await failing("create", link, fs.symlink(target, link));
@@ -155,6 +165,7 @@ async function makeVisible(directory: string, hidden: string, random: string): P
   const numbers = (await claimsIn(directory)).map((name) => Number(name.split(".")[1]) || 0);
   const number = String(Math.max(0, ...numbers) + 1).padStart(10, "0");
   const name = `${CLAIM_PREFIX}${number}.${random}`;
+
   try {
     await fs.rename(path.join(directory, hidden), path.join(directory, name));
   } catch (error) {
@@ -178,6 +189,7 @@ async function outlastOthers(directory: string, socketBase: string, name: string
       else if (code === "EACCES") throw ioError("connect to", path.join(directory, other), code);
       else if (code !== "ENOENT") living.push(other);
     }
+
     if (living.length === 0) return;
     if (living.some((other) => other < name) || performance.now() > endMs) {
       const holder = await readHolder(path.join(directory, LOCK_FILE));
@@ -241,16 +253,19 @@ function connectError(name: string): Promise<string | undefined> {
  */
 async function takeOldName(directory: string, claimed: boolean): Promise<net.Server | undefined> {
   if (process.platform !== "linux") return undefined;
+
   const { dev, ino, uid } = await failing("look at", directory, fs.stat(directory));
   const name = `balsa-${dev}-${ino}`;
   for (;;) {
     const server = await listenOn(`\0${name}`);
     if (typeof server !== "string") return server;
     if (server !== "EADDRINUSE") throw ioError("lock", directory, server);
+
     const table = await readText("/proc/net/unix");
     if (table === undefined) throw inUse(directory, undefined);
     const inode = inodeOfAbstract(name, table);
     if (inode === undefined) continue;
+
     const pid = await ownerOfSocket(inode, new Set([0, uid, process.getuid?.()]));
     if (pid !== undefined || !claimed) throw inUse(directory, pid);
     return undefined;
@@ -274,6 +289,7 @@ async function ownerOfSocket(
     const folder = `/proc/${pid}/fd`;
     const owner = await fs.stat(folder).catch(() => undefined);
     if (!users.has(owner?.uid)) continue;
+
     for (const descriptor of await fs.readdir(folder).catch(() => [])) {
       if ((await fs.readlink(`${folder}/${descriptor}`).catch(() => "")) === `socket:[${inode}]`) {
         return Number(pid);
@@ -317,6 +333,7 @@ async function readHolder(file: string): Promise<Holder | undefined> {
     if (codeOf(error) === "ENOENT") return undefined;
     return failing("read", file, Promise.reject(error));
   }
+
   const words = text.trim().split(" ");
   const [pid, startedAt, bootId, claimed, inode] = words.map((word) =>
     word === "-" ? undefined : word,
@@ -329,6 +346,7 @@ async function writeHolder(file: string, directory: string, claimed: boolean): P
   const { startedAt = "-", bootId = "-" } = await identify(process.pid);
   const rest = claimed ? ` ${CLAIMED} ${await inodeOf(directory)}` : "";
   const text = `${process.pid} ${startedAt} ${bootId}${rest}\n`;
+
   await fs.rm(file, { force: true });
   try {
     await fs.writeFile(file, text, { flag: "wx", mode: 0o600 });

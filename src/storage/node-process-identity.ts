@@ -32,9 +32,11 @@ export async function identify(pid: number): Promise<ProcessIdentity> {
 export async function verdictOn(recorded: ProcessIdentity): Promise<ProcessVerdict> {
   const { pid } = recorded;
   if (!exists(pid)) return "gone";
+
   const now = await inspectProcess(pid);
   if (now.isZombie) return "gone";
   if (now.startedAt === undefined) return exists(pid) ? "unknown" : "gone";
+
   // Ticks cannot be compared with a date, nor with ticks of an unknown boot.
   const sameClock = (recorded.bootId === undefined) === (now.bootId === undefined);
   if (recorded.startedAt === undefined || !sameClock) return "unknown";

@@ -48,10 +48,12 @@ async function openS3Store(location: string): Promise<RemoteStore> {
   }
   const prefix = path.filter((part) => part !== "").join("/");
   const keyOf = (name: string) => (prefix === "" ? name : `${prefix}/${name}`);
+
   const { sdk, Upload } = await loadSdk();
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 = AWS_ENDPOINT_URL } = process.env;
   // Servers other than Amazon's seldom have a host name for each bucket.
   const shared = new sdk.S3Client({ forcePathStyle: AWS_ENDPOINT_URL_S3 !== undefined });
+
   return {
     place: location,
     async put(name, content, _bytes, signal) {
@@ -91,6 +93,7 @@ async function openS3Store(location: string): Promise<RemoteStore> {
         { Bucket, Prefix, Delimiter: "/" },
       )) {
         for (const { Key = "" } of Contents) names.push(`${folder}/${Key.slice(Prefix.length)}`);
+
         // A server that ignores the token would renew the timeout forever.
         if (tokens.has(token)) throw new Error(`its listing of ${Prefix} repeats a page`);
         tokens.add(token);

@@ -22,6 +22,7 @@ export function fromAppendEntriesRequest(request: AppendEntriesRequest): PeerMes
     leaderCommit: request.leaderCommit as LogIndex,
     readRound: request.readRound,
   };
+
   const frames = request.frames.length === 0 ? [] : [request.frames];
   const { prevChain, logTimeMs, traced } = request;
   const whole = { message, frames, prevChain, clockMs: unlessZero(logTimeMs) };

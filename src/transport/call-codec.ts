@@ -365,6 +365,7 @@ export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
   const version = only(metadata, "balsa-version");
   const bootId = only(metadata, "balsa-boot-id");
   const keys = only(metadata, "balsa-key-ids");
+
   if (nodeId === undefined || !NAME.test(nodeId)) return undefined;
   if (diskId === undefined || !NAME.test(diskId)) return undefined;
   if (clusterId !== undefined && !NAME.test(clusterId)) return undefined;
@@ -373,6 +374,7 @@ export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
   if (version !== undefined && !NUMBER.test(version)) return undefined;
   if (bootId !== undefined && !NAME.test(bootId)) return undefined;
   if (keys !== undefined && !KEY_IDS.test(keys)) return undefined;
+
   return {
     nodeId,
     diskId,

@@ -108,6 +108,7 @@ export class PeerConnection {
     this.#tls = tls;
     this.#warn = warn;
     this.#route = route;
+
     route?.watchers.add(this.#followRoute);
     this.#client = this.#connect();
   }
@@ -171,6 +172,7 @@ export class PeerConnection {
       void this.#route?.refresh();
       if (this.#closed || this.#client !== client) socket.destroy();
       else this.#track(socket);
+
       // This comes first, so that it also ends a handshake that stalls.
       keepAlive(socket, () => sessionOf(client, socket), KEEPALIVE, {
         congestion: this.congestion,
@@ -178,6 +180,7 @@ export class PeerConnection {
       });
       return this.#secure(socket);
     });
+
     const client: Client = clientFollowingName(this.#dialed, credentials, CLIENT_OPTIONS);
     return client;
   }

@@ -174,6 +174,7 @@ export class PeerStream<Response> {
     const encoded = (message: Buffer): Buffer => message;
     const { client, identity, congestion } = this.#connection;
     const call = client.makeBidiStreamRequest(path, encoded, responseDeserialize, identity);
+
     call.on("metadata", (metadata: Metadata) => this.#answered(call, metadata));
     call.on("data", (response: Response) => {
       if (this.#state.tag !== "open" || this.#state.call !== call) return;
@@ -181,6 +182,7 @@ export class PeerStream<Response> {
     });
     call.on("end", () => this.#broke(call));
     call.on("error", (error: Partial<StatusObject>) => this.#failed(call, error));
+
     // The call may be queued behind another stream's data, and reconnecting would end that stream.
     const cancelTimeout = afterCongestion(
       this.#scheduler,
@@ -191,6 +193,7 @@ export class PeerStream<Response> {
         this.#connection.reconnect();
       },
     );
+
     this.#setState({ tag: "connecting", call, waiting: [], cancelTimeout });
   }
 

@@ -94,6 +94,7 @@ export class GrpcPeerTransport implements PeerTransport {
   constructor(options: GrpcPeerTransportOptions) {
     this.#options = options;
     this.authenticates = options.tls !== undefined;
+
     this.#logs = new LogMultiplexer({
       ...options,
       limits: LOG_STREAM_LIMITS,
@@ -108,6 +109,7 @@ export class GrpcPeerTransport implements PeerTransport {
           this.#reach(to).installSnapshot(source, signal, logId),
       }),
     });
+
     const methods = Object.values({ ...raftService() });
     this.port = new GrpcPort({
       listen: options.listen,
@@ -133,12 +135,14 @@ export class GrpcPeerTransport implements PeerTransport {
   async start(handler: PeerHandler): Promise<void> {
     assert(this.#handler === undefined && !this.#closed, "a transport starts once");
     this.#handler = handler;
+
     const isUp = (peer: NodeId) => this.#peers.get(peer)?.isUp();
     this.#service = new RaftService({
       ...this.#peerPorts(handler),
       connections: this.port.connections,
       isUp,
     });
+
     this.#server = new Server(SERVER_OPTIONS);
     this.#server.addService({ ...raftService() }, this.#service.implementation);
     this.#address = await this.port.open(this.#server);
@@ -263,12 +267,15 @@ export class GrpcPeerTransport implements PeerTransport {
     const known = this.#peers.get(to);
     const handler = this.#handler;
     if (this.#closed || handler === undefined) return known;
+
     const address = to === this.#options.nodeId ? undefined : handler.addressOf(to);
     if (known !== undefined && known.address === address) return known;
+
     // The peer has a new address, or is not a member any more.
     known?.close();
     this.#peers.delete(to);
     if (address === undefined) return undefined;
+
     const made = new GrpcPeer(to, address, this.#peerPorts(handler));
     this.#peers.set(to, made);
     return made;

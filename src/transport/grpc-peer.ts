@@ -95,8 +95,10 @@ export class GrpcPeer {
     this.#scheduler = ports.scheduler;
     this.#encoder = ports.encoder;
     this.#logs = logs;
+
     this.#stream = this.#makeStream(ports);
     this.#shared = this.#makeSharedStream(ports);
+
     this.#connection.onData = () => {
       if (this.#stream.state === "open") handler.streamBusy?.(nodeId);
       logs.dataMoves(nodeId, "to");
@@ -169,6 +171,7 @@ export class GrpcPeer {
       responseDeserialize,
       withLogId(identity, logId),
     );
+
     let accepted = false;
     const sending = new SnapshotSending(source, signal, {
       scheduler: this.#scheduler,
@@ -176,6 +179,7 @@ export class GrpcPeer {
       write: (request) => void call.write(toInstallSnapshotRequest(request)),
       end: () => call.cancel(),
     });
+
     call.on("metadata", (metadata: Metadata) => {
       const reason = this.#connection.refusal(metadata);
       accepted = reason === undefined;
@@ -187,6 +191,7 @@ export class GrpcPeer {
     });
     call.on("end", () => sending.broke(new LogError("UNAVAILABLE", "the stream ended early")));
     call.on("error", (error: FailedCall) => sending.broke(fromStatus(error, false)));
+
     return sending.finished;
   }
 
@@ -271,6 +276,7 @@ export class GrpcPeer {
     const { address, congestion, handler, nodeId } = this.#connection;
     this.#listener = listener;
     this.#shared.open();
+
     return {
       pack: (message) => packLogMessage(message, this.#encoder),
       write: (messages, written) => {
@@ -292,6 +298,7 @@ export class GrpcPeer {
   ): void {
     this.#calls.get(key)?.cancel();
     if (this.#calls.size >= MAX_CALLS || this.#closed) return;
+
     const { handler, nodeId } = this.#connection;
     this.#ask(method, request, CALL_TIMEOUT_MS, { coreKey: key }).then(
       (response) => {
@@ -324,6 +331,7 @@ export class GrpcPeer {
     const key = coreKey ?? `ask ${this.#asked++}`;
     // A late answer is useless to the core, but a repair keeps waiting as long as bytes move.
     const sinceCongested = coreKey === undefined ? this.#connection.congestion.sinceMs : undefined;
+
     const answered = deferred<{ answer: Response; metadata: Metadata | undefined }>();
     const { client, identity } = this.#connection;
     let metadata: Metadata | undefined;
@@ -336,20 +344,24 @@ export class GrpcPeer {
       (error, answer) => {
         cancelTimer();
         if (this.#calls.get(key) === call) this.#calls.delete(key);
+
         if (error?.code === status.FAILED_PRECONDITION) this.#connection.refused(error.details);
         if (answer === undefined) answered.reject(fromStatus(error ?? {}, false));
         else answered.resolve({ answer, metadata });
       },
     );
+
     call.on("metadata", (initial: Metadata) => {
       metadata = initial;
     });
     this.#calls.set(key, call);
+
     const cancelTimer = afterCongestion(this.#scheduler, timeoutMs, sinceCongested, () => {
       call.cancel();
       // Reconnect only if the peer was never reached: its core may leave a call unanswered.
       if (this.#connection.connecting) this.#connection.reconnect();
     });
+
     return answered.promise;
   }
 }

@@ -188,12 +188,14 @@ export class RaftService {
   #namedLogs(call: LogsServerCall): void {
     const peer = this.#admitStream(call);
     if (peer === undefined) return;
+
     const fail = (code: number, details: string) => void call.emit("error", { code, details });
     const listener = this.#logs.accept(peer, {
       pack: (message) => packLogMessage(message, this.#encoder),
       write: (messages, written) => void call.write({ messages }, written),
       abort: () => fail(status.UNAVAILABLE, "this node has ended the stream"),
     });
+
     call.on("data", (batch: Received<WireLogBatch>) => {
       if (batch instanceof LogError) fail(status.INVALID_ARGUMENT, batch.message);
       else listener.received(unpackLogBatch(batch));
@@ -249,6 +251,7 @@ export class RaftService {
         older.receiving.refuse(new LogError("ABORTED", "a newer stream took its place"));
       }
     }
+
     const forget = () => this.#snapshots.delete(transfer);
     const receiving = new SnapshotReceiving(peer, {
       nodeId: this.#handler.identity().nodeId,
@@ -262,8 +265,10 @@ export class RaftService {
         forget();
       },
     });
+
     const transfer = { peer, logId, receiving };
     this.#snapshots.add(transfer);
+
     const over = () => {
       receiving.closed();
       forget();
@@ -347,9 +352,11 @@ export class RaftService {
     if (identity === undefined) {
       return { code: status.INVALID_ARGUMENT, details: "the caller does not say who it is" };
     }
+
     const { nodeId } = identity;
     const reason = checkCaller(this.#handler, identity);
     if (reason !== undefined) return refused(reason);
+
     this.#connections.keepForMember(call.getPeer(), nodeId);
     call.sendMetadata(writeIdentity(this.#handler.identity()));
     return nodeId;
@@ -426,6 +433,7 @@ class IncomingStream {
     this.#scheduler = scheduler;
     this.#onEnd = onEnd;
     this.#spans = new ReplicationSpans(handler.identity().nodeId);
+
     call.on("data", (request: Received<AppendEntriesRequest>) => {
       const fault = this.#open ? this.#receive(request) : undefined;
       if (fault !== undefined) this.close(status.INVALID_ARGUMENT, fault);
@@ -504,6 +512,7 @@ export class PendingCalls<Request, Response> {
     if (this.#calls.size >= this.#max && oldest.done !== true) {
       this.answer(oldest.value, new LogError("BACKPRESSURE", "too many calls wait for an answer"));
     }
+
     const cancelTimer = this.#scheduler.after(this.#timeoutMs, () =>
       this.answer(key, new LogError("TIMEOUT", "there was no answer in time")),
     );

@@ -115,12 +115,14 @@ function unpack({ logId, kind, callId, body }: WireLogMessage): LogMessage | und
   if (kind === "CLOSED") return { logId, kind: "closed" };
   if (kind === "UNKNOWN_LOG") return { logId, kind: "unknown" };
   if (kind === "REST") return { logId, kind: "rest" };
+
   // The library's decoder makes views of the Buffer that it is given.
   const bytes = body as Buffer;
   if (kind === "MEETING") {
     const handshake = fromWireHandshake(accept(raftService().Meet.requestDeserialize(bytes)));
     return { logId, kind: "meet", callId, handshake };
   }
+
   const message = unpackRaft(kind, bytes);
   return message && { logId, kind: "raft", message };
 }

@@ -64,8 +64,10 @@ export class SnapshotSending {
   /** Takes the receiver's messages, in order. */
   received(response: SnapshotResponse): void {
     if (!this.#open) return;
+
     this.#cancelStall();
     this.#cancelStall = this.#watchStall();
+
     switch (response.kind) {
       case "staged":
         return this.#offer(response.staged);
@@ -114,9 +116,11 @@ export class SnapshotSending {
         await this.#moved.promise;
         continue;
       }
+
       const bytes = await this.#source.read(this.#position, chunkBytes);
       if (!this.#open) return;
       assert(bytes.length > 0 && bytes.length <= chunkBytes, "a source reads what it is asked for");
+
       const chunk = { position: this.#position, bytes, crc32: crc32(bytes) };
       this.#position += bytes.length;
       this.#ports.write({ kind: "chunk", ...chunk });
@@ -186,11 +190,13 @@ export class SnapshotReceiving {
   received(request: SnapshotRequest | LogError): void {
     if (!this.#open) return;
     if (request instanceof LogError) return this.#end(request);
+
     const bytes = request.kind === "chunk" ? request.bytes.length : 0;
     this.#queuedBytes += bytes;
     if (this.#queuedBytes > this.#ports.window.windowBytes) {
       return this.#end(new LogError("BACKPRESSURE", "more is on the way than the window allows"));
     }
+
     this.#job(async () => {
       if (request.kind === "offer") await this.#offered(request.offer);
       else await this.#chunk(request);
@@ -212,9 +218,11 @@ export class SnapshotReceiving {
     if (this.#sink !== undefined) throw invalid("a stream carries one offer");
     const fault = this.#faultOf(offer);
     if (fault !== undefined) throw invalid(fault);
+
     this.#sink = await this.#ports.handler().snapshotOffered(this.#from, offer);
     this.#totalBytes = offer.totalBytes;
     this.#position = this.#sink.position;
+
     // The sender skips the reported bytes, so each side could wait for the other.
     if (this.#reported?.hash === offer.hash && this.#position < this.#reported.bytes) {
       throw new LogError("ABORTED", "the staged part of the snapshot was deleted meanwhile");
@@ -235,9 +243,11 @@ export class SnapshotReceiving {
     if (crc32(bytes) !== chunk.crc32) {
       throw new LogError("CORRUPT", `the chunk at ${position} was corrupted on its way`);
     }
+
     await sink.write(position, bytes);
     this.#position += bytes.length;
     if (!this.#open) return;
+
     this.#ports.write({ kind: "acknowledged", position: this.#position });
     await this.#finishIfWhole(sink);
   }

@@ -93,6 +93,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: false } as const;
     return (await callCluster(cluster, "read", "ListLogs", request, options)).logs.map(logInfo);
   };
+
   return {
     async create(name, settings = {}, options = {}) {
       const log = cluster.forLog(name);
@@ -106,6 +107,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         token,
         ...(partitions > 1 && { partitions }),
       };
+
       try {
         const created = await callCluster(cluster, "change", "CreateLog", request, options);
         log.binding.resolved(created.id, created.partitions);
@@ -121,6 +123,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         if (options.ifNotExists !== true) throw new LogError(code, message, { hint });
         await logIdOf(log, options);
       }
+
       return handleOf(log);
     },
     async extend(name, wanted, options = {}) {
@@ -144,6 +147,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
             "records for good",
         });
       }
+
       const id = await logIdOf(cluster.forLog(name, idIn(options)), options);
       await callCluster(cluster, "change", "DeleteLog", { id }, options).catch((thrown) => {
         // The log existed when this call began, so an earlier attempt or another client deleted it.
@@ -222,6 +226,7 @@ function checkSettingsKnown(
     topicSettings: created.knowsTopicSettings,
     keepLastRecord: created.knowsKeepLastRecord,
   };
+
   for (const [feature, { key }] of featuresOf(changes ?? {})) {
     if (isKnown[feature] === true) continue;
     const missing = feature === "keyIndex" ? "an index" : "that setting";

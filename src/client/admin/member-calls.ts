@@ -52,6 +52,7 @@ export async function atMember<Answer>(
   const request = { cluster: true, brief: true };
   const fetch = async (): Promise<readonly WireNodeStatus[]> =>
     (await callCluster(context, "read", "Status", request, { signal })).nodes;
+
   for (;;) {
     let address: string | undefined;
     let isListed = true;
@@ -59,6 +60,7 @@ export async function atMember<Answer>(
       const nodes = await bestStatus(context, signal, fetch);
       const { leader, members } = clusterStatus(nodes);
       if (leader === null && member === undefined) throwIfLost(nodes);
+
       // The leader's address is looked up in the list of members. A node that has just started may
       // still report the cluster's initial list, which may not include the leader. In that case,
       // ask another node.
@@ -67,12 +69,14 @@ export async function atMember<Answer>(
         context.endpoints.avoid(retries.address);
         throw new LogError("UNAVAILABLE", `the address of the leader ${leader} is not known`);
       }
+
       address = addressOf(members, member, leader);
       const channel = await context.binding.channel(address, signal).catch(async (thrown) => {
         const forwarded = mayUseEndpoint && (await forwardedTo(context, leader, members, signal));
         if (!forwarded) throw thrown;
         return forwarded;
       });
+
       const answer = await ask(channel, signal);
       retries.accepted();
       return answer;
@@ -82,6 +86,7 @@ export async function atMember<Answer>(
         address === undefined
           ? errorAbout(binding.name, LogError.from(thrown))
           : binding.failed(address, thrown);
+
       const isOver = signal.aborted && retries.last === undefined;
       if ((member !== undefined && isListed) || !isTransient(error) || isOver) throw error;
       await retries.after(undefined, error, signal);
@@ -136,6 +141,7 @@ function addressOf(
       hint: "a majority of the nodes must be up; for segments or snapshots, name a member to ask",
     });
   }
+
   const found = members.find((one) => one.id === id);
   const names = members.map((one) => one.id).join(", ");
   if (found === undefined) {

@@ -85,6 +85,7 @@ export async function seekGroup(
   checkSeekIsGiven(from);
   checkFrom(from);
   if (options.kafka === true) return seekKafkaGroup(context, group, from, options);
+
   const seekIn = async (source: ClientContext): Promise<number> => {
     warnOfFurtherPartitions(source, "concerns");
     const sourceId = source === context ? undefined : await logIdOf(source, options);
@@ -92,12 +93,14 @@ export async function seekGroup(
     await callCluster(context, "change", "SeekGroup", { group, nextOffset, sourceId }, options);
     return nextOffset;
   };
+
   try {
     return await seekIn(sourceContext(context, options.source));
   } catch (thrown) {
     // The leader refuses a seek that does not name the source that the group has.
     const isRefused = LogError.from(thrown).code === "INVALID_ARGUMENT";
     if (!isRefused || options.source !== undefined) throw thrown;
+
     const source = storedSource(context, group, await confirmedNames(context, options));
     if (source === context) throw thrown;
     return seekIn(source);
@@ -135,6 +138,7 @@ export function namesOf({ names, ...range }: NamesResponse): Names {
     const { nextOffset, lag, ...ofSource } = positionOf(group, range);
     return { id, name, nextOffset, lag, usedTimestamp, ...ofSource };
   };
+
   return {
     producers: ofKind("producer").map(({ name, next, producerId: id, usedTimestamp }) => {
       return { id, name, lastSequence: next === 0 ? undefined : next - 1, usedTimestamp };

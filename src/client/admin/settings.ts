@@ -97,16 +97,19 @@ export async function changeSettings(
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
   const { meansTopic, name } = context.binding;
+
   // All partitions of a topic share their settings, so a change to one partition is refused. Only
   // the client can check this for partition 0, because it sends the name `orders@0` as `orders`,
   // which the node takes for the whole topic.
   if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name)) {
     throw noOwnSettings(exactName(name));
   }
+
   const request = toWireChanges(changes);
   if (request.changes?.retentionKeepUnprocessed) await keepUnprocessed(context, options);
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
   if (settings === null) throw new LogError("UNAVAILABLE", "the node answered without settings");
+
   const answered: Readonly<Record<string, unknown>> = { ...settings };
   for (const [, setting] of featuresOf(changes)) {
     if (answered[setting.name] === undefined) {

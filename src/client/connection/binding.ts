@@ -97,6 +97,7 @@ export class ClusterBinding {
     const [node] = nodes;
     if (!node?.clusterId) return;
     const found = node.clusterId;
+
     // An address learned from a node may lead somewhere else when used from this machine.
     if (this.#clusterId === undefined && !endpoints.given.includes(address)) {
       throw new LogError("UNAVAILABLE", "no endpoint has named its cluster yet");
@@ -104,6 +105,7 @@ export class ClusterBinding {
     this.#clusterId ??= found;
     const mismatch = clusterMismatch(found, this.#clusterId);
     if (mismatch !== undefined) throw mismatch;
+
     this.#reached.add(address);
     this.#unreached.delete(address);
     this.#foreign.delete(address);
@@ -157,14 +159,17 @@ export class ClusterBinding {
       const message = `the leader advertises ${address}, but another node answers there`;
       return copyError(error, { message, hint: ADVERTISE_HINT });
     }
+
     if (code === "NOT_LEADER" || code === "NO_QUORUM") this.#namedLeader = leader;
     else if (code !== "UNAVAILABLE" && code !== "TIMEOUT") return undefined;
     else if (this.#reached.has(address) || this.#options.endpoints.given.includes(address)) {
       return undefined;
     } else this.#unreached.set(address, error);
+
     const named = this.#namedLeader;
     const cause = named === undefined ? undefined : this.#unreached.get(named);
     if (named === undefined || cause === undefined) return undefined;
+
     const { message, hint } = notReachable("the leader", named, cause.message);
     const { outcome, term } = error;
     const details = { outcome, leader, term, hint: cause.hint ?? hint, cause };

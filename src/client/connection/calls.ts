@@ -118,10 +118,12 @@ export async function callCluster<Name extends UnaryName>(
   if (isChange) refuseDryRun(options);
   const isLocal =
     name === "Status" || (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
+
   using scope = openScope(context, options);
   const retries = callRetries(context, isChange ? "leader" : "member", options);
   const sinceMs = clock.nowMs();
   const limit = timeLimitOf(context, options);
+
   /** True if an earlier attempt may have made the change. */
   let maybeDone = false;
   try {
@@ -130,6 +132,7 @@ export async function callCluster<Name extends UnaryName>(
       using slot = isChange
         ? undefined
         : await context.readWindow.enter(scope.signal, sinceMs, limit, retries.last !== undefined);
+
       const { address } = retries;
       const startedMs = clock.nowMs();
       let isSent = false;
@@ -142,6 +145,7 @@ export async function callCluster<Name extends UnaryName>(
         const channel = await binding.channel(address, attempt.signal, isLocal);
         isSent = true;
         const answer = await channel.unary(name, request, attempt.signal, isChange);
+
         retries.accepted();
         const isSlow = clock.nowMs() - startedMs > SLOW_READ_MS;
         if (isSlow && !isChange && !isLocal) endpoints.avoid(address);
@@ -151,6 +155,7 @@ export async function callCluster<Name extends UnaryName>(
         slot?.failed(error);
         const isOver = scope.signal.aborted;
         maybeDone ||= isChange && isSent && (error.outcome === "unknown" || isOver);
+
         // A change is not retried if the leader has answered with an error that a retry would not
         // fix. That includes ABORTED, which here means that a leadership transfer has failed.
         if (isChange && !isOver && (isFinal(error) || error.code === "ABORTED")) {

@@ -107,6 +107,7 @@ export class LogBinding {
 
   async #resolve(address: string, signal: AbortSignal, isLocal: boolean): Promise<void> {
     const channel = await this.#cluster.channel(address, signal);
+
     const ask = async (consistency: WireConsistency, timeoutMs: number): Promise<void> => {
       using scope = new Scope()
         .follow(signal)
@@ -115,11 +116,13 @@ export class LogBinding {
       const { id, partitions } = await channel.unary("ResolveLog", request, scope.signal);
       this.resolved(id, partitions);
     };
+
     try {
       await ask("CONSISTENCY_LINEARIZABLE", isLocal ? MAJORITY_TIMEOUT_MS : RESOLVE_TIMEOUT_MS);
     } catch (thrown) {
       const error = LogError.from(thrown);
       if (!error.retryable && error.code !== "TIMEOUT") throw thrown;
+
       // Drop the leader that the error may name, because it is the leader of the default log.
       const undecided = copyError(error, { leader: undefined, term: undefined });
       if (!isLocal) throw undecided;

@@ -269,6 +269,7 @@ export class Retries {
     const nowMs = clock.nowMs();
     this.#sinceMs ??= nowMs;
     this.#waitsSinceMs ??= nowMs;
+
     // A redirect skips the pause, but not twice in a row, because two nodes may redirect to each
     // other.
     this.#isRedirected =
@@ -276,6 +277,7 @@ export class Retries {
     const isHopeless = address !== undefined && this.#noteCorruption(address, error);
     const explainsLess = this.#corruptSinceMs.size > 0 && WRONG_NODE.has(error.code);
     if (!explainsLess) this.#last = error;
+
     if (!policy.enabled || isFinal(error)) return error;
     if (isHopeless) return this.#last;
     if (this.#timeLeftMs > 0) return undefined;
@@ -297,10 +299,12 @@ export class Retries {
       await within(signal, learnMembers(corrupt)).catch(() => undefined);
       this.#hasAskedForMembers = true;
     }
+
     this.#isRetrying = true;
     // After a redirect to the leader, the retry goes out at once, unless the node asked for a
     // delay.
     if (this.#isRedirected && retryAfterMs === 0) return;
+
     const { maxPauseMs = Number.POSITIVE_INFINITY } = this.#limits;
     const elapsedMs = this.#elapsedMs;
     const isLasting = elapsedMs >= ELECTION_MS;
@@ -309,6 +313,7 @@ export class Retries {
     const drawnMs = this.#backoff.next(isElecting ? Math.min(shortMs, maxPauseMs) : maxPauseMs);
     const pauseMs = Math.min(maxPauseMs, Math.max(drawnMs, retryAfterMs));
     await sleep(scheduler, pauseMs, signal).catch(() => undefined);
+
     const maxWaitMs = Math.min(
       Math.max(MIN_BUDGET_WAIT_MS, elapsedMs),
       MAX_BUDGET_WAIT_MS,

@@ -70,6 +70,7 @@ export class RetryBudget {
         this.#setTimer();
         resolve();
       };
+
       const cancel = this.#scheduler.after(maxWaitMs, leave);
       signal.addEventListener("abort", leave);
       waiters.set(log, waiting.add(leave));

@@ -77,6 +77,7 @@ export function spanOf(records: Processed, turn: ActivePeriod<unknown>): Span {
 function offsetsOf(records: Processed): Span {
   const all: readonly LogRecord<unknown>[] = Array.isArray(records) ? records : [records];
   if (all.length === 0) throw noRecord("an empty array");
+
   let first = Infinity;
   let next = 0;
   for (const record of all) {
@@ -103,10 +104,12 @@ export function checkNoneIsMissing(turn: ActivePeriod<unknown>, next: number): v
 export function checkAppendable(turn: ActivePeriod<unknown>, { first, next }: Span): void {
   if (first < turn.began) throw replaced();
   if (first < turn.appended) throw committedTwice(first);
+
   const failed = unsettled(turn);
   if (failed === undefined) return;
   // The log has nothing of an unsent append, so its records may be divided in another way.
   if (turn.givenUp === undefined ? first < failed : next === failed) return;
+
   const { unsent = [] } = turn;
   if (next > failed && !unsent.includes(next)) {
     turn.unsent = [...unsent, next].sort((one, other) => one - other);

@@ -79,16 +79,19 @@ export class GroupMember {
   async #run(left: AbortSignal): Promise<void> {
     const { binding, clock, closing, policy } = this.#context;
     const retries = new Retries(this.#context, "leader", { timeLimitMs: policy.maxElapsedMs });
+
     while (!left.aborted) {
       const { address } = retries;
       const startedMs = clock.nowMs();
       const serving = this.#serve(address, retries, left);
       const served = await serving.catch((thrown) => LogError.from(thrown));
       if (left.aborted) return;
+
       const reason = binding.failed(address, served);
       if (this.#isActive || clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
       if (this.#isActive) this.#activation = newActivation();
       this.#isActive = false;
+
       const isReplaced = reason.code === "PRODUCER_FENCED";
       if (isReplaced) {
         this.#epoch = 0;
@@ -98,6 +101,7 @@ export class GroupMember {
         this.#settings.lostTurn();
       }
       if (reason.code === "LOG_NOT_FOUND") this.#settings.lostTurn(reason);
+
       if (closing.aborted) return this.leave(LogError.from(closing.reason));
       const end = retries.failed(address, reason);
       // A group has one active member, and the others wait as standbys. A member that another has
@@ -116,6 +120,7 @@ export class GroupMember {
     const channel = await this.#context.binding.channel(address, left);
     left.throwIfAborted();
     this.lastFailure = undefined;
+
     const join = {
       group: name,
       leaseMs,
@@ -131,6 +136,7 @@ export class GroupMember {
       if (!left.aborted) this.#activated(stream, opened);
     });
     using liveness = new LeaderLivenessCheck(this.#context, stream, this.#term);
+
     const leave = () => stream.leave();
     left.addEventListener("abort", leave);
     const reason = await stream.ended;

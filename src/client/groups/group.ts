@@ -202,6 +202,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   ) {
     checkFrom(options.from);
     checkReadOptions(options);
+
     this.#context = context;
     this.#delayLimit = new DelayLimit(context);
     this.#source = sourceContext(context, options.source);
@@ -210,6 +211,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#options = options;
     this.#selectsKeys = keyFilter(options) !== undefined;
     this.#onClosed = onClosed;
+
     this.#member = new GroupMember(context, {
       name,
       source: this.#source,
@@ -218,6 +220,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       activated: (opened) => this.#activated(opened),
       lostTurn: (deleted) => this.#endTurn(deleted),
     });
+
     this.#reading.signal.addEventListener("abort", () => this.#leaveIfStopped());
     this.#reading.follow(options.signal);
   }
@@ -263,12 +266,14 @@ export class LogGroup<V> implements GroupConsumer<V> {
     using scope = new Scope().follow(this.#reading.signal).follow(ended);
     const { signal } = scope;
     this.#loopEnd = signal;
+
     try {
       while (!signal.aborted) {
         const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
         for await (const item of itemsOf(turn.tail)) {
           if (!this.#member.isActive) await this.#rejoined(turn);
           if (turn !== this.#turn || signal.aborted || unsettled(turn) !== undefined) break;
+
           const next = deliver(turn, item);
           yield item;
           if (this.#abandonedCalls > 0) await within(signal, this.#commitsEnded());
@@ -298,6 +303,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     // The member's own retries already last for a limit that the program has set.
     const isLimited = Number.isFinite(policy.maxOutageMs);
     const untilMs = policy.enabled ? Infinity : clock.nowMs() + policy.maxElapsedMs;
+
     for (;;) {
       try {
         await this.#member.active(signal);
@@ -365,15 +371,18 @@ export class LogGroup<V> implements GroupConsumer<V> {
       runAtMs,
     );
     const expect = conditionIn("group.append()", options, inputs, mistakes);
+
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
     const span = spanOf(records, turn);
     // The program may reuse its array before the append is sent.
     const { length } = inputs;
+
     // A signal that has already aborted must not throw here, or the loop would pass the records.
     const { signal, ...others } = options;
     using scope = openScope(this.#context, others);
     scope.follow(signal).follow(turn.scope.signal);
+
     if (batch === undefined) {
       await this.#inOrder(scope.signal, async () => {
         checkAppendable(turn, span);
@@ -382,6 +391,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       });
       return [];
     }
+
     const results = { batch, recordCount: length, expect };
     const delay = { runAtMs, isRelative: options.delayMs !== undefined };
     const append = () => this.#append(turn, span, results, delay, scope.signal);
@@ -396,9 +406,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
     }
     checkSeekIsGiven(from);
     checkFrom(from);
+
     using scope = openScope(this.#context, options);
     const { signal } = scope;
     const next = await startOffset(this.#source, from, { signal });
+
     await this.#inOrder(signal, async () => {
       if (this.#isClosed) throw closed();
       const turn = this.#turn ?? (await this.#nextTurn(signal));
@@ -461,6 +473,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
         return job();
       });
       const ended = result.then(resolve, reject);
+
       const abandon = (): void => {
         this.#abandonedCalls++;
         void ended.then(() => this.#abandonedCalls--);
@@ -469,6 +482,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       };
       if (signal.aborted) abandon();
       else signal.addEventListener("abort", abandon);
+
       if (this.#left !== undefined) void this.#leaveAfterCommits();
     });
   }
@@ -494,6 +508,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   /** @param before the turn that the new one continues */
   #beginTurn(generation: number, offset: number, before?: ActivePeriod<V>): void {
     this.#endTurn();
+
     const { codec, key, keyPrefix, onSkipped, onTrimmed, onUndecodable } = this.#options;
     const tail = new TailIterator<V>(this.#source, {
       from: { offset },
@@ -518,6 +533,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
         await onUndecodable(record, error);
       },
     });
+
     const scope = new Scope();
     const offsets = { began: before?.began ?? offset, appended: before?.appended ?? 0 };
     const turn = { generation, tail, scope, delivered: offset, finished: offset, ...offsets };
@@ -536,6 +552,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { autoCommit } = this.#options;
     if (autoCommit === false && !this.#selectsKeys) return;
     if (this.#cancelCommit !== undefined || this.#left !== undefined) return;
+
     const everyMs =
       (typeof autoCommit === "object" ? autoCommit?.everyMs : null) ?? COMMIT_EVERY_MS;
     this.#cancelCommit = this.#context.scheduler.after(everyMs, () => {
@@ -552,10 +569,12 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async #commitFinished(): Promise<void> {
     const turn = this.#turn;
     if (turn === undefined) return;
+
     const { autoCommit } = this.#options;
     // The program cannot commit records of other keys itself, because it never receives them.
     const onlyLeftOut = this.#selectsKeys && turn.delivered <= (this.#committed ?? 0);
     if (autoCommit === false && !onlyLeftOut) return;
+
     const { finished } = turn;
     using scope = openScope(this.#context, {}).follow(turn.scope.signal);
     await this.#inOrder(scope.signal, async () => {
@@ -598,6 +617,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     signal: AbortSignal,
   ): Promise<AppendAck> {
     checkAppendable(turn, span);
+
     const { next } = span;
     let maybeWritten = false;
     try {
@@ -607,9 +627,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
           this.#delayLimit.check(runAtMs, () => !signal.aborted),
         );
       }
+
       const isCorrected = isRelative && runAtMs !== undefined;
       const batch = isCorrected ? this.#delayLimit.corrected(given.batch, runAtMs) : given.batch;
       const results = { ...given, batch };
+
       return await this.#untilAnswered(signal, async (stream) => {
         try {
           const ack = await stream.append(results, next, signal);
@@ -644,6 +666,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
         throw abandonedCallError(LogError.from(thrown), this.#member.lastFailure ?? retries.last);
       });
       signal.throwIfAborted();
+
       try {
         return await request(stream);
       } catch (thrown) {
@@ -668,6 +691,7 @@ function encodeResults<W>(
     const error = LogError.from(thrown);
     const isTooMuch = reasonOf(thrown) === "batchTooLarge" || inputs?.length > MAX_BATCH_RECORDS;
     if (!isTooMuch || !Array.isArray(records) || records.length < 2) throw thrown;
+
     throw copyError(error, {
       message: `the results of ${records.length} records: ${error.message}`,
       hint:

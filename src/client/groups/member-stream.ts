@@ -57,6 +57,7 @@ export class MemberStream {
     this.heardMs = context.clock.nowMs();
     this.#context = context;
     this.#channel = channel;
+
     const listener: ClientListener<JoinGroupResponse> = {
       message: (message) => this.#receive(message, join.group),
       end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
@@ -95,6 +96,7 @@ export class MemberStream {
       // A false condition is an ordinary outcome, which must not cost two attempts.
       const stream = expect === undefined && !signal.aborted ? this.#resultStream() : undefined;
       if (stream) streamed = await stream.append({ batch, recordCount, sequence: next }, signal);
+
       // A failed append is repeated as a call, because only a call has the complete error. The
       // leader recognizes a duplicate.
       const ack =
@@ -128,9 +130,11 @@ export class MemberStream {
     const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
     const stamp = { producerId, producerEpoch, producerSequence: next };
     const request = { batch, recordCount, ...stamp, ...wireCondition(expect) };
+
     // A lost leader may never answer, so the call ends with the stream.
     using scope = new Scope().follow(signal).follow(this.#life.signal);
     scope.signal.throwIfAborted();
+
     try {
       return await this.#channel.unary("Append", request, scope.signal, true);
     } catch (thrown) {
@@ -167,10 +171,12 @@ export class MemberStream {
     if (warning !== undefined) {
       this.#context.mistakes?.report(`the group ${JSON.stringify(group)}`, warning, () => warning);
     }
+
     if (active !== null) {
       this.#opened = active;
       this.#activated(active);
     }
+
     if (committed === undefined || committed !== this.#commit?.next) return;
     this.#commit.resolve();
     this.#commit = undefined;

@@ -33,6 +33,7 @@ export async function printGroup(
 ): Promise<void> {
   const abandon = given ?? options.signal ?? new AbortController().signal;
   await using group = client.group(name, options);
+
   let printed: LogRecord | undefined;
   let left = count ?? Number.POSITIVE_INFINITY;
   // The group commits a record only when the loop has asked for the next one.
@@ -46,6 +47,7 @@ export async function printGroup(
     printed = record;
     if (--left === 0) return await group.commit(record);
   }
+
   if (printed !== undefined) await commitUnlessReplaced(group, printed);
 }
 

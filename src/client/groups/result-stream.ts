@@ -39,6 +39,7 @@ export class ResultStream {
     const ofClient = OPEN_STREAMS.get(closing) ?? new Set();
     OPEN_STREAMS.set(closing, ofClient);
     if (ofClient.size >= MAX_RESULT_STREAMS) return undefined;
+
     try {
       return new ResultStream(channel, producer, ofClient);
     } catch {

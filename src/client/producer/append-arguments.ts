@@ -39,6 +39,7 @@ export function checkProducerOptions(options: {
   if (!isObject(options)) {
     throw invalid(`the options of the producer are ${kindOf(options)}`, example);
   }
+
   const { name, codec } = options;
   if (name !== undefined && typeof name !== "string") {
     throw invalid(`the name of the producer is ${kindOf(name)}, not a string`, example);
@@ -62,6 +63,7 @@ export function checkAppendOptions(options: unknown): void {
   if (!isObject(options) || isBytes(options)) {
     throw invalid(`the options of the append are ${kindOf(options)}`, example);
   }
+
   const { key, value, headers, signal } = options as Record<string, unknown>;
   if ((key ?? value ?? headers) !== undefined) {
     throw invalid("key, value and headers belong to the record, not to the options", example);

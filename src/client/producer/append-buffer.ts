@@ -299,10 +299,12 @@ export class AppendBuffer {
     let sequence = this.#nextSequence;
     let span: AppendSpan | undefined;
     const firstNew = Math.max(this.#firstNew, this.#unknownEnd);
+
     for (; this.#head < this.#queue.length; this.#head++) {
       const append = this.#queue[this.#head] as PendingAppend;
       if (append.state === "settled") continue;
       if (append.isHeld === true) break;
+
       if (first === undefined) {
         start = this.#head;
         sequence = append.sequence ?? sequence;
@@ -316,6 +318,7 @@ export class AppendBuffer {
         const isNext = sequence >= firstNew && (append.sequence ?? next) === next;
         if (full || !isNext || first.expect !== undefined || append.expect !== undefined) break;
       }
+
       append.state = "sent";
       bytes += append.payload.length;
       recordCount += append.recordCount;
@@ -323,11 +326,13 @@ export class AppendBuffer {
       if (span === undefined) span = append.span;
       else append.span?.sharesBatchOf(span);
     }
+
     this.#queuedBytes -= bytes;
     this.#queuedRecords -= recordCount;
     const appends = withoutSettled(this.#queue.slice(start, this.#head));
     this.#shrinkQueue();
     if (first === undefined) return undefined;
+
     this.#nextSequence = sequence + recordCount;
     const { expect } = first;
     if (expect !== undefined) this.#queuedConditions--;
@@ -335,9 +340,11 @@ export class AppendBuffer {
     const mayOverlap =
       recordCount > 1 && sequence < firstNew && this.#nextSequence > this.#firstNew;
     if (expect !== undefined || mayOverlap) this.#conditional = sequence;
+
     // The program repeats a sequence whose earlier callers gave up, so drop the old batch.
     const repeated = this.#sent.get(sequence);
     if (repeated !== undefined) this.reject(repeated, new LogError("ABORTED", "it is repeated"));
+
     const payload = joined(appends);
     const batch = { sequence, recordCount, payload, appends, expect, span, maybeWritten: true };
     this.#sent.set(sequence, batch);
@@ -358,10 +365,12 @@ export class AppendBuffer {
     const batch = this.#sent.get(sequence);
     if (batch === undefined) return;
     this.#remove(batch);
+
     const isPlaced = index > 0;
     if (isPlaced) {
       this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + batch.recordCount);
     }
+
     let next = offset;
     this.#outcomes.answered(batch);
     for (const append of batch.appends) {
@@ -372,6 +381,7 @@ export class AppendBuffer {
       }
       next += append.recordCount;
     }
+
     this.#wakeWaiters();
   }
 
@@ -523,6 +533,7 @@ function overtakenError(): LogError {
 /** Splits a batch into runs of consecutive unsettled appends. Each record keeps its sequence. */
 function remaining(batch: SentBatch): readonly SentBatch[] {
   if (batch.appends.every(({ state }) => state !== "settled")) return [batch];
+
   const runs: { readonly sequence: number; readonly appends: PendingAppend[] }[] = [];
   let { sequence } = batch;
   let isGap = true;
@@ -533,6 +544,7 @@ function remaining(batch: SentBatch): readonly SentBatch[] {
     isGap = isSettled;
     sequence += append.recordCount;
   }
+
   return runs.map((run) => ({
     ...batch,
     ...run,

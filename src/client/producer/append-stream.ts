@@ -98,6 +98,7 @@ export class BatchSender {
     const { stream } = this;
     const { maxMessageBytes } = this.#limits;
     if (stream === undefined) return;
+
     while (stream.writable && this.#mayTake()) {
       const message: SentBatch[] = [];
       let bytes = 0;
@@ -109,13 +110,16 @@ export class BatchSender {
           stream.send(message.splice(0));
           bytes = 0;
         }
+
         message.push(batch);
         bytes += size;
         if (bytes >= maxMessageBytes) break;
       }
+
       if (message.length === 0) break;
       stream.send(message);
     }
+
     if (this.#buffer.queued === 0) this.#lingered = false;
   }
 
@@ -123,9 +127,11 @@ export class BatchSender {
     const { lingerMs } = this.#limits;
     if (this.#buffer.queued === 0 || this.#buffer.isWindowFull) return false;
     if (!this.pipelinesConditions && this.#buffer.awaitsCondition) return false;
+
     if (this.#flushing > 0 || this.#buffer.batchReady) return true;
     if (this.#waitsForAnswer()) return false;
     if (lingerMs === 0 || this.#lingered) return true;
+
     this.#cancelLinger ??= this.#context.scheduler.after(lingerMs, () => {
       this.#cancelLinger = undefined;
       this.#lingered = true;
@@ -179,6 +185,7 @@ export class AppendStream {
     this.#buffer = buffer;
     this.#sender = sender;
     this.#opened.promise.catch(() => undefined);
+
     const listener: ClientListener<AppendStreamResponse> = {
       message: (message) => this.#receive(message),
       drain: () => {
@@ -252,10 +259,12 @@ export class AppendStream {
   #receive({ opened, acks, failures }: AppendStreamResponse): void {
     if (this.#over) return;
     this.heardMs = this.#clock.nowMs();
+
     if (opened !== null) {
       this.#isOpen = true;
       this.#opened.resolve(opened);
     }
+
     if (acks !== null) {
       const { term, sequences, offsets, indexes } = acks;
       const duplicates = new Set(acks.duplicates);
@@ -271,6 +280,7 @@ export class AppendStream {
       }
     }
     for (const failure of failures) this.#fail(failure);
+
     this.#count();
     this.#sender.schedule();
   }

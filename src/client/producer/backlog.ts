@@ -76,13 +76,16 @@ export class Backlog {
     const nowMs = this.#clock.nowMs();
     this.#answered = this.#rate(nowMs) * RATE_MS + work;
     this.#answeredMs = nowMs;
+
     const slowMs = timeoutMs * SLOW_SHARE;
     if (nowMs - sinceMs <= slowMs) return void (this.#slow = undefined);
+
     // Throughput is measured from the first slow answer on. Before that, the cluster had capacity
     // to spare, so its throughput would not show how much it can do.
     const slow = (this.#slow ??= { sinceMs: nowMs, queued, work: 0 });
     slow.work += work;
     const measuredMs = nowMs - slow.sinceMs;
+
     // Slow answers count as overload only if the backlog grows. If the callers await each answer
     // before their next call, the backlog stays the same size.
     const hasGrown = measuredMs > slowMs && queued > slow.queued * GROWTH;
@@ -106,6 +109,7 @@ export class Backlog {
   refusal(work: number, queued: number, limit: TimeLimit): LogError | undefined {
     const timeLimitMs = this.#timeLimitMs;
     if (timeLimitMs === undefined) return undefined;
+
     const nowMs = this.#clock.nowMs();
     const room = this.#rate(nowMs) * WAITING_SHARE;
     const isOver =
@@ -117,8 +121,10 @@ export class Backlog {
       this.#signalMs = Number.POSITIVE_INFINITY;
       return undefined;
     }
+
     const limitMs = Math.min(limit.timeoutMs, limit.hasSignal ? this.#signalMs : Infinity);
     if (queued <= room * limitMs) return undefined;
+
     this.#overloadedAtMs = nowMs;
     // All refusals share one error, because capturing a stack trace costs more than an append.
     return (this.#refusal ??= new LogError(

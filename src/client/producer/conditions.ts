@@ -71,6 +71,7 @@ function givenCondition(
 ): AppendExpectation | undefined {
   const { expect, ifOffset } = options;
   if ((expect === undefined || expect === null) && !("ifOffset" in options)) return undefined;
+
   const condition = checkedExpectation(expect ?? {});
   if (ifOffset !== undefined) {
     const hasKey = ((first as { readonly key?: unknown } | undefined)?.key ?? null) !== null;
@@ -81,6 +82,7 @@ function givenCondition(
     }
     return { ...condition, [name]: ifOffset };
   }
+
   if (condition.nextOffset !== undefined || condition.lastKeyOffset !== undefined) return condition;
   const name = expect === undefined || expect === null ? "ifOffset" : "expect";
   mistakes?.report(call, `empty ${name}`, () => withoutCondition(name));

@@ -52,6 +52,7 @@ export function runAtIn(options: DelayOptions, clock: Clock): number | undefined
       throw invalid(`an append has no option "${name}"`, EXAMPLE);
     }
   }
+
   const { delayMs, runAt } = options;
   if (delayMs === undefined) return runAt === undefined ? undefined : checkedTime(runAt, clock);
   if (runAt !== undefined) throw invalid("both delayMs and runAt are given", "give one of them");
@@ -68,11 +69,14 @@ function checkedTime(runAt: unknown, clock: Clock): number {
   const hint = "give a Date, or milliseconds since 1970; delayMs takes a duration";
   const isDate = classOf(runAt) === "Date";
   if (!isDate && typeof runAt !== "number") throw invalid(`runAt is ${kindOf(runAt)}`, hint);
+
   const givenMs = Math.ceil(Number(runAt));
   if (isDate && Number.isNaN(givenMs)) throw invalid("runAt is an invalid Date", hint);
+
   const nowMs = clock.wallMs();
   const timeMs = runAtOf(String(givenMs), nowMs, `runAt (${givenMs})`);
   if (typeof timeMs === "string") throw invalid(timeMs, hint);
+
   // A small `runAt` is a time in 1970, and so probably a duration given by mistake. It is accepted
   // only if the clock itself is near 1970, as a simulated clock can be.
   const isDuration = timeMs > 0 && timeMs <= MAX_JOB_DELAY_MS && nowMs > 2 * MAX_JOB_DELAY_MS;
@@ -136,6 +140,7 @@ export class DelayLimit {
   async check(runAtMs: number, isWaiting: () => boolean): Promise<void> {
     const { binding, clock, closing, policy } = this.#context;
     const delayMs = runAtMs - clock.wallMs();
+
     let keptMs: number | undefined;
     while (keptMs === undefined) {
       try {
@@ -146,6 +151,7 @@ export class DelayLimit {
         if (!mayRetry || !isWaiting()) throw thrown;
       }
     }
+
     if (delayMs >= keptMs) throw errorAbout(binding.name, beyondRetention(delayMs, keptMs));
   }
 
@@ -167,14 +173,17 @@ export class DelayLimit {
   #compareClocks(logMs: number, nodeMs: number, askedMs: number): void {
     const { clock, mistakes } = this.#context;
     this.#originMs = logMs - clock.nowMs();
+
     // After a sleep, it is the log that is late. It soon follows the nodes' clocks by itself.
     const isNearNode = Math.abs(nodeMs - clock.wallMs()) < REPORTED_SKEW_MS;
     if (isNearNode) return;
+
     const behindMs = logMs - clock.wallMs();
     // The node read its clock (`logMs`) up to one round trip ago, which makes the client's clock
     // seem further ahead than it is. The round-trip time is therefore subtracted.
     const aheadMs = -behindMs - (clock.nowMs() - askedMs);
     if (Math.max(behindMs, aheadMs) < REPORTED_SKEW_MS) return;
+
     const apart = elapsedText(Math.round(Math.max(behindMs, aheadMs) / 1000) * 1000);
     const effect =
       behindMs > 0

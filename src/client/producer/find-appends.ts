@@ -50,6 +50,7 @@ async function* searchInTail(
     rawFrames: true,
     maxBytes: 0,
   } as const;
+
   for await (const { frames, compactedTo } of channel.serverStream("Tail", request, signal)) {
     if (compactedTo > from) throw compacted(from, compactedTo);
     for (const { header } of iterateFrames(frames)) {
@@ -59,6 +60,7 @@ async function* searchInTail(
       if (offset + recordCount >= barrier) return;
     }
   }
+
   throw new LogError("UNAVAILABLE", "the node ended the stream before the barrier");
 }
 

@@ -133,6 +133,7 @@ class Import {
   async run(batches: AsyncIterable<Batch> | Iterable<Batch>): Promise<ImportResult> {
     const { signal } = this.#options;
     using reading = this.#reading.follow(signal);
+
     let refused: { readonly thrown: unknown } | undefined;
     let isRead = false;
     try {
@@ -141,8 +142,10 @@ class Import {
     } catch (thrown) {
       if (reading.error === undefined) refused = { thrown };
     }
+
     // Wait even after bad input, because the records before it are still appended.
     await this.#outcomes();
+
     const isComplete = isRead && this.#failure === undefined;
     const failure = this.#waiting.error?.code === "ABORTED" ? undefined : this.#failure;
     const error = failure ?? refused?.thrown;
@@ -165,6 +168,7 @@ class Import {
     const { clock, name, sequence } = this.#options;
     this.#startedMs = clock.nowMs();
     if (sequence !== undefined) await this.#openName();
+
     const input = each(batches);
     // A pipe or a file may always have more data, so pause regularly to process acknowledgements.
     const slice = new TimeSlice(this.#options);
@@ -172,9 +176,11 @@ class Import {
       for (;;) {
         if (slice.isOver) await slice.next();
         if (signal.aborted) throw signal.reason;
+
         // Waiting for input must not delay the report of a failure.
         const { done, value: read } = await within(signal, input.next());
         if (done === true) return;
+
         if (name !== undefined && this.#knownEnd === undefined) await this.#openName();
         const known = Math.min(read.length, this.#stillKnown);
         this.#skipped += known;
@@ -182,6 +188,7 @@ class Import {
         if (this.#skipped > 0 && this.#options.expectLastKeyOffset !== undefined) {
           throw partlyKnown();
         }
+
         await this.#nextTurn();
         if (signal.aborted) throw signal.reason;
         this.#send(known === 0 ? read : read.slice(known));
@@ -204,6 +211,7 @@ class Import {
         await sleep(this.#options.scheduler, REOPEN_MS, signal);
       }
     }
+
     this.#firstSequence ??= this.#knownEnd;
   }
 
@@ -238,6 +246,7 @@ class Import {
     const hasCondition = nextOffset !== undefined || lastKeyOffset !== undefined;
     // If the first record was skipped, the condition already held when that record was appended.
     const isFirst = this.#skipped + this.#sent === 0;
+
     const outcome = this.#producer
       .appendBatch(batch, {
         expect: isFirst && hasCondition ? { nextOffset, lastKeyOffset } : undefined,
@@ -248,6 +257,7 @@ class Import {
         timeoutMs: silenceMs === undefined ? undefined : Number.POSITIVE_INFINITY,
       })
       .catch((thrown: unknown) => LogError.from(thrown));
+
     this.#sent += batch.length;
     this.#pending.push(this.#count(outcome, sizeOf(batch), this.#pending.at(-1)));
     if (this.#pending.length === 1) this.#restartSilence();
@@ -257,10 +267,12 @@ class Import {
     const { onOutage, scheduler, silenceMs } = this.#options;
     this.#silence?.[Symbol.dispose]();
     if (silenceMs === undefined || this.#pending.length === 0) return;
+
     // On a slow link, one message may take longer than `silenceMs`.
     const producer = this.#producer instanceof LogProducer ? this.#producer : undefined;
     const congestion = producer && (() => producer.sinceCongested());
     this.#silence = new Scope().limit(scheduler, silenceMs, congestion);
+
     this.#silence.signal.addEventListener("abort", () => {
       const silence = new LogError("TIMEOUT", "no acknowledgement came in the time allowed");
       if (onOutage === undefined) return this.#waiting.end(silence);
@@ -279,10 +291,12 @@ class Import {
     const acks = await outcome;
     void this.#pending.shift();
     this.#restartSilence();
+
     if (this.#failure === undefined && !(acks instanceof LogError)) {
       this.#acknowledged += size.records;
       return this.#options.onAcknowledged?.(acks, size);
     }
+
     if (!(acks instanceof LogError) || acks.outcome === "unknown") this.#unknown += size.records;
     if (acks instanceof LogError) this.#reading.end((this.#failure ??= acks));
   }

@@ -163,26 +163,32 @@ export class ProducerSession {
     const { binding, closing, policy } = this.#context;
     const { signal } = this.#closing;
     const retries = new Retries(this.#context, "leader");
+
     while (this.#isNeeded && !signal.aborted) {
       const { address } = retries;
       const served = await this.#serve(address, retries).catch((thrown) => LogError.from(thrown));
       // A stream that the producer itself has closed does not count as a failure of the node.
       if (this.#wasIdle || signal.aborted) continue;
+
       const reason = binding.failed(address, served);
       const end = retries.failed(address, reason);
       const isRepeated = this.#mayHaveMissedLeader && !policy.enabled && !isFinal(reason);
       this.#mayHaveMissedLeader = false;
       if (isRepeated) continue;
+
       this.#buffer.dropAbandoned();
       if (!this.#isNeeded) break;
+
       if (this.#name !== undefined && reason.code === "SEQUENCE_CONFLICT") this.#end(reason);
       if (closing.aborted) this.#end(LogError.from(closing.reason));
       const final = this.#ended ?? end;
       if (final !== undefined) this.#rejectAll(final);
+
       this.#lastFailure = retries.last;
       this.#isRefused = reason.code === "BACKPRESSURE" || reason.code === "STORAGE_FULL";
       await retries.pause(reason, signal);
     }
+
     this.#running = false;
     this.#onRunning(false);
   }
@@ -203,8 +209,10 @@ export class ProducerSession {
     // then keeps its epoch, because for such a producer each new epoch costs a log entry.
     const keepsEpoch = this.#wasIdle && this.#name !== undefined;
     this.#wasIdle = false;
+
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
     if (!keepsEpoch) await this.#nextEpoch(channel, address);
+
     const open = { producerId: this.#producerId, producerEpoch: this.#epoch };
     const stream = new AppendStream(
       this.#context,
@@ -214,9 +222,11 @@ export class ProducerSession {
       this.#buffer,
       this.#sender,
     );
+
     using liveness = new LeaderLivenessCheck(this.#context, stream, this.#term);
     using scope = new Scope().follow(this.#closing.signal);
     void stream.ended.then((reason) => scope.end(reason));
+
     try {
       const opened = await this.#opened(stream);
       retries.accepted();
@@ -224,17 +234,21 @@ export class ProducerSession {
       liveness.term = opened.term;
       this.#uploadsTo = address;
       this.#context.endpoints.leaderFound(address, { id: opened.leaderId, term: opened.term });
+
       await this.#resolveUnknown(channel, opened.barrier, scope.signal);
       this.#barrier = opened.barrier;
       this.#term = opened.term;
       this.#lastFailure = undefined;
+
       this.#sender.pipelinesConditions = this.#mayPipelineConditions && opened.pipelinesConditions;
       if (this.#mayPipelineConditions) this.#buffer.rejectOvertaken();
       if (this.#mayPipelineConditions && !opened.pipelinesConditions) {
         await this.#resendInSteps(stream, scope.signal);
       } else this.#resend(stream, this.#unwritten());
+
       this.#sender.stream = stream;
       this.#sender.schedule();
+
       // Close the stream when it becomes idle. If it stayed open and broke much later, the producer
       // would have to search the log for appends whose acknowledgements were lost. That search
       // would read everything that other producers wrote during the idle time. An open stream would
@@ -281,6 +295,7 @@ export class ProducerSession {
     using scope = new Scope()
       .follow(this.#closing.signal)
       .limit(scheduler, OPEN_TIMEOUT_MS, binding.congestion(address));
+
     const request = { name, holder: this.#holder, resumes: this.#producerId !== 0 };
     const opening = channel.unary("OpenName", request, scope.signal, true);
     const opened = await opening.catch((thrown: unknown) => {
@@ -289,11 +304,13 @@ export class ProducerSession {
       if (error.code === "PRODUCER_FENCED") this.#end(error);
       throw error;
     });
+
     if (this.#producerId !== 0 && opened.producerId !== this.#producerId) {
       throw new LogError("SEQUENCE_CONFLICT", `the log has forgotten what "${name}" appended`, {
         hint: "make a new producer, and compare its lastSequence with what was to be written",
       });
     }
+
     if (this.#producerId === 0) this.#buffer.continueAt(opened.nextSequence);
     this.#producerId = opened.producerId;
     this.#epoch = opened.producerEpoch;
@@ -308,6 +325,7 @@ export class ProducerSession {
       stream.cancel(new LogError("UNAVAILABLE", noAnswerWithin(OPEN_TIMEOUT_MS))),
     );
     const opened = await stream.opened.finally(cancel);
+
     // A deposed leader that does not know it yet still opens streams, and its barrier may be below
     // what a newer leader has written (docs/decisions/0004).
     if (opened.term >= this.#term) return opened;
@@ -325,6 +343,7 @@ export class ProducerSession {
    */
   async #resolveUnknown(channel: Channel, barrier: number, signal: AbortSignal): Promise<void> {
     if (![...this.#buffer.sent()].some(({ maybeWritten }) => maybeWritten)) return;
+
     const from = Math.max(this.#buffer.acknowledgedEnd, this.#barrier);
     const search = { producerId: this.#producerId, from, barrier };
     try {
@@ -334,11 +353,13 @@ export class ProducerSession {
     } catch (thrown) {
       const error = LogError.from(thrown);
       if (error.code !== "OFFSET_TRIMMED") throw error;
+
       // A named producer sends all batches again, and the leader recognizes the duplicates.
       if (this.#name !== undefined) {
         for (const batch of this.#buffer.sent()) batch.unproven ||= batch.maybeWritten;
         return;
       }
+
       // That part of the log is gone. Only batches that were certainly not written are sent again.
       const message = "the log was trimmed before the append's outcome could be read";
       const lost = copyError(error, { message, outcome: "unknown", hint: undefined });
@@ -346,6 +367,7 @@ export class ProducerSession {
         if (batch.maybeWritten) this.#buffer.reject(batch, lost);
       }
     }
+
     for (const batch of this.#buffer.sent()) markWritten(batch, false);
   }
 

@@ -156,6 +156,7 @@ export class LogProducer<V> implements Producer<V> {
     this.#call = call;
     this.#codec = options.codec ?? (plainValues as unknown as Codec<V>);
     this.#limits = producerLimits(options);
+
     this.#backlog = new Backlog(context.clock);
     this.#buffer = new AppendBuffer(this.#limits, {
       answered: (batch) => this.#answered(batch),
@@ -163,6 +164,7 @@ export class LogProducer<V> implements Producer<V> {
       failed: (append, error) => this.#failedLate(append, error),
     });
     this.#sender = new BatchSender(context, this.#limits, this.#buffer, this.#backlog);
+
     this.#name = options.name;
     this.#stopsOnFailure = options.stopOnFailure === true;
     this.#session = new ProducerSession(
@@ -253,6 +255,7 @@ export class LogProducer<V> implements Producer<V> {
   #submit(inputs: readonly Appendable<V>[], options: AppendOptions, caller: Caller): void {
     const ended = this.#ended ?? this.#stopped;
     if (ended !== undefined) throw ended;
+
     let sequence: number | undefined;
     try {
       sequence = this.#checkedSequence(options?.sequence);
@@ -276,19 +279,23 @@ export class LogProducer<V> implements Producer<V> {
     mistakes?.checkOptions(this.#call, options, APPEND_OPTIONS);
     const payload = encodeInputs(inputs, this.#codec, mistakes, runAtMs);
     const recordCount = inputs.length;
+
     checkCallOptions(options);
     const { sequence } = options;
     const expect = conditionIn(this.#call, options, inputs, mistakes);
+
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
     const limit = timeLimitOf(this.#context, options);
     const refusal = this.#backlog.refusal(bytes, this.#buffer.bytes, limit);
     if (refusal !== undefined) throw refusal;
+
     this.#isNumbered = sequence !== undefined;
     if (sequence !== undefined) {
       this.#nextSequence = sequence + recordCount;
       this.#failed.repeated(this.#nextSequence);
     }
+
     const { signal, timeoutMs = this.#context.policy.maxElapsedMs } = options;
     const sinceMs = clock.nowMs();
     const span = this.#context.startSpan?.(recordCount, this.#context.binding.name);
@@ -310,11 +317,13 @@ export class LogProducer<V> implements Producer<V> {
       state: "queued",
       onSettled: undefined,
     };
+
     if (signal !== undefined) this.#followSignal(append, signal);
     this.#buffer.push(append);
     if (runAtMs !== undefined) {
       void this.#holdUntilChecked(append, runAtMs, options.delayMs !== undefined);
     }
+
     this.#setTimer(append.deadlineMs);
     this.#session.wake();
     this.#sender.schedule();
@@ -338,6 +347,7 @@ export class LogProducer<V> implements Producer<V> {
     } catch (thrown) {
       this.#buffer.giveUp(append, copyError(LogError.from(thrown), { outcome: "failed" }));
     }
+
     this.#sender.schedule();
   }
 
@@ -377,6 +387,7 @@ export class LogProducer<V> implements Producer<V> {
         hint: "give one to each append, or to none",
       });
     }
+
     if (!isNumbered || sequence === this.#failed.lowest) return sequence;
     const free = sequence < this.#nextSequence ? this.#lowestFree() : 0;
     const lowest = Math.min(free, this.#failed.lowest ?? free);
@@ -420,10 +431,12 @@ export class LogProducer<V> implements Producer<V> {
     const { recordCount, sequence, serial, span } = append;
     span?.end(error);
     append.reject(errorAbout(this.#context.binding.name, withConditionHint(error, append.expect)));
+
     if (sequence !== undefined && error.outcome === "unknown") {
       this.#sequencesUsed(sequence);
       this.#buffer.mayBeWritten(sequence + recordCount);
     }
+
     if (!this.#noteFailure(sequence, error) || this.#rejecting) return;
     this.#rejecting = true;
     const why =
@@ -495,6 +508,7 @@ export class LogProducer<V> implements Producer<V> {
   #endOverdue(): void {
     const nowMs = this.#context.clock.nowMs();
     const error = new LogError("TIMEOUT", "no acknowledgement came in the time allowed");
+
     let next = Number.POSITIVE_INFINITY;
     const extendedMs = nowMs - this.sinceCongested() + this.#context.policy.maxElapsedMs;
     for (const append of this.#buffer.unsettled()) {
@@ -504,6 +518,7 @@ export class LogProducer<V> implements Producer<V> {
       if (dueMs <= nowMs) this.#giveUp(append, error);
       else next = Math.min(next, dueMs);
     }
+
     this.#timerMs = Number.POSITIVE_INFINITY;
     this.#setTimer(next);
   }
@@ -516,9 +531,11 @@ export class LogProducer<V> implements Producer<V> {
     if (why.code === "TIMEOUT") {
       this.#backlog.timedOut(this.#buffer.bytes, append.sinceMs, bySignal);
     }
+
     if (!sent && why.code === "TIMEOUT" && last !== undefined) {
       return this.#buffer.giveUp(append, abandonedCallError(why, last));
     }
+
     const hint = sent
       ? "it may still be written: read from the last acknowledged offset on to find out"
       : "it was never sent";

@@ -53,6 +53,7 @@ export class DeadLetters {
           throw new LogError(error.code, `${message}; ${AFTER_DELETION}`);
         }
         if (!isTransient(error)) throw copyError(error, { message });
+
         await retries.pause(error, signal);
         signal.throwIfAborted();
       }
@@ -71,12 +72,14 @@ export class DeadLetters {
     const { signal } = job;
     const context = this.#context;
     this.#producer ??= new LogProducer(context, {}, "work()");
+
     try {
       const { offset } = await this.#producer.append(letterOf(job, this.#origin), { signal });
       return context === this.#context ? offset : undefined;
     } catch (thrown) {
       if (context !== this.#context) return undefined;
       if (LogError.from(thrown).code !== "LOG_NOT_FOUND") throw thrown;
+
       const newLog = context.forLog(context.binding.name);
       const id = await logIdOf(newLog, { signal });
       if (id === context.binding.id) throw thrown;
@@ -103,6 +106,7 @@ function letterOf({ id, lastError, record }: HeldJob, { log, queue }: Origin): A
     ["balsa-attempts", String(id.attempt)],
     ["balsa-error", lastError],
   ];
+
   // A producer takes any list of pairs. Unlike a Map, it keeps repeated names and raw bytes.
   const pairs = headers as unknown as AppendInput["headers"];
   return {

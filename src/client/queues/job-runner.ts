@@ -45,6 +45,7 @@ export class JobRunner<V> {
       if (!id.dead) {
         return { id, results: this.#encode(await handler(new DecodedJob(job, this.#codec))) };
       }
+
       if (deadLetters === undefined) {
         throw new LogError("INVALID_ARGUMENT", "the worker has no log for dead letters");
       }
@@ -52,6 +53,7 @@ export class JobRunner<V> {
     } catch (thrown) {
       const verdict = verdictOf(thrown);
       if (!job.isTaken && verdict?.retryAfterMs === undefined) this.reportFailure(job, thrown);
+
       const text = thrownText(thrown);
       const error = id.dead ? joinedWithin([job.lastError, text], "; ") : text;
       return { id, error, results: NO_RESULTS, ...verdict };
@@ -93,12 +95,14 @@ export class JobRunner<V> {
     if (returned === undefined || returned === null) return NO_RESULTS;
     // A handler should throw RetryLater or GiveUp. If it returns one, that is treated as a throw.
     if (verdictOf(returned) !== undefined) throw returned as Error;
+
     if (!this.#settings.hasResults) {
       if (looksLikeResults(returned)) {
         this.#warn("results", "ignores the returned records, because the queue has no source.");
       }
       return NO_RESULTS;
     }
+
     if (!Array.isArray(returned)) {
       throw invalid(
         `the handler returned ${kindOf(returned)}, not an array of records`,
@@ -106,6 +110,7 @@ export class JobRunner<V> {
       );
     }
     if (returned.length === 0) return NO_RESULTS;
+
     try {
       return encodeInputs(returned, this.#resultCodec, this.#context.mistakes);
     } catch (cause) {

@@ -80,6 +80,7 @@ export class DecodedJob<V> implements Job<V> {
   constructor(held: HeldJob, codec: Codec<V>) {
     const { record } = held;
     const { producerId: id, producerEpoch: epoch, producerSequence: sequence } = record;
+
     this.offset = record.offset;
     this.term = record.term;
     this.index = record.index;

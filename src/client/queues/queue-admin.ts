@@ -176,6 +176,7 @@ export function createQueueAdmin(
   const about = (error: LogError): LogError => errorAbout(context.binding.name, error);
   const ask: Ask = (request, options) => askForQueues(context, atLeader, request, options);
   const describeQueue: Describe = (name, options) => describe(context, ask, name, options ?? {});
+
   const set = async (name: string, settings: Settings, options?: CallOptions): Promise<void> => {
     await callCluster(
       context,
@@ -185,6 +186,7 @@ export function createQueueAdmin(
       options,
     );
   };
+
   return {
     async queues(options = {}) {
       const answer = await ask({}, options);
@@ -200,6 +202,7 @@ export function createQueueAdmin(
       const which = { offsets, parked: jobs === "parked", lost: jobs === "lost" };
       const request = { queue: checkedName(queue), ...which };
       if (jobs.length === 0) return 0;
+
       const change = callCluster(context, "change", "DropJobs", request, options);
       const isApplied = (): Promise<boolean> =>
         areChanged(describeQueue, request, () => true, options);
@@ -235,6 +238,7 @@ async function describe(
   checkRange("from", from, 0, Number.MAX_SAFE_INTEGER);
   checkRange("maxJobs", maxJobs, 1, MAX_OPEN_JOBS);
   rejectUnknownOptions("describeQueue()", { filter }, { filter: { oneOf: FILTERS } });
+
   const request = { queue: checkedName(name), jobsFrom: from, maxJobs, jobsFilter: filter };
   const answer = await ask(request, options);
   const [found] = answer.queues;
@@ -242,9 +246,11 @@ async function describe(
     const details = queueDetailsOf(found, answer);
     return isFromOldNode(details) ? pageOf(details, options, clock.wallMs()) : details;
   }
+
   if (answer.unconfirmed === true) {
     throw errorAbout(binding.name, notKnown(`whether there is a queue ${JSON.stringify(name)}`));
   }
+
   const others = (await ask({}, options)).queues.flatMap((other) => other.name ?? []);
   throw errorAbout(binding.name, unknownQueue(name, nearest(name, others)));
 }
@@ -267,6 +273,7 @@ function pageOf(
     if (filter === "failed") return job.lastError !== undefined;
     return filter === undefined || job.state === filter;
   };
+
   const jobs = queue.jobs.filter((job) => job.offset >= from && passes(job));
   const next = jobs[maxJobs];
   return { ...queue, jobs: jobs.slice(0, maxJobs), ...(next && { moreJobsFrom: next.offset }) };
@@ -290,10 +297,12 @@ async function retry(
   };
   const request = { queue: checkedName(queue), offsets, ...which };
   if (jobs.length === 0) return 0;
+
   const change = callCluster(context, "change", "RetryJobs", request, options);
   const waits = (job: OpenJob): boolean =>
     job.state === "parked" || isDelayed(job, context.clock.wallMs());
   const isApplied = (): Promise<boolean> => areChanged(describeQueue, request, waits, options);
+
   try {
     return (await unlessAlreadyApplied(change, isApplied))?.count ?? new Set(offsets).size;
   } catch (thrown) {
@@ -302,6 +311,7 @@ async function retry(
     if (!(which.delayed || which.failed) || LogError.from(thrown).code !== "INVALID_ARGUMENT") {
       throw thrown;
     }
+
     const found = await describeQueue(queue, { ...options, maxJobs: 1 }).catch(() => undefined);
     if (found === undefined || !isFromOldNode(found)) throw thrown;
     throw errorAbout(context.binding.name, earlierNode("retries only parked jobs"));
@@ -328,6 +338,7 @@ async function areChanged(
     if (jobs.some((job) => meant.has(job.offset) && needsChange(job))) return false;
     left = left.filter((offset) => offset >= moreJobsFrom);
   }
+
   return offsets.length > 0;
 }
 
@@ -347,6 +358,7 @@ async function askForQueues(
     LEADER_TIMEOUT_MS,
     (options.timeoutMs ?? context.policy.maxElapsedMs) / 2,
   );
+
   const askLeader = (limit: CallOptions): Promise<QueuesResponse | undefined> =>
     atLeader({ ...limit, signal }, (channel, end) => confirmedQueues(channel, request, end)).catch(
       (thrown: unknown) => {
@@ -356,10 +368,12 @@ async function askForQueues(
         return undefined;
       },
     );
+
   const answer =
     (await askLeader({ timeoutMs })) ??
     (await callCluster(context, "read", "Queues", request, { ...options, signal }));
   if (answer.queues.length > 0 || answer.unconfirmed !== true) return answer;
+
   // The list of queues is empty, but it comes from a node that could not reach a majority and may
   // be out of date. The leader is asked again, this time with the caller's full timeout.
   return (await askLeader(options)) ?? answer;
@@ -377,6 +391,7 @@ async function confirmedQueues(
 ): Promise<QueuesResponse> {
   const answer = await channel.unary("Queues", request, signal);
   if (answer.unconfirmed !== true) return answer;
+
   await channel.unary("Offsets", { consistency: "CONSISTENCY_LINEARIZABLE" }, signal);
   return {
     ...(await channel.unary("Queues", { ...request, local: true }, signal)),
@@ -394,9 +409,11 @@ function settingsOf(changes: QueueChanges): Settings {
   if (rate === undefined && window === undefined) {
     throw invalid("changeQueue() has nothing to change", "give window, rate or both");
   }
+
   checkRange("window", window, 1, MAX_QUEUE_WINDOW);
   if (rate === undefined) return { window };
   if (rate === null) return { window, rate: { jobs: 0, perMs: 0 } };
+
   rejectUnknownOptions("changeQueue()", rate, RATE, "rate.");
   const { jobs, perMs } = rate;
   if (jobs === undefined || perMs === undefined) {

@@ -104,8 +104,10 @@ export function checkQueueArguments<V>(name: unknown, options: QueueOptions<V>):
       'write log.queue("billing", { source, order, codec })',
     );
   }
+
   refuseMisplaced("queue()", options, WORK_OPTIONS, "queue.work(handler, options)");
   rejectUnknownOptions("queue()", options, QUEUE_OPTIONS);
+
   const { codec, from, source, window } = options;
   checkType("source", source, "string", "give the name of a log");
   checkRange("window", window, 1, MAX_QUEUE_WINDOW);
@@ -121,8 +123,10 @@ export function checkWorkArguments(handler: unknown, options: WorkOptions): void
       "write queue.work(async (job) => { … }, { concurrency: 16 })",
     );
   }
+
   refuseMisplaced("work()", options, QUEUE_OPTIONS, "log.queue(name, options)");
   rejectUnknownOptions("work()", options, WORK_OPTIONS);
+
   checkRange("concurrency", options.concurrency, 1, MAX_OPEN_JOBS);
   checkRange("maxAttempts", options.maxAttempts, 1, MAX_JOB_ATTEMPTS);
   checkRange("retryDelayMs", options.retryDelayMs, 0, MAX_RETRY_DELAY_MS);
@@ -134,6 +138,7 @@ export function checkWorkArguments(handler: unknown, options: WorkOptions): void
   checkType("onFailure", options.onFailure, "function", "give (failure) => { … }");
   checkType("onNotice", options.onNotice, "function", "give (message) => { … }");
   checkType("workerName", options.workerName, "string", "give a string");
+
   const { signal } = options;
   if (signal !== undefined && !("aborted" in Object(signal))) {
     throw invalid(`the signal is ${kindOf(signal)}`, "give an AbortSignal: controller.signal");

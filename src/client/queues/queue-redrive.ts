@@ -118,6 +118,7 @@ export class Redrive {
         source === null ? deletedSource(name, "queue") : hiddenSource(),
       );
     }
+
     this.#context = context;
     this.#source = source === undefined ? context : context.forLog(source);
     this.#name = name;
@@ -128,8 +129,10 @@ export class Redrive {
 
   async run(askNames: AskNames): Promise<RedriveResult> {
     const logs = await this.#findLogs(await askNames(this.#source, this.#call));
+
     let skipped = 0;
     for (const log of logs) skipped += await this.#skipOld(log);
+
     let redriven = 0;
     try {
       for (const log of logs) redriven += await this.#sendNew(log, askNames);
@@ -137,6 +140,7 @@ export class Redrive {
       const error = LogError.from(thrown);
       throw withOutcome(error, this.#hasSent && isTransient(error));
     }
+
     return { redriven, skipped, missingLogs: this.#logIds.length - logs.length };
   }
 
@@ -154,16 +158,19 @@ export class Redrive {
       request,
       this.#call,
     );
+
     const found: DeadLetterLog[] = [];
     for (const { id, name } of logs.filter((log) => this.#logIds.includes(log.id))) {
       const context = forLog(name, idIfNamed(id));
       const producerName = `redrive-${hashOf([id, this.#name])}`;
       const earlier = producerIn(names, producerName);
+
       const from = await startOffset(context, this.#options.from ?? "start", this.#call);
       const end = await startOffset(context, "end", this.#call);
       const first = Math.min(Math.max(from, earlier?.next ?? 0), end);
       found.push({ context, first, end, producerName, earlier });
     }
+
     return found;
   }
 
@@ -183,8 +190,10 @@ export class Redrive {
   async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
     const options = { name: log.producerName };
     await using producer = new LogProducer<Uint8Array>(this.#source, options, "redriveQueue()");
+
     const send = async (letter: LogRecord): Promise<boolean> =>
       !(await producer.append(jobOf(letter), { ...this.#call, sequence: letter.offset })).duplicate;
+
     const askSourceMs = async (): Promise<number> => {
       using scope = openScope(this.#source, this.#call);
       // This finds out the time on the clock of the source log's leader. Awaiting `lastSequence`
@@ -193,6 +202,7 @@ export class Redrive {
       const names = await askNames(this.#source, this.#call);
       return producerIn(names, log.producerName)?.usedTimestamp ?? Number.POSITIVE_INFINITY;
     };
+
     let sourceMs: number | undefined;
     let count = 0;
     for await (const letters of this.#letters(log, log.first, log.end)) {
@@ -203,6 +213,7 @@ export class Redrive {
         count += (await Promise.all(letters.map(send))).filter(Boolean).length;
       }
     }
+
     return count;
   }
 
@@ -235,6 +246,7 @@ export class Redrive {
     const { signal, timeoutMs } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
+
     const tail = new TailIterator<Uint8Array>(context, {
       from: { offset },
       to,
@@ -242,6 +254,7 @@ export class Redrive {
       headersOf: (stored) => new ExactHeaders(stored),
     });
     const batches = tail.batches({ maxRecords: LETTERS_AT_ONCE });
+
     try {
       for (;;) {
         using step = new Scope();
@@ -253,6 +266,7 @@ export class Redrive {
     } finally {
       await batches.return();
     }
+
     // An aborted tail ends without an error, so this check throws the error of the abort.
     checkCallOptions(this.#call);
   }

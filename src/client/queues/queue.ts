@@ -54,6 +54,7 @@ export class OpenWorkers {
     work: (stop: AbortSignal) => Promise<void>,
   ): Promise<void> {
     if (this.#isClosed) throw this.#closed();
+
     using stop = new Scope().follow(signal);
     const ended = work(stop.signal);
     this.#running.set(stop, ended);
@@ -92,6 +93,7 @@ export class LogQueue<V> implements Queue<V> {
     workersOfClient: OpenWorkers,
   ) {
     checkQueueArguments(name, options);
+
     this.name = name;
     this.#context = context;
     this.#source = sourceContext(context, options.source);
@@ -125,6 +127,7 @@ export class LogQueue<V> implements Queue<V> {
       if (!stop.aborted) throw thrown;
     });
     if (settings === undefined) return;
+
     const origin = { log: this.#source.binding.name, queue: this.name };
     using deadLetters =
       deadLog && new DeadLetters(deadLog, origin, (id) => worker.useDeadLetters(id));
@@ -137,6 +140,7 @@ export class LogQueue<V> implements Queue<V> {
       onFailure: options.onFailure,
       onNotice: options.onNotice,
     });
+
     const worker: Worker<V> = new Worker(this.#context, settings, runner, options.maxOutageMs);
     await worker.run(stop);
   }

@@ -30,14 +30,17 @@ function messagesOf(thrown: unknown, visited: Set<unknown>): readonly string[] {
   if (typeof thrown !== "object" || thrown === null) return [oneLine(String(thrown))];
   if (visited.has(thrown) || visited.size >= MAX_VISITED) return [];
   visited.add(thrown);
+
   const { cause, error, errors, issues } = thrown as Fields;
   // An error from a validator such as zod has a list of issues. Use that list and not the error's
   // message, which only repeats the list as lengthy JSON.
   if (isList(issues) && issues.every(messageOf)) return [listed(issues, issueText)];
+
   const inner = cause ?? (typeof error === "object" ? error : undefined);
   const causes = inner === undefined || inner === null ? [] : messagesOf(inner, visited);
   const members = isList(thrown) ? thrown : errors;
   const list = isList(members) ? listed(members, (one) => messagesOf(one, visited).join(": ")) : "";
+
   const own = withoutEnding(messageOf(thrown), causes.length > 0 ? messageOf(inner) : "");
   const first = messageOf(thrown) === "" && list === "" ? textWithoutMessage(thrown) : own;
   const further = [list, ...causes].filter((message) => !first.includes(message));

@@ -46,6 +46,7 @@ export class WorkStream {
     this.join = first.join;
     this.heardMs = context.clock.nowMs();
     this.#context = context;
+
     const listener: ClientListener<WorkResponse> = {
       message: (response) => {
         if (this.#isOver) return;
@@ -56,8 +57,10 @@ export class WorkStream {
       },
       end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
     };
+
     this.#call = channel.duplex("Work", listener, false);
     this.#write({ ...HEARTBEAT, ...first });
+
     // The leader notices the end of a job's time limit only when it hears from the worker.
     const { jobTimeoutMs, leaseMs } = first.join;
     this.#beat(Math.min(HEARTBEAT_MS, leaseMs / 4, Math.max(jobTimeoutMs, MIN_LEASE_MS) / 4));
@@ -106,6 +109,7 @@ export class WorkStream {
       outcomes.push(outcome);
       bytes += size;
     }
+
     this.#write({ ...HEARTBEAT, outcomes });
   }
 

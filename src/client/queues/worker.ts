@@ -91,18 +91,23 @@ export class Worker<V> {
   /** Works until `stop` aborts and all outcomes are committed. @throws LogError */
   async run(stop: AbortSignal): Promise<void> {
     if (stop.aborted) return;
+
     using life = this.#life.follow(this.#context.closing);
     life.signal.addEventListener("abort", () => this.#stream?.cancel(life.error as LogError));
     stop.addEventListener("abort", () => this.#stop());
+
     void this.#startJobs();
     const reason = await this.#stayJoined();
+
     life.end(reason);
     this.#cancelAbandoned?.();
     this.#outage?.[Symbol.dispose]();
     this.#lastWait?.[Symbol.dispose]();
     this.#arrival?.resolve();
+
     // A stopped worker without jobs has lost nothing, however its stream has ended.
     if (this.#isDone) return;
+
     const jobs = [...this.#held.values()];
     const error = errorAbout(this.#context.binding.name, reason);
     for (const job of jobs) job.take(error);
@@ -158,6 +163,7 @@ export class Worker<V> {
     if (!this.#isStopping || this.#life.signal.aborted) return;
     this.#lastWait?.[Symbol.dispose]();
     if (this.#running.size > 0) return;
+
     const { binding, policy, scheduler } = this.#context;
     this.#lastWait = new Scope().limit(scheduler, policy.maxElapsedMs, binding.congestion());
     this.#lastWait.signal.addEventListener("abort", () => {
@@ -174,27 +180,34 @@ export class Worker<V> {
     const { binding, clock } = this.#context;
     const retries = this.#retries;
     let { address } = retries;
+
     while (this.#life.error === undefined) {
       const startedMs = clock.nowMs();
       const ended = await this.#serve(address).catch((thrown) => LogError.from(thrown));
       const wasJoined = this.#stream?.isJoined === true;
       this.#stream = undefined;
+
       if (this.#life.signal.aborted) break;
       if (this.#isDone) return ended;
       if (ended === NEW_SETTINGS) continue;
+
       const reason = (this.#lastFailure = binding.failed(address, ended));
       if (wasJoined && clock.nowMs() - startedMs > SETTLED_MS) retries.reset();
       else if (wasJoined) retries.restartTimeLimit();
+
       // The leader keeps the jobs of a broken stream only briefly, so the worker tries it first.
       const stays = wasJoined && reason.code === "UNAVAILABLE" && reason.leader === undefined;
       const end = retries.failed(stays ? undefined : address, reason);
       if (end !== undefined) return end;
+
       if (wasJoined) {
         this.#outage = new Outage(this.#context, reason, (text) => this.#runner.notify(text));
       } else if (this.#outage !== undefined) this.#outage.cause = retries.last ?? reason;
+
       if (!stays) address = retries.address;
       await retries.pause(reason, this.#life.signal);
     }
+
     return this.#life.error as LogError;
   }
 
@@ -202,6 +215,7 @@ export class Worker<V> {
   async #serve(address: string): Promise<LogError> {
     const channel = await this.#context.binding.channel(address, this.#life.signal);
     this.#life.signal.throwIfAborted();
+
     const held = [...this.#held.values()].map(({ id }) => id);
     const first = { join: { ...this.#settings, ...this.#joined, held }, stop: this.#isStopping };
     const stream = new WorkStream(this.#context, address, channel, first, (response) => {
@@ -209,6 +223,7 @@ export class Worker<V> {
       this.#receive(stream, response);
     });
     this.#stream = stream;
+
     using liveness = new LeaderLivenessCheck(this.#context, stream, 0);
     return await stream.ended;
   }
@@ -216,8 +231,10 @@ export class Worker<V> {
   #receive(stream: WorkStream, response: WorkResponse): void {
     const { joined, closed, taken, jobs, waitsForSpace } = response;
     if (waitsForSpace !== undefined) this.#runner.notify(spaceNotice(waitsForSpace));
+
     for (const id of closed) this.#release(id);
     for (const id of taken) this.#release(id, true);
+
     if (joined !== null) {
       this.#accepted(joined);
       this.#cancelAbandoned?.();
@@ -225,6 +242,7 @@ export class Worker<V> {
       this.#leaveOutdatedStream();
       for (const { outcome } of this.#held.values()) if (outcome) stream.report(outcome);
     }
+
     for (const { id, lastError, record } of jobs) {
       // The leader answers for a job before it sends the same offset again.
       if (id === null || record === null || this.#held.has(id.offset)) continue;
@@ -233,6 +251,7 @@ export class Worker<V> {
       if (!id.dead) this.#running.add(job);
       this.#arrived.push(job);
     }
+
     if (jobs.length > 0) this.#arrival?.resolve();
     if (closed.length + taken.length + jobs.length > 0) this.#limitLastWait();
   }
@@ -267,10 +286,12 @@ export class Worker<V> {
     const job = this.#held.get(id.offset);
     // The answer may concern an earlier attempt, whose outcome was repeated.
     if (job?.id.attempt !== id.attempt || job.id.dead !== id.dead) return;
+
     this.#held.delete(id.offset);
     const { outcome } = job;
     this.#running.delete(job);
     if (outcome !== undefined && (!isTaken || outcome.error !== undefined)) return;
+
     const message = `the job at offset ${id.offset} was taken from this worker`;
     const hint =
       "it ran for longer than jobTimeoutMs, the leader heard nothing from the worker for " +

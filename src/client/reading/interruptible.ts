@@ -15,11 +15,13 @@ export function interruptible<T>(
     ending.abort();
     return plainReturn(value);
   };
+
   generator.throw = async (thrown: unknown) => {
     ending.abort();
     await plainThrow(thrown);
     // The generator has taken the error for a result of the abort.
     throw thrown;
   };
+
   return generator;
 }

@@ -34,6 +34,7 @@ export async function* messageBatches(
   let news: Deferred<void> | undefined;
   let room: Deferred<void> | undefined;
   const state = { isOver: false };
+
   /** Reads one stream. If it gives the stream up, it returns what ends the rest. */
   const read = async (): Promise<Deferred<void> | undefined> => {
     empty = 0;
@@ -44,12 +45,14 @@ export async function* messageBatches(
       bytes += frames.length + MESSAGE_OVERHEAD_BYTES;
       empty = frames.length === 0 && nextOffset >= highWatermark ? empty + 1 : 0;
       news?.resolve();
+
       if (bytes >= maxBytes && !state.isOver) await (room = deferred()).promise;
       if (state.isOver) break;
       if (empty >= MAX_EMPTY_MESSAGES) return (room = deferred());
     }
     return undefined;
   };
+
   const reading = (async () => {
     while (!state.isOver) {
       const rest = await read();
@@ -59,12 +62,14 @@ export async function* messageBatches(
       cancel();
     }
   })();
+
   const end = (): void => {
     state.isOver = true;
     news?.resolve();
     room?.resolve();
   };
   reading.then(end, end);
+
   try {
     while (arrived.length > 0 || !state.isOver) {
       if (arrived.length === 0) await (news = deferred()).promise;

@@ -137,6 +137,7 @@ export function checkTailOptions<V>(options: TailOptions<V>): void {
     });
   }
   checkReadOptions(options);
+
   if (!isLastOfKey(from)) return checkFrom(from);
   count("from.lastOfKey", from.lastOfKey);
   if (key === undefined || key === null) {
@@ -150,10 +151,12 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
   if (typeof to !== "object" || to === null || !("timestamp" in to)) {
     throw invalid(`to is ${shownOption(to)}`, 'give an offset as a number, "end" or { timestamp }');
   }
+
   const surplus = ["offset", "last"].find((name) => name in to);
   if (surplus !== undefined) {
     throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
   }
+
   const { timestamp } = to;
   checkTime("to.timestamp", timestamp);
   // Null, "" and a timestamp in seconds are refused. They would be read as times in 1970, so the
@@ -187,6 +190,7 @@ export function checkReadOptions<V>(options: ReadOptions<V>): void {
   if (typeof key !== "string" && !isBytes(key)) {
     throw invalid(`key is ${kindOf(key)}`, "give a string or bytes: convert it with String()");
   }
+
   const types = { keyPrefix: "string", onSkipped: "function", onUndecodable: "function" };
   for (const [name, type] of Object.entries(types)) {
     const given = typeof options[name as keyof typeof types];
@@ -219,6 +223,7 @@ export function keyFilter({
       ? undefined
       : { prefix: Buffer.from(keyPrefix), has: hasItsPrefix };
   }
+
   const bytes = Buffer.from(key);
   const wanted = readKey(bytes);
   const isWanted = (found: LogRecord["key"]) =>
@@ -283,6 +288,7 @@ export function startOffset(
   return offsetOf(from, async (atTimestamp) => {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
     const answer = await callCluster(context, "read", "Offsets", request, options);
+
     const nowMs = context.clock.wallMs();
     // If the log has a record at or after the requested time, that time is not in the future. It
     // only seems so because the local clock is behind.

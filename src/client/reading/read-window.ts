@@ -55,6 +55,7 @@ export class ReadWindow {
   ): Promise<ReadSlot> {
     const refusal = isRetry ? undefined : this.#backlog.refusal(1, this.#unanswered, limit);
     if (refusal !== undefined) throw refusal;
+
     this.#unanswered++;
     try {
       await this.#permits.acquire(signal, isRetry ? "urgent" : undefined);
@@ -62,8 +63,10 @@ export class ReadWindow {
       this.#leave(signal, sinceMs, limit);
       throw thrown;
     }
+
     this.#inFlight++;
     let isHeld = true;
+
     const release = (error?: LogError): void => {
       if (!isHeld) return;
       isHeld = false;
@@ -73,6 +76,7 @@ export class ReadWindow {
       this.#leave(signal, sinceMs, limit);
       this.#permits.release();
     };
+
     return { failed: release, [Symbol.dispose]: () => release() };
   }
 

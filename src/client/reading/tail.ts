@@ -207,6 +207,7 @@ export class TailIterator<V> implements Tail<V> {
     checkBatchesOptions(this.#context, options);
     using scope = this.#openScope().follow(ended);
     const { signal } = scope;
+
     for await (const records of this.#iterate(signal, ended)) {
       for (const batch of inParts(records, options.maxRecords ?? Infinity)) {
         if (signal.aborted) return this.#throwUnlessStopped(signal.reason, ended);
@@ -253,6 +254,7 @@ export class TailIterator<V> implements Tail<V> {
         hint: "make another tail for a second loop",
       });
     }
+
     this.#iterating = true;
     const { codec } = this.#options;
     try {
@@ -281,6 +283,7 @@ export class TailIterator<V> implements Tail<V> {
       if (record !== records[0] && this.#slice.isOver) await this.#slice.next();
       signal.throwIfAborted();
       if (textKeysOnly === true && typeof record.key !== "string") continue;
+
       try {
         decoded.push(decodeInPlace(record, codec));
       } catch (thrown) {
@@ -291,6 +294,7 @@ export class TailIterator<V> implements Tail<V> {
         this.#pass(record.offset + 1);
       }
     }
+
     if (decoded.length > 0) yield decoded;
     if (this.#slice.isOver) await this.#slice.next();
   }
@@ -310,16 +314,19 @@ export class TailIterator<V> implements Tail<V> {
     // that an abort signal is a timeout. `hasSignal: false` turns that assumption off, because a
     // tail's signal usually only stops the tail.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
+
     await this.#lookUp({ signal });
     let skipsTrimmed = false;
     while (!this.#done) {
       const isRetry = this.#begun || retries.last !== undefined;
       using slot = await readWindow.enter(signal, sinceMs, limit, isRetry);
+
       const { address } = retries;
       const from = this.#position;
       const attempt: Attempt = { isServed: false, hasBadAnswer: false, skipsTrimmed, slot };
       skipsTrimmed = false;
       using untilEnd = this.#untilEndTime(signal);
+
       try {
         for await (const batch of this.#stream(address, untilEnd?.signal ?? signal, attempt)) {
           retries.accepted();
@@ -331,26 +338,31 @@ export class TailIterator<V> implements Tail<V> {
         if (attempt.isSkipping === true) throw thrown;
         const error = this.#naming(LogError.from(thrown));
         slot.failed(error);
+
         if (signal.aborted) {
           // The node has not answered in time. Recording that failure makes the client's next tail
           // avoid the node.
           if (error.code === "TIMEOUT" && !attempt.isServed) retries.failed(address, error);
           throw error;
         }
+
         if (untilEnd?.error !== undefined && !attempt.hasBadAnswer) {
           if (attempt.isServed) retries.reset();
           await this.#lookUp({ signal });
           continue;
         }
+
         // If the node answered but then reported CORRUPT before the tail advanced, nothing was
         // gained, so the backoff is not reset.
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();
+
         if (error.code === "OFFSET_TRIMMED" && (await this.#skip(error.logStartOffset))) {
           // Any other tail waits until the start stands still, because the next trim would end it.
           skipsTrimmed = this.#options.onTrimmed === "skip-to-start";
           continue;
         }
+
         const reason = this.#context.binding.failed(address, error);
         const end = retries.failed(address, reason);
         if (end !== undefined || attempt.hasBadAnswer) throw end ?? reason;
@@ -398,14 +410,17 @@ export class TailIterator<V> implements Tail<V> {
     const { from, onSkipped, onTrimmed } = this.#options;
     const position = this.#position ?? 0;
     if (logStartOffset <= position) return false;
+
     // If the log was trimmed between looking up the start and the first read, nothing is missed.
     const isNewStart = !this.#begun && !(typeof from === "object" && "offset" in from);
     if (!isNewStart && onTrimmed !== "skip-to-start") return false;
+
     if (!isNewStart) {
       const skipped = Math.min(logStartOffset, this.#end ?? logStartOffset) - position;
       this.#skipped += skipped;
       await inOwnContext(() => onSkipped?.(skipped));
     }
+
     this.#pass(logStartOffset);
     return true;
   }
@@ -435,6 +450,7 @@ export class TailIterator<V> implements Tail<V> {
     const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
     const from = this.#position ?? 0;
     using stream = new Scope().follow(signal);
+
     // Only the first message of the first call may skip, because no other skip would be reported.
     let calls = 0;
     let maySkip = attempt.skipsTrimmed;
@@ -442,24 +458,29 @@ export class TailIterator<V> implements Tail<V> {
       this.#messages(address, offset, calls++ === 0 && maySkip, stream.signal);
     const { background } = this.#context;
     const source = joinsMessages ? messageBatches(open, from, maxBytes, background) : open(from);
+
     try {
       for await (const arrived of source) {
         attempt.slot[Symbol.dispose]();
         const messages = "frames" in arrived ? [arrived] : arrived;
+
         // An empty first message does not count, because the node may then fail to read.
         const isServed = ({ highWatermark, nextOffset }: TailResponse): boolean =>
           nextOffset > from || nextOffset >= highWatermark;
         attempt.isServed ||= messages.some(isServed);
+
         const first = messages[0] as TailResponse;
         attempt.isSkipping = true;
         if (maySkip) await this.#skip(first.nextOffset);
         if (!this.#begun) await this.#begin(first);
         attempt.isSkipping = maySkip = false;
+
         const { fault, next, records } = this.#unpack(messages);
         // Filter here too, because an older node filters only by prefix, or not at all.
         yield this.#keys === undefined ? records : records.filter(this.#keys.has);
         attempt.hasBadAnswer = fault !== undefined;
         if (fault !== undefined) throw fault;
+
         if (next <= (this.#position ?? 0)) continue;
         // There are no more records before `next`, which may be the end of the tail.
         this.#pass(next);
@@ -491,8 +512,10 @@ export class TailIterator<V> implements Tail<V> {
       toOffset: this.#end,
       skipTrimmed: skipTrimmed || undefined,
     };
+
     const { binding, scheduler } = this.#context;
     const channel = await binding.channel(address, signal, this.#options.consistency === "local");
+
     // A paused node does not refuse a connection, and pings begin only once the connection is
     // ready.
     using beginning = new Scope().limit(scheduler, BEGIN_TIMEOUT_MS, binding.congestion(address));
@@ -510,6 +533,7 @@ export class TailIterator<V> implements Tail<V> {
       this.#heard(message.highWatermark);
       if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
       this.#begun = true;
+
       try {
         if (message.nextOffset > next) this.#options.check?.(message, next);
         this.#addRecords(records, message, next);
@@ -518,6 +542,7 @@ export class TailIterator<V> implements Tail<V> {
       }
       next = Math.max(next, Math.min(message.nextOffset, this.#end ?? Infinity));
     }
+
     return { records, next };
   }
 
@@ -533,11 +558,13 @@ export class TailIterator<V> implements Tail<V> {
       if (timestamp >= (endMs ?? Infinity)) this.#end = Math.min(this.#end ?? Infinity, baseOffset);
       const to = this.#end ?? Infinity;
       if (baseOffset >= to) return;
+
       if (baseOffset > position && baseOffset > compactedTo) {
         throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
           hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
         });
       }
+
       if (timestamp >= (this.#startMs ?? 0)) this.#startMs = undefined;
       if (this.#startMs === undefined) {
         addRecords(records, frame, { from: position, to }, codecs.bytes, this.#options.headersOf);
@@ -558,11 +585,13 @@ export class TailIterator<V> implements Tail<V> {
         this.#offsets(options, { atTimestamp, needsDeletions }),
       );
     }
+
     if (typeof to === "number") this.#end ??= to;
     else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);
     else if (to === "end" && (this.#keys?.key === undefined || isLastOfKey(from))) {
       this.#end ??= (await this.#offsets(options)).highWatermark;
     }
+
     if (isLastOfKey(from)) this.#position ??= await this.#startOfLast(from.lastOfKey, options);
   }
 
@@ -583,6 +612,7 @@ export class TailIterator<V> implements Tail<V> {
     const isEndKnown = this.#end !== undefined && this.#end <= this.#highWatermark;
     if (!isEndKnown) await this.#offsets(options);
     const end = Math.min(this.#end ?? Infinity, this.#highWatermark);
+
     return startOfLast(wanted, end, async (count, beforeOffset) => {
       const request = { lastOfKey: { key, count, beforeOffset }, minHighWatermark: beforeOffset };
       const { lastOfKey, logStartOffset } = await this.#offsets(options, request);

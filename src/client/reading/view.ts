@@ -225,6 +225,7 @@ export class KeyValueView<V> implements View<V> {
   ): AsyncGenerator<[key: string, value: V, offset: number], void, void> {
     this.#context.mistakes?.checkOptions("entries()", given, SCAN_OPTIONS);
     const { prefix = this.#prefix, ...options } = given ?? {};
+
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const context = this.#context;
     const startedMs = context.clock.nowMs();
@@ -241,6 +242,7 @@ export class KeyValueView<V> implements View<V> {
     recordLogEnd(context, highWatermark);
     const before = this.#position;
     this.#position = highWatermark;
+
     const tail = this.#tail(prefix, {
       ...limits,
       timeoutMs:
@@ -251,6 +253,7 @@ export class KeyValueView<V> implements View<V> {
       // Keys that retention deletes during the scan are left out.
       onTrimmed: "skip-to-start",
     });
+
     try {
       for await (const { key, value, offset } of tail) {
         if (typeof key === "string" && value !== null) yield [key, value, offset];
@@ -267,6 +270,7 @@ export class KeyValueView<V> implements View<V> {
   async *#watch(given: WatchOptions, ended: AbortSignal): AsyncGenerator<KeyChange<V>, void, void> {
     this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
     const { prefix = this.#prefix, from, ...options } = given ?? {};
+
     const start = from ?? this.#position;
     const isFromFirst = start === 0 || timeOf(watchFrom(start)) === 0;
     using stop = new Scope().follow(this.#closing.signal).follow(options.signal).follow(ended);
@@ -277,6 +281,7 @@ export class KeyValueView<V> implements View<V> {
       check: deletionCheck(isFromFirst),
       needsDeletions: !isFromFirst,
     });
+
     try {
       for await (const { key, value, offset } of tail) {
         if (typeof key === "string") {
@@ -312,11 +317,13 @@ export class KeyValueView<V> implements View<V> {
   async #ask(key: string, options: GetOptions): Promise<GetResponse> {
     refuseOtherLog(options, this.#context.binding.name);
     warnOfFurtherPartitions(this.#context, "reads");
+
     const { consistency, ...limits } = options;
     const request = {
       key: Buffer.from(key),
       consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
     } as const;
+
     const answer = await (consistency === "local"
       ? callCluster(this.#context, "read", "Get", request, limits)
       : this.#linearizable.get(request, limits));

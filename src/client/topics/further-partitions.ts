@@ -78,13 +78,16 @@ export async function inAllPartitions<Result extends object>(
   callWith: (partition: ClientContext, options: CallOptions | undefined) => Promise<Result>,
 ): Promise<OfTopic<Result>> {
   if (!context.binding.meansTopic) return callWith(context, options);
+
   // The caller's timeout covers both steps together: looking up the partitions, and making the call
   // in each partition.
   using scope = openScope(context, options);
   const within = { ...options, signal: scope.signal };
   const call = (partition: ClientContext): Promise<Result> => callWith(partition, within);
+
   const further = await furtherPartitions(context, within);
   if (further.length === 0) return await call(context);
+
   const first = call(context);
   const partitions = await allOrFirstError([
     first.then((result) => ({ log: context.binding.name, ...result })),

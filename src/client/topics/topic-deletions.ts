@@ -53,6 +53,7 @@ export class TopicDeletions {
       this.#running.delete(ended);
       this.#release(ended);
     };
+
     const ended: Promise<unknown> = deletion.then(forget, forget);
     this.#running.add(ended);
     this.#hold(ended);
@@ -86,6 +87,7 @@ export class TopicDeletions {
     first.catch(() => undefined);
     using scope = openScope(this.#context, options);
     const ack = await first;
+
     try {
       const further = await within(scope.signal, lookup);
       const limited = { ...options, signal: scope.signal };
@@ -128,6 +130,7 @@ export class TopicDeletions {
   #partition(log: string): Partition {
     const known = this.#partitions.get(log);
     if (known !== undefined) return known;
+
     const context = this.#context.forLog(log);
     const producer = new LogProducer<Uint8Array>(context, {}, this.#call, {
       // A deletion that has begun may still append while the client closes.

@@ -243,6 +243,7 @@ export function resolveConfig(sources: ConfigSources): ResolvedConfig {
   const gathered = gatherSettings(sources);
   const notices = [...gathered.notices];
   const given = withPaths(gathered.given, sources, notices);
+
   const settings = parseSettings(given, sources);
   const config = assemble(settings);
   const problems = crossCheck(settings, config, given, sources);
@@ -291,6 +292,7 @@ function parseSettings(given: ReadonlyMap<string, SourcedValue>, sources: Config
   const problems: ConfigProblem[] = [];
   const refuse = (key: string, message: string) =>
     problems.push(problemAt(given, key, `${key}: ${message}`, sources));
+
   const settings: Record<string, unknown> = {};
   for (const [key, parse] of Object.entries(SETTING_PARSERS)) {
     const value = given.get(key)?.value;
@@ -303,6 +305,7 @@ function parseSettings(given: ReadonlyMap<string, SourcedValue>, sources: Config
       refuse(key, error.message);
     }
   }
+
   // This is the only required setting that has no default.
   if (!given.has("node.data-dir")) refuse("node.data-dir", NO_DIRECTORY);
   if (problems.length > 0) throw new ConfigError(problems);
@@ -314,12 +317,14 @@ function addressesOf(settings: Settings) {
   const nodeId = settings["node.id"];
   const voters = settings["cluster.voters"];
   const clients = settings["cluster.clients"];
+
   // A joining node needs the same ports at each start, so the defaults depend on its name: n4 takes
   // the ports after those of n1 to n3 in a local cluster.
   const number = Number(/^n([1-9]\d?)$/.exec(nodeId)?.[1] ?? 1);
   const joins = settings["cluster.join"] !== undefined;
   const freePeer = joins ? `127.0.0.1:${7200 + number}` : "127.0.0.1:0";
   const freeClient = joins ? `127.0.0.1:${7100 + number}` : "127.0.0.1:7101";
+
   const listenPeer = settings["listen.peer"] ?? voters?.[nodeId] ?? freePeer;
   const listenClient = settings["listen.client"] ?? clients?.[nodeId] ?? freeClient;
   return {
@@ -349,6 +354,7 @@ function assemble(settings: Settings): NodeConfig {
   const election = settings["raft.election-timeout"];
   const { "tls.ca": ca, "tls.cert": cert, "tls.key": key } = settings;
   const join = settings["cluster.join"];
+
   return {
     listenClient,
     listenPeer,
@@ -407,12 +413,14 @@ function crossCheck(
   const problems: ConfigProblem[] = [];
   const refuse = (key: string, message: string) =>
     problems.push(problemAt(given, key, `${key}: ${message}`, sources));
+
   const { node, kafka } = config;
   const { nodeId, voters, clientAddresses } = node;
   const clients = Object.entries(settings["cluster.clients"] ?? {});
   if (node.join === undefined && !voters.includes(nodeId)) {
     refuse("cluster.voters", `this node, ${nodeId}, is not among them (${voters.join(", ")})`);
   }
+
   const missing = voters.filter((voter) => !clientAddresses.has(voter));
   if (missing.length > 0 && voters.includes(nodeId)) {
     refuse("cluster.clients", `no client address for ${missing.join(", ")}`);
@@ -422,6 +430,7 @@ function crossCheck(
   if (unknown.length > 0 && missing.length === 0 && node.join === undefined) {
     refuse("cluster.clients", `${unknown.join(", ")} is not among cluster.voters`);
   }
+
   const all = [...Object.values(settings["cluster.voters"] ?? {}), ...clientAddresses.values()];
   if (node.join !== undefined) {
     for (const [key, where] of Object.entries(advertised(settings))) {
@@ -433,14 +442,17 @@ function crossCheck(
   const first = new Map(all.map((one, at) => [one, at] as const).toReversed());
   const twice = all.find((one, at) => portOf(one) !== 0 && first.get(one) !== at);
   if (twice !== undefined) refuse("cluster.voters", `${twice} is used twice`);
+
   const conflict = badCombination(logSettingsOf(settings));
   if (conflict !== undefined) refuse(settingByName(conflict.key).key, conflict.message);
   if (node.settings.remoteStorageEnable && settings["remote.storage.location"] === undefined) {
     refuse("log.remote.storage.enable", "remote.storage.location is missing: where to?");
   }
+
   if (node.heartbeatIntervalMs * 2 > node.electionTimeoutMsMin) {
     refuse("raft.heartbeat-interval", "must be at most half of raft.election-timeout's lower end");
   }
+
   const listening = listenAddresses(config);
   // The ports for clients and peers come first. They are among `all`, which is checked above.
   for (const [at, [key, where]] of listening.entries()) {
@@ -449,19 +461,23 @@ function crossCheck(
       refuse(key, `${where} is used twice`);
     }
   }
+
   const unreachable = kafkaProblem(settings, kafka, all);
   if (unreachable !== undefined) refuse(...unreachable);
   const collision = kafka && brokerCollision(voters);
   if (collision !== undefined) refuse("listen.kafka", `${collision}; rename one of these nodes`);
+
   const secured = TLS_KEYS.filter((key) => settings[key] !== undefined);
   for (const key of TLS_KEYS) {
     if (secured.length > 0 && !secured.includes(key)) {
       refuse(key, `is missing: TLS needs ${TLS_KEYS.join(", ")} together`);
     }
   }
+
   if (settings["encryption.key.file"] && settings["encryption.key.command"]) {
     refuse("encryption.key.command", "is not used together with encryption.key.file: give one");
   }
+
   if (!settings["listen.insecure"] && secured.length === 0) {
     for (const [key, where] of listening) {
       if (!isLoopback(where)) {
@@ -474,6 +490,7 @@ function crossCheck(
       }
     }
   }
+
   return problems;
 }
 
@@ -511,6 +528,7 @@ function kafkaProblem(
     if (isReachable(given)) return undefined;
     return [key, `clients cannot find this node at ${given}: name its host, and a fixed port`];
   }
+
   if (kafka === undefined || !isWildcardAddress(kafka.listen)) return undefined;
   if (!isWildcardAddress(kafka.advertise) && !isLoopback(kafka.advertise)) return undefined;
   return [
@@ -546,6 +564,7 @@ function describeSettings(
     "listen.client": listenClient,
     "listen.peer": listenPeer,
   };
+
   return Object.keys(SETTING_PARSERS).flatMap((key) => {
     const value = derived[key] ?? given.get(key)?.value;
     return value === undefined ? [] : [{ key, value, origin: given.get(key)?.origin ?? "derived" }];

@@ -44,6 +44,7 @@ export function parseEncryptionKeys(where: string, text: string): PayloadCipher 
   for (const [at, line] of text.split("\n").entries()) {
     const key = line.replace(/#.*/, "").trim().toLowerCase();
     if (key === "") continue;
+
     const place = `${where}:${at + 1}`;
     if (!KEY.test(key)) {
       throw invalid(`${place}: a key must have ${2 * KEY_BYTES} hex digits; ${NEXT_STEP}`);
@@ -52,6 +53,7 @@ export function parseEncryptionKeys(where: string, text: string): PayloadCipher 
     if (other !== undefined) throw invalid(`${place}: the key of line ${other} again`);
     keys.set(key, at + 1);
   }
+
   if (keys.size === 0) throw invalid(`${where}: there is no key in it; ${NEXT_STEP}`);
   if (keys.size > MAX_KEYS) {
     throw invalid(`${where}: ${keys.size} keys; the limit is ${MAX_KEYS}, so remove unused ones`);
@@ -69,6 +71,7 @@ async function outputOf(command: string): Promise<string> {
     if (String(code) === "ERR_CHILD_PROCESS_STDIO_MAXBUFFER") {
       throw invalid(`encryption.key.command printed more than ${MAX_TEXT_FILE_BYTES >> 20} MiB`);
     }
+
     const how = killed === true ? "did not end within 30 seconds" : `failed with exit code ${code}`;
     const said = withoutSecrets(stderr.trim().split("\n", 1)[0] ?? "");
     throw invalid(`encryption.key.command ${how}${said === "" ? "" : `: ${said}`}`);

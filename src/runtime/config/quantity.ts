@@ -43,10 +43,12 @@ export function quoted(text: string): string {
 export function parseDurationMs(text: string, bareUnit?: "ms"): number {
   const trimmed = text.trim();
   if (bareUnit === "ms" && /^\d+$/.test(trimmed)) return safe(Number(trimmed), text);
+
   const parts = [...trimmed.matchAll(DURATION_PART)];
   if (parts.length === 0 || parts.map((part) => part[0]).join("") !== trimmed) {
     throw new InvalidValue(`${quoted(text)} is not a duration such as 250ms, 5s, 1m30s or 7d`);
   }
+
   let totalMs = 0;
   for (const [, count = "", word = ""] of parts) {
     const unit = (word === "ms" ? word : word[0]) as keyof typeof DURATION_UNITS_MS;
@@ -68,6 +70,7 @@ export function parseSizeBytes(text: string): number {
   if (count !== "" && Object.hasOwn(SIZE_UNITS, name)) {
     return safe(Math.round(Number(count) * (SIZE_UNITS[name] ?? 1)), text);
   }
+
   const choice =
     letter === "" ? "" : `: write ${letter}iB (powers of 1024) or ${letter}B (of 1000)`;
   throw new InvalidValue(`${quoted(text)} is not a size such as 65536, 64KiB or 8MiB${choice}`);

@@ -62,6 +62,7 @@ export function gatherSettings({ flags, environment, file }: ConfigSources): Gat
   const { problems, notices } = findings;
   const fromVariables = withPolicy(readVariables(environment, findings), findings);
   const fromFile = file && withPolicy(readFile(file.path, file.text, findings), findings);
+
   const given = new Map<string, SourcedValue>();
   for (const { key, flag, kind, fallback } of CONFIG_KEYS) {
     const found =
@@ -73,6 +74,7 @@ export function gatherSettings({ flags, environment, file }: ConfigSources): Gat
     if (kind !== "addresses" || typeof found.value !== "string") given.set(key, found);
     else given.set(key, { ...found, value: listed(found.value, found.origin, problems) });
   }
+
   if (problems.length > 0) throw new ConfigError(problems);
   return { given, notices };
 }
@@ -106,6 +108,7 @@ function withPolicy(values: Map<string, SourcedValue>, { problems, notices }: Fi
       return [];
     }
   });
+
   const winner = switches.find(({ isOn }) => !isOn) ?? switches[0];
   if (winner === undefined) return values;
 
@@ -141,6 +144,7 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
     // This is only a notice, because scripts have their own variables, such as BALSA_VERSION.
     else notices.push({ origin, message: `is ignored: ${meaning.message}` });
   }
+
   return values;
 }
 
@@ -156,14 +160,18 @@ const KINDS = new Map(CONFIG_KEYS.map(({ key, kind }) => [key, kind]));
  */
 function readFile(path: string, text: string, { problems, notices }: Findings) {
   const values = new Map<string, SourcedValue>();
+
   const visit = (name: string, { line, value: node }: YamlEntry): void => {
     if (problems.length >= MAX_PROBLEMS) return;
+
     const origin = `${path}:${line}`;
     const problem = (message: string) => void problems.push({ origin, message });
+
     const meaning = meaningInFile(name, node.type === "text" ? node.text : "");
     if (meaning?.type === "noEffect") {
       return void notices.push({ origin, message: `"${name}" has no effect: ${meaning.reason}` });
     }
+
     if (meaning?.type === "setting") {
       const { key } = meaning;
       const other = values.get(key);
@@ -186,6 +194,7 @@ function readFile(path: string, text: string, { problems, notices }: Findings) {
         return problem(`"${key}" ${error.message}`);
       }
     }
+
     if (node.type === "map" && (isSection(name) || hasAdvice(name, node))) {
       for (const [key, inner] of node.entries) visit(`${name}.${key}`, inner);
     } else if (!isSection(name)) problem(unknownKey(name, node));
@@ -193,6 +202,7 @@ function readFile(path: string, text: string, { problems, notices }: Findings) {
       problem(`"${name}" is a section: its keys go below it, indented`);
     }
   };
+
   for (const [key, entry] of topEntries(path, text)) visit(key, entry);
   return values;
 }
@@ -227,8 +237,10 @@ function hasAdvice(name: string, node: YamlNode): boolean {
 function unknownKey(key: string, node: YamlNode): string {
   const unnamed = "unknown key; `balsa start --help` lists the settings";
   if (key.length > MAX_KEY_LENGTH || !/^[\w.-]+$/.test(key)) return unnamed;
+
   const advice = adviceFor(key, node.type === "text" ? node.text : "");
   if (advice !== undefined) return `unknown key "${key}", ${advice}`;
+
   const names = [...new Set([...KINDS.keys()].flatMap(withSections))];
   const leaf = (name: string) => name.slice(name.lastIndexOf(".") + 1);
   const guess =
@@ -248,16 +260,19 @@ function withSections(key: string): readonly string[] {
 /** @throws InvalidValue */
 function plain(node: YamlNode, kind: ConfigKey["kind"]): RawValue {
   if (node.type === "text" && node.text !== "") return textOf(node, kind);
+
   if (node.type === "list" && (kind === "contacts" || kind === "choice")) {
     const texts = node.items.flatMap((item) => (item.type === "text" ? [item.text] : []));
     if (texts.length > 0 && texts.length === node.items.length) return texts.join(",");
   }
+
   if (node.type === "map" && kind === "addresses") {
     const pairs = [...node.entries].flatMap(([name, { value }]) =>
       value.type === "text" ? [[name, value.text] as const] : [],
     );
     if (pairs.length > 0 && pairs.length === node.entries.size) return Object.fromEntries(pairs);
   }
+
   throw new InvalidValue(`needs ${needed(kind)}`);
 }
 

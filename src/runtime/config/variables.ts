@@ -56,12 +56,14 @@ export function variablesIn(
 function unknown(name: string, value: string): UnknownVariable {
   const ofKeys = CONFIG_KEYS.map(({ key }) => environmentName(key.replaceAll(".", "-")));
   const known = [...KEY_BY_FLAG.keys(), ...ofKeys, ...TOOL_VARIABLES];
+
   const rest = name.slice(PREFIX.length);
   const meant = nearest(
     rest,
     known.map((one) => one.slice(PREFIX.length)),
   );
   const near = known.find((candidate) => isNear(name, candidate));
+
   const advice = near === undefined ? adviceFor(rest, value) : undefined;
   const guess = near ?? (meant && PREFIX + meant);
   const help = advice ?? (guess && `did you mean ${guess}?`);

@@ -74,14 +74,17 @@ export function parseYaml(text: string): YamlNode {
   const lineAt = (offset: number) => lines.linePos(offset).line;
   // `uniqueKeys` is off because it takes quadratic time. `TreeBuilder` finds duplicate keys.
   const composer = new Composer({ schema: "core", resolveKnownTags: false, uniqueKeys: false });
+
   let found: YamlNode = { type: "empty", line: 1 };
   for (const { contents, errors, warnings } of composer.compose(tokensOf(text, lines), true)) {
     const [error] = errors;
     if (error !== undefined) throw syntaxMistake(text, lineAt(error.pos[0]), error.code);
+
     const tag = warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
     if (tag !== undefined) {
       throw new YamlMistake(lineAt(tag.pos[0]), "tags (!name) have no meaning here; use quotes");
     }
+
     const node = new TreeBuilder(lineAt).build(contents, 1);
     if (node.type === "empty") continue;
     if (found.type !== "empty") {
@@ -89,6 +92,7 @@ export function parseYaml(text: string): YamlNode {
     }
     found = node;
   }
+
   return found;
 }
 
@@ -109,6 +113,7 @@ function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
   const parser = new Parser(lines.addNewLine);
   const mistake = (message: string) => new YamlMistake(lines.linePos(parser.offset).line, message);
   lines.addNewLine(0);
+
   let count = 0;
   for (const lexeme of new Lexer().lex(text)) {
     yield* parser.next(lexeme);
@@ -119,6 +124,7 @@ function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
       throw mistake(`the file has more than ${MAX_YAML_TOKENS} words and signs`);
     }
   }
+
   yield* parser.end();
 }
 
@@ -134,6 +140,7 @@ class TreeBuilder {
 
   build(parsed: ParsedNode | null, lineOfKey: number): YamlNode {
     if (parsed === null) return { type: "empty", line: lineOfKey };
+
     const line = this.#lineAt(parsed.range[0]);
     if (isAlias(parsed)) {
       const named = this.#anchors.get(parsed.source);
@@ -143,6 +150,7 @@ class TreeBuilder {
       this.#count(named.length, line);
       return named.node;
     }
+
     const before = this.#length;
     const node = this.#content(parsed, line);
     this.#count(node.type === "text" ? node.text.length + 1 : 8, line);
@@ -154,6 +162,7 @@ class TreeBuilder {
     if (isSeq(parsed)) {
       return { type: "list", line, items: parsed.items.map((item) => this.build(item, line)) };
     }
+
     if (isMap(parsed)) {
       const entries = new Map<string, YamlEntry>();
       for (const pair of parsed.items) {
@@ -167,6 +176,7 @@ class TreeBuilder {
       }
       return { type: "map", line, entries };
     }
+
     if (!isScalar(parsed) || parsed.value === null) return { type: "empty", line };
     const { source: text, value } = parsed;
     if (text.includes("\uFFFD")) {
@@ -228,11 +238,13 @@ function mistakeOf(
   if (issue === undefined || tree.type === "text" || tree.type === "list") {
     return new YamlMistake(tree.line, "is not `key: value`; is this the right file?");
   }
+
   const shown = issue.path.filter((part) => keys.includes(String(part))).join(".");
   const place = shown === "" ? "" : `${shown}: `;
   if (issue.code !== "unrecognized_keys") {
     return new YamlMistake(lineOf(tree, issue.path), place + issue.message);
   }
+
   const [unknown = ""] = issue.keys;
   const meant = keys.includes(unknown) ? undefined : nearest(unknown, keys);
   const advice = meant === undefined ? `; ${issue.message}` : `, did you mean "${meant}"?`;

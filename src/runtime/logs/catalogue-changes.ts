@@ -93,6 +93,7 @@ export class CatalogueChanges implements CatalogueApi {
       const { logs, name } = topicWithId(replica.state.catalogue, id);
       const last = logs[partitions - 1];
       if (last !== undefined && hasToken(last, token)) return;
+
       if (partitions <= logs.length) {
         throw new LogError(
           "INVALID_ARGUMENT",
@@ -103,6 +104,7 @@ export class CatalogueChanges implements CatalogueApi {
       requireFeature(replica, "partitions");
       checkRoom(replica, partitions - logs.length);
       checkToken(token);
+
       const names = partitionNames(name, partitions).slice(logs.length);
       const added = names.map((one) => ({ name: one, settings, token }));
       if (!onlyChecks) await this.#add(added, replica);
@@ -168,6 +170,7 @@ export class CatalogueChanges implements CatalogueApi {
   async #createWaiting(): Promise<void> {
     let calls = this.#creations.splice(0);
     if (calls.length === 0) return;
+
     try {
       const replica = await this.#confirmedLeader();
       const planned: NewLog[] = [];
@@ -176,6 +179,7 @@ export class CatalogueChanges implements CatalogueApi {
         if (later.length > 0 || !canShareEntry(planned, call, replica)) later.push(call);
         else planned.push(...this.#plan(call, replica));
       }
+
       calls = calls.filter((call) => !later.includes(call));
       this.#creations.unshift(...later);
       if (planned.length > 0) await this.#add(planned, replica);
@@ -199,6 +203,7 @@ export class CatalogueChanges implements CatalogueApi {
           return { name: one, settings, token, done: one === name ? done : undefined };
         });
       }
+
       done.resolve(namedOf(existing));
     } catch (thrown) {
       done.reject(thrown);
@@ -218,11 +223,13 @@ export class CatalogueChanges implements CatalogueApi {
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
       return { id, name, voters, preferred, settings, clusterVersion, firstChain };
     });
+
     const [log] = logs;
     assert(log !== undefined, "an entry creates at least one log");
     await proposals.appendMaintenance([
       logs.length > 1 ? { control: "createLogs", logs } : { control: "createLog", log },
     ]);
+
     for (const [at, created] of logs.entries()) added[at]?.done?.resolve(namedOf(created));
   }
 
@@ -242,12 +249,14 @@ export class CatalogueChanges implements CatalogueApi {
         hint: `\`balsa log describe ${logAsLastWord(name)}\` shows it`,
       });
     }
+
     requireFeature(replica, "logs");
     if (partitions < 1) {
       throw new LogError("INVALID_ARGUMENT", `a log has at least 1 partition, not ${partitions}`);
     }
     if (partitions > 1 || !isEarlyLogName(name)) requireFeature(replica, "partitions");
     checkRoom(replica, partitions);
+
     const settings = this.#settingsWith(changes, replica.state.clusterVersion);
     requireFeaturesOf(replica, settings);
     return settings;
@@ -260,6 +269,7 @@ export class CatalogueChanges implements CatalogueApi {
         ? "this node has no remote storage: set remote.storage.location on every node first"
         : settingsProblem(settings, clusterVersion);
     if (problem === undefined) return settings;
+
     const hint =
       "settings that you do not give come from the nodes' configuration; " +
       "retention.ms=unlimited, key.index=false or remote.storage.enable=false overrides them";

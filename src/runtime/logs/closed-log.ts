@@ -177,6 +177,7 @@ export class ClosedLog implements LogApi {
       `stop ${nodeId} and put the file back from a backup (never a hard-state), or see whether ` +
       "a rescue keeps the log (docs/guide/troubleshooting.md#a-log-is-closed); " +
       `or delete ${whole} and all its records: \`balsa log delete ${logAsLastWord(topic)}\``;
+
     if (!canBecomeNonVoter(this.#defaultLog)) return withoutOthers;
     if (this.#leader === undefined) {
       return `start the other nodes, and ask again; if they cannot lead this log, ${withoutOthers}`;

@@ -63,6 +63,7 @@ export class LogMembers {
     if (cluster === undefined) return [];
     const isLeaving = cluster.leaving?.includes(nodeId) === true;
     if (!isLeaving && !cluster.voters.includes(nodeId)) return [];
+
     const isDone = isLeaving ? hasLeft : votes;
     const { logs } = this.#defaultLog.replica().state.catalogue;
     return logs.flatMap((log) => {
@@ -71,6 +72,7 @@ export class LogMembers {
       if (replica !== undefined && voters.length > 0) {
         return isDone(replica, nodeId, cluster) ? [] : [log.name];
       }
+
       // This node has no entries of the log yet, so it knows only the log's founders.
       return !isLeaving && hasFounded(log, nodeId, cluster) ? [] : [log.name];
     });
@@ -94,17 +96,20 @@ export class LogMembers {
   #look(): void {
     const cluster = this.#cluster;
     if (cluster === undefined) return;
+
     const defaultReplica = this.#defaultLog.replica();
     const replicas = this.#named.all().flatMap((log) => log.recoveredReplica ?? []);
     const behind = replicas.filter((replica) => !isSettled(replica, cluster));
     for (const replica of behind) {
       if (this.#next(replica) !== undefined) this.#change(replica, () => this.#step(replica));
     }
+
     const { leaving = [] } = cluster;
     const gone = leaving.find((nodeId) => this.#awaitedIn(cluster, nodeId).length === 0);
     if (gone !== undefined && defaultReplica.proposals.open) {
       this.#change(defaultReplica, () => this.#drop(gone));
     }
+
     const isChanging = behind.length > 0 || leaving.length > 0;
     this.#lookAfter(isChanging ? CHANGING_EVERY_MS : SETTLED_EVERY_MS);
   }
@@ -131,9 +136,11 @@ export class LogMembers {
     const { index, membership } = configuration;
     const isChanging = index > commitIndex || membership.outgoing !== undefined;
     if (cluster === undefined || !proposals.open || isChanging) return undefined;
+
     const { logs } = this.#defaultLog.replica().state.catalogue;
     const log = logs.find(({ id }) => this.#named.find(id)?.recoveredReplica === replica);
     if (log === undefined) return undefined;
+
     return nextMembers(membership, cluster, {
       log,
       leader: this.#defaultLog.nodeId,
@@ -147,11 +154,13 @@ export class LogMembers {
     const { core, members, reader, transfer } = replica;
     await reader.gate.pass();
     await members.awaitAnswers(this.#next(replica)?.voters ?? members.present().voters);
+
     // Catch up on the default log first. With a stale copy, this leader could undo a change that an
     // earlier leader made.
     await this.#defaultLog.replica().reader.gate.pass();
     const next = this.#next(replica);
     if (next === undefined) return;
+
     const down = members.unavailable();
     const { unfitness, peers } = core.status();
     const isAble = (voter: NodeId): boolean =>
@@ -159,6 +168,7 @@ export class LogMembers {
       peers.some((one) => one.peer === voter && mayTakeOver(one.unfitness, unfitness));
     const successor = members.present().voters.find((v) => next.voters.includes(v) && isAble(v));
     const leaves = !next.voters.includes(this.#defaultLog.nodeId);
+
     // A leader that must leave hands over first, so that clients do not wait for an election.
     if (leaves && successor !== undefined) await transfer.request(successor);
     else await members.change(next);

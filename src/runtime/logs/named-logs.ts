@@ -274,6 +274,7 @@ export class NamedLogs {
       this.#stopped = true;
       this.#host.fail(thrown);
     };
+
     this.#working = job()
       .catch(failed)
       .then(() => {
@@ -300,9 +301,11 @@ export class NamedLogs {
    */
   #haltUnlessDeleted(id: LogId, error: FatalError): void {
     if (error.kind !== "config") throw error;
+
     const { scheduler } = this.#host.ports;
     this.#unopened.add(id);
     this.#open.get(id)?.log.wait(error.message);
+
     const isUndecided = () => !this.#stopped && !this.#isDeleted(id);
     const halt = (): void => {
       if (isUndecided()) this.#host.fail(error);
@@ -312,6 +315,7 @@ export class NamedLogs {
       const { gate } = this.#defaultLog.replica().reader;
       gate.pass().then(halt, () => isUndecided() && scheduler.after(VERDICT_RETRY_MS, ask));
     };
+
     this.#cancelVerdicts.push(scheduler.after(VERDICT_TIMEOUT_MS, halt));
     ask();
   }
@@ -320,15 +324,18 @@ export class NamedLogs {
     const catalogue = this.#catalogue;
     const directories = this.#directories;
     this.#followed = catalogue;
+
     const displaced = this.#listed().filter((id) => this.#isDisplaced(id));
     if (displaced.length > (directories.list.displaced?.length ?? 0)) {
       await directories.markDisplaced(displaced);
     }
     await this.#delete(this.#listed().filter((id) => this.#isDeleted(id)));
+
     this.#avoidLeadingDefaultLog();
     await this.#detachJournal();
     if (!this.#stopped) await this.#startJournal();
     if (this.#isDiskLow || this.#stopped) return;
+
     // A stale catalogue may name a log that this disk has deleted. That log must not be recreated.
     const { created, logs: listed } = directories.list;
     const isNew = ({ id }: LogDescriptor): boolean => !listed.has(id) && sequenceOf(id) > created;
@@ -338,6 +345,7 @@ export class NamedLogs {
     // has not reported it yet.
     if (count > 0 && !(await directories.hasRoomFor(count))) return this.#followLater();
     await directories.add(added);
+
     const missing = catalogue.logs.filter(
       ({ id }) => directories.list.logs.get(id) === "creating" && !this.#closed.has(id),
     );
@@ -415,20 +423,24 @@ export class NamedLogs {
     const reason = corruptionIn(thrown);
     if (reason === undefined) return false;
     if (this.#stopped || this.#closed.has(id)) return true;
+
     const { clock, trace, transport } = this.#host.ports;
     const open = this.#open.get(id);
     const logRef = { id, name };
     const tracer =
       open?.log.context.tracer ?? new Tracer(this.#defaultLog.nodeId, clock, trace, false, logRef);
     const log = new ClosedLog(this.#namedOf(id, name), this.#defaultLog, tracer, reason);
+
     this.#open.delete(id);
     this.#sorted = undefined;
     this.#unopened.add(id);
     open?.log.delete(log.unavailable());
     open?.channel.close();
+
     const channel = transport.openLog(id, log.peerHandler);
     this.#closed.set(id, { log, channel, filesClosed: this.#closeFiles(id, open?.log) });
     this.#byName = undefined;
+
     tracer.trace("log.closed", { kind: asFatal(thrown).kind, reason });
     return true;
   }
@@ -443,6 +455,7 @@ export class NamedLogs {
   async #delete(ids: readonly LogId[]): Promise<void> {
     await this.#directories.markDeleted(ids);
     if (this.#stopped) return;
+
     const closing = ids.flatMap((id) => this.#open.get(id) ?? []);
     const closed = ids.flatMap((id) => this.#closed.get(id) ?? []);
     for (const id of ids) {
@@ -451,12 +464,14 @@ export class NamedLogs {
       this.#closed.delete(id);
       this.#inJournal.delete(id);
     }
+
     for (const { channel, log } of [...closing, ...closed]) {
       log.delete(deletedLog(log.name));
       channel.close();
     }
     await Promise.all(closing.map(({ log }) => log.close()));
     for (const { filesClosed } of closed) await filesClosed;
+
     await this.#directories.removeDeleted();
     for (const { log } of closing) log.context.tracer.trace("log.deleted");
     for (const { log } of closed) log.tracer.trace("log.deleted");
@@ -465,6 +480,7 @@ export class NamedLogs {
   async #inTurns(ids: readonly LogId[], open: (id: LogId) => Promise<void>): Promise<void> {
     const { starting } = this.#host.budgets;
     for (const id of ids) starting.set(id, true);
+
     const waiting = ids.values();
     const takeTurns = async (): Promise<void> => {
       for (const id of waiting) {
@@ -472,10 +488,12 @@ export class NamedLogs {
         if (this.#open.get(id)?.log.recoveredReplica === undefined) starting.set(id, false);
       }
     };
+
     const { filesForEach, max, min } = OPENED_AT_ONCE;
     const { namedLogFiles = Number.POSITIVE_INFINITY } = this.#defaultLog.context.options;
     const length = Math.min(max, Math.max(min, Math.floor(namedLogFiles / filesForEach)));
     await Promise.all(Array.from({ length }, takeTurns));
+
     this.#announce();
   }
 
@@ -516,12 +534,14 @@ export class NamedLogs {
     const { transport } = this.#host.ports;
     const directory = await this.#directories.open(id, founding);
     if (this.#stopped) return directory.close();
+
     const { name, preferred } = directory.log;
     const { cluster } = directory.identity.current;
     const settings = settingsOf(directory.log.settings);
     if (cluster === undefined || typeof settings === "string") {
       throw new CorruptionError(`${directory.path} does not say how its log began`);
     }
+
     const { members, options } = this.#defaultLog.context;
     const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;
@@ -545,15 +565,18 @@ export class NamedLogs {
       },
     });
     assert(channel !== undefined, "a log connects when it is made");
+
     this.#open.set(id, { log, channel });
     this.#sorted = undefined;
     this.#byName = undefined;
     log.onChange(() => this.#wakeWaiters(id));
+
     const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
     // The process that created the directory may have ended before it traced the creation.
     const isNew =
       founding !== undefined || (directory.hardState.trusted && directory.held.term === 0);
     if (isNew) log.context.tracer.trace("log.created", { founders });
+
     log.context.members.joined(cluster, preferred);
     log.wait(`recovering the log ${name}`);
     const replica = await log.start();

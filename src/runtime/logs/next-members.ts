@@ -29,6 +29,7 @@ export function nextMembers(
   const voters = nextVoters(present, cluster, view);
   const learners = [...wanted].filter((nodeId) => !voters.includes(nodeId));
   if (isSame(voters, present.voters) && isSame(learners, present.learners ?? [])) return undefined;
+
   const nodes = (cluster.nodes ?? []).map(
     ({ nodeId, peerAddress }): Member => ({ nodeId, peerAddress, diskId: view.diskOf(nodeId) }),
   );

@@ -37,6 +37,7 @@ export function nextPreferred(
   const turn = sequenceOf(log.id) - 1;
   const isInTurn = preferred.join() === roundRobinVoter(turn, present.voters).join();
   if (preferred.length === 0 && !isInTurn) return [];
+
   // The log's initial preference is not an operator's choice either. It can differ from the turn,
   // because a restore counts turns differently and an earlier release never updated it.
   const isChosen = !isInTurn && preferred.join() !== log.preferred.join();

@@ -61,9 +61,11 @@ export class RemoteEraser {
     // This method is called while the replica applies entries. It yields to the event loop first,
     // so that the remaining entries are not delayed.
     await new Promise<void>((resolve) => scheduler.defer(resolve));
+
     const erasing = new Set(this.#erasing);
     for (const id of this.#emptiedMs.keys()) if (!erasing.has(id)) this.#emptiedMs.delete(id);
     if (this.#store === undefined || this.#stopped || erasing.size === 0) return;
+
     try {
       for (const id of erasing) await this.#erase(this.#store, id);
     } catch (thrown) {
@@ -72,6 +74,7 @@ export class RemoteEraser {
       }
       throw thrown;
     }
+
     this.#task.pause(LOOK_EVERY_MS);
   }
 
@@ -82,14 +85,17 @@ export class RemoteEraser {
     const isTooEarly =
       emptiedMs !== undefined && context.clock.nowMs() < emptiedMs + LATE_UPLOAD_MS;
     if (this.#stopped || !proposals.open || isTooEarly) return;
+
     const { clusterId = "" } = validation.ours();
     const token = await new Fence(store, clusterId, DEFAULT_LOG.id).tokenAbove(state);
     if (token !== undefined) throw new LogError("UNAVAILABLE", fencedText(store, token));
+
     const folder = objectFolder(clusterId, id);
     for (const object of await store.list(folder)) {
       if (isObjectOf(folder, segmentObjectOf(object)) && !this.#stopped) await store.delete(object);
     }
     if (this.#stopped) return;
+
     if (emptiedMs === undefined) this.#emptiedMs.set(id, context.clock.nowMs());
     else await proposals.appendMaintenance([{ control: "erasedLog", id }]);
   }

@@ -19,6 +19,7 @@ export async function askForTopic(
   const { context, nodeId, validation } = defaultLog;
   const { leaderId = nodeId } = defaultLog.replica().leader;
   if (leaderId === nodeId) return tryToCreate(defaultLog, catalogue, wantedTopic);
+
   const request = { ...validation.handshake(leaderId), wantedTopic };
   const answer = await context.transport
     .meet(leaderId, request, ASK_TIMEOUT_MS)

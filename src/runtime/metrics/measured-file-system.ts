@@ -40,6 +40,7 @@ export function measuredFileSystem(
   const all = metrics
     .counter("balsa_wal_written_bytes_total", "Bytes written into segments' log files.")
     .series();
+
   const secondsSince = (beganMs: number): number => (clock.nowMs() - beganMs) / 1000;
   const written = (chunks: readonly Uint8Array[], seconds: number): void => {
     writing.observe(seconds);
@@ -47,6 +48,7 @@ export function measuredFileSystem(
     batches.observe(bytes);
     all.value += bytes;
   };
+
   // Failed calls are not measured, because they halt the node.
   const measured = (file: File, count?: typeof written): File => ({
     path: file.path,
@@ -72,6 +74,7 @@ export function measuredFileSystem(
     truncate: (length) => file.truncate(length),
     close: () => file.close(),
   });
+
   return withOverrides(beneath, {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);

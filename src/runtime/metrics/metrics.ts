@@ -81,6 +81,7 @@ export class Histogram {
       const le = Number.isFinite(bound) ? String(bound) : "+Inf";
       return { name: `${name}_bucket`, labels: { ...labels, le }, value: count };
     });
+
     return [
       ...buckets,
       { name: `${name}_sum`, labels, value: this.#sum },
@@ -126,6 +127,7 @@ export class NodeMetrics {
     const samples = () =>
       [...made].flatMap(([value, histogram]) => histogram.samples(name, { [label]: value }));
     this.#registered.push({ name, help, kind: "histogram", samples });
+
     return (value) => {
       const histogram = made.get(value) ?? new Histogram(bounds);
       made.set(value, histogram);

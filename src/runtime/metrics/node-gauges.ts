@@ -16,6 +16,7 @@ export function addNodeGauges(
   const { gauge } = readersOf(metrics, status);
   gauge("uptime_seconds", "Since this node started.", ({ uptimeMs }) => uptimeMs / 1000);
   gauge("node_waiting", "1 while it does not take part yet.", (now) => flag(now.waiting));
+
   metrics.gauge(
     "balsa_disk_free_bytes",
     "Room left for the data directory.",

@@ -41,6 +41,7 @@ export class PeerMetrics {
       "peer",
       COMMIT_SECONDS,
     );
+
     metrics.gauge(
       "balsa_peer_stream_up",
       "1 while a stream is open: on the leader for each follower, on a follower for its leader.",
@@ -75,6 +76,7 @@ export class PeerMetrics {
     const peer = this.#peer(from);
     const nowMs = this.#clock.nowMs();
     peer.heardMs = nowMs;
+
     if (message.type === "AppendEntries") {
       peer.received.value += byteLengthOf(frames);
       this.#leads = false;

@@ -21,6 +21,7 @@ export function addPortMetrics(
         ([name, value]): Series => ({ labels: { port, ...(label && { [label]: name }) }, value }),
       ),
     );
+
   metrics.gauge("balsa_connections", "Connections that are open, by port.", () =>
     each(({ connections }) => ({ open: connections.count }), ""),
   );

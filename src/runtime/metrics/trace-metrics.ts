@@ -48,9 +48,11 @@ export class TraceMetrics {
     };
     const histogram = (name: string, help: string) =>
       metrics.histogram(`balsa_${name}`, help, DURATION_BOUNDS_SECONDS);
+
     for (const [event, [name, help]] of Object.entries(COUNTED)) {
       this.#counters.set(event, counter(name, help));
     }
+
     const reasons = ["retention", "compaction"];
     const results = ["done", "refused"];
     const [sent, received] = ["snapshot_install_sent_total", "snapshot_install_received_total"];
@@ -67,11 +69,13 @@ export class TraceMetrics {
       "Streams from or to a peer that ended.",
       "peer",
     );
+
     this.#checkpointing = histogram(
       "snapshot_create_duration_seconds",
       "Time to make a checkpoint durable.",
     );
     this.#compacting = histogram("compaction_duration_seconds", "Time of a compaction run.");
+
     metrics.gauge(
       "balsa_disk_low",
       "1 while too little space or too few inodes are left to take appends.",

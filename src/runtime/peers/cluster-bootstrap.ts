@@ -65,15 +65,18 @@ export class ClusterBootstrap {
     for (;;) {
       const known = identity.current.cluster;
       if (known?.formed === true) return known;
+
       const next =
         options.join === undefined
           ? decide(this.#voters, identity.current, await this.#ask(), random)
           : joinCluster(options, await this.#contact(options.join));
+
       // A joining node reports a reason only if it occurs twice in a row, because the obstacle
       // often disappears once the member has called back.
       if (typeof next !== "string") await identity.save({ ...identity.current, cluster: next });
       else if (options.join === undefined || next === last) waiting(next);
       last = next;
+
       if (this.#stopped) return undefined;
       if (identity.current.cluster?.formed !== true) {
         await this.#pause(options.join === undefined ? ASK_EVERY_MS : JOIN_EVERY_MS);
@@ -96,6 +99,7 @@ export class ClusterBootstrap {
         // A node that has no log either names only itself, so its answer is not enough.
         isKnown ||= isMember === true || named.length > 1;
       }
+
       if (!isKnown) await this.#pause(JOIN_EVERY_MS);
     }
   }
@@ -150,11 +154,14 @@ export function decide(
   const member = replies.find((reply) => reply.identity.clusterId !== undefined);
   if (ours.cluster !== undefined) return confirm(voters, ours.cluster, replies);
   if (member !== undefined) return adopt(voters, member);
+
   const present = new Set([ours.nodeId, ...replies.map((reply) => reply.identity.nodeId)]);
   const missing = voters.filter((voter) => !present.has(voter));
   if (missing.length > 0) return `waiting to meet ${missing.join(", ")} for the first time`;
+
   const founder = voters[0];
   if (founder !== ours.nodeId) return `waiting for ${founder} to found the cluster`;
+
   const disks = new Map(replies.map((r) => [r.identity.nodeId, r.identity.diskId]));
   disks.set(ours.nodeId, ours.diskId);
   const founding: Voter[] = voters.map((nodeId) => ({ nodeId, diskId: disks.get(nodeId) ?? "" }));
@@ -182,6 +189,7 @@ function confirm(
   if (same.some((reply) => reply.formed) || same.length === voters.length - 1) {
     return { ...cluster, formed: true };
   }
+
   const seen = new Set(same.map((reply) => reply.identity.nodeId));
   const missing = cluster.voters.filter((voter) => !seen.has(voter.nodeId)).length - 1;
   return `waiting for ${missing} more of ${voters.join(", ")} to join the new cluster`;
@@ -198,6 +206,7 @@ export function joinCluster(
   const replies = contacts.flatMap((contact) => ("reply" in contact ? contact.reply : []));
   const joined = replies.find(({ formed, standing }) => formed && standing === "member");
   if (joined !== undefined) return clusterOf(joined);
+
   const member = replies.find(({ formed }) => formed);
   if (member === undefined) {
     const tried = contacts.map((contact) =>
@@ -207,14 +216,17 @@ export function joinCluster(
     );
     return `waiting for a cluster to join: ${tried.join("; ")}`;
   }
+
   const { clientAddress, identity, members = [], standing } = member;
   if (identity.nodeId === nodeId) {
     return `waiting for another name: the cluster has a node ${nodeId}; choose a new --node-id`;
   }
+
   const endpoints = clientAddress === undefined ? "" : ` --endpoints ${clientAddress}`;
   if (standing !== "unreached") {
     return `waiting to be added: run \`balsa members add ${nodeId} ${peerAddress}${endpoints}\``;
   }
+
   const known = members.find((one) => one.nodeId === nodeId)?.peerAddress;
   const update = `balsa members update ${nodeId} ${peerAddress}${endpoints}`;
   return (

@@ -132,6 +132,7 @@ export class DiskMarks {
     const { identity: peer, mark } = theirs;
     const ours = this.#identity.current;
     const held = this.#heldBefore(peer.nodeId);
+
     // The peer has counted this disk, so the mark applies even if the local log does not name the
     // disk. That log may not be recovered yet, or may itself be the outdated copy.
     if (mark?.diskId === ours.diskId) {
@@ -143,11 +144,13 @@ export class DiskMarks {
         return this.#events.diskForgot(reason);
       }
     }
+
     // The local log may be too old to name the peer's disk, and then no mark of that disk is kept.
     // The comparison is still needed: the peer may be the leader, which counts no answers and sends
     // no entries until the disks are compared.
     const isKnown = this.#isVotersDisk(peer);
     if (!isKnown && theirs.isMember !== true) return;
+
     const wasSettled = this.isSettled(peer.nodeId);
     await this.#disks.update((known) => {
       const after = afterComparison(known, theirs, isKnown);
@@ -156,9 +159,11 @@ export class DiskMarks {
     });
     this.#comparedWith.add(peer.nodeId);
     if (!isKnown) return;
+
     if (theirs.compared === true) this.#compared.set(peer.nodeId, peer.bootId);
     this.reviewAdmission(peer.nodeId);
     this.#deliverWaiting(peer.nodeId);
+
     if (wasSettled || !this.isSettled(peer.nodeId)) return;
     for (const listener of this.#settledListeners) listener(peer.nodeId);
   }
@@ -306,6 +311,7 @@ export class DiskMarks {
         if (hasMark && this.isSettled(nodeId)) this.#storeTerm(nodeId, next.term);
         return;
       }
+
       answers.shift();
       next.deliver();
     }
@@ -366,6 +372,7 @@ function onlyOf(nodes: ReadonlySet<NodeId>, disks: KnownDisks): KnownDisks {
   const { before, compared = [], marks } = disks;
   const named = [...marks.keys(), ...before.keys(), ...compared];
   if (named.every((nodeId) => nodes.has(nodeId))) return disks;
+
   return {
     ...disks,
     // A forgotten node may return with a mark of any start up to this one.

@@ -76,14 +76,17 @@ export class Handshakes {
   /** Starts handshakes with new members and stops them for removed members. */
   #follow(): void {
     if (!this.#running) return;
+
     const { contacts, peers } = this.#context.members;
     const isDefault = this.#context.policy.managesCluster;
     const { min, max } = RETRY_MS[isDefault ? "defaultLog" : "namedLog"];
+
     for (const [peer, { cancel, isPeer }] of this.#peers) {
       if (contacts.includes(peer) && peers.includes(peer) === isPeer) continue;
       cancel?.();
       this.#peers.delete(peer);
     }
+
     for (const peer of contacts) {
       if (this.#peers.has(peer)) continue;
       const schedule = {
@@ -202,10 +205,12 @@ export class Handshakes {
 
   #ask(peer: NodeId, schedule: PeerSchedule): void {
     if (!this.#running || schedule.isAsking || this.#peers.get(peer) !== schedule) return;
+
     const { budgets, clock, members, fail } = this.#context;
     schedule.isAsking = true;
     schedule.again = false;
     schedule.askedMs = clock.nowMs();
+
     const sent = this.#validation.handshake(peer);
     const timeoutMs = schedule.timeout.next() * budgets.processor.timeoutMultiplier;
     this.#meet(peer, schedule, sent, timeoutMs)
@@ -214,13 +219,16 @@ export class Handshakes {
         if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2) {
           schedule.timeout.reset();
         }
+
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
         if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
+
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
         if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
         schedule.misses = isThere ? 0 : schedule.misses + 1;
+
         schedule.isAsking = false;
         // The peer is waiting to hear that this node has compared its disk, so tell it soon.
         const hasNews = this.#validation.handshake(peer).compared !== sent.compared;

@@ -28,6 +28,7 @@ export class OldCopyDetector {
     const { clusterId, nodeId } = theirs.identity;
     const { identity, voters: founders } = answer;
     if (identity.clusterId === undefined) return answer;
+
     if (clusterId === identity.clusterId && knowsDisks(theirs, founders)) {
       if ((theirs.committedConfiguration ?? 0) >= (this.#witness?.committedConfiguration ?? 1)) {
         this.#witness = theirs;
@@ -35,6 +36,7 @@ export class OldCopyDetector {
       this.#check().catch(this.#log.context.fail);
       return answer;
     }
+
     // A new disk of a member or a founder learns the founders from this answer.
     const isFounder = nodeId !== identity.nodeId && founders.some((one) => one.nodeId === nodeId);
     return isFounder || this.#log.context.members.isMember(nodeId) ? answer : withoutDisks(answer);
@@ -43,15 +45,18 @@ export class OldCopyDetector {
   async #check(): Promise<void> {
     const { context, recoveredReplica: replica } = this.#log;
     if (this.#witness === undefined || this.#isChecking || !replica?.core.status().ready) return;
+
     const { identity, committedConfiguration = 0 } = this.#witness;
     const { nodeId } = identity;
     this.#witness = undefined;
+
     // This node asks its voters at their addresses, which is better evidence than a call.
     if (context.members.voters.includes(nodeId)) return;
     // Without TLS, a stranger can learn the disk ids under the name of another voter.
     if (context.members.voters.length > 1 && !this.#authenticates) return;
     const lacksIt = () => replica.core.status().configuration.index < committedConfiguration;
     if (!lacksIt()) return;
+
     this.#isChecking = true;
     // A leader that was just deposed lacks entries too, but no majority confirms it.
     const isConfirmed = await replica.reader.gate.pass().then(() => true, this.#log.unexpected);

@@ -71,6 +71,7 @@ export class PeerValidation {
     this.#events = events;
     this.#bootId = context.defaultLog?.bootId ?? randomHex(context.random, BOOT_ID_BYTES);
     this.#reviewed = context.members.peers;
+
     this.marks = new DiskMarks(context, directory, this.#answering, {
       ...events,
       askSoon: (peer) => this.handshakes.soon(peer),
@@ -79,6 +80,7 @@ export class PeerValidation {
     this.handshakes = new Handshakes(context, this, this.marks);
     this.link =
       context.defaultLog?.link ?? new SlowLinkDetector(context, (peer) => this.handshake(peer));
+
     context.members.onChange(() => this.#reviewPeers());
   }
 
@@ -172,10 +174,12 @@ export class PeerValidation {
     const { nodeId } = peer;
     const last = this.#answering.get(nodeId);
     if (last?.diskId === peer.diskId && last.bootId === peer.bootId) return;
+
     if (answered) {
       this.#answering.set(nodeId, peer);
       this.marks.processChanged(nodeId);
     }
+
     // The peer seems to have restarted. Only the default log starts a handshake with it now. For
     // any other log, the peer starts the handshake as soon as it has opened that log.
     if (!this.#context.policy.managesCluster) return;
@@ -207,14 +211,17 @@ export class PeerValidation {
     if (members.isMember(peer.nodeId)) {
       this.#answers.set(peer.nodeId, { ...theirs, at: members.peerAddress(peer.nodeId) });
     }
+
     if (this.refusal(peer) !== undefined) return Promise.resolve();
     this.heard(peer, true);
     this.#context.budgets.peerDelays.heard(peer.nodeId, theirs.lostPercent);
     members.introduced(peer.nodeId, theirs.members ?? []);
+
     // An old copy of a leader takes the members that were added later for removed ones.
     const ours = this.#events.committedConfiguration() ?? 0;
     const isOlder = (theirs.committedConfiguration ?? ours) < ours;
     if (theirs.standing === "removed" && !isOlder) this.#events.removed(peer.nodeId, term);
+
     if (theirs.catalogue !== undefined) this.#events.catalogueHeard(theirs.catalogue);
     this.#noteReach(peer.nodeId, theirs.standing);
     return this.marks.compare(theirs);
@@ -251,9 +258,11 @@ export class PeerValidation {
     const { members } = this.#context;
     const before = this.#reviewed;
     this.#reviewed = members.peers;
+
     for (const [peer, { at }] of this.#answers) {
       if (!members.isMember(peer) || members.peerAddress(peer) !== at) this.#answers.delete(peer);
     }
+
     for (const peer of members.peers) {
       // A node that is added again may be another machine.
       if (!before.includes(peer)) {

@@ -180,14 +180,17 @@ export class SlowLinkDetector {
     const needed = this.#majority - 1;
     const startMs = clock.nowMs();
     const hasPassed = (ms: number): boolean => budgets.processor.leftOf(ms, startMs) <= 0;
+
     const reports = [...(await this.#ask(peers, SURVEY, needed, REPORT_TIMEOUT_MS)).values()];
     const couldLead = (report: LinkReport | undefined): boolean =>
       peers.filter((peer) => report?.fastPeers.includes(peer)).length >= needed;
     if (!hasPassed(SLOW_MS) || !reports.some(couldLead)) return;
+
     do {
       const inTime = await this.#ask(peers, PING, needed, SLOW_MS);
       if (inTime.size >= needed || stopped.aborted) return;
     } while (!hasPassed(LASTING_MS));
+
     const isFast = (peer: NodeId): boolean => reports.some((one) => one?.fastPeers.includes(peer));
     this.#fast = { peers: peers.filter(isFast), sinceMs: startMs };
     if (reports.some((report) => report?.wasSlow)) {
@@ -218,6 +221,7 @@ export class SlowLinkDetector {
     const { budgets, clock, stopped, transport } = this.#context;
     const reports = new Map<NodeId, LinkReport | undefined>();
     if (stopped.aborted) return Promise.resolve(reports);
+
     return new Promise((resolve) => {
       const end = (): void => {
         cancel();
@@ -227,6 +231,7 @@ export class SlowLinkDetector {
       stopped.addEventListener("abort", end);
       // This method needs its own timer, because the transport does not time out while bytes flow.
       const cancel = budgets.processor.after(timeoutMs, end);
+
       for (const peer of peers) {
         const ours = { ...this.#handshake(peer), linkProbe };
         const answered = ({ identity, linkReport }: Handshake): void => {

@@ -142,10 +142,12 @@ export class Applier {
     const { log, state } = this.#context;
     if (index <= state.appliedIndex) return;
     if (state.appliedIndex < this.#changes.droppedUpTo) return this.#applyFromLog(index, term);
+
     const nextOffset = log.offsetAfter(index);
     if (typeof nextOffset === "number") {
       return this.#reach(index, term, nextOffset, this.#changes.take(index));
     }
+
     this.#continueAfter(nextOffset, (offset) => {
       // `#changes` has a memory limit, and may have evicted unapplied entries during the read.
       // Those must be read from the log first, so nothing is applied here in that case.

@@ -70,12 +70,14 @@ export class CampaignGate {
     // silent. Campaign at once, because the Raft core would otherwise keep reporting the silent
     // node as the leader.
     if (leader.leaderId !== undefined) return 0;
+
     if (!this.#hasSettledMajority) {
       return budgets.processor.leftOf(UNSETTLED_MS, (this.#waitingSinceMs ??= clock.nowMs()));
     }
     if (this.#hasHadLeader || this.#majoritySinceMs === undefined || !this.#awaitsPreferred) {
       return 0;
     }
+
     const headStartMs = HEAD_START_TIMEOUTS * options.electionTimeoutMsMax;
     // The preferred leader runs the elections of its logs a few at a time, and may not have reached
     // this log yet. So the wait restarts whenever any log elects its preferred leader, which shows

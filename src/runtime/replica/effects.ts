@@ -186,6 +186,7 @@ export class Effects implements Sender {
     const { core, members, nodeId, tracer, transport, validation } = this.#context;
     const { peers: before, membership: old } = members;
     members.changed({ index, membership });
+
     for (const peer of before) if (!members.peers.includes(peer)) transport.closeStreams(peer);
     for (const peer of members.peers) {
       core.post({ type: "peerAdmitted", peer, admitted: validation.marks.isAdmitted(peer) });
@@ -194,6 +195,7 @@ export class Effects implements Sender {
     if (membersOf(membership).has(nodeId)) {
       core.post({ type: "peerAdmitted", peer: nodeId, admitted: validation.marks.ownDiskIsVoter });
     }
+
     // The event is not traced if only an address has changed, which is common.
     const facts = memberFacts(membership);
     if (JSON.stringify(facts) !== JSON.stringify(memberFacts(old))) {
@@ -209,12 +211,15 @@ export class Effects implements Sender {
       effect.source === "leader"
         ? newFrames(effect.first, received)
         : this.#parts.proposals.stamp(effect, group);
+
     if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
     if (this.#context.tracer.detailed) this.#traceAppended(frames);
     this.#context.appendMoments?.appending(frames, effect.source !== "leader");
+
     const last = frames.header(frames.count - 1);
     const records = last.baseOffset + last.recordCount - frames.header(0).baseOffset;
     this.#context.budgets.busyLogs.appended(this.#context.logRef, records);
+
     this.#applier.appending(frames);
     this.#context.log.append(frames);
     if (effect.source === "proposals") this.#parts.queues.stamped(frames);
@@ -239,13 +244,16 @@ export class Effects implements Sender {
     const { to, term, prev } = effect;
     // A later heartbeat tries again.
     const sendNothing = () => core.post({ type: "sent", to, term, last: prev.index, bytes: 0 });
+
     const maxBytes = budgets.inflight.room(this, to, effect.maxBytes);
     if (maxBytes === 0) return sendNothing();
+
     const first = LogIndex(prev.index + 1);
     // The frames need no copy here, because a transport copies them before its `send` returns.
     const run = log.peek(first, maxBytes) ?? log.read(first, maxBytes, log.tail.last.index);
     budgets.inflight.sent(this, to, run instanceof Promise ? maxBytes : run.byteLength);
     if (!(run instanceof Promise)) return this.#sendRun(effect, run);
+
     this.#reading.set(to, maxBytes);
     run.then(
       (frames) => {
@@ -268,6 +276,7 @@ export class Effects implements Sender {
     // Entries sent after a step-down would open a stream that nobody closes. While other logs keep
     // the connection busy, the follower would mistake that stream for a live leader.
     if (leader.role !== "leader" || leader.term !== term) return;
+
     const message = {
       type: "AppendEntries" as const,
       term,
@@ -280,6 +289,7 @@ export class Effects implements Sender {
     };
     const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
     this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced }, run);
+
     const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
     core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
   }

@@ -157,6 +157,7 @@ function versionRefusal(
       },
     );
   }
+
   if (grants(rights, "read", DEFAULT_LOG_NAME)) return undefined;
   return new LogError(
     "INVALID_ARGUMENT",
@@ -210,6 +211,7 @@ export function addEmbeddedGauges(
     state.comparison?.isRestored === false && state.comparison.digest !== undefined
       ? state.comparison
       : undefined;
+
   metrics.gauge(
     "balsa_embedded_state_lost",
     "1 if the state of this node's program cannot be rebuilt from the log.",

@@ -38,8 +38,10 @@ export function nextKey({
   const others = [...validation.peerIdentities];
   const lackingMembers = (id: string) =>
     others.flatMap(([other, peer]) => (peer?.keyIds?.includes(id) === true ? [] : other));
+
   const ofDefault = defaultLog?.keyIds() ?? [];
   if (ofDefault.length > 0) return keyAfter(state.encryptionKeys, ofDefault, own, nodeId);
+
   // The first key may be an older one: a new log need not wait until all members have the newest.
   const first =
     state.encryptionKeys.length === 0
@@ -49,6 +51,7 @@ export function nextKey({
   const keyId = first ?? own.at(-1) ?? others.flatMap(([, peer]) => peer?.keyIds?.at(-1) ?? [])[0];
   if (keyId === undefined || state.clusterVersion < SINCE_VERSION.encryption) return undefined;
   if (state.encryptionKeys.some((known) => known.keyId === keyId)) return undefined;
+
   const lackedBy = defaultLog === undefined ? lackingMembers(keyId) : ["the default log"];
   return { keyId, lackedBy: own.length === 0 ? [nodeId, ...lackedBy] : lackedBy };
 }
@@ -135,6 +138,7 @@ export function needKeys(
   const { baseOffset = log.start.nextOffset } = remote?.segments()[0] ?? {};
   const first = Math.max(trimmedTo, Math.min(baseOffset, log.start.nextOffset));
   const held = encryption?.keyIds ?? [];
+
   const kept = compacted.segments().filter(({ nextOffset }) => nextOffset > trimmedTo);
   const needed = [
     ...kept.map(({ baseOffset: from, keyId }) => ({ from, keyId })),
@@ -142,6 +146,7 @@ export function needKeys(
   ];
   const missing = needed.find(({ keyId }) => keyId !== undefined && !held.includes(keyId));
   if (missing === undefined) return;
+
   const { from, keyId } = missing;
   const has = held.length === 0 ? "no keys" : `only ${held.join(", ")}`;
   const records = isDefaultLog(logRef) ? "records" : `records of the log ${logRef.name}`;
@@ -182,6 +187,7 @@ export function keysOf(
   const [first] = keys;
   if (first === undefined) return [];
   if (file.endsWith(".compacted")) return [keyId ?? "plain"];
+
   const isPlain = baseOffset < Math.min(first.from, nextOffset);
   const used = keysBetween(keys, baseOffset, nextOffset);
   return [...(isPlain ? ["plain"] : []), ...used.map(({ keyId }) => keyId)];
@@ -242,6 +248,7 @@ export class RunDecrypter implements Holder {
     const name = nameOf(run);
     const known = this.#runs.get(name);
     if (known !== undefined) return known;
+
     const plain = this.#decrypt(run);
     this.#runs.set(name, plain);
     plain.then(
@@ -269,10 +276,12 @@ export class RunDecrypter implements Holder {
     const [only] = run.chunks;
     const bytes = run.chunks.length === 1 && only !== undefined ? only : Buffer.concat(run.chunks);
     const view = viewOf(bytes);
+
     // Decrypted frames are shorter.
     const plain = Buffer.allocUnsafe(bytes.length);
     let length = 0;
     let at = 0;
+
     const takeTurn = async (): Promise<void> => {
       while (at < bytes.length && this.#costBytes < TURN_BYTES) {
         const end = at + frameLengthAt(view, at);
@@ -280,10 +289,12 @@ export class RunDecrypter implements Holder {
         length += this.#write(plain, length, bytes.subarray(at, end), isEncrypted);
         at = end;
       }
+
       if (this.#costBytes < TURN_BYTES) return;
       this.#costBytes = 0;
       await new Promise<void>((resolve) => this.#scheduler.defer(resolve));
     };
+
     while (at < bytes.length) await this.#turns.run(takeTurn);
     return { ...run, chunks: [plain.subarray(0, length)], byteLength: length };
   }

@@ -40,6 +40,7 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
   // know the current one, so any other node refuses with a retryable error.
   if (!core.status().ready) throw leader.refusal();
   refuseDuringUpgrade(defaultLog?.clusterVersion() ?? 0, feature);
+
   const message = `this cluster does not know ${FEATURE_NAMES[feature]} yet`;
   throw new LogError("INVALID_ARGUMENT", message, {
     hint:

@@ -28,6 +28,7 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus, c
   gauge("raft_commit_offset", "Offset after the last committed record.", (now) => {
     return now.highWatermark;
   });
+
   const { gauge: raft } = readersOf(metrics, () => status().raft);
   raft("raft_has_leader", "1 while a leader is known.", ({ leaderId }) => flag(leaderId));
   raft("raft_is_leader", "1 on the leader.", ({ role }) => (role === "leader" ? 1 : 0));
@@ -47,6 +48,7 @@ export function addStatusGauges(metrics: NodeMetrics, status: () => LogStatus, c
     unfitness === FIT ? 1 : 0,
   );
   raft("raft_damaged", "1 while an entry waits for its repair.", (now) => flag(now.firstFaulty));
+
   const ofPeers = (name: string, help: string, value: (peer: Peer, now: RaftStatus) => number) =>
     raft(`peer_${name}`, `${help}; reported by the leader.`, (now) =>
       now.peers.map((peer) => ({ labels: { peer: peer.peer }, value: value(peer, now) })),
@@ -148,6 +150,7 @@ export function groupStatistics(
       });
     return rows.filter((row) => row !== undefined);
   };
+
   return {
     kafkaUseRatio: new PositionQuota(state, state.cursors).useRatio || undefined,
     groups: () =>
@@ -179,10 +182,12 @@ export function addReplicaGauges(
     ({ committed }) => committed,
   );
   counted("proposals_applied_total", "Entries applied since the start.", ({ applied }) => applied);
+
   const { gauge: ofKeys } = readersOf(metrics, () => statistics()?.keyIndex);
   ofKeys("key_index_lag_records", "Committed records that are not indexed yet.", ({ lag }) => lag);
   ofKeys("key_index_files", "Files of the key index.", ({ files }) => files);
   ofKeys("key_index_bytes", "Size of the key index on the disk.", ({ bytes }) => bytes);
+
   gauge("group_lag", "Records that a group has not committed yet.", ({ groups }) =>
     groups().map((group) => ({ labels: groupLabels(group), value: group.lag })),
   );
@@ -206,6 +211,7 @@ export function addReplicaGauges(
     ({ kafkaUseRatio }) => kafkaUseRatio,
   );
   addActivityGauges(metrics, () => statistics()?.groups());
+
   gauge(
     "peer_match_offset",
     "Offset after the last record a follower is known to have; reported by the leader.",
@@ -238,6 +244,7 @@ function addActivityGauges(
         return value === undefined ? [] : [{ labels: groupLabels(group), value }];
       }),
     );
+
   add("group_members", "Members of a group that are not silent", (of) => liveCount(of.members));
   add("group_lag_seconds", "Age of the oldest record that a group has not committed", (of) =>
     of.lagMs === undefined ? undefined : of.lagMs / 1000,

@@ -65,10 +65,12 @@ export class KeyRetirement {
       if (keyIdOf(text) === keyId) continue;
       const plain = plainText(this.#context, { encrypted: true, text }, hash);
       if (plain === undefined) continue;
+
       texts.set(ciphertextId(text), storedText(this.#context, plain, hash).text);
       bytes += text.length;
       if (bytes >= ENTRY_BYTES) break;
     }
+
     return texts;
   }
 

@@ -101,6 +101,7 @@ export class Leadership {
         hint: "its first entry waits for a majority; try again",
       });
     }
+
     if (this.leaderId === undefined) return this.noQuorum();
     const leader = this.#address(this.leaderId);
     const at = leader === undefined ? "" : `, at ${leader}`;
@@ -118,6 +119,7 @@ export class Leadership {
     const full = [...(isOwn ? [nodeId] : []), ...others.map(({ peer }) => peer)].sort();
     const why = isOwn ? `${nodeId} leads this log` : "the other nodes that answer are no majority";
     const message = `too little disk space is left on ${joinNames(full)}, and ${why}`;
+
     const handsOver = isOwn && fitter !== undefined && 2 * full.length < voters.length;
     const hint = handsOver
       ? `try again: ${nodeId} is handing the leadership to a node that has room`

@@ -173,6 +173,7 @@ export class LogTime {
     });
     if (!isNear(rightMs, this.#ownMs())) wrong.push(nodeId);
     if (wrong.length === 0) return undefined;
+
     const right = agreed === undefined ? nodeId : "the majority";
     return `the time at ${joinNames(wrong)} differs by more than a minute from that at ${right}`;
   }
@@ -200,6 +201,7 @@ export class LogTime {
     const nowMs = this.#context.clock.nowMs();
     this.#comparedMs = nowMs;
     const agreed = this.#agreed();
+
     // An empty log has no timestamp to continue from, only this node's clock.
     const lastOriginMs = lastMs === 0 ? this.#ownMs() : lastMs - nowMs;
     let originMs = this.#originMs ?? lastOriginMs;
@@ -212,6 +214,7 @@ export class LogTime {
       }
       this.#compared = agreed !== undefined;
     }
+
     const apartMs = Math.abs((agreed ?? 0) - Math.max(originMs, lastOriginMs));
     if (agreed === undefined) this.#other = undefined;
     else if (apartMs <= MAX_SKEW_MS) {
@@ -223,6 +226,7 @@ export class LogTime {
       const isForwardAgain = this.#wentForward && agreed > originMs;
       if (isForwardAgain || nowMs - this.#disputedMs >= CALM_MS) this.#wait.reset();
     }
+
     if (this.#other !== undefined) this.#disputedMs = nowMs;
     if (!isNear(originMs, agreed)) this.#confirmedSinceMs = undefined;
     else this.#confirmedSinceMs ??= nowMs;
@@ -248,6 +252,7 @@ export class LogTime {
     const clocks = [this.#ownMs(), ...others];
     // A leader that is being removed is not a voter, so its own clock does not count.
     const ofVoters = voters.includes(nodeId) ? clocks : others;
+
     return clocks.find((one) => {
       const near = ofVoters.filter((another) => isNear(one, another));
       return near.length >= majorityOf(voters);

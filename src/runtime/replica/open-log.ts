@@ -39,6 +39,7 @@ export async function recoverReplica(
   const log = await directory.openLog(listener);
   const notes: string[] = [];
   const { checkpoints, identity } = directory;
+
   const offsetAfter = (index: LogIndex) =>
     index <= log.start.last.index ? log.start.nextOffset : log.offsetAfter(index);
   const compacted = await CompactedLog.open({
@@ -55,6 +56,7 @@ export async function recoverReplica(
     // Corruption is reported even without peers, because peers may be added while the node runs.
     corruptionFound: corruptFileFound,
   });
+
   if (!isAlone) await fetchStartCheckpoint({ ...context, directory, log });
   const restored = await restoreState(log, checkpoints, originOf(identity.current));
   return { log, compacted, restored, notes: [...directory.notes, ...notes] };
@@ -68,6 +70,7 @@ export function remoteLogOf(
 ): RemoteLog {
   const segments = () => state.remote?.segments ?? [];
   if (remoteStore === undefined) return new RemoteLog(segments);
+
   const store = withDeadlines(remoteStore, scheduler);
   const cache = new BlockCache({
     fileSystem,
@@ -80,6 +83,7 @@ export function remoteLogOf(
       return found;
     },
   });
+
   const remote: RemoteLog = new RemoteLog(segments, store, cache, budgets.storage.indexEntries);
   return remote;
 }

@@ -51,6 +51,7 @@ export class PeerConfirmations {
       const ours = log.endAt(entry.index);
       if (this.#stopped || answer.kind !== "have" || !isEntry(answer.frame, entry)) return;
       if (ours === undefined || !differs(ours, entry)) return;
+
       // This request makes the peer ask the same of this node, which keeps running long enough to
       // answer.
       const { index, term } = entry;

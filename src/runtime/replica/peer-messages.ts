@@ -67,9 +67,11 @@ export class PeerMessages {
     if (message.message.type === "AppendEntries" && message.message.term >= leader.term) {
       this.#heardOfCommit(message.message.leaderCommit);
     }
+
     // The message is dropped. The leader sends the entries again, as after any lost message.
     if (!this.#hasRoomFor(message)) return undefined;
     if (rest.isLateAnswer(from, message.message, leader.term)) return undefined;
+
     const answeredIn = countedIn(message.message);
     // Only an answer in this node's term waits for the disk mark. An answer from a newer term
     // counts for nothing and ends this node's term at once.
@@ -78,6 +80,7 @@ export class PeerMessages {
     const followsVote =
       leader.role === "candidate" && asksPreVote(message) && validation.marks.isWaiting(from);
     if (!counts && !followsVote) return this.#deliver(from, message);
+
     let refusal: string | undefined;
     validation.marks.whenMarked(from, answeredIn ?? Term(0), () => {
       refusal = this.#deliver(from, message);
@@ -116,6 +119,7 @@ export class PeerMessages {
       refusal = reason;
       this.#traceRefused(from, message.message.type, reason);
     };
+
     try {
       const { message: known, frames } = isOutdated(message, leader.term)
         ? { message: message.message, frames: undefined }
@@ -131,6 +135,7 @@ export class PeerMessages {
       }
       refused(thrown.message);
     }
+
     return refusal;
   }
 

@@ -91,6 +91,7 @@ export function addQueueGauges(
     "Attempts that failed, or whose worker disappeared, since the queue was created.",
     ofEach(({ queue }) => queue.totals.failedAttempts),
   );
+
   gauge(
     "queue_trimmed_jobs",
     "Jobs that retention or a trim deleted before they were done, until the loss is accepted.",
@@ -109,6 +110,7 @@ export function addQueueGauges(
     "1 if an operator has paused a queue.",
     ofEach(({ queue }) => Number(queue.settings.paused)),
   );
+
   for (const [name, help, valueOf] of LEADER_GAUGES) {
     gauge(
       name,
@@ -174,11 +176,14 @@ function holdsJobsBack(status: QueueStatus, { nowMs, queue, range }: QueueStatis
   const { jobs, next, settings } = queue;
   if (settings.paused || (range?.highWatermark ?? 0) <= next) return false;
   if ((status.sourceSurvey?.unopenedDueMs ?? nowMs) > nowMs) return false;
+
   const isPaced = settings.rate !== undefined && nowMs - queue.nextStartMs < BLOCKED_AFTER_MS;
   if (isPaced && status.survey().oldestDueMs !== undefined) return false;
+
   const places = status.workers.reduce((sum, worker) => sum + worker.places, 0);
   const running = jobs.held.size;
   if (places === 0 || running * 2 > places) return false;
+
   if (running === 0 && jobs.parked > 0) return true;
   for (const { delayMs, holder, sinceMs } of jobs.values()) {
     if (holder === undefined && Math.max(delayMs, nowMs - sinceMs) >= BLOCKED_AFTER_MS) return true;

@@ -50,16 +50,19 @@ export function receiveFrames(
   if (message.type !== "AppendEntries" || frames.length === 0) {
     return { message, frames: undefined };
   }
+
   const [first] = frames;
   const bytes = first !== undefined && frames.length === 1 ? first : Buffer.concat(frames);
   const parsed = parseBlock(bytes, prevChain);
   if (parsed.count === 0) return { message, frames: undefined };
+
   const { index } = parsed.header(0);
   if (index !== message.prevLogIndex + 1) {
     throw corrupt(`entry ${index} comes after entry ${message.prevLogIndex}`);
   }
   const configurations = checkContents(parsed);
   checkPlace(parsed, message, prevChain, log);
+
   // The fields are copied one by one. With a spread, V8 would give each message a different shape
   // and look up its fields every time.
   const known: AppendEntries = {
@@ -87,6 +90,7 @@ function checkContents(frames: FrameBlock): readonly Configuration[] | undefined
   const last = frames.header(frames.count - 1);
   const highest = Math.max(last.index, last.term, last.baseOffset, last.timestamp);
   if (highest > MAX_RECEIVED_NUMBER) throw corrupt("a number in a frame is too large");
+
   for (let at = 0; at < frames.count; at++) {
     const { index, type, flags, recordCount } = frames.header(at);
     // The leader has counted the records of an encrypted batch. A node without the key cannot count
@@ -95,6 +99,7 @@ function checkContents(frames: FrameBlock): readonly Configuration[] | undefined
       checkEncrypted(frames.header(at));
       continue;
     }
+
     if (flags !== 0) throw corrupt(`entry ${index} has unknown flags`);
     if (type !== "data") {
       const frame = frames.frame(at);
@@ -105,6 +110,7 @@ function checkContents(frames: FrameBlock): readonly Configuration[] | undefined
       throw corrupt(`entry ${index} holds another number of records than it says`);
     }
   }
+
   return configurations;
 }
 
@@ -133,14 +139,17 @@ function checkPlace(
   for (let at = -1; at < frames.count; at++) {
     const { index, term, chain } = at < 0 ? prev : frames.header(at);
     if (index > log.tail.last.index) break;
+
     const held = log.endAt(index);
     // The entry was committed long ago. Only its term can be compared, and the core does that.
     if (held === undefined) continue;
     if (held.last.term !== term) break;
     if (held.chain !== chain) throw new DivergenceError({ index, term, chain });
+
     const next = at + 1;
     fault = next < frames.count ? followFault(held, frames, next, next) : undefined;
   }
+
   if (fault !== undefined) throw corrupt(`frames break a rule of the log: ${fault}`);
 }
 

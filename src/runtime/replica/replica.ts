@@ -136,9 +136,11 @@ export class Replica implements ReplicaApi {
     this.leader = context.leader;
     this.rest = context.rest;
     this.state = context.state;
+
     this.reader = new LogReader(context);
     this.compactedKeys = new CompactedKeys(context, this.reader, () => this.#cleaner.wake());
     this.keyIndex = new KeyIndex(context, this.reader);
+
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.checkHeaders = headerCheckOf(context.embedded);
     this.consumers = new StoredConsumers(context, this.proposals, this.reader.gate, {
@@ -149,6 +151,7 @@ export class Replica implements ReplicaApi {
     this.transfer = new LeadershipTransfer(context, this.proposals);
     this.queues = new Queues(context, this.proposals, this.reader.gate, this.consumers);
     this.messages = new PeerMessages(context);
+
     const pins = new TransferPins((worthBytes) => {
       const { segmentBytes } = withLongerSegments(settingsInForce(context), this.state);
       // The leader keeps old segments for a follower that is catching up. If the leader's disk is
@@ -156,11 +159,13 @@ export class Replica implements ReplicaApi {
       const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
       return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
     });
+
     this.settings = new Settings(context, this.proposals);
     this.#keyRetirement = new KeyRetirement(context, this.proposals);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
     this.purges = new Purges(context, this.proposals, this.rolls);
+
     const tier = new RemoteTier(context, this, () => this.#cleaner.wake());
     this.#tier = tier;
     this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
@@ -168,6 +173,7 @@ export class Replica implements ReplicaApi {
     this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
+
     this.#entryRepair = new EntryRepair(context, this.#applier, () => this.#followCorruption());
     this.fileRepair = new FileRepair(context, this.#cleaner);
     this.fileServer = new FileServer(context);
@@ -175,6 +181,7 @@ export class Replica implements ReplicaApi {
     this.snapshotReceiver = new SnapshotReceiver(context, this.#cleaner, (checkpoint, keepSuffix) =>
       this.#restore(checkpoint, keepSuffix),
     );
+
     this.maintenance = new LogMaintenance(context, this, this.#cleaner, tier, [
       this.snapshotSender,
       this.snapshotReceiver,
@@ -182,9 +189,11 @@ export class Replica implements ReplicaApi {
     ]);
     this.members = new MemberChanges(context, this.proposals, this.transfer, this.snapshotSender);
     this.fitness = new Fitness(context, this, tier);
+
     this.#effects = new Effects(context, this, this.#applier);
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
+
     // A configuration was committed if another one follows it.
     for (const committed of [this.state.configuration, ...restored.configurations.slice(0, -1)]) {
       this.#noteMembership(committed);
@@ -200,6 +209,7 @@ export class Replica implements ReplicaApi {
   ): Promise<Replica> {
     const { members, options, tracer, random } = node;
     const founding = members.membership;
+
     const events = new LogEvents(node);
     const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
     const { log, compacted, restored, notes } = await recoverReplica(
@@ -210,16 +220,19 @@ export class Replica implements ReplicaApi {
       repairFile,
     );
     traceCorrupt(tracer, log.faulty);
+
     const { keys, state, trimmedTo } = restored;
     const remote = remoteLogOf(node, directory, state);
     // Later entries may retire the last key or trim the remote records. So until the replay is
     // over, only the records on this disk need their keys.
     const first = Math.max(trimmedTo, state.logStartOffset);
     needKeys({ ...node, compacted, log }, keys, first, log.tail.nextOffset);
+
     const configuration = restored.configurations.at(-1);
     if (configuration !== undefined) members.changed(configuration);
     const ignored = members.ignoredVoters;
     if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
+
     // A disk that lost its votes has a new id, which no node counts until the log names it.
     const mayVote = validation.marks.mayVoteAtStart(restored.configurations);
     const config = { ...options, mayVote, membership: founding };
@@ -227,6 +240,7 @@ export class Replica implements ReplicaApi {
     const rest = new Rest(node, time, validation.marks);
     const raft = new Raft(config, random);
     const core = new CoreLoop(node, raft, rest);
+
     const context: ReplicaContext = {
       ...node,
       core,
@@ -258,6 +272,7 @@ export class Replica implements ReplicaApi {
     };
     const replica = new Replica(context, core, restored);
     events.replica = replica;
+
     for (const note of notes) tracer.trace("log.opened", { note });
     const terms = tracer.detailed ? { terms: termRunsText(log.terms()) } : {};
     const { index: checkpoint } = restored.committed ?? {};
@@ -267,6 +282,7 @@ export class Replica implements ReplicaApi {
       const { index, membership } = configuration;
       tracer.trace("members.changed", { index, ...memberFacts(membership) });
     }
+
     return replica;
   }
 
@@ -275,6 +291,7 @@ export class Replica implements ReplicaApi {
     const { currentTerm, votedFor } = directory.hardState.current;
     const { configurations, unread } = this.#restored;
     const { last } = log.tail;
+
     this.#started = true;
     tracer.term = currentTerm;
     core.post({
@@ -285,18 +302,22 @@ export class Replica implements ReplicaApi {
       committed: this.#restored.committed?.index,
       settled: log.knownCommit,
     });
+
     this.snapshotReceiver.start();
     this.compactedKeys.applied();
     this.keyIndex.applied();
     this.maintenance.start(this.#restored);
     this.#context.budgets.checks.add(this);
+
     for (const peer of members.peers) {
       const admitted = this.#context.validation.marks.isAdmitted(peer);
       core.post({ type: "peerAdmitted", peer, admitted });
     }
+
     this.#entryRepair.start();
     this.fileRepair.repairIfCorrupt();
     this.#context.budgets.scrubber?.add(this.#context);
+
     // If this node is the only voter, it has already begun the next term.
     tracer.trace("node.ready", { lastIndex: last.index, term: tracer.term });
   }
@@ -313,6 +334,7 @@ export class Replica implements ReplicaApi {
   check(): boolean {
     this.#cleaner.tick();
     this.#tier.wake();
+
     if (this.leader.role === "leader") {
       this.rest.reportContacts();
       this.duties.check();
@@ -320,8 +342,10 @@ export class Replica implements ReplicaApi {
       this.settings.followTopic();
       if (!this.settings.areChanging) this.purges.orderIfDue();
     }
+
     this.#purgeDeadline.review();
     this.maintenance.checkRetention();
+
     const urgent = [
       this.maintenance.isUrgent,
       this.settings.differFromTopic,
@@ -546,6 +570,7 @@ export class Replica implements ReplicaApi {
       this.snapshotSender.abort();
       this.maintenance.steppedDown();
     }
+
     this.proposals.leaderChanged(led);
     this.cursors.leaderChanged(led);
     this.queues.leaderChanged();
@@ -564,14 +589,17 @@ export class Replica implements ReplicaApi {
     tracer.detail("entry.applied", { index, ofTerm: term });
     metrics.proposals.applied(index);
     if (term === leader.term) this.#endReplayIfCaughtUp();
+
     const isRevised = state.revision !== this.#revision;
     this.#revision = state.revision;
     if (isRevised) this.#followState();
+
     this.proposals.acknowledge(index, term);
     this.fitness.applied(index);
     this.reader.applied(term === leader.term);
     if (isRevised) this.#reviewRecordWaiters();
     else for (const part of this.#recordWaiters) part.applied();
+
     core.post({ type: "applied", index });
     this.maintenance.applied();
     if (isRevised) this.#announceState();
@@ -588,6 +616,7 @@ export class Replica implements ReplicaApi {
       // copy the new settings.
       budgets.checks.alert();
     }
+
     if (replay.isOver) this.#followKeys();
     this.#followVersion(state.clusterVersion);
     this.#allowRest(state.clusterVersion);
@@ -616,6 +645,7 @@ export class Replica implements ReplicaApi {
     if (leader.role === "leader" || log.tail.last.index >= this.messages.leaderCommit) {
       members.caughtUp();
     }
+
     if (replay.isOver || (leader.role !== "leader" && !this.messages.hasCaughtUp)) return;
     replay.isOver = true;
     this.#forgetRemovedDisks();
@@ -657,10 +687,12 @@ export class Replica implements ReplicaApi {
     const { fail, state, tracer } = this.#context;
     const keys = state.encryptionKeys;
     if (keys === this.#encryptionKeys) return;
+
     const before = this.#tracedKey;
     const newest = keys.at(-1);
     this.#encryptionKeys = keys;
     this.#tracedKey = newest;
+
     try {
       needKeys(this.#context, keys, state.logStartOffset, Number.POSITIVE_INFINITY);
       // Compare the encryption keys by value, because installing a snapshot replaces the list even
@@ -707,14 +739,17 @@ export class Replica implements ReplicaApi {
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
     }
     this.#noteMembership(state.configuration);
+
     if (!keepSuffix) this.#applier.reset();
     if (!keepSuffix) this.#context.appendMoments?.truncated(0);
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
+
     this.compactedKeys.applied();
     this.keyIndex.applied();
     this.#context.remote.applied();
     this.maintenance.stateReplaced();
     this.reader.applied(false);
+
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     if (keepSuffix) this.#applier.prefixReplaced(last.index);
     this.#onStateChange?.();

@@ -46,6 +46,7 @@ export class Rest {
     // leaves room for that.
     const pulseEveryMs = Math.max(beatMs, Math.min(2 * beatMs, silenceMs / 2));
     const leftMs = (heardMs: number): number => budgets.processor.leftOf(silenceMs, heardMs);
+
     const beganMs = clock.nowMs();
     // Returns whether an unresponsive follower may have this log open again, so that sending it
     // heartbeats makes sense. A restarted node responds long before it has opened this log. So the
@@ -54,6 +55,7 @@ export class Rest {
     const mayAnswer = (peer: NodeId): boolean =>
       this.#marks.isSettled(peer) ||
       budgets.processor.leftOf(RETRY_TIMEOUTS * silenceMs, beganMs) <= 0;
+
     const watch = transport.rest?.({ leads, peers, silent, mayAnswer, pulseEveryMs, leftMs, wake });
     this.#current = watch && { peers, watch };
     this.#hasLed ||= leads;

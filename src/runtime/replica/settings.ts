@@ -50,15 +50,18 @@ export class Settings implements SettingsApi {
   propose(changes: Partial<LogSettings>): Promise<LogSettings> {
     const { leader, state } = this.#context;
     if (!this.#proposals.open) return Promise.reject(leader.refusal());
+
     const settings = { ...(this.#changing ?? settingsInForce(this.#context)), ...changes };
     const problem = settingsProblem(settings, state.clusterVersion);
     if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
+
     const changed = deferred<LogSettings>();
     const entry = ownEntry({ control: "settings", settings }, (result) => {
       if (this.#changing === settings) this.#changing = undefined;
       if (result instanceof LogError) changed.reject(result);
       else changed.resolve(settings);
     });
+
     // A change of settings is accepted even on full disks, because it may shorten the retention and
     // so free space.
     if (this.#proposals.gather({ ...entry, makesRoom: true })) this.#changing = settings;
@@ -133,6 +136,7 @@ export class Settings implements SettingsApi {
     const { logRef, neighbour } = this.#context;
     const { partition, topic } = partitionOf(logRef.name);
     if (partition === 0) return undefined;
+
     if (this.#partitionZeroId === undefined) {
       const { logs = [] } = neighbour(DEFAULT_LOG.id)?.state.catalogue ?? {};
       // Look up partition 0 by name only if this log is in the cluster's list of logs. If it is
@@ -142,6 +146,7 @@ export class Settings implements SettingsApi {
         this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
       }
     }
+
     return this.#partitionZeroId === undefined ? undefined : neighbour(this.#partitionZeroId);
   }
 }

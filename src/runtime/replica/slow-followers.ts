@@ -142,17 +142,21 @@ export class SlowFollowers {
     // over.
     if (matchIndex < follower.matchIndex) follower.round = undefined;
     follower.matchIndex = matchIndex;
+
     if (this.#isStalled(follower)) follower.snapshot?.pin.release();
     // Do not report a follower as slow while its disk is nearly full, because the follower reports
     // that problem itself. Start timing its catch-up again when the disk has room.
     if (diskLow) Object.assign(follower, { round: undefined, lacksRoom: false });
+
     const { round } = follower;
     if (round !== undefined && (matchIndex < round.lastIndex || state === "snapshot")) {
       follower.isLate = true;
       return;
     }
+
     const hasAll = matchIndex >= lastIndex && state !== "snapshot";
     if (hasAll || (round !== undefined && !follower.isLate)) this.#caughtUp(follower);
+
     const wasGrowing = follower.isLate && round !== undefined && this.#isGrowing(round);
     const previousMs = round === undefined ? Number.POSITIVE_INFINITY : nowMs - round.sinceMs;
     follower.round = { lastIndex, sinceMs: nowMs, previousMs, wasGrowing };

@@ -62,6 +62,7 @@ export class StaggeredTimeouts implements Timeouts {
     const { core, leader, scheduler } = this.#context;
     this.#cancelDelayedCampaign?.();
     this.#cancelDelayedCampaign = undefined;
+
     this.#reportBusyDisk();
     // Post an event before acting on the timeout. Any event tells the Raft core how long this node
     // was stalled, and the core may then extend the election deadline.
@@ -69,8 +70,10 @@ export class StaggeredTimeouts implements Timeouts {
     if (leader.role === "leader" || !this.#isDue) {
       return core.post({ type: "timedOut", ...(early && { early }) });
     }
+
     const waitMs = this.#gate.waitMs();
     if (waitMs < 1) return this.#getInLine();
+
     // Postpone the campaign, but check again after at most one election timeout. A leader may be
     // elected and fail during a longer wait, and this node would notice that too late.
     const { electionTimeoutMsMax } = this.#context.options;
@@ -119,12 +122,15 @@ export class StaggeredTimeouts implements Timeouts {
     this.#endTurn();
     if (this.#awaitsTurn) return;
     if (budgets.elections.tryAcquire()) return this.#campaign();
+
     this.#awaitsTurn = true;
     void budgets.elections.acquireUnless(this.#stopping.signal).then((hasTurn) => {
       this.#awaitsTurn = false;
       if (!hasTurn) return;
+
       const isWanted = !rest.isResting && (this.#goesFirst || this.#isDue);
       if (isWanted && !this.#stopping.signal.aborted) return this.#campaign();
+
       // This log has heard from a leader or a candidate meanwhile.
       budgets.elections.release();
       if (!rest.isResting) core.post({ type: "timedOut" });

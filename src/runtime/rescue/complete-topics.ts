@@ -19,6 +19,7 @@ export function completeTopics(
 ): Omit<NamedPlan, "deleted"> {
   const topics = topicsOverTime(found).filter((logs) => logs.some(isKept));
   const taken = new Set(topics.flat().map(({ id }) => sequenceOf(id)));
+
   const kept: KeptLog[] = [];
   const emptied: EmptiedLog[] = [];
   for (const logs of topics) {
@@ -27,6 +28,7 @@ export function completeTopics(
     const isNewest =
       topics.findLast(([{ name }]) => topicOf(name) === topicOf(first.name)) === logs;
     const topic = isNewest ? topicOf(first.name) : nameOfOlder(first);
+
     const byNumber = new Map(logs.map((log) => [partitionOf(log.name).partition, log]));
     let id = first.id;
     for (let partition = Math.max(...byNumber.keys()); partition >= 0; partition--) {
@@ -38,6 +40,7 @@ export function completeTopics(
       } else emptied.push({ id, name, why: log?.why ?? "no directory has it", sibling });
     }
   }
+
   const isLost = (log: KeptLog | LeftOutLog): log is LeftOutLog =>
     !isKept(log) && !emptied.some(({ id }) => id === log.id);
   return {

@@ -50,6 +50,7 @@ export async function planCut({ log }: OpenedLog, at: FaultyEntry): Promise<Cut>
     else if (outcome === "kept") controls.push(control);
     else if (control.control === "uploaded") objects.push(control.segment.object);
   }
+
   return { at, last, nextOffset, controls, unknown, undoesReaders, objects };
 }
 
@@ -64,6 +65,7 @@ export function carriedControls({ controls }: Cut, state: LogState, end: Offset)
         return [{ ...one, logStartOffset: Offset(Math.min(one.logStartOffset, end)) }];
       }
       if (one.control !== "uploaded") return [one];
+
       // The announcement is built again, because it may be the corrupt entry.
       const { firstIndex, object } = one.segment;
       const isAnnounced = state.remote?.upload?.object === object;
@@ -85,6 +87,7 @@ export async function saveCut({ place, ports }: OpenedLog, cut: Cut): Promise<vo
 export async function unfinishedCut({ log, place, ports }: OpenedLog): Promise<Cut | undefined> {
   const path = join(place.path, CUT_FILE);
   if (!(await exists(ports.fileSystem, path))) return undefined;
+
   const text = Buffer.from(await readWhole(ports.fileSystem, path)).toString();
   const [checksum, json = ""] = text.split("\n");
   if (checksum !== String(crc32(json))) {
@@ -94,6 +97,7 @@ export async function unfinishedCut({ log, place, ports }: OpenedLog): Promise<C
         "file, which gives up the newest uploads, trims and settings of this log",
     );
   }
+
   const cut = JSON.parse(json) as Omit<Cut, "controls"> & { readonly controls: string[] };
   if (termAt(log.terms(), cut.last.index) === cut.last.term) return undefined;
   return { ...cut, controls: cut.controls.map((one) => decodeControl(Buffer.from(one))) };

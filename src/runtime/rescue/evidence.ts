@@ -10,9 +10,11 @@ import { ranked, type TrialStart } from "./survivors.ts";
 export function compareDisks(trials: readonly TrialStart[]): readonly TrialStart[] {
   const [best] = ranked(trials);
   if (best === undefined) return trials;
+
   return trials.map((trial) => {
     const { disk, survivor } = trial;
     if (disk === undefined) return trial;
+
     const oldCopy = disk.oldCopy ?? whyOldCopy(trial, trials);
     const isMember = isMembersDisk(trial, best.survivor.log.members, best.place);
     const stranger = isMember ? undefined : (disk.forgot ?? "the best log does not name this disk");
@@ -56,10 +58,12 @@ export async function hasOtherHistory(
   best: WriteAheadLog,
 ): Promise<boolean> {
   if (history === undefined) return false;
+
   const { committed, last } = history;
   const terms = best.terms();
   if (committed.index < terms.prev.index) return committed.term > terms.prev.term;
   if (termAt(terms, committed.index) !== committed.term) return true;
+
   // An old copy may have voted twice, so that both histories have a leader of the same term.
   for (const { chain, index, term } of [committed, last]) {
     if (chain === undefined || termAt(terms, index) !== term) continue;

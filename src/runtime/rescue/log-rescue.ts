@@ -85,6 +85,7 @@ export class LogRescue {
   ): Promise<LogRescue | undefined> {
     const [first, ...rest] = ranked(trials);
     if (first === undefined) return undefined;
+
     const { place, survivor: best } = first;
     const others = rest.map((one) => one.place);
     const opened = await openOnOverlay(ports, place);
@@ -92,20 +93,24 @@ export class LogRescue {
       // Require intact compacted files only for the default log. A node cannot run without that
       // log, but it can run without any of the others.
       if (place.identity.log === undefined) await requireCompactedLog(opened);
+
       const forks: TrialStart[] = [];
       for (const one of trials) {
         if (one.history?.hasConflict === true || (await hasOtherHistory(one, opened.log))) {
           forks.push(one);
         }
       }
+
       const repaired = await repairFromCopies(ports, others, opened, best);
       const survivors = trials.map(({ survivor }) => survivor);
       const why = rankingReason(best, rest[0]?.survivor);
       const holdings = await rescuedRecordsOf(opened, repaired);
+
       // A repair may have uncovered a newer configuration.
       const newest = repaired.cut ? undefined : repaired.state.configuration?.membership;
       const majority =
         forks.length > 0 ? undefined : majorityAmong(trials, newest ?? best.log.members, place);
+
       const unusable = majority ? [] : survivors.filter(({ log }) => log === undefined);
       const losses = [
         ...forks.map(({ survivor }) => forkText(survivor, best)),
@@ -119,6 +124,7 @@ export class LogRescue {
         ...cutWarnings(repaired, trials),
         ...(await lostStateWarnings(ports, opened, repaired)),
       ];
+
       const choice = { survivors, best, why, log: repaired.result, majority, losses, ...holdings };
       return new LogRescue(ports, choice, [place, ...others], repaired);
     } finally {
@@ -152,16 +158,19 @@ export class LogRescue {
     const term = Term(
       Math.max(...survivors.map(({ log }) => log?.currentTerm ?? 0)) + SKIPPED_TERMS,
     );
+
     const opened = await openLog(this.#ports, place);
     try {
       const { nodeId, diskId } = opened.data.identity.current;
       const controls = await controlsFor({ nodeId, diskId });
       const repaired = await repairFromCopies(this.#ports, this.#others, opened, best);
       repaired.end(term, nodeId, controls);
+
       const { data, events, log } = opened;
       await log.close();
       if (events.failure !== undefined) throw events.failure;
       await finishCut(opened);
+
       // The default log is the last to be renewed, so no log needs the journal any more.
       await data.hardState.update({ journalId: undefined });
       await data.hardState.beginCluster(term);
@@ -210,6 +219,7 @@ async function repairFromCopies(
     if (corrupt.length > 0 || lacksCheckpoint) {
       for (const place of others) beside.push(await openOnOverlay(ports, place));
     }
+
     if (lacksCheckpoint) await repairCheckpoint(opened, beside);
     return await repairEntries(
       opened,

@@ -18,8 +18,10 @@ export async function lostStateWarnings(
 ): Promise<readonly string[]> {
   const isWhole = cut === undefined && result.unreadable.length === 0;
   if (isWhole || logStartOffset === 0 || opened.place.identity.log !== undefined) return [];
+
   const kept = await findSavedState(intactEntries(opened), logStartOffset);
   if (kept.lastPiece !== undefined) return [];
+
   const uncut = await openOnOverlay(ports, opened.place);
   try {
     const search = kept.hasPieces || !cut ? kept : await findSavedState(intactEntries(uncut), 0);

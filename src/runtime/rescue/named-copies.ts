@@ -72,6 +72,7 @@ export async function findNamedCopies(
       const listed = stored.state === "ready" ? nameOf(stored.path) : undefined;
       const id = trial?.place.identity.log?.id ?? listed;
       if (id === undefined) continue;
+
       const found = trial ? [{ ...trial, isDisplaced: displaced.includes(id) }] : [];
       copies.set(id, [...(copies.get(id) ?? []), ...found]);
     }
@@ -87,6 +88,7 @@ async function tryCopy(
   const { place: root } = ofRoot;
   const { cluster, log } = identity ?? {};
   const segments = () => ports.fileSystem.list(join(path, LOG_DIRECTORY));
+
   // In a retired directory, a copy without an identity is one that a rescue has not finished.
   const needsIdentity = state === "ready" && root.identity.retired === undefined;
   if (identity === undefined && needsIdentity && ((await segments()) ?? []).length > 0) {
@@ -94,6 +96,7 @@ async function tryCopy(
     const survivor = { path, nodeId: root.identity.nodeId, log: undefined, note };
     return { survivor, place: { ...root, path } };
   }
+
   if (identity === undefined || cluster === undefined || log === undefined) return undefined;
   // An interrupted rescue may have given some logs the id of a cluster that was never completed.
   const isOurs = cluster.clusterId === root.identity.cluster.clusterId || root.identity.retired;
@@ -112,6 +115,7 @@ export async function planNamedLogs(
 ): Promise<Omit<NamedPlan, "emptied">> {
   const { catalogue } = main.state;
   const ids = new Set([...catalogue.logs.map(({ id }) => id), ...copies.keys()]);
+
   const kept: KeptLog[] = [];
   const lost: LeftOutLog[] = [];
   const deleted: LeftOutLog[] = [];
@@ -119,6 +123,7 @@ export async function planNamedLogs(
     const trials = compareDisks(copies.get(id) ?? []);
     const known = catalogue.logs.find((log) => log.id === id);
     const name = known?.name ?? trials[0]?.place.identity.log?.name ?? id;
+
     // If two logs have the same sequence number, a catalogue can hold only one of them.
     const last = kept.at(-1)?.id;
     const isTaken = last !== undefined && sequenceOf(last) === sequenceOf(id);
@@ -130,6 +135,7 @@ export async function planNamedLogs(
       deleted.push({ id, name, why });
       continue;
     }
+
     // Copies without entries are ignored. Among equal copies, the one in the chosen data directory
     // is preferred, because it does not have to be copied.
     const isOwn = ({ place }: TrialStart) =>
@@ -142,6 +148,7 @@ export async function planNamedLogs(
     if (rescue === undefined) lost.push({ id, name, why: whyLost(begun) });
     else kept.push({ id, name, formerName: undefined, isAdopted: known === undefined, rescue });
   }
+
   return { kept, lost, deleted };
 }
 

@@ -67,6 +67,7 @@ async function openDirectory(
   if (log === undefined) {
     return openDataDirectory(fileSystem, path, { nodeId, random, forRescue: true, storedJournal });
   }
+
   const hardStatePair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
   const space = new DirectorySpace(fileSystem, path, DEFAULT_SPACE_MARKS);
   const found = { identity: { current: identity }, hardStatePair, unused: false, notes: [] };

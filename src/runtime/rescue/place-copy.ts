@@ -46,12 +46,14 @@ export async function placeCopy(
   const { path: from, identity, journal } = rescue.place;
   const place = { path, journal, identity: { ...identity, ...node } };
   if (from === path) return place;
+
   if (await exists(fileSystem, path)) await rescue.move(path, () => moveAside(fileSystem, path));
   const copy = (folder: string, isWanted: (name: string) => boolean) =>
     copyFiles(fileSystem, join(from, folder), join(path, folder), isWanted);
   await copyFiles(fileSystem, from, path, (name) => RECORD_FILES.includes(name));
   await copy(LOG_DIRECTORY, (name) => parseSegmentFileName(name) !== undefined);
   await copy(SNAPSHOT_DIRECTORY, isSnapshotFile);
+
   await flushJournalEntries(ports, place);
   await writeRecord(fileSystem, path, IDENTITY_FORMAT, place.identity);
   return place;

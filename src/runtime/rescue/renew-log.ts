@@ -56,29 +56,35 @@ export async function repairEntries(
     const isRepaired = await repairFrom(others, opened.log, entry);
     (isRepaired ? repaired : unreadable).push(entry);
   }
+
   const lost = lostEnd(opened.log, unreadable);
   const cut = (await unfinishedCut(opened)) ?? (lost && (await planCut(opened, lost)));
   const cutAt = cut?.at;
   if (cut !== undefined) await saveCut(opened, cut);
   if (cutAt !== undefined) await unsealBefore(opened, cutAt, unreadable);
   if (cutAt !== undefined) await giveUpCommit(opened, cutAt.index);
+
   const { log } = opened;
   if (cutAt !== undefined) log.truncateSuffix(cutAt.index);
   if (unreadable.some(({ index }) => index !== cutAt?.index)) await checkpointSealed(opened);
+
   const { committed, state } = await stateAtEnd(opened);
   const unapplied = [...log.faulty, ...unreadable].find(
     ({ index }) => index > committed && index <= log.tail.last.index,
   );
   if (unapplied !== undefined) throw cannotApply(opened, unapplied);
+
   // A segment that was sealed must not grow, so the entries after a cut go into a new segment.
   const tail = { ...log.tail, rollRequested: log.tail.rollRequested || cut !== undefined };
   const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   // Time 0 keeps the log's last timestamp, because the clock of this machine may be wrong.
   const stamp = (term: Term, inputs: readonly StampInput[]) =>
     stampBlock(tail, rolling, term, 0, inputs);
+
   const carried = cut ? carriedControls(cut, state, tail.nextOffset).map(controlEntry) : [];
   const frames = stamp(tail.last.term, carried);
   for (let at = 0; at < frames.count; at++) state.apply(frames.frame(at));
+
   return {
     result: { nextOffset: tail.nextOffset, repaired, unreadable, cutAt },
     cut,
@@ -183,6 +189,7 @@ async function unsealBefore(
   const { data, log, place, ports } = opened;
   const sealed = log.segments().findLast(({ state }) => state === "sealed");
   if (sealed === undefined || entry.index > sealed.lastIndex + 1) return;
+
   const { file, lastIndex, storedBytes } = sealed;
   const last = await log.locateEntry(lastIndex);
   const isWhole = unreadable.every((one) => one.file !== file);
@@ -193,13 +200,16 @@ async function unsealBefore(
         "leave this one out, or restore a backup",
     );
   }
+
   await data.checkpoints.prune((index) => index !== lastIndex);
   await data.close();
+
   const path = join(join(place.path, LOG_DIRECTORY), file);
   await withFile(ports.fileSystem, path, "write", async (segment) => {
     await segment.truncate(last.position + last.length);
     await segment.sync();
   });
+
   Object.assign(opened, await openLog(ports, place));
 }
 
@@ -225,6 +235,7 @@ async function repairFrom(
   for (const other of others) {
     const found = await other.possession(entry);
     if (found.kind !== "have") continue;
+
     // A log repairs only entries that it knows to be corrupt, and it finds that out by reading.
     await Promise.resolve(log.read(index, 1, index)).catch(unlessCorrupt);
     await log.repair(found.frame);

@@ -133,14 +133,17 @@ export class Rescue {
     const locks: DirectoryLock[] = [];
     try {
       for (const path of paths) locks.push(await ports.fileSystem.lock(path));
+
       const identities = new Map<string, JoinedIdentity>();
       for (const path of paths) identities.set(path, await identityIn(ports.fileSystem, path));
       const clusterId = clusterOfAll(identities);
+
       const trials: TrialStart[] = [];
       for (const [path, identity] of identities) {
         const journal = new SalvagedJournal(ports.fileSystem, path);
         trials.push(await tryStart(ports, { path, identity, journal }));
       }
+
       const compared = compareDisks(trials);
       return new Rescue(ports, clusterId, locks, compared, await findNamedCopies(ports, compared));
     } catch (thrown) {
@@ -156,6 +159,7 @@ export class Rescue {
   async preview(): Promise<RescuePlan> {
     const decided = await this.#decide();
     const { deleted, emptied, kept, main } = decided;
+
     const partitions = emptied.map(({ id, name, why }) => ({
       id,
       name,
@@ -164,10 +168,12 @@ export class Rescue {
     }));
     const lost = [...decided.lost, ...partitions];
     const hasMajorities = lost.length === 0 && kept.every(({ rescue }) => rescue.choice.majority);
+
     const stopped = stoppedGroupWarnings(newLogsOf(decided));
     const queues = queueWarnings(newLogsOf(decided));
     const logs = kept.map(({ rescue, ...log }) => ({ ...log, ...rescue.choice }));
     const majority = hasMajorities ? main.choice.majority : undefined;
+
     const all = [{ ...DEFAULT_LOG, ...main.choice }, ...logs];
     const gaps = [
       ...gapWarnings(decided),
@@ -176,6 +182,7 @@ export class Rescue {
     ];
     const hasAllLogs = deleted.every(({ why }) => why !== OTHER_HISTORY);
     const isComplete = majority !== undefined && hasAllLogs && all.every(isWhole);
+
     const retention = retentionWarnings([{ ...DEFAULT_LOG, rescue: main }, ...kept]);
     const warnings = { stopped, queues, gaps, retention, unchecked: all.flatMap(remoteWarnings) };
     return { ...main.choice, majority, isComplete, logs, lost, deleted, ...warnings };
@@ -189,18 +196,21 @@ export class Rescue {
     const { best } = main.choice;
     const { path } = best;
     const clusterId = randomHex(random, CLUSTER_ID_BYTES);
+
     for (const other of this.survivors) {
       if (other !== best) {
         await retire(fileSystem, other.path, goneOnWithout(other, best, clusterId));
       }
     }
     await retire(fileSystem, path, "its rescue was interrupted; next: run `balsa rescue` again");
+
     let hasLogs: true | undefined;
     const { nodeId, diskId } = await main.renew(main.place, async (node) => {
       const changes = await this.#renewNamed(decided, node, clusterId);
       hasLogs = await this.#writeList(decided, changes);
       return [...changes, ...readerControls(main.state, newLogsOf(decided))];
     });
+
     const cluster = newCluster(main.place.identity.cluster, clusterId, { nodeId, diskId });
     await writeRecord(fileSystem, path, IDENTITY_FORMAT, { nodeId, diskId, cluster, hasLogs });
     return clusterId;
@@ -221,6 +231,7 @@ export class Rescue {
           "next: name more directories, copy the file from a backup, or restore a backup";
         throw new FatalError("corruption", message);
       }
+
       const { deleted, kept, lost } = await planNamedLogs(this.#ports, main, this.#copies);
       return { main, deleted, ...completeTopics([...kept, ...lost], main.state.catalogue.created) };
     })();
@@ -238,6 +249,7 @@ export class Rescue {
   ): Promise<readonly CatalogueControl[]> {
     const { fileSystem } = this.#ports;
     const { emptied, kept, lost, main } = decided;
+
     const descriptors: LogDescriptor[] = [];
     for (const log of kept) {
       const { id, rescue } = log;
@@ -246,11 +258,13 @@ export class Rescue {
         ...settingsControls(log, kept),
         ...readerControls(rescue.state, newLogsOf(decided)),
       ]);
+
       const descriptor = descriptorOf(log, node);
       const identity = { ...node, ...initialIdentityOf(descriptor, clusterId) };
       await writeRecord(fileSystem, place.path, IDENTITY_FORMAT, identity);
       descriptors.push(descriptor);
     }
+
     for (const log of emptied) {
       const descriptor = emptiedDescriptor(log, kept, node, main.state.catalogue);
       const identity = { ...node, ...initialIdentityOf(descriptor, clusterId) };
@@ -258,6 +272,7 @@ export class Rescue {
       await placeEmptyLog(this.#ports, path, identity, descriptor.clusterVersion);
       descriptors.push(descriptor);
     }
+
     return [
       ...lost.map(({ id }) => ({ control: "deleteLog", id }) as const),
       ...descriptors.sort(byCreation).map((log) => ({ control: "createLog", log }) as const),
@@ -277,8 +292,10 @@ export class Rescue {
     const { path } = main.place;
     const { catalogue } = main.state;
     const { created, logs } = changes.reduce(applyCatalogue, catalogue);
+
     const before = winnerOf(await readRecordPair(fileSystem, path, LOG_LIST_FORMAT))?.value;
     if (created === 0 && before === undefined) return undefined;
+
     const going = [...(before?.logs.keys() ?? [])].filter(
       (id) =>
         hasDeleted(catalogue, id) &&
@@ -324,6 +341,7 @@ function gapWarnings({ kept, main }: Decided): readonly string[] {
       if (gap !== undefined) names.set(gap, [...(names.get(gap) ?? []), name]);
     }
   }
+
   return [...names].map(
     ([gap, logs]) =>
       `${gap}. That node may have acknowledged newer records of ${logs.join(", ")}; they are ` +

@@ -34,6 +34,7 @@ export async function rescuedRecordsOf(
     [],
     true,
   );
+
   // The log still lists an erased object if the entry that trimmed it is the corrupt one.
   const erased = cut?.controls.flatMap((one) => (one.control === "erased" ? one.objects : []));
   const gone = remote?.segments.findLastIndex(({ object }) => erased?.includes(object)) ?? -1;
@@ -43,6 +44,7 @@ export async function rescuedRecordsOf(
     compacted: corruption.length === 0 ? manifest : undefined,
     remote: remote?.segments.slice(gone + 1),
   };
+
   return {
     firstOffset,
     missing: rangesIn(parts, "unlocated"),
@@ -58,6 +60,7 @@ export function cutWarnings(
   trials: readonly TrialStart[],
 ): readonly string[] {
   if (cut === undefined) return [];
+
   const warnings: string[] = [];
   if (cut.unknown > 0) {
     warnings.push(
@@ -71,6 +74,7 @@ export function cutWarnings(
   if (cut.objects.length > 0) {
     warnings.push(`keep the remote objects from ${cut.objects[0]} on, which have lost records`);
   }
+
   for (const { history, survivor } of trials) {
     if (history !== undefined && history.firstIndex > cut.at.index) {
       warnings.push(

@@ -24,8 +24,10 @@ export class SalvagedJournal extends StoredJournal {
     if (await this.isDetached(log, use)) {
       this.#gaps.set(log.path, `${this.path}: a log was copied here without its own journal`);
     }
+
     const left = await super.groupsOf(log, use);
     if (left === undefined) return undefined;
+
     const faultAt = (last: number): undefined => {
       const fault = left.faultAt(last);
       if (fault !== undefined) this.#gaps.set(log.path, `${left.file}: ${fault.what}`);

@@ -91,6 +91,7 @@ export async function tryStart(
 ): Promise<TrialStart> {
   const { path, identity } = place;
   const { nodeId, retired } = identity;
+
   let opened: OpenedLog | undefined;
   try {
     opened = await openOnOverlay(ports, place);
@@ -100,6 +101,7 @@ export async function tryStart(
     const gap = place.journal.gapOf(path);
     const disks = opened.data.disks.current;
     const history = await historyOf(opened, log.committed);
+
     const note =
       (gap && "its newest entries may be missing") ??
       noteOn(disk) ??
@@ -109,6 +111,7 @@ export async function tryStart(
   } catch (thrown) {
     const isCorrupt = thrown instanceof LogError || thrown instanceof FatalError;
     if (!isCorrupt || (thrown instanceof FatalError && thrown.kind !== "corruption")) throw thrown;
+
     // Drop the error's advice, which is meant for a halted node and not for a rescue.
     const note = corruptionIn(thrown) ?? thrown.message;
     const disks = winnerOf(await readRecordPair(ports.fileSystem, path, KNOWN_DISKS_FORMAT))?.value;
@@ -146,12 +149,15 @@ async function describe(
 ): Promise<SurvivingLog> {
   // Opening a log does not read its sealed segments, so scrub them to find all corruption.
   for (let isRead = false; !isRead; ) isRead = (await log.scrub(SCRUB_BYTES)).roundEnded;
+
   const { last, nextOffset } = log.tail;
   const { committed, state } = await stateAtEnd({ data, log });
   const voters = data.identity.current.cluster?.voters ?? [];
+
   const compacted = await snapshotFiles(fileSystem, path, true);
   const isCorrupt = ({ damage, kind }: SnapshotFile) =>
     damage !== undefined && kind !== "checkpoint";
+
   return {
     last,
     nextOffset,

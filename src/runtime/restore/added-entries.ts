@@ -45,6 +45,7 @@ export function descriptorsOf(
     const firstChain = contents.firstChain ?? crc32(id);
     const listed = main.state.catalogue.logs.find((log) => log.id === id);
     const founded = listed ?? { id, name, settings, clusterVersion, firstChain };
+
     // An empty partition takes the topic's current settings, because they may have changed since
     // the partition was created.
     const followsTopic = contents.end.index === 0 && logsOfTopic(named, name).length > 1;
@@ -63,12 +64,14 @@ export function catalogueChanges(
   const [{ state, settings }] = logs;
   const { created, logs: listed } = state.catalogue;
   const isGone = (id: LogId) => !logs.some((log) => log.id === id);
+
   // A log counts as deleted only once the catalogue has passed its sequence number. Until then, a
   // group or queue that reads it would wait for ever, so such a source is created and deleted.
   const sources = logs.flatMap(sourcesOf);
   const unknown = [...new Set(sources)].filter((id) => isGone(id) && sequenceOf(id) > created);
   const placeholder = { name: "deleted", voters, preferred: [], settings, clusterVersion };
   const passed = unknown.map((id) => ({ ...placeholder, id, firstChain: 0 }));
+
   return [
     ...listed.filter(({ id }) => isGone(id)).map(deletionOf),
     ...[...descriptors, ...passed].sort(byCreation).flatMap((log) => {
@@ -94,6 +97,7 @@ export function addedEntries(
     voters: voters.map(({ nodeId }) => nodeId),
     ...(preferred.length > 0 && { preferred }),
   };
+
   const controls: Control[] = [];
   // A trim is needed in two cases. The trim that deleted the first segments may lie after the
   // restored end. And with remote storage, the log refers to objects of the old cluster, which may
@@ -101,6 +105,7 @@ export function addedEntries(
   if (firstOffsetOf(log) > logStartOffset || remote !== undefined) {
     controls.push({ control: "trim", logStartOffset: Offset(firstOffsetOf(log)) });
   }
+
   const isPartition = logsOfTopic(plan.logs, log.name).length > 1;
   if (settings !== undefined && (keepAll || isPartition)) {
     if (isPartition && log.state.clusterVersion < clusterVersion) {
@@ -109,6 +114,7 @@ export function addedEntries(
     const wanted = isPartition ? log.settings : settings;
     controls.push({ control: "settings", settings: keepAll ? unlimited(wanted) : wanted });
   }
+
   return [
     // The new members replace those of the old cluster, if the log names any.
     ...(configuration === undefined ? [] : [membersEntry(members)]),
@@ -144,12 +150,14 @@ export function readerWarnings(plan: RestorePlan): readonly string[] {
       if (read === undefined) return kind === "group";
       return isGroup({ kind }) && next < read.firstOffset;
     });
+
     if (length === 0) return [];
     return (
       `the log ${name} has groups whose next records are not restored (${length}): ` +
       `see \`balsa group list${logSuffix(name)}\``
     );
   });
+
   return [...stoppedGroupWarnings(logs), ...cutOff, ...queueWarnings(logs)];
 }
 
@@ -165,6 +173,7 @@ export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readon
     const { activeBytes, end, manifest, segments } = contents;
     const inForce = logsOfTopic(logs, name).length > 1 ? settings : state.settings;
     const { retentionMs = Number.POSITIVE_INFINITY } = inForce ?? {};
+
     let bytes = 0;
     if (inForce !== undefined && deletes(inForce)) {
       for (const file of manifest?.files ?? []) {
@@ -176,6 +185,7 @@ export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readon
         bytes += at === segments.length - 1 ? activeBytes : file.bytes;
       }
     }
+
     if (bytes === 0 || end.offset === state.logStartOffset) return [];
     return (
       `${sizeText(bytes)} of the log ${name} are older than retention.ms ` +

@@ -57,12 +57,15 @@ export async function findBestCopy(
     const log = logOf(backup, id);
     return log === undefined ? [] : [{ backup, log }];
   });
+
   const found = await closestCopy(place, backups, copies, id, to);
   if (found === undefined || found instanceof FatalError || found.endsAtPoint) return found;
+
   const next = copies.find(({ log }) => !reaches(log, to));
   // A later copy of the default log cannot be used, because it would have a later catalogue.
   const hasCatalogue = id === DEFAULT_LOG.id && backups.some(({ logs }) => logs !== undefined);
   if (next === undefined || to === undefined || "offset" in to || hasCatalogue) return found;
+
   const compacted = await compactedAfter(place, next, found, to.timestamp).catch(corruptionOf);
   if (!(compacted instanceof FatalError)) return compacted ?? found;
   const { message } = compacted;
@@ -85,11 +88,13 @@ async function compactedAfter(
   const { settings, logStartOffset } = closest.state;
   const manifest = await readManifest(place, log);
   if (manifest === undefined || settings === undefined || !compacts(settings)) return undefined;
+
   const last = manifest.files.at(-1);
   // Compaction keeps the last record, unless it is an old tombstone.
   const hasLastRecord = last !== undefined && deletionsDroppedTo(manifest) < manifest.nextOffset;
   const isUnchanged = hasLastRecord && last.lastTimestamp <= timestamp;
   if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
+
   const part = await readCopy(place, log, { timestamp });
   const hasMoved = groupsOf(part).some(({ usedMs }) => usedMs > timestamp);
   const missing = [
@@ -113,6 +118,7 @@ async function closestCopy(
   const reaching = copies.filter(({ log }) => reaches(log, to));
   // A copy that begins exactly at an offset may include a trim that followed the last record.
   const spanning = reaching.filter(({ log }) => spansOffset(log, to));
+
   let corruption: FatalError | undefined;
   for (const copy of new Set([...spanning.toReversed(), ...reaching.toReversed(), ...copies])) {
     const read = await readCopy(place, copy.log, to).catch(corruptionOf);
@@ -120,21 +126,25 @@ async function closestCopy(
       corruption ??= read;
       continue;
     }
+
     const isLater = !reaching.includes(copy);
     const older = isLater ? [] : copies.slice(0, copies.indexOf(copy));
     const { part, used, earlier, fault } = await withBeginning(place, read, copy, older, to);
     const { contents } = part;
+
     // This copy has no records, so prefer an older one even though it ends early.
     if (earlier !== undefined && !hasRecords(part)) {
       const other = await readContents(place, earlier.log, to).catch(corruptionOf);
       if (fault !== undefined) corruption ??= new FatalError("corruption", fault);
       if (!(other instanceof FatalError)) continue;
     }
+
     const newer = backups.slice(backups.indexOf(copy.backup) + 1);
     const isCovered = !isLater && coversPoint(copy, contents, newer, to);
     const isQuiet = !isLater && !isCovered && stayedQuiet(contents, newer, id, to);
     const endsAtPoint = isCovered || isQuiet;
     const ended = isLater || endsAtPoint ? undefined : endedEarly(copy, newer, id, corruption);
+
     const beginsAtPoint = to !== undefined && "offset" in to && copy.log.start.offset === to.offset;
     const missing = [
       isLater ? laterText(copy, part) : undefined,
@@ -148,6 +158,7 @@ async function closestCopy(
     const cause = fault ?? (isLater ? corruption?.message : ended?.corruption);
     return { ...part, backups: used, endsAtPoint, isLater, isQuiet, missing, corruption: cause };
   }
+
   return corruption;
 }
 
@@ -225,6 +236,7 @@ async function withBeginning(
   let earlier: Copy | undefined;
   let fault: string | undefined;
   const used = [copy.backup];
+
   for (const one of [copy, ...older.toReversed()]) {
     const before = one.log;
     if (!lacksBeginning(part) || before.end.offset <= part.state.logStartOffset) break;
@@ -237,6 +249,7 @@ async function withBeginning(
         earlier ??= one;
         continue;
       }
+
       const joined = joinedCopy(before, log);
       part = { ...part, contents: await readContents(place, joined, to) };
       log = joined;
@@ -246,6 +259,7 @@ async function withBeginning(
       fault ??= message;
     }
   }
+
   return lacksBeginning(part)
     ? { part, used, earlier, fault }
     : { part, used, earlier: undefined, fault: undefined };
@@ -269,6 +283,7 @@ function coversPoint(
   if (to === undefined) return newer.length === 0;
   if ("offset" in to) return log.end.offset >= to.offset;
   if (end.index < log.end.index) return true;
+
   // The clock that dated the backup may have been ahead, so an entry must confirm it.
   const isConfirmed = logsOf(backup).some((one) => one.end.timestamp >= to.timestamp);
   return isConfirmed && (backup.clusterTime ?? backup.madeAt) > to.timestamp;
@@ -299,11 +314,13 @@ function endedEarly(
   if (corruption !== undefined) return { why: corruption.message, corruption: corruption.message };
   const [next] = newer;
   if (next === undefined) return { why: `they are newer than the backup ${backup.id}` };
+
   const failed = next.missing?.find((log) => log.id === id);
   if (failed !== undefined) {
     const why = `the backup ${next.id} could not copy them: ${failed.why}`;
     return { why, corruption: why };
   }
+
   const fate = logOf(next, id) === undefined ? "the log was deleted" : `${REMOVED} them`;
   return { why: `they are newer than the backup ${backup.id}, and ${fate} before the next one` };
 }

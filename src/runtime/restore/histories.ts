@@ -38,6 +38,7 @@ export async function historiesOf(
     for (const history of histories) if (await fits(place, backup, history)) own ??= history;
     own ??= { clusterId: backup.clusterId, backups: [], copies: new Map() };
     histories.add(own);
+
     own.backups.push(backup);
     for (const log of logsOf(backup)) {
       const [first = log] = own.copies.get(log.id) ?? [];
@@ -69,10 +70,12 @@ async function predates(
   { end }: BackupLog,
 ): Promise<boolean> {
   if (longer.start.index <= end.index || longer.start.timestamp >= end.timestamp) return false;
+
   const files = longer.files.filter(({ kind }) => kind === "checkpoint");
   const stored = await readStoredLog(fileSystem, folder, { ...longer, files }).catch(corruptionOf);
   // The commands report a corrupt copy themselves, and never let it replace an intact one.
   if (stored instanceof FatalError || stored.checkpoint === undefined) return false;
+
   const { periods = [] } = decodeStateImage(stored.checkpoint.state);
   return periods.every(({ index }) => index <= end.index);
 }

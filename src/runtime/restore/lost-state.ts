@@ -23,9 +23,11 @@ export async function lostStateOf(
   const firstOffset = firstOffsetOf(log);
   // A trim follows the snapshot that allows it, so a log that has the trim has the snapshot too.
   if (firstOffset <= log.state.logStartOffset) return undefined;
+
   const search = await findSavedState(uncutEntries(place, log), firstOffset);
   const { hasPieces, lastPiece } = search;
   if (lastPiece !== undefined && lastPiece.offset < log.contents.end.offset) return undefined;
+
   const what = stateLossText(search, firstOffset);
   if (what === undefined) return undefined;
   const later =
@@ -39,8 +41,10 @@ export async function lostStateOf(
 async function* uncutEntries(place: BackupPlace, log: PlannedLog): AsyncIterable<Frame> {
   const { backups, contents, id } = log;
   yield* entriesIn(place, contents, "all");
+
   const copy = backups.flatMap((backup) => logOf(backup, id) ?? []).at(-1);
   if (copy === undefined) return;
+
   try {
     const stored = await readStoredLog(place.fileSystem, place.folder, copy);
     const segments = stored.segments.filter(({ footer }) => footer.lastIndex > contents.end.index);

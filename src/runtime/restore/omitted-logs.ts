@@ -37,6 +37,7 @@ export async function omittedLogs(
 ): Promise<readonly MissingLog[]> {
   const log = logOf(backup, DEFAULT_LOG.id);
   if (log === undefined) return [];
+
   const { checkpoint, segments } = await readStoredLog(place.fileSystem, place.folder, log, found);
   let last = (checkpoint && decodeStateImage(checkpoint.state).catalogue) ?? EMPTY_CATALOGUE;
   let atTime = last;
@@ -46,6 +47,7 @@ export async function omittedLogs(
       if (timestamp <= createdBy) atTime = last;
     }
   }
+
   const { logs = [], missing = [], deleted = [] } = backup;
   const mentioned = new Set([...logs, ...missing].map(({ id }) => id).concat(deleted));
   const omitted = last.logs.filter(({ id }) => !mentioned.has(id) && findLog(atTime.logs, id));
@@ -58,6 +60,7 @@ async function changesOf(place: BackupPlace, segment: StoredSegment): Promise<re
   CHANGES.set(place, cache);
   const known = cache.get(segment.file.sha256);
   if (known !== undefined) return known;
+
   const changes: Change[] = [];
   for await (const frame of changesIn(place, { segments: [segment], end: endOf(segment.footer) })) {
     const control = checkControl(frame);
@@ -65,6 +68,7 @@ async function changesOf(place: BackupPlace, segment: StoredSegment): Promise<re
       changes.push({ control, timestamp: frame.header.timestamp });
     }
   }
+
   cache.set(segment.file.sha256, changes);
   return changes;
 }

@@ -64,11 +64,13 @@ export async function planPruning(
       `${unread.path}: ${unread.what}; next: delete this file if its backup is not needed`,
     );
   }
+
   const place = { fileSystem, folder, verified: new Map() };
   const why = whyNoNewest(folder, await historiesOf(place, backups));
   if (why !== undefined) {
     throw new FatalError("config", `${why}; nothing was deleted; next: ${SEPARATE_HISTORIES}`);
   }
+
   const chosen = keptOf(backups);
   const kept = new Set(chosen);
   const substitutes = new Substitutes(place, backups);
@@ -80,11 +82,13 @@ export async function planPruning(
       kept.add(other);
     }
   }
+
   const paths = await unusedPaths(fileSystem, folder, [...kept]);
   let bytes = 0;
   for (const path of paths) {
     bytes += await withFile(fileSystem, path, "read", (file) => file.size());
   }
+
   const going = backups.filter((backup) => !kept.has(backup));
   return { backups: going, files: paths.length, bytes, paths };
 }
@@ -108,13 +112,16 @@ class Substitutes {
   async of(backup: Backup): Promise<readonly Backup[]> {
     const faulty = await this.#faultyIn(backup);
     if (faulty.length === 0) return [];
+
     const older = this.#backups.slice(0, this.#backups.indexOf(backup));
     const complete = await this.#last(older, (ids) => ids.length === 0);
     const found = complete === undefined ? [] : [complete];
+
     for (const id of faulty) {
       const copies = older.filter((one) => logOf(one, id));
       const last = await this.#last(copies, (ids) => !ids.includes(id));
       found.push(...(last === undefined ? copies : [last]));
+
       // An incomplete copy after the last complete one may have newer records.
       const best = await findBestCopy(this.#place, [...older, backup], id, undefined);
       if (best !== undefined && !(best instanceof FatalError)) found.push(...best.backups);
@@ -136,6 +143,7 @@ class Substitutes {
   async #faultyIn(backup: Backup): Promise<readonly string[]> {
     const known = this.#faultyLogs.get(backup);
     if (known !== undefined) return known;
+
     const ids: string[] = [];
     for (const { id } of [DEFAULT_LOG, ...namedLogsOf([backup])]) {
       const log = logOf(backup, id);
@@ -143,12 +151,14 @@ class Substitutes {
         ids.push(id);
       }
     }
+
     // A log that seems younger than the backup counts too, so that no deletion relies on a clock.
     if (!ids.includes(DEFAULT_LOG.id)) {
       for (const { id } of await omittedLogs(this.#place, backup, undefined, this.#found)) {
         ids.push(id);
       }
     }
+
     this.#faultyLogs.set(backup, ids);
     return ids;
   }

@@ -40,6 +40,7 @@ export async function readCopy(
     checkpoint === undefined
       ? new LogState()
       : LogState.restore(decodeStateImage(checkpoint.state), position);
+
   observe?.(state);
   for await (const frame of changesIn(place, contents)) {
     state.apply(frame);

@@ -67,6 +67,7 @@ export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
       throw new FatalError("config", `${path} is not empty (${name}): nothing was changed`);
     }
   }
+
   const plan = await planRestore(options);
   const notes = [
     ...(keepAll ? [] : retentionWarnings(plan, wallMs)),
@@ -80,6 +81,7 @@ export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
         `which are not used; --backup ${other.id} restores the last one`,
     );
   }
+
   const lostState = options.to && (await lostStateOf(options, plan.logs[0]));
   const clusterId = dryRun ? undefined : await writeCluster(options, plan);
   return { ...plan, notes, lostState, clusterId };
@@ -94,6 +96,7 @@ async function writeCluster(options: RestoreOptions, plan: RestorePlan): Promise
   const founded = { clusterId, voters, formed: true, initialVersion: clusterVersion };
   const firstChain = plan.logs[0].contents.firstChain ?? initialChain(founded);
   const cluster = { ...founded, firstChain, clusterVersion, keepAll };
+
   for (const [at, { path }] of nodes.entries()) {
     await fileSystem.makeDirectory(path);
     const lock = await fileSystem.lock(path);
@@ -117,6 +120,7 @@ async function writeNode(
   const { fileSystem } = options;
   const { clusterVersion, keepAll: _keepAll, ...cluster } = made;
   const [main, ...named] = plan.logs;
+
   const descriptors = descriptorsOf(plan, made);
   const changes = catalogueChanges(plan, descriptors, made);
   // The default log may end before the upgrade that allowed named logs.
@@ -124,12 +128,14 @@ async function writeNode(
     changes.length > 0 && main.state.clusterVersion < clusterVersion
       ? [{ control: "version", version: clusterVersion }]
       : [];
+
   await restoreLog(options, main.contents, {
     path,
     cluster,
     clusterVersion,
     entries: [...[...upgrade, ...changes].map(controlEntry), ...addedEntries(plan, main, made, [])],
   });
+
   for (const [at, descriptor] of descriptors.entries()) {
     const log = named[at] as PlannedLog;
     const directory = namedLogPath(path, log.id);
@@ -142,6 +148,7 @@ async function writeNode(
     });
     await writeRecord(fileSystem, directory, IDENTITY_FORMAT, { ...node, ...founding });
   }
+
   const { created, logs } = changes.reduce(applyCatalogue, main.state.catalogue);
   const hasLogs = created > 0 || undefined;
   if (hasLogs) await writeRecord(fileSystem, path, LOG_LIST_FORMAT, readyList(created, logs));

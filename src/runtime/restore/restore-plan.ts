@@ -89,6 +89,7 @@ async function withOmissions(
   const newest = backups.at(-1) as Backup;
   const known = namedLogsOf(backups);
   if (known.length === namedLogsOf([newest]).length) return backups;
+
   const found = await omittedLogs(place, newest).catch(corruptionOf);
   // The plan reports a corrupt default log if it needs that copy.
   const omitted = found instanceof FatalError ? [] : found.filter(({ id }) => findLog(known, id));
@@ -144,15 +145,18 @@ class Planner {
     this.#uncut = await this.#findUncut(chosen);
     const main = await this.#planDefault(chosen);
     const { catalogue } = main.state;
+
     const inBackups = namedLogsOf(this.#request.backups);
     const planned = new Map<LogId, PlannedLog | undefined>();
     for (const log of inBackups) planned.set(log.id, await this.#planNamed(log, main, chosen));
+
     const all = [...inBackups, ...catalogue.logs.filter(({ id }) => !planned.has(id))];
     const topics = topicsOverTime(all).map((topic) => this.#wholeTopic(topic, planned, chosen));
     const kept = this.#withOwnNames(topics, chosen);
     for (const log of catalogue.logs) {
       if (!kept.some(({ id }) => id === log.id)) this.#leaveOut(log, NOT_IN_BACKUP);
     }
+
     const logs = [main, ...kept] as const;
     this.#refuseUnlessUseful(logs, chosen);
     return { logs, leftOut: [...this.#leftOut.values()].sort(byCreation) };
@@ -165,10 +169,12 @@ class Planner {
   async #chosenLog(): Promise<Chosen | undefined> {
     const { backups, log: name, to } = this.#request;
     if (to === undefined || this.#time !== undefined) return undefined;
+
     const named = topicsOverTime(namedLogsOf(backups)).flatMap((topic) => {
       const log = topic.find((one) => one.name === name);
       return log === undefined ? [] : { ...log, ofTopic: topic.map(({ id }) => id) };
     });
+
     for (const log of named.length > 1 && "timestamp" in to ? named.toReversed() : []) {
       for (const id of log.ofTopic) {
         const found = await findBestCopy(this.#request, backups, id, to);
@@ -177,6 +183,7 @@ class Planner {
         }
       }
     }
+
     if (named.length === 0 && name !== undefined && name !== DEFAULT_LOG.name) {
       throw new FatalError(
         "config",
@@ -203,6 +210,7 @@ class Planner {
     if (isNamed && typeof found !== "string" && hasDeleted(found.state.catalogue, chosen.id)) {
       found = await this.#beforeDeletionOf(chosen, found);
     }
+
     const log = { ...DEFAULT_LOG, isYounger: false, settings: DEFAULT_LOG_SETTINGS };
     if (typeof found === "string") {
       return { ...log, ...emptyCopy(), missing: [`all its records: ${found}`], corruption: found };
@@ -221,6 +229,7 @@ class Planner {
     const usable = point === undefined ? backups.slice(0, last + 1) : backups;
     const found = await this.#find(usable, DEFAULT_LOG, point);
     if (typeof found === "string") return found;
+
     const lost = lostChanges(found, whole, ofTopic).map(
       (what) => `${what}: it must end before the deletion of the log ${name}`,
     );
@@ -244,6 +253,7 @@ class Planner {
       else if (main.isLater) this.#leaveOut(log, DELETED_LATER);
       return undefined;
     }
+
     const found = await this.#find(
       backups,
       log,
@@ -256,6 +266,7 @@ class Planner {
       if (isCurrent || !isUnborn) this.#leaveOut(log, found, true);
       return undefined;
     }
+
     const isEmpty = found.contents.end.index === 0;
     const isYounger = this.#time !== undefined && (isEmpty || (isUnborn && found.isLater));
     const settings = isYounger || isEmpty ? await this.#firstSettings(log, found) : undefined;
@@ -300,6 +311,7 @@ class Planner {
   ): readonly PlannedLog[] {
     const found = topic.flatMap(({ id }) => planned.get(id) ?? []);
     if (found.every(({ id, isYounger }) => isYounger && !this.#current.has(id))) return [];
+
     const all = this.#mayBeNewest(found, chosen).map((log) => log.settings);
     const settings = all.reduce((own, other) =>
       areSameSettings(own, other) ? own : widestRetention(own, other),
@@ -320,6 +332,7 @@ class Planner {
       (log) => log.contents.end.index > 0 && !this.#endsLate(log, chosen),
     );
     const usable = timely.length > 0 ? timely : whole;
+
     // The others follow partition 0 with a delay, so it decides up to the end of its copy.
     const first = usable.find(({ name }) => name === topicOf(name));
     if (first !== undefined && this.#endsOnTime(first, chosen)) return [first];
@@ -372,6 +385,7 @@ class Planner {
       logs.some(({ id }) => id === chosen?.id) ? 0 : logs.every((log) => log.isYounger) ? 2 : 1;
     const isEarly = clusterVersionOf(this.#request.backups) < SINCE_VERSION.partitions;
     const limit = isEarly ? MAX_EARLY_LOGS : MAX_LOGS;
+
     const kept: PlannedLog[] = [];
     for (const logs of topics.toReversed().sort((one, other) => rank(one) - rank(other))) {
       const other = kept.find(({ name }) => name === logs[0]?.name);
@@ -398,12 +412,14 @@ class Planner {
     // A named log may be restored to a point before its first record.
     const isBeforeRecords = (log: PlannedLog) => !log.isLater && log.backups.length > 0;
     if (asked.some((log) => reachesPoint(log) || (chosen?.id && isBeforeRecords(log)))) return;
+
     const [log = this.#leftOut.get(chosen?.id ?? DEFAULT_LOG.id)] = asked;
     if (log === undefined || "why" in log || log.backups[0] === undefined) {
       const why = log !== undefined && "why" in log ? log.why : (log ?? logs[0]).corruption;
       const message = `the log ${log?.name} cannot be restored: ${why}`;
       throw new FatalError(this.#corruption === undefined ? "config" : "corruption", message);
     }
+
     const { offset, timestamp } = log.contents.start;
     const since = timestamp === 0 ? "after that point" : timeText(timestamp);
     throw new FatalError(

@@ -80,6 +80,7 @@ async function derivedLogStart(
   const first = heldFrom(beginning);
   // Only a trim moves the start of the compacted files.
   if (first === 0 || beginning.manifest !== undefined) return first;
+
   let movesRecords = false;
   const { state } = await readCopy(place, log, undefined, ({ remote, settings }) => {
     movesRecords ||= remote !== undefined || (settings !== undefined && compacts(settings));

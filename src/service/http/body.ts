@@ -88,6 +88,7 @@ class Inflater implements Disposable {
       yield* this.#partsUntil(() => isTaken);
       if (zlib.bytesWritten < received) throw undecodable("other bytes follow its end");
     }
+
     zlib.end();
     yield* this.#partsUntil(() => zlib.readableEnded);
   }

@@ -22,6 +22,7 @@ export function advertiseCertifiedAddress(
   const ip = hostOf(listening);
   const stopped = new AbortController();
   let cancel: Cancel | undefined;
+
   const choose = async (): Promise<string> => {
     if (tls.certificate?.checkIP(ip)) return listening;
 
@@ -35,10 +36,12 @@ export function advertiseCertifiedAddress(
     }
     return listening;
   };
+
   const check = async (): Promise<void> => {
     http.address = await choose().catch(() => http.address ?? listening);
     if (!stopped.signal.aborted) cancel = backgroundScheduler.after(RECHECK_MS, () => void check());
   };
+
   if (isIP(ip) > 0 && !isWildcardAddress(listening)) void check();
   return () => {
     stopped.abort();

@@ -102,6 +102,7 @@ export class RecordOutput {
 
   #beat(scheduler: Scheduler): void {
     if (this.#signal.aborted) return;
+
     let cancel: Cancel;
     const beatLater = (): void => {
       cancel = scheduler.after(HEARTBEAT_MS, () => {
@@ -111,6 +112,7 @@ export class RecordOutput {
         beatLater();
       });
     };
+
     beatLater();
     this.#signal.addEventListener("abort", () => cancel(), { once: true });
   }

@@ -35,14 +35,17 @@ export function queryOf(request: IncomingMessage): Query {
   const [last, logId] = headers["last-event-id"]?.toString().split("@") ?? [];
   const key = keyIn(query);
   const from = positionIn(query.get("from") ?? "start", last, key !== undefined);
+
   const limit = Number(query.get("limit") ?? Number.POSITIVE_INFINITY);
   if (!(limit > 0) || (query.has("limit") && !Number.isSafeInteger(limit))) {
     throw invalid(`limit: "${query.get("limit")}" is not a number of records`, "limit=100");
   }
+
   const consistency = query.get("consistency") ?? "linearizable";
   if (consistency !== "linearizable" && consistency !== "local") {
     throw invalid(`consistency: "${consistency}" is not known`, "linearizable, or local");
   }
+
   const to = endIn(query.get("to"));
   const startMs = timeIn(query.get("from"));
   const warning = zoneWarning(query);
@@ -139,6 +142,7 @@ function objectsIn(query: URLSearchParams): AppendQuery["objects"] {
   const format = query.get("format");
   const keyField = query.get(KEY_FIELD) ?? undefined;
   if (format === null && keyField === undefined) return undefined;
+
   if (format !== null && format !== "objects") {
     throw invalid(
       `format: "${format}" is not known`,
@@ -161,12 +165,14 @@ function keyIn(query: URLSearchParams): Buffer | undefined {
 
 function conditionIn(query: URLSearchParams): Condition | undefined {
   if (!query.has(NEXT_OFFSET) && !query.has(LAST_KEY_OFFSET)) return undefined;
+
   const offsetIn = (name: string, hint: string): number | undefined => {
     const text = query.get(name);
     if (text === null) return undefined;
     if (/^\d{1,15}$/.test(text)) return Number(text);
     throw invalid(`${name}: "${text}" is not an offset`, hint);
   };
+
   const expectNextOffset = offsetIn(NEXT_OFFSET, "give the offset that the first record must get");
   if (query.get(LAST_KEY_OFFSET) === "none") return { expectNextOffset, expectNoKey: true };
   const hint = "give the offset of the key's newest record, or none for a key without records";
@@ -189,6 +195,7 @@ export function parametersOf(
       throw invalid(`${escaped} in the address is not UTF-8`, "ü is %C3%BC, and % is %25");
     }
   }
+
   const given = new URLSearchParams(query);
   for (const name of new Set(given.keys())) {
     if (name === "log") {

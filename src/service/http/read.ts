@@ -79,6 +79,7 @@ class HttpRead {
     this.#response = response;
     this.#query = queryOf(request);
     this.#follows = follows;
+
     this.#signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     const reset = () => context.calls.abort(this.#signal, TOO_SLOW);
     this.#share = context.readers.shareOf({ ...cancellable(response), reset });
@@ -104,6 +105,7 @@ class HttpRead {
     const ignored = ignoredBody(this.#request.headers);
     const warnings = [ignored, warning, unread].filter(Boolean).join("; ");
     if (warnings !== "") this.#response.setHeader("balsa-warning", warnings);
+
     if (this.#follows && consistency === "linearizable") calls.needLeader(this.#signal);
     const start = await this.#findStart();
     if (!this.#follows && start.from > start.highWatermark) {
@@ -113,12 +115,14 @@ class HttpRead {
         { hint: "an event stream waits for it: -H 'Accept: text/event-stream'" },
       );
     }
+
     if (!this.#follows) this.#end = Math.min(this.#end, start.highWatermark);
     this.#position = start.from;
     // A browser's `EventSource` reconnects whenever a stream ends. Status 204 tells it to stop.
     if (this.#follows && isResumed && start.from >= this.#end) {
       return void this.#response.writeHead(204, SAFE_HEADERS).end();
     }
+
     while (this.#follows && this.#endMs !== undefined) {
       // A timer ends the stream at the time `to`, because the log may never get a later record that
       // would end it.
@@ -141,6 +145,7 @@ class HttpRead {
     const from = start.first[0]?.offset ?? start.from;
     const pages = this.#pages(start, signal);
     const holds = needsLength(this.#request) && meetsConditions(this.#request);
+
     for await (const records of holds ? this.#holdBack(pages, from) : pages) {
       if (!response.headersSent) {
         const isWanted = meetsConditions(this.#request);
@@ -148,6 +153,7 @@ class HttpRead {
         else this.#output.begin(from);
         if (!isWanted || this.#request.method === "HEAD") break;
       }
+
       const skips = key !== undefined || this.#startMs !== undefined || to !== undefined;
       await this.#output.write(records, skips ? Math.min(this.#position, this.#end) : undefined);
       if (this.#left > 0 && this.#position >= this.#end) this.#output.writePosition();
@@ -163,6 +169,7 @@ class HttpRead {
     const [output, share] = [this.#output, this.#share];
     const { readers } = this.#context;
     const held: Buffer[] = [];
+
     const release = async (length?: number): Promise<void> => {
       output.begin(from, length);
       for (let text = held.shift(); text !== undefined; text = held.shift()) {
@@ -170,6 +177,7 @@ class HttpRead {
         share.sent(text.length);
       }
     };
+
     try {
       for await (const records of pages) {
         if (this.#response.headersSent) yield records;
@@ -197,10 +205,12 @@ class HttpRead {
       if (wanted === "start" && from > 0 && message.keyIndexed === true) {
         throw lostBeginning(from, `from=${from}`);
       }
+
       // The headers are not sent before the first record, so that an error can still set the
       // status.
       const hasNone = message.records.length === 0;
       if (hasNone && message.nextOffset < Math.min(highWatermark, this.#end)) continue;
+
       const records = [...first.splice(0), ...this.#select(message)].slice(0, this.#left);
       this.#left -= records.length;
       this.#position = message.nextOffset;
@@ -230,6 +240,7 @@ class HttpRead {
     const nowMs = this.#context.clock.wallMs();
     const ends = await reader.offsets(consistency, { signal: this.#signal });
     if (to === undefined) return ends;
+
     if ("offset" in to) this.#end = to.offset;
     else {
       const offset = await reader.offsetAtTime(to.timestamp);
@@ -246,11 +257,13 @@ class HttpRead {
     if (wanted === "newest" && to === undefined) {
       return startAtNewest(context, key as Buffer, consistency, signal);
     }
+
     const { reader } = context.log.replica();
     const { logStartOffset, highWatermark } = await this.#findEnd();
     const at = (from: number): ReadStart => ({ first: [], from, highWatermark });
     if (wanted === "start") return at(logStartOffset);
     if (wanted === "end") return at(highWatermark);
+
     const place = wanted === "newest" ? { last: 1 } : wanted;
     if ("offset" in place) return at(place.offset);
     if ("timestamp" in place) {
@@ -258,6 +271,7 @@ class HttpRead {
       const offset = await reader.offsetAtTime(place.timestamp);
       return at(Math.min(offset, highWatermark));
     }
+
     if (key === undefined) return at(Math.max(logStartOffset, highWatermark - place.last));
     const end = Math.max(logStartOffset, Math.min(this.#end, highWatermark));
     return at(

@@ -167,9 +167,11 @@ export class HttpRecords {
       if (method === "OPTIONS") {
         return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
       }
+
       const call = this.#admit(exchange, connection);
       await this.#options.takeTurn();
       const context = await this.#contextOf(exchange, call);
+
       const query = method === "POST" ? appendQueryOf(request) : undefined;
       const rights = this.#options.access?.rightsOf(call);
       const upload = query && new Upload({ context, pending, rights }, headers, query);
@@ -177,6 +179,7 @@ export class HttpRecords {
       const isByCertificate = connection.caller?.name !== undefined && !headers.authorization;
       const isRelayable = !isByCertificate;
       exchange = { ...exchange, context, upload, isRelayable };
+
       if (upload === undefined) {
         await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
       } else await this.#append(exchange, context, upload);
@@ -199,6 +202,7 @@ export class HttpRecords {
     const cluster = request.headers[CLUSTER_ID_KEY]?.toString();
     const mismatch = cluster && clusterMismatch(context.log.status().clusterId, cluster);
     if (mismatch) throw mismatch;
+
     const rights = access?.rightsOf(call);
     const consistency = query?.consistency ?? "linearizable";
     const expected = [query?.logId, request.headers[LOG_ID_KEY]];
@@ -208,6 +212,7 @@ export class HttpRecords {
     if (isOther() && consistency === "local") {
       id = await idOfLog(context.node, log, "linearizable", { rights });
     }
+
     if (isOther() && id === DEFAULT_LOG.id) {
       throw new LogError("LOG_NOT_FOUND", "the request has the id of a named log", {
         hint: "/records is the default log; a named one is at /logs/NAME/records",
@@ -217,6 +222,7 @@ export class HttpRecords {
       const { hint, message } = deletedLog(log);
       throw new LogError("LOG_NOT_FOUND", `${message}, or the id is another log's`, { hint });
     }
+
     if (id !== DEFAULT_LOG.id) response.setHeader(LOG_ID_KEY, id);
     return logs.contextOf(id);
   }
@@ -231,6 +237,7 @@ export class HttpRecords {
         hint: "records are not for pages of other sites; ask the node by its address",
       });
     }
+
     const { Append, Tail } = logService();
     const call = {
       path: (method === "POST" ? Append : Tail).path,
@@ -241,12 +248,14 @@ export class HttpRecords {
     };
     const refusal = access?.refusal(call, log);
     if (refusal !== undefined) throw this.#withChallenge(refusal, call);
+
     if ([...this.#open.values()].filter(({ kind }) => kind === call.kind).length >= maxRequests) {
       this.#options.refused.busy++;
       throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} ${call.kind} already`, {
         hint: "send again a little later, or to another node",
       });
     }
+
     this.#open.set(response, call);
     response.once("close", () => this.#open.delete(response));
     connection.socket.setNoDelay(true);
@@ -286,6 +295,7 @@ export class HttpRecords {
     const { request, response } = exchange;
     const warning = await otherPartitions(context, request.url, "writes to");
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
+
     const leaderId = leaderIn(context.log.status());
     if (leaderId !== undefined && leaderId !== context.log.nodeId) {
       using relay = await this.#connectToLeader(exchange, context, leaderId);
@@ -293,10 +303,12 @@ export class HttpRecords {
       // A follower refuses early, before the client sends megabytes to the wrong node.
       throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
     }
+
     const decode = bodyDecoder(request.headers["content-encoding"]);
     // For an append, this throws if the conditions are not met.
     meetsConditions(request);
     await upload.open();
+
     if (awaitsContinue(request)) response.writeContinue();
     await upload.append(decode(this.#chunksOf(exchange)));
     this.#answer(request, response, 200, upload.written);
@@ -354,6 +366,7 @@ export class HttpRecords {
     const silent = new LogError("TIMEOUT", "the rest of the request did not come", { outcome });
     const end = () => void this.#refuse(exchange, silent);
     const watch = () => scheduler.after(MAX_SILENCE_MS, end);
+
     let cancel = watch();
     try {
       for await (const chunk of request.iterator({ destroyOnReturn: false })) {
@@ -367,6 +380,7 @@ export class HttpRecords {
     } finally {
       cancel();
     }
+
     // Data that arrives after the response was sent must not be appended.
     if (response.headersSent) throw silent;
   }
@@ -381,6 +395,7 @@ export class HttpRecords {
     if (response.headersSent && error.code === "CORRUPT") return abortResponse(response);
     // If the response has begun, destroying it shows the client that it is incomplete.
     if (response.headersSent || response.destroyed) return void response.destroy();
+
     const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
     const shown = errorAbout(named, error);
     const { code, outcome, retryable, hint = HINTS[code] } = shown;
@@ -388,6 +403,7 @@ export class HttpRecords {
     const written = upload?.written ?? (request.method === "POST" ? { records: 0 } : {});
     const facts = { outcome, actualOffset: error.actualOffset, ...written };
     const answer = { code, message, hint: hint && withLogFlag(hint, named), ...facts };
+
     if (upload !== undefined && !upload.mayRepeat(outcome)) {
       const next = outcome === "unknown" ? "the next may be: read the log first" : "send the rest";
       const done = `${upload.written.records} records are appended; ${next}`;
@@ -395,6 +411,7 @@ export class HttpRecords {
       const status = upload.isOfShipper && isTemporary ? INTERRUPTED : CONFLICT;
       return this.#answer(request, response, status, { ...answer, hint: done });
     }
+
     const isClosed =
       code === "UNAVAILABLE" &&
       exchange.request.method !== "POST" &&
@@ -409,6 +426,7 @@ export class HttpRecords {
       const follow = `send it to ${location}; curl -L does so`;
       return this.#answer(request, response, 307, { ...answer, hint: follow });
     }
+
     const { status, headers } =
       error instanceof HttpError ? error : { status: STATUS_OF_CODE[code], headers: {} };
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
@@ -432,6 +450,7 @@ export class HttpRecords {
       "content-length": Buffer.byteLength(text),
     });
     if (request.complete) return void response.end(text);
+
     // The client is still sending. Closing the connection now could lose the response.
     response.write(text);
     request.once("end", () => response.end()).resume();

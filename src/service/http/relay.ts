@@ -70,6 +70,7 @@ export class Relay implements Disposable {
         hint: "give the nodes certificates",
       });
     }
+
     const passed = Object.entries(headers).filter(([name]) => !OWN_HEADERS.test(name));
     // Without TLS, a leader of release 0.7 refuses the name of its peer host.
     if (tls === undefined) passed.push(["host", advertised ?? host]);
@@ -113,6 +114,7 @@ export class Relay implements Disposable {
   async send(chunks: AsyncIterable<Buffer>): Promise<LeaderAnswer> {
     const outgoing = this.#outgoing;
     const wait = <T>(step: Promise<T>) => this.#awaitLeader(step, LEADER_SILENCE_MS, "unknown");
+
     let isAnswered = false;
     void this.#answer.then(() => (isAnswered = true));
     for await (const chunk of chunks) {
@@ -121,6 +123,7 @@ export class Relay implements Disposable {
     }
     // The end of a body that is incomplete must never reach the leader.
     if (!isAnswered) outgoing.end();
+
     const answer = await wait(this.#answer);
     const body = (await wait(json(answer))) as object;
     const status = answer.statusCode ?? 0;

@@ -72,6 +72,7 @@ export async function startHttp(
   const connectionOf = new WeakMap<Socket, Connection>();
   const arrivals = new Arrivals();
   const refused = { busy: 0 };
+
   const records = new HttpRecords({
     ...log,
     scheduler,
@@ -82,6 +83,7 @@ export async function startHttp(
     takeTurn: () => arrivals.settled(),
     refused,
   });
+
   const serve = (request: IncomingMessage, response: ServerResponse) => {
     // An error in one response must end only that response.
     response.on("error", () => response.destroy());
@@ -92,11 +94,13 @@ export async function startHttp(
       void pageOf(node, request).then((page) => send(request, response, page));
     } else void records.serve(request, response, connection, name);
   };
+
   const server = createServer(serve).on("checkContinue", serve);
   server.on("checkExpectation", (request, response) =>
     send(request, response, text(417, "the only expectation that is met here is 100-continue")),
   );
   server.maxRequestsPerSocket = 1;
+
   const emit = (connection: Connection, socket: Socket) => {
     connectionOf.set(socket, connection);
     server.emit("connection", socket);
@@ -118,6 +122,7 @@ export async function startHttp(
     allowHalfOpen: true,
     backlog: MAX_WAITING_CONNECTIONS,
   });
+
   log.context.http.address = port.address;
   const stopAdvertising = tls && advertiseCertifiedAddress(log.context, port.address, tls);
   return {
@@ -189,6 +194,7 @@ async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage
   if (!PAGE_METHODS.includes(method)) {
     return text(405, `this page is only read; records are appended at ${RECORDS.join(" and ")}`);
   }
+
   try {
     return await page(node);
   } catch (thrown) {

@@ -99,11 +99,13 @@ export class Upload {
         hint: "send the file itself as the body: curl --data-binary @FILE, not -F",
       });
     }
+
     const charset = parameters.get("charset") ?? "utf-8";
     this.#handlers = handlers;
     this.#isForm = type === FORM_TYPE;
     this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
     this.#warnings = new Set(ignoredHeaders(headers));
+
     if (query.objects !== undefined) this.#json = new JsonObjects(query.objects.keyField);
     else if (/json/i.test(contentType)) this.#json = new JsonRecords(OBJECTS_PARAMETER);
     if (this.#json !== undefined && query.key !== undefined) {
@@ -112,10 +114,12 @@ export class Upload {
         'write {"key":…,"value":…} in each line, or send the values with Content-Type: text/plain',
       );
     }
+
     this.#name = query.producer;
     this.#key = query.key;
     this.#runAtMs = runAtIn(headers, handlers.context.clock.wallMs());
     this.#condition = query.condition;
+
     const maxBytes = this.#json === undefined ? MAX_RECORD_BYTES : MAX_JSON_LINE_BYTES;
     const refuse = (lineNumber: number, beginning: Buffer): never => {
       const message = `line ${lineNumber} has more than ${maxBytes} bytes`;
@@ -138,6 +142,7 @@ export class Upload {
     // The warnings describe stored records. If there are none, they would only distract from the
     // error.
     if (this.#written.records === 0) return this.#written;
+
     const warnings = [this.#written.warning, ofFields, this.#marks.warning, ...this.#warnings];
     const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
     return {
@@ -181,6 +186,7 @@ export class Upload {
     if (last !== undefined && this.#lines === 0) this.#takeWhole(last);
     else if (last !== undefined) this.#take(last);
     if (this.#batch.length > 0) await this.#send();
+
     const beyondInput = (this.#producer?.next ?? 0) - this.#records;
     const warning =
       "the log knows more lines under this name, so nothing was appended; " +
@@ -188,6 +194,7 @@ export class Upload {
     if (this.#records > 0 && beyondInput > 0) {
       this.#written = { ...this.#written, beyondInput, warning };
     }
+
     // A shipper that has nothing to send may send an empty array.
     if (
       this.#records > 0 ||
@@ -224,15 +231,18 @@ export class Upload {
       this.#splitter instanceof ObjectSplitter ? this.#splitter.place : `line ${this.#lines}`;
     const record = this.#recordIn(line, place);
     if (record === undefined) return false;
+
     if (this.#records++ < (this.#producer?.next ?? 0)) {
       this.#written = { records: this.#records, duplicates: this.#records };
       return false;
     }
+
     const size = recordSize(record);
     if (size > MAX_RECORD_BYTES) {
       throw tooLarge(`${place} makes a record of ${size} bytes; the limit is ${MAX_RECORD_BYTES}`);
     }
     if (this.#condition !== undefined) this.#checkOneBatch();
+
     this.#batch.push(record);
     this.#batchBytes += size;
     return this.#isFull && this.#condition === undefined;
@@ -264,6 +274,7 @@ export class Upload {
       const input = this.#json.read(line, place);
       return input && withRunAt(batchRecordOf(input), this.#runAtMs);
     }
+
     this.#marks.note(line);
     const charset = this.#otherCharset;
     // Some clients declare Latin-1 for all text, which makes no difference if the text is ASCII.
@@ -283,6 +294,7 @@ export class Upload {
     if ((expectLastKeyOffset ?? expectNoKey) !== undefined) {
       checkKeyCondition(this.#batch, expectLastKeyOffset ?? null);
     }
+
     const batch = encodeRecordBatch(this.#batch);
     this.#batch = [];
     this.#batchBytes = 0;
@@ -294,6 +306,7 @@ export class Upload {
       producerEpoch: this.#producer?.epoch ?? 0,
       producerSequence: this.#producer === undefined ? 0 : this.#records - recordCount,
     };
+
     const { offset } = await append(context, pending, request, { rights });
     const { firstOffset = offset } = this.#written;
     const lastOffset = offset + recordCount - 1;

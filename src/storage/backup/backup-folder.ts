@@ -196,6 +196,7 @@ export async function prepareFolder(fileSystem: FileSystem, folder: string): Pro
       `${folder} is not a backup folder (it has ${other}): choose an empty or a new one`,
     );
   }
+
   await fileSystem.makeDirectory(files);
   for (const name of (await fileSystem.list(files)) ?? []) {
     if (name.endsWith(UNFINISHED) && isStoredName(name)) await fileSystem.unlink(join(files, name));
@@ -217,11 +218,13 @@ export async function storeFile(
   const path = storedPath(folder, file);
   const unfinished = `${path}${UNFINISHED}`;
   await removeIfPresent(fileSystem, unfinished);
+
   const fault = await withFile(fileSystem, unfinished, "create", async (into) => {
     await write(into);
     await into.sync();
     return faultIn(into);
   });
+
   if (fault === undefined) await fileSystem.rename(unfinished, path);
   else await fileSystem.unlink(unfinished);
   return fault;
@@ -234,8 +237,10 @@ export async function writeBackup(
   backup: Backup,
 ): Promise<void> {
   await fileSystem.syncDirectory(join(folder, FILES));
+
   const body = { version: versionOf(backup), ...backup };
   const text = `${JSON.stringify({ sha256: shaOf(body), backup: body }, undefined, 1)}\n`;
+
   const path = backupPath(folder, backup.id);
   await removeIfPresent(fileSystem, `${path}${UNFINISHED}`);
   await replaceFile(fileSystem, path, `${path}${UNFINISHED}`, (file) =>
@@ -257,17 +262,20 @@ function versionOf({ logs, missing }: Backup): number {
 export async function listBackups(fileSystem: FileSystem, folder: string): Promise<BackupList> {
   const names = await fileSystem.list(folder);
   if (names === undefined) throw ioError("read", folder, "ENOENT");
+
   const backups: Backup[] = [];
   const corrupt: { path: string; what: string }[] = [];
   for (const name of names) {
     const [, id] = BACKUP_NAME.exec(name) ?? [];
     if (id === undefined) continue;
+
     const path = join(folder, name);
     const found = decodeBackup(await readWhole(fileSystem, path));
     if (typeof found === "string") corrupt.push({ path, what: found });
     else if (found.id !== id) corrupt.push({ path, what: `it is the backup ${found.id}` });
     else backups.push(found);
   }
+
   return { backups: oldestFirst(backups), corrupt };
 }
 
@@ -282,12 +290,14 @@ function oldestFirst(backups: readonly Backup[]): readonly Backup[] {
   const copiesLeft = new Map(
     groupByKey(copies, ({ id }) => id).map((all) => [all[0].id, new Set(all)]),
   );
+
   const isShortest = ({ end, id }: BackupLog & NamedLog): boolean => {
     const [shortest] = copiesLeft.get(id) ?? [];
     return end.index === shortest?.end.index;
   };
   const isNext = ({ end, logs = [] }: Backup): boolean =>
     end.index === left[0]?.end.index && logs.every(isShortest);
+
   const ordered: Backup[] = [];
   while (left.length > 0) {
     ordered.push(...left.splice(Math.max(0, left.findIndex(isNext)), 1));
@@ -320,21 +330,26 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   } catch {
     return "it is not JSON";
   }
+
   const { sha256, backup } = isPlainObject(content) ? content : {};
   if (!isPlainObject(backup) || sha256 !== shaOf(backup)) return "its SHA-256 does not match";
+
   const { version, id, madeAt, clusterId, clusterVersion, logs, missing, deleted } = backup;
   if (!isCount(version) || version < FIRST_VERSION || version > VERSION_WITH_TOPICS) {
     return "a version that is not known here";
   }
   if (!isText(id) || !isText(clusterId)) return "a name is missing";
   if (!isCount(madeAt) || !isCount(clusterVersion)) return "a number is missing";
+
   const log = logIn(backup);
   if (typeof log === "string") return log;
+
   const hasDeleted = Array.isArray(deleted) && deleted.every(isLogId);
   const { clusterTime } = backup;
   const times = { madeAt, ...(isCount(clusterTime) && { clusterTime }) };
   const found = { id, ...times, clusterId, clusterVersion, ...log, ...(hasDeleted && { deleted }) };
   if (version === FIRST_VERSION) return found;
+
   const named = namedLogsIn(logs);
   if (typeof named === "string") return named;
   if (version !== VERSION_INCOMPLETE && missing === undefined) return { ...found, logs: named };
@@ -371,6 +386,7 @@ function logIn(fields: JsonFields): BackupLog | string {
   if (!isCount(newBytes)) return "a number is missing";
   if (start === undefined || end === undefined) return "a position is missing";
   if (!Array.isArray(files) || !files.every(isBackupFile)) return "it lists a file that no log has";
+
   return {
     nodeId,
     start,

@@ -27,7 +27,9 @@ export async function faultInFile(
   if (size !== expected.bytes) {
     return { byte: Math.min(size, expected.bytes), what: `${size} of ${expected.bytes} bytes` };
   }
+
   if (expected.kind === "segment") return faultInSegment(file, expected);
+
   const hash = createHash("sha256");
   await hashOfFile(file, 0, size, hash);
   if (hash.digest("hex") === expected.sha256) return undefined;
@@ -39,6 +41,7 @@ async function faultInSegment(file: File, expected: BackupFile): Promise<FileFau
   if (!isFooterOf(footer, expected)) {
     return { byte: undefined, what: "its footer is corrupt, or that of another segment" };
   }
+
   const digest = new SegmentDigest();
   const piece = new Uint8Array(Math.min(BLOCK_BYTES * 16, footer.frameBytes));
   while (digest.length < footer.frameBytes) {
@@ -46,8 +49,10 @@ async function faultInSegment(file: File, expected: BackupFile): Promise<FileFau
     await file.read(wanted, digest.length);
     digest.update(wanted);
   }
+
   const { sha256, blockCrcs } = digest.finish();
   if (Buffer.compare(sha256, footer.sha256) === 0) return undefined;
+
   const block = Math.max(
     0,
     blockCrcs.findIndex((crc, at) => crc !== footer.blockCrcs[at]),
@@ -93,17 +98,20 @@ export async function readStoredLog(
   const segments: StoredSegment[] = [];
   let checkpoint: Checkpoint | undefined;
   let expected: Parameters<typeof continues>[1] | undefined;
+
   for (const file of files) {
     const path = storedPath(folder, file);
     // The path is not enough, because each backup's own size and hash must be checked.
     const key = `${file.name} ${file.bytes} ${file.sha256}`;
     if (!found.has(key)) found.set(key, await findFile(fileSystem, path, file));
+
     if (file.kind === "checkpoint") {
       const decoded = decodeCheckpoint(await readWhole(fileSystem, path));
       if (decoded.kind !== "valid") throw corrupt(path, "the checkpoint is corrupt");
       checkpoint = decoded.checkpoint;
       expected = startBehind(checkpoint.start);
     }
+
     const footer = found.get(key);
     if (footer === undefined) continue;
     const begins = expected === undefined ? footer.firstIndex === 1 : continues(footer, expected);
@@ -111,6 +119,7 @@ export async function readStoredLog(
     expected = startAfter(footer);
     segments.push({ file, footer });
   }
+
   return { checkpoint, segments };
 }
 

@@ -82,6 +82,7 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
   const { name = DEFAULT_LOG_NAME, notes, sources } = options;
   const stored = new Map<string, number>();
   let failure: FatalError | LogError | undefined;
+
   for (const source of sources) {
     try {
       const others = sources.filter((other) => other !== source);
@@ -92,6 +93,7 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
       return copied;
     } catch (thrown) {
       if (failure === undefined && !isFaultOfLog(thrown)) throw thrown;
+
       // All nodes have the same segments, and each node has been asked for this one.
       if (thrown instanceof FileGone && thrown.file.kind === "segment") {
         throw await missingSegment(source, thrown.file.index);
@@ -100,6 +102,7 @@ export async function copyLog(options: CopyOptions): Promise<BackupLog | undefin
       else unlessUnavailable(thrown);
     }
   }
+
   assert(failure !== undefined, "the first node was either copied or has failed");
   throw failure;
 }
@@ -176,15 +179,19 @@ class Copy {
     const [{ nodeId, rolledAt = 1 }] = sources;
     const lacking = (what: string): LogError =>
       new LogError("UNAVAILABLE", `${nodeId} does not provide ${what} of the log ${name}`);
+
     const segments = neededOf(await sources[0].segments());
     // An open log has at least its active segment.
     if (segments.length === 0) throw lacking("the segments");
+
     const base = await this.#copyBase(((segments[0]?.firstIndex ?? 1) - 1) as LogIndex);
     const start = base?.position ?? LOG_BEGIN;
+
     // The node is asked after the snapshot, so the answer includes every trim that shortened it.
     const logStartOffset = await sources[0].logStartOffset();
     const gap = uncovered({ start, manifest: base?.manifest }, logStartOffset);
     if (gap !== undefined) throw lacking(gap);
+
     let end = base?.position;
     let expected = base?.start;
     for (const segment of segments) {
@@ -194,9 +201,11 @@ class Copy {
       expected = startAfter(footer);
       end = endOf(footer);
     }
+
     const next = (end ?? start).index + 1;
     if (next < rolledAt) throw lacking(`the entries ${next} to ${rolledAt - 1}`);
     if (end === undefined) return undefined;
+
     // The compacted files come last, because the node keeps them for the backup. It does not keep
     // the segments, which the next compaction deletes.
     for (const { name: file, bytes, sha256 } of base?.manifest?.files ?? []) {
@@ -205,6 +214,7 @@ class Copy {
         { kind: "compacted", sha256 },
       );
     }
+
     const files = this.#files.toSorted(
       (a, b) => Number(a.kind === "segment") - Number(b.kind === "segment"),
     );
@@ -224,8 +234,10 @@ class Copy {
     const isCompacted = typeof manifest === "object" && reachesSegments(manifest.index, logStart);
     const index = isCompacted ? manifest.index : logStart;
     if (index === 0) return undefined;
+
     const start = await this.#copyCheckpoint(index);
     if (isCompacted) await this.#storeBytes("manifest", manifestName(index), bytes as Uint8Array);
+
     const { nextOffset: offset, timestamp } = start;
     return {
       start: startBehind(start),
@@ -264,6 +276,7 @@ class Copy {
           "next: check the nodes with `balsa verify DIR`",
       );
     }
+
     const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
     const sha256 = Buffer.from(footer.sha256).toString("hex");
     await this.#store({ kind: "segment", name, bytes, sha256 }, wanted);
@@ -290,11 +303,13 @@ class Copy {
   /** Copies a file from the first node whose copy is intact, unless the folder has it. */
   async #store(file: BackupFile, wanted: SourceFile): Promise<void> {
     const { name = DEFAULT_LOG_NAME, sources, notes } = this.#options;
+
     const faults: string[] = [];
     for (const source of sources) {
       try {
         const fault = await this.#storeWith(file, (into) => copyFrom(source, wanted, into));
         if (fault === undefined) return;
+
         const place = fault.byte === undefined ? "" : ` at byte ${fault.byte}`;
         faults.push(`${file.name} of ${source.nodeId} is corrupt${place}: ${fault.what}`);
         notes.push(`log ${name}: ${faults.at(-1)}`);
@@ -302,6 +317,7 @@ class Copy {
         unlessUnavailable(thrown);
       }
     }
+
     if (faults.length === 0) throw new FileGone(sources[0].nodeId, wanted);
     throw new FatalError("corruption", `no node has an intact copy: ${faults.join("; ")}`);
   }
@@ -316,6 +332,7 @@ class Copy {
     if (!this.#stored.has(path) && (await whyUnusable(fileSystem, path, file)) === undefined) {
       this.#stored.set(path, 0);
     }
+
     if (!this.#stored.has(path)) {
       const fault = await storeFile(fileSystem, folder, file, write, (written) =>
         faultInFile(written, file),
@@ -323,6 +340,7 @@ class Copy {
       if (fault !== undefined) return fault;
       this.#stored.set(path, file.bytes);
     }
+
     this.#newBytes += this.#stored.get(path) ?? 0;
     this.#files.push(file);
     return undefined;
@@ -370,6 +388,7 @@ async function copyFrom(
   const requested = [firstPiece(source, wanted)];
   const first = await requested[0];
   if (first === undefined || first.bytes.length === 0) throw new FileGone(source.nodeId, wanted);
+
   const { totalBytes } = first;
   const pieceBytes = first.bytes.length;
   let next = pieceBytes;
@@ -380,6 +399,7 @@ async function copyFrom(
       piece.catch(() => undefined);
       requested.push(piece);
     }
+
     const piece = await requested.shift();
     if (piece?.bytes.length !== Math.min(pieceBytes, totalBytes - at)) {
       throw new FileGone(source.nodeId, wanted);
@@ -409,6 +429,7 @@ function remoteFile(source: BackupSource, wanted: SourceFile): Pick<File, "read"
       while (filled < into.length) {
         const piece = await source.read(wanted, position + filled);
         if (piece === undefined) throw new FileGone(source.nodeId, wanted);
+
         const bytes = piece.bytes.subarray(0, into.length - filled);
         if (bytes.length === 0) break;
         into.set(bytes, filled);

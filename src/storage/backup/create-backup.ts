@@ -54,8 +54,10 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
   const { fileSystem, folder, clusterId, clusterVersion, wallMs } = options;
   await fileSystem.makeDirectory(folder);
   const lock = await fileSystem.lock(folder);
+
   try {
     await prepareFolder(fileSystem, folder);
+
     const { backups } = await listBackups(fileSystem, folder);
     const other = backups.find((backup) => backup.clusterId !== clusterId);
     if (other !== undefined) {
@@ -65,13 +67,16 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
           "use a folder of its own for each cluster",
       );
     }
+
     const copied = await copyAll(options, backups.at(-1));
     if (copied === undefined) return undefined;
+
     const taken = new Set(backups.map(({ id }) => id));
     let namedAt = wallMs;
     while (taken.has(backupId(namedAt))) namedAt += 1000;
     const times = { madeAt: wallMs, clusterTime: options.clusterTime };
     const backup = { id: backupId(namedAt), ...times, clusterId, clusterVersion, ...copied };
+
     refuseIfSetBack(folder, backup, backups);
     await writeBackup(fileSystem, folder, backup);
     return backup;
@@ -110,6 +115,7 @@ async function copyAll(
   const deletedTopics = new Set<string>();
   const exists = ({ name }: LogRef) => !deletedTopics.has(topicOf(name));
   let firstError: unknown;
+
   for (const log of outputsFirst(options.logs)) {
     const { logRef = DEFAULT_LOG } = log;
     try {
@@ -128,6 +134,7 @@ async function copyAll(
       failures.push({ ...logRef, why: thrown.message });
     }
   }
+
   // A topic that was deleted during the backup is left out entirely. Otherwise the partitions that
   // were already copied would be restored as a smaller topic.
   const logs = copies.filter(exists).sort(byCreation);
@@ -136,9 +143,11 @@ async function copyAll(
     logRef && !exists(logRef) ? logRef.id : [],
   );
   const deletions = deleted.length > 0 && { deleted };
+
   if (missing.length === 0) {
     return defaultLog && { ...defaultLog, ...(logs.length > 0 && { logs }), ...deletions };
   }
+
   if (defaultLog === undefined && logs.length === 0) {
     if (options.logs.length > 1) {
       for (const { name, why } of missing) {
@@ -189,6 +198,7 @@ async function copyNamed(
 function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
   const ordered: LogToCopy[] = [];
   const seen = new Set<LogToCopy>();
+
   const place = (log: LogToCopy): void => {
     if (seen.has(log)) return;
     seen.add(log);
@@ -197,6 +207,7 @@ function outputsFirst(logs: readonly LogToCopy[]): readonly LogToCopy[] {
     }
     ordered.push(log);
   };
+
   for (const log of logs) place(log);
   return ordered;
 }

@@ -89,12 +89,15 @@ export async function readContents(
   const { fileSystem, folder, verified } = place;
   const { checkpoint, segments: all } = await readStoredLog(fileSystem, folder, log);
   const begun = to === undefined ? all : all.slice(0, countBegunBefore(all, to));
+
   const snapshot = log.files.filter(({ kind }) => kind !== "segment");
   await verifyFiles(fileSystem, folder, [...snapshot, ...begun.map(({ file }) => file)], verified);
+
   const { segments, activeBytes, end = log.start } = await cutAt(place, begun, to);
   const first = all[0]?.footer;
   const firstChain = first?.firstIndex === 1 ? first.prevChain : undefined;
   const manifest = await readManifest(place, log);
+
   return {
     snapshot,
     checkpoint,
@@ -189,6 +192,7 @@ async function cutAt(
   if (last === undefined) return { segments, activeBytes: 0, end: undefined };
   const { file, footer } = last;
   if (to === undefined) return { segments, activeBytes: footer.frameBytes, end: endOf(footer) };
+
   const found = await lastFrameBefore(place.fileSystem, storedPath(place.folder, file), footer, to);
   if (found !== undefined) return { segments, ...found };
   return cutAt(place, segments.slice(0, -1), undefined);
@@ -215,6 +219,7 @@ async function lastFrameBefore(
       let activeBytes = found.position;
       for (const { header, bytes } of found.frames.frames()) {
         if (!isBefore(header, to)) return cut;
+
         activeBytes += bytes.length;
         const offset = (header.baseOffset + header.recordCount) as Offset;
         cut = { activeBytes, end: { index: header.index, offset, timestamp: header.timestamp } };
@@ -253,12 +258,14 @@ export async function restoreLog(
   const { fileSystem } = place;
   const { checkpoint, segments, snapshot, activeBytes, end } = contents;
   const [log, snapshots] = [join(path, LOG_DIRECTORY), join(path, SNAPSHOT_DIRECTORY)];
+
   await fileSystem.makeDirectory(log);
   for (const [at, { file, footer }] of segments.entries()) {
     const bytes = at === segments.length - 1 ? activeBytes : file.bytes;
     const stem = segmentStem(footer, segments[at - 1]?.footer);
     await copy(place, file, join(log, `${stem}.log`), bytes);
   }
+
   const checkpoints = await CheckpointStore.open(fileSystem, snapshots, []);
   if (checkpoint !== undefined) await checkpoints.save(checkpoint);
   for (const file of snapshot) {
@@ -267,6 +274,7 @@ export async function restoreLog(
     }
   }
   if (checkpoint !== undefined) await fileSystem.syncDirectory(snapshots);
+
   const hardState = await writeHardState(fileSystem, path, contents);
   let failure: FatalError | undefined;
   const listener = { ...SILENT, failed: (error: FatalError) => void (failure ??= error) };
@@ -279,19 +287,23 @@ export async function restoreLog(
     checkpoints,
     notes: [],
   });
+
   const { last, nextOffset } = restored.tail;
   if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset) {
     throw new FatalError("corruption", `${log}: the log differs from the backup; check the disk`);
   }
+
   // A default log that no backup has gets the catalogue as its first entries.
   const term = Term(Math.max(1, last.term));
   const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
   // Time 0 gives the new entries the time of the last entry, so all nodes write the same bytes.
   if (entries.length > 0) restored.append(stampBlock(restored.tail, rolling, term, 0, entries));
+
   await restored.close();
   if (failure !== undefined) throw failure;
   await checkpoints.close();
   await hardState.close();
+
   const disks = { clusterVersion, marks: new Map(), before: new Map() };
   await writeRecord(fileSystem, path, KNOWN_DISKS_FORMAT, disks);
 }
@@ -307,6 +319,7 @@ async function copy(
     withFile(fileSystem, to, "create", async (target) => {
       await copyBytes(source, target, 0, bytes);
       await target.sync();
+
       const fault = bytes === file.bytes ? await faultInFile(target, file) : undefined;
       if (fault !== undefined) {
         throw new FatalError(
@@ -328,6 +341,7 @@ async function writeHardState(
   const refOf = ({ baseOffset, firstIndex }: FooterSummary) => ({ baseOffset, firstIndex });
   const start = checkpoint?.start;
   const lastTerm = last?.lastTerm ?? start?.last.term ?? 0;
+
   const record = {
     // No node has voted in the new cluster; its first election begins the next term.
     currentTerm: Term(lastTerm + SKIPPED_TERMS),
@@ -342,6 +356,7 @@ async function writeHardState(
     journalId: undefined,
     oldJournal: false,
   };
+
   await writeRecord(fileSystem, path, HARD_STATE_FORMAT, { record, trusted: true });
   const pair = await readRecordPair(fileSystem, path, HARD_STATE_FORMAT);
   return HardStateStore.open(fileSystem, pair, false, []);

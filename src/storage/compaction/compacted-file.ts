@@ -68,6 +68,7 @@ const U64_FIELDS = [
 export function encodeCompactedFooter(footer: CompactedFooter): Uint8Array {
   const bytes = new Uint8Array(COMPACTED_FOOTER_BYTES);
   const view = viewOf(bytes);
+
   bytes.set(MAGIC);
   view.setUint32(8, COMPACTED_VERSION, true);
   view.setUint32(12, COMPACTED_INDEX_ENTRY_BYTES, true);
@@ -75,6 +76,7 @@ export function encodeCompactedFooter(footer: CompactedFooter): Uint8Array {
   view.setUint32(80, footer.rows, true);
   view.setUint32(84, footer.lastChain, true);
   bytes.set(footer.sha256, SHA_AT);
+
   view.setUint32(CRC_AT, crc32(bytes.subarray(0, CRC_AT)), true);
   bytes.set(MAGIC, CRC_AT + 4);
   return bytes;
@@ -92,8 +94,10 @@ export function decodeCompactedFooter(
   const view = viewOf(bytes);
   if (view.getUint32(CRC_AT, true) !== crc32(bytes.subarray(0, CRC_AT))) return "corrupt";
   if (MAGIC.compare(bytes, CRC_AT + 4) !== 0) return "corrupt";
+
   if (view.getUint32(8, true) !== COMPACTED_VERSION) return "version";
   if (view.getUint32(12, true) !== COMPACTED_INDEX_ENTRY_BYTES) return "version";
+
   const footer = {
     baseOffset: readU64(view, 16) as Offset,
     nextOffset: readU64(view, 24) as Offset,
@@ -107,6 +111,7 @@ export function decodeCompactedFooter(
     lastChain: view.getUint32(84, true),
     sha256: bytes.slice(SHA_AT, SHA_AT + 32),
   };
+
   const { frameBytes, rows } = footer;
   const whole =
     frameBytes + rows * COMPACTED_INDEX_ENTRY_BYTES + COMPACTED_FOOTER_BYTES === fileBytes;
@@ -172,6 +177,7 @@ export function readCompactedIndexEntry(
     return undefined;
   }
   if (view.getUint32(at + 24, true) !== number) return undefined;
+
   return {
     offset: readU64(view, at) as Offset,
     timestamp: readU64(view, at + 8),

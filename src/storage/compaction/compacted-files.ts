@@ -86,6 +86,7 @@ export class CompactedFiles {
     const names = files.map(({ name }) => name);
     let pinned = true;
     this.pin(names);
+
     const exported = files.map(
       ({ name, bytes, sha256 }): ExportedFile => ({
         name,
@@ -95,6 +96,7 @@ export class CompactedFiles {
           this.#pool.use(join(this.#directory, name), (opened) => opened.read(into, position)),
       }),
     );
+
     return {
       index: manifest.index,
       files: [fileInMemory(manifestName(manifest.index), encodeManifest(manifest)), ...exported],
@@ -119,11 +121,13 @@ export class CompactedFiles {
     if (found === undefined) throw incomplete("it has no manifest");
     const manifest = decodeManifest(await readWhole(this.#fileSystem, found.path));
     if (typeof manifest === "string") throw incomplete("its manifest is corrupt");
+
     const fetched = new Map<string, string>();
     for (const { name, sha256 } of manifest.files) {
       const path = staged.find((file) => file.name === name)?.path;
       if (path !== undefined) fetched.set(sha256, path);
     }
+
     return this.place(manifest, new Map(), fetched, used);
   }
 
@@ -142,6 +146,7 @@ export class CompactedFiles {
   ): Promise<Manifest> {
     const names = (await this.#fileSystem.list(this.#directory)) ?? [];
     const taken = new Set([...names, ...used.map(({ name }) => name)]);
+
     const files: CompactedFile[] = [];
     const moved: CompactedFile[] = [];
     for (const file of manifest.files) {
@@ -150,6 +155,7 @@ export class CompactedFiles {
         files.push({ ...file, name: heldName });
         continue;
       }
+
       const path = fetched.get(file.sha256);
       if (path === undefined) throw incomplete(`it lacks ${file.name}`);
       const placed = { ...file, name: freeName(file, taken) };
@@ -158,8 +164,10 @@ export class CompactedFiles {
       files.push(placed);
       moved.push(placed);
     }
+
     await this.#fileSystem.syncDirectory(this.#directory);
     for (const file of moved) await checkFile(this.#fileSystem, this.#directory, file);
+
     const written = { ...manifest, files };
     await writeManifest(this.#fileSystem, this.#directory, written);
     return written;
@@ -167,6 +175,7 @@ export class CompactedFiles {
 
   async #unlink(names: readonly string[]): Promise<void> {
     if (names.length === 0) return;
+
     for (const name of names) this.#leaving.delete(name);
     for (const name of names) {
       const path = join(this.#directory, name);
@@ -178,6 +187,7 @@ export class CompactedFiles {
         if (!isAbsent(thrown)) throw thrown;
       }
     }
+
     await this.#fileSystem.syncDirectory(this.#directory);
   }
 }
@@ -223,6 +233,7 @@ export class FetchedFiles {
    */
   async fetch({ bytes, sha256 }: CompactedFile, read: ReadPiece): Promise<boolean> {
     if (this.#paths.has(sha256)) return true;
+
     const path = join(this.#directory, fetchedName(this.#made++));
     const file = await this.#fileSystem.open(path, "create");
     try {

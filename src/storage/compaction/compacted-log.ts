@@ -115,10 +115,12 @@ export class CompactedLog {
   ) {
     this.#options = options;
     this.#manifest = manifest;
+
     const { directory, fileSystem, budgets = new StorageBudgets(fileSystem) } = options;
     this.#files = new CompactedFiles(fileSystem, directory, budgets.compactedFiles);
     this.#reader = new CompactedLogReader(budgets.indexEntries);
     this.#scrubber = new CompactedLogScrubber(this.#reader.indexEntries);
+
     this.#unusable = new Map(corruption.map((one) => [one.file, one]));
     this.#storedBytes = storedBytes;
     for (const one of corruption) this.#note(one);
@@ -135,6 +137,7 @@ export class CompactedLog {
     const found = await findCompactedLog(fileSystem, directory, hardState, notes, repairable);
     const { manifest = NOT_COMPACTED, corruption, storedBytes } = found;
     const opened = new CompactedLog(options, manifest, corruption, storedBytes);
+
     if (peerRepair !== undefined && found.manifest === undefined && corruption.length > 0) {
       const { compactedTo: index = NOT_COMPACTED.index } = hardState.current;
       opened.#manifest = { ...manifest, index, nextOffset: await peerRepair.offsetAfter(index) };
@@ -246,10 +249,12 @@ export class CompactedLog {
     const run = new AbortController();
     const either = AbortSignal.any(signal === undefined ? [run.signal] : [signal, run.signal]);
     this.#runs.add(run);
+
     const outcome = this.#changes.run(async (): Promise<CompactionOutcome> => {
       if (run.signal.aborted || this.#prepared !== undefined) throw replaced();
       // A repair may have copied a newer compacted log since the caller chose the segments.
       if (segments.some(({ lastIndex }) => lastIndex <= this.#manifest.index)) throw replaced();
+
       await this.#removeLeftovers();
       const result = await workers.run({ ...this.#taskOf(order, segments), maxBytes }, either);
       if (result.kind === "noRoom") throw noRoomToCompact();
@@ -260,11 +265,13 @@ export class CompactedLog {
       if (result.kind === "corrupt") {
         throw this.#reportCorrupt(new FileCorruption(result.path, result.position, result.what));
       }
+
       await hardState.update({ compactedTo: order.index });
       this.#counters = withRun(this.#counters, result.counters);
       await this.#adopt(result.manifest);
       return { kind: "done", index: order.index };
     });
+
     return outcome.finally(() => this.#runs.delete(run));
   }
 
@@ -273,8 +280,10 @@ export class CompactedLog {
     return this.#changes.run(async () => {
       const { fileSystem, directory } = this.#options;
       if (this.#prepared !== undefined) return;
+
       const files = this.#manifest.files.filter(({ nextOffset }) => nextOffset > offset);
       if (files.length === this.#manifest.files.length) return;
+
       const { nextOffset } = this.#manifest;
       const logStartOffset = Math.max(this.heldFrom, Math.min(offset, nextOffset)) as Offset;
       const manifest = { ...this.#manifest, logStartOffset, files };
@@ -295,9 +304,11 @@ export class CompactedLog {
         await removeDeflated(fileSystem, path);
         return false;
       }
+
       await fileSystem.rename(deflateName(path), path);
       await fileSystem.syncDirectory(directory);
       await this.#files.reopen(name);
+
       this.#storedBytes.set(name, storedBytes);
       this.#segments = undefined;
       return true;
@@ -314,6 +325,7 @@ export class CompactedLog {
         await this.#checkManifest();
         return { bytes: 0, roundEnded: true };
       }
+
       const bytes = await this.#opened(file, (opened) =>
         this.#scrubber.check(opened, file, maxBytes),
       );
@@ -358,10 +370,12 @@ export class CompactedLog {
     return this.#changes.run(async () => {
       const { hardState } = this.#options;
       if (this.#prepared !== undefined || !this.#mayBecome(manifest)) throw replaced();
+
       const logStartOffset = Math.max(this.heldFrom, manifest.logStartOffset) as Offset;
       const trimmed = { ...manifest, logStartOffset };
       const { files } = this.#manifest;
       const placed = await this.#files.place(trimmed, this.#intact(), fetched, files);
+
       const { index: compactedTo } = manifest;
       if (hardState.current.compactedTo !== compactedTo) await hardState.update({ compactedTo });
       this.#become(placed);
@@ -379,6 +393,7 @@ export class CompactedLog {
     // The inputs of these runs are about to be deleted, and a run's manifest must not replace the
     // received one.
     for (const run of this.#runs) run.abort();
+
     return this.#changes.run(async () => {
       const manifest =
         files.length === 0
@@ -386,6 +401,7 @@ export class CompactedLog {
           : await this.#files.placeStaged(files, this.#manifest.files);
       const { index, nextOffset } = manifest;
       this.#prepared = manifest;
+
       const show = (): void => this.#become(manifest);
       const adopt = (): Promise<void> =>
         this.#changes.run(async () => {
@@ -409,6 +425,7 @@ export class CompactedLog {
   ): Promise<{ readonly at: number; readonly frames: CompactedFrames } | undefined> {
     this.#checkManifestIsKnown();
     const first = firstEndingAfter(files, from);
+
     // The first file may have no record at or after `from`, and the read then continues in the next
     // non-empty file. So the files up to that one are pinned, which keeps a compaction from
     // deleting them meanwhile.
@@ -416,6 +433,7 @@ export class CompactedLog {
     while (files[last]?.frameBytes === 0) last++;
     const later = files.slice(first + 1, last + 1).map(({ name }) => name);
     this.#files.pin(later);
+
     try {
       for (let at = first; at < files.length; at++) {
         const file = files[at] as CompactedFile;
@@ -461,6 +479,7 @@ export class CompactedLog {
     const { fileSystem, directory } = this.#options;
     const manifest = this.#manifest;
     if (manifest.index === 0) return;
+
     try {
       await readManifest(fileSystem, directory, manifest.index);
     } catch (thrown) {
@@ -469,6 +488,7 @@ export class CompactedLog {
       // An I/O error halts the process. It does not mean that the file is corrupt (seed 71763).
       if (!(thrown instanceof FatalError)) throw thrown;
       if (thrown.kind === "io" && !isAbsent(thrown)) throw thrown;
+
       const path = join(directory, manifestName(manifest.index));
       throw new FileCorruption(path, 0, "the manifest is corrupt");
     }
@@ -512,6 +532,7 @@ export class CompactedLog {
     const { directory, logDirectory } = this.#options;
     const { offsetMapBytes = DEFAULT_OFFSET_MAP_BYTES, bytesPerSecond = 0 } = this.#options;
     const { files, index, cleanTo, covers } = this.#manifest;
+
     const [first, last] = [segments[0], segments.at(-1)];
     assert(order.index > index, "a snapshot to compact to is newer than the last one");
     assert(last?.lastIndex === order.index, "the segments given end at the snapshot");
@@ -519,12 +540,14 @@ export class CompactedLog {
       first?.firstIndex === index + 1 || (first?.baseOffset ?? 0) <= order.logStartOffset,
       "the segments given begin where the compacted log ends",
     );
+
     const compacted = files.map((file) => compactedInput(join(directory, file.name), file));
     const sealed = segments.map((segment): MergeInput => {
       const { file, bytes, baseOffset, nextOffset, lastIndex, lastTimestamp } = segment;
       const path = join(logDirectory, file);
       return { kind: "sealed", path, bytes, baseOffset, nextOffset, lastIndex, lastTimestamp };
     });
+
     // A received log may be trimmed further than the entries applied here say.
     const logStartOffset = Math.max(order.logStartOffset, this.heldFrom) as Offset;
     return {
@@ -557,6 +580,7 @@ export class CompactedLog {
     const before = this.#manifest;
     this.#manifest = manifest;
     this.#segments = undefined;
+
     const kept = new Set(manifest.files.map(({ name }) => name));
     for (const file of before.files) if (!kept.has(file.name)) this.#reader.forget(file);
     for (const [key, { file }] of this.#corruption) {

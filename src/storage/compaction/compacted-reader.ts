@@ -159,6 +159,7 @@ export class CompactedLogReader {
       trail?.note("index", "an earlier read ended at this offset, so its place is known");
       return cursor;
     }
+
     const atMost = next === undefined ? from : from - 1;
     return (await this.indexEntries.floor(opened, file, "offset", atMost, trail)) ?? firstIn(file);
   }
@@ -187,6 +188,7 @@ async function readFrames(
   trail?: LookupTrail,
 ): Promise<CompactedFrames | undefined> {
   trail?.note("frame", `walk from frame to frame, from byte ${start.position} on`);
+
   let place = start;
   let size = Math.max(maxBytes, MIN_READ_BYTES) + INDEX_ENTRY_INTERVAL_BYTES;
   while (place.position < file.frameBytes) {
@@ -197,10 +199,12 @@ async function readFrames(
     if (filled < bytes.length) {
       throw new FileCorruption(opened.path, position + filled, "the file ends too early");
     }
+
     const whole = position + filled === file.frameBytes;
     const walk = new Walk(opened.path, bytes, place, whole);
     walk.skipTo(wanted);
     if (walk.atFrame) return walk.take(maxBytes);
+
     size = Math.max(size, walk.wantedBytes());
     place = walk.place;
   }
@@ -246,12 +250,14 @@ class Walk {
     const from = this.#at;
     const prevChain = this.#chain;
     const first = headerIndexAt(this.#view, from);
+
     let last = from;
     for (;;) {
       last = this.#at;
       this.#step();
       if (!this.#verify(false) || this.#at + this.#length - from > maxBytes) break;
     }
+
     const bytes = this.#bytes.subarray(from, this.#at);
     const view = this.#view;
     const ended = headerBaseOffsetAt(view, last) + headerRecordCountAt(view, last);
@@ -337,6 +343,7 @@ export class CompactedLogScrubber {
     if (this.#within?.name !== file.name) this.#within = { name: file.name, position: 0, chain: 0 };
     const place = this.#within;
     const from = place.position;
+
     const extent = {
       position: from,
       end: file.frameBytes,
@@ -350,6 +357,7 @@ export class CompactedLogScrubber {
         return place.position - from;
       }
     }
+
     await this.#indexEntries.verify(opened, file);
     await checkFooter(opened, file);
     this.skip(file);
@@ -408,6 +416,7 @@ class IndexEntryLookup implements Holder {
   ): Promise<CompactedIndexEntry | undefined> {
     trail?.note("index", `${file.name} has a sparse index: binary search in ${file.rows} entries`);
     const watched = trail?.watch("index", opened) ?? opened;
+
     let low = 0;
     let high = file.rows;
     let found: CompactedIndexEntry | undefined;
@@ -468,6 +477,7 @@ async function readPage(opened: ReadableFile, file: IndexedFile, number: number)
   );
   const rowsAt = file.rowsAt ?? file.frameBytes;
   const position = rowsAt + first * COMPACTED_INDEX_ENTRY_BYTES;
+
   const filled = await opened.read(bytes, position);
   if (filled < bytes.length) {
     throw new FileCorruption(opened.path, position + filled, "the file ends too early");

@@ -58,11 +58,13 @@ export async function compressFile(
   const { path } = task;
   const limiter = new RateLimiter(ports.pause, task.bytesPerSecond, signal);
   const file = await fileSystem.open(path, "read");
+
   try {
     const room = (await fileSystem.freeSpace(directoryOf(path))).freeBytes - task.keepFreeBytes;
     if (room < (await file.size())) return { kind: "noRoom" };
     const plain = await readFooterOf(file);
     if (plain === undefined) return { kind: "corrupt" };
+
     await removeDeflated(fileSystem, path);
     const result = await write(fileSystem, plain, task.blockBytes, limiter);
     if (result.kind !== "done") await removeDeflated(fileSystem, path);
@@ -91,18 +93,22 @@ async function write(
 ): Promise<CompressionResult> {
   const logicalBytes = await plain.file.size();
   const file = await fileSystem.open(deflateName(plain.file.path), "create");
+
   try {
     const written = await writeBlocks(plain, logicalBytes, file, blockBytes, limiter);
     if (written === undefined) return { kind: "corrupt" };
+
     const { blocks } = written;
     const head = { blockBytes, logicalBytes, blocks };
     const storedBytes = storedFileBytes(head);
     if (storedBytes > logicalBytes - logicalBytes / 8) return { kind: "larger" };
+
     const bytes = encodeHead(head);
     const trailer = encodeTrailer(bytes.length);
     await file.write([bytes, trailer], storedBytes - bytes.length - trailer.length);
     await file.write([bytes], 0);
     await file.sync();
+
     const { isEqual, plainCrc } = await compare(plain.file, logicalBytes, file, limiter);
     // The plain file became corrupt between the two reads.
     if (plainCrc !== written.plainCrc) return { kind: "corrupt" };
@@ -128,11 +134,13 @@ async function writeBlocks(
   const blocks: BlockPlace[] = [];
   let position = headBytesFor(Math.ceil(bytes / blockBytes));
   const pieceBytes = Math.max(1, Math.floor(PIECE_BYTES / blockBytes)) * blockBytes;
+
   for (let at = 0; at < bytes; at += pieceBytes) {
     const piece = await readPiece(plain.file, at, Math.min(pieceBytes, bytes - at));
     hash.update(piece.subarray(0, Math.max(0, plain.coveredBytes - at)));
     plainCrc = crc32(piece, plainCrc);
     await limiter.read(piece.length);
+
     const chunks: Uint8Array[] = [];
     let written = 0;
     for (let from = 0; from < piece.length; from += blockBytes) {
@@ -141,10 +149,12 @@ async function writeBlocks(
       chunks.push(stored);
       written += storedBytes;
     }
+
     await file.write(chunks, position);
     await limiter.wrote(written);
     position += written;
   }
+
   return hash.digest().equals(plain.sha256) ? { blocks, plainCrc } : undefined;
 }
 
@@ -158,6 +168,7 @@ async function compare(
   const compressed = await CompressedFile.over(file);
   assert(compressed !== undefined, `${file.path} can be read`);
   assert((await compressed.checkHeads()) === undefined, `${file.path} has both its heads`);
+
   let isEqual = true;
   let plainCrc = 0;
   for (let at = 0; at < bytes; at += PIECE_BYTES) {
@@ -168,6 +179,7 @@ async function compare(
     isEqual &&= Buffer.compare(expected, found) === 0;
     plainCrc = crc32(expected, plainCrc);
   }
+
   return { isEqual, plainCrc };
 }
 

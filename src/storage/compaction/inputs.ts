@@ -88,6 +88,7 @@ async function extentOf(file: File, input: MergeInput): Promise<FrameExtent> {
     const { frameBytes, lastChain } = input.file;
     return { position: 0, end: frameBytes, prevChain: 0, lastChain };
   }
+
   const bytes = await file.size();
   const footer = await readFooter(file, bytes);
   if (footer === undefined || typeof footer === "string") {
@@ -96,6 +97,7 @@ async function extentOf(file: File, input: MergeInput): Promise<FrameExtent> {
   if (footer.lastIndex !== input.lastIndex || footer.nextOffset !== input.nextOffset) {
     throw new FileCorruption(input.path, footer.frameBytes, "it is not the segment it should be");
   }
+
   const { frameBytes, prevChain, lastChain } = footer;
   return { position: 0, end: frameBytes, prevChain, lastChain };
 }
@@ -134,12 +136,14 @@ export async function* streamFrames(
   const { end, lastChain } = extent;
   let { position, prevChain: chain } = extent;
   let wanted = READ_BYTES;
+
   while (position < end) {
     const bytes = Buffer.allocUnsafeSlow(Math.min(wanted, end - position));
     const filled = await file.read(bytes, position);
     if (filled < bytes.length) {
       throw new FileCorruption(file.path, position + filled, "the file ends too early");
     }
+
     const view = viewOf(bytes);
     const frames: number[] = [];
     let at = 0;
@@ -154,10 +158,12 @@ export async function* streamFrames(
       if (length === "cut" && position + bytes.length < end) break;
       throw new FileCorruption(file.path, position + at, FAULT_WORDS[length]);
     }
+
     wanted = frames.length > 0 ? READ_BYTES : largerThan(file, view, position, wanted);
     if (frames.length > 0) yield { bytes: bytes.subarray(0, at), view, position, frames };
     position += at;
   }
+
   if (chain !== lastChain) {
     const what = "the frames are not those that the end names";
     throw new FileCorruption(file.path, extent.position, what);

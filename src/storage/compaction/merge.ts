@@ -94,23 +94,28 @@ export class Merger {
     let from = Math.max(cleanTo, inputs[0]?.baseOffset ?? 0) as Offset;
     let recordsDropped = 0;
     let firstSuperseded = Number.POSITIVE_INFINITY;
+
     for (;;) {
       const { table, knownTo } = await this.#fillTable(inputs, from);
       const end = inputs.at(-1)?.nextOffset ?? from;
       const filter = new RetentionFilter(order, covers, table, knownTo ?? end, oldest);
+
       const behind =
         knownTo === undefined ? -1 : inputs.findIndex((i) => i.nextOffset > knownTo) + 1;
       const read = behind <= 0 ? inputs : inputs.slice(0, behind);
       const pass = await this.#runPass(read, step, filter);
       await this.#removeReplaced(read, pass.outputs);
+
       recordsDropped += pass.dropped;
       firstSuperseded = Math.min(firstSuperseded, filter.firstSuperseded);
       const droppedTo = Math.max(this.#deletionsDroppedTo, filter.deletionsDroppedTo);
       this.#deletionsDroppedTo = droppedTo as Offset;
+
       inputs = [...pass.outputs, ...inputs.slice(read.length)];
       if (knownTo === undefined) break;
       from = knownTo;
     }
+
     const outputs = inputs.filter((input) => input.kind === "compacted");
     return { outputs, recordsDropped, firstSuperseded };
   }
@@ -125,6 +130,7 @@ export class Merger {
   ): Promise<{ readonly table: OffsetMap; readonly knownTo: Offset | undefined }> {
     const table = new OffsetMap(this.#task.offsetMapBytes);
     let full: Offset | undefined;
+
     for (const input of inputs) {
       if (input.nextOffset <= from) continue;
       await this.#eachFrame(input, ({ header, records }) => {
@@ -139,6 +145,7 @@ export class Merger {
       });
       if (full !== undefined) break;
     }
+
     return { table, knownTo: full };
   }
 
@@ -154,6 +161,7 @@ export class Merger {
         outputs.push(group.kept);
         continue;
       }
+
       const written = await this.#rewrite(group.rewritten, filter);
       dropped += written.dropped;
       outputs.push(...written.outputs);
@@ -179,11 +187,13 @@ export class Merger {
       else if (last !== undefined && "rewritten" in last) last.rewritten.push(input);
       else groups.push({ rewritten: [input] });
     }
+
     for (const [at, group] of groups.entries()) {
       const [only, ...others] = "rewritten" in group ? group.rewritten : [];
       if (only?.kind !== "compacted" || others.length > 0 || only.bytes >= smallBelow) continue;
       if (!(await this.#changes(only, filter))) groups[at] = { kept: only };
     }
+
     return groups;
   }
 
@@ -191,6 +201,7 @@ export class Merger {
     const base = inputs[0]?.baseOffset ?? (0 as Offset);
     const out = new OutputFiles(this.#files, this.#limiter, this.#task.order, base);
     let dropped = 0;
+
     try {
       for (const input of inputs) dropped += await this.#copyRecords(input, filter, out);
       const last = inputs.at(-1);
@@ -199,6 +210,7 @@ export class Merger {
       await out.abandon();
       throw thrown;
     }
+
     return { outputs: out.made, dropped };
   }
 
@@ -238,9 +250,11 @@ export class Merger {
     await this.#eachFrame(input, async ({ header, payload, records }) => {
       const written = filter.writtenMs(header);
       const kept = records.map((record, i) => filter.keeps(record, header.baseOffset + i, written));
+
       for (let from = 0; from < kept.length; ) {
         let end = from + 1;
         while (end < kept.length && kept[end] === kept[from]) end++;
+
         const count = end - from;
         if (kept[from] !== true) dropped += count;
         else if (count === kept.length) await out.add(header, 0, count, payload);
@@ -270,6 +284,7 @@ export class Merger {
           if (records.length !== frame.header.recordCount) {
             throw new FileCorruption(input.path, position + at, "the frame miscounts its records");
           }
+
           const going = visit({ header: frame.header, payload, records });
           if (!(going === true || (going !== false && (await going)))) return;
         }

@@ -53,7 +53,9 @@ export async function findCompactedLog(
     : await readNewest(fileSystem, directory, names, notes);
   const [corruption] = found.corruption;
   if (corruption !== undefined && !repairable) throw corruptionAtStart(directory, corruption);
+
   await remove(fileSystem, directory, names.filter(isFetchedName));
+
   // Only the manifest says which files are left over.
   if (found.manifest === undefined && corruption !== undefined) return found;
   const leftovers = leftoversOf(names, found.manifest);
@@ -73,11 +75,13 @@ async function readAt(
 ): Promise<FoundCompactedLog> {
   const storedBytes = new Map<string, number>();
   if (index === 0) return { manifest: undefined, corruption: [], storedBytes };
+
   const name = manifestName(index);
   if (!names.includes(name)) {
     const why = `the hard state says that the log is compacted to entry ${index}`;
     return { manifest: undefined, corruption: [absent(name, why)], storedBytes };
   }
+
   let manifest: Manifest;
   try {
     manifest = await readManifest(fileSystem, directory, index);
@@ -86,6 +90,7 @@ async function readAt(
     const corruption = { file: name, position: 0, what: "the manifest is corrupt" };
     return { manifest: undefined, corruption: [corruption], storedBytes };
   }
+
   const corruption: CompactedCorruption[] = [];
   for (const file of manifest.files) {
     const found = names.includes(file.name)
@@ -109,6 +114,7 @@ async function readNewest(
   notes: string[],
 ): Promise<FoundCompactedLog> {
   const indexes = names.map(manifestIndex).filter((index) => index !== undefined);
+
   let failure: FatalError | undefined;
   for (const index of indexes.toReversed()) {
     const found = await readAt(fileSystem, directory, names, index);
@@ -119,6 +125,7 @@ async function readNewest(
     }
     failure ??= corruptionAtStart(directory, corruption);
   }
+
   if (failure !== undefined) throw failure;
   return { manifest: undefined, corruption: [], storedBytes: new Map() };
 }
@@ -165,6 +172,7 @@ function inspectFile(
   file: CompactedFile,
 ): Promise<FoundFile> {
   const corrupt = (position: number, what: string) => ({ file: file.name, position, what });
+
   return withFile(fileSystem, join(directory, file.name), "read", async (opened) => {
     const bytes = await opened.size();
     const at = Math.max(0, file.bytes - COMPACTED_FOOTER_BYTES);
@@ -172,10 +180,12 @@ function inspectFile(
       const what = `it has ${bytes} bytes, not ${file.bytes}`;
       return { corruption: corrupt(Math.min(bytes, at), what) };
     }
+
     const footer = await readCompactedFooter(opened, bytes);
     // A file with a corrupt head counts as not compressed, so that it is compressed again.
     const storedBytes =
       (await headFaultOf(opened)) === undefined ? storedBytesOf(opened) : undefined;
+
     if (typeof footer === "string") {
       return { storedBytes, corruption: corrupt(at, "the footer is corrupt") };
     }

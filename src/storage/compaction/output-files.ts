@@ -131,6 +131,7 @@ export class OutputFiles {
       await this.end((header.baseOffset + skip) as Offset, this.#lastIndex);
       this.#current = await this.#files.create(this.#base);
     }
+
     this.#current.add(header, skip, count, payload);
     this.#lastIndex = header.index;
     this.#lastTimestamp = header.timestamp;
@@ -149,12 +150,15 @@ export class OutputFiles {
     this.#base = nextOffset;
     const current = this.#current;
     if (current === undefined) return;
+
     await this.#flush(current);
     const { path, frameBytes } = current;
     const facts = await current.finish(nextOffset, lastIndex);
     this.#current = undefined;
+
     this.#files.grow(path, facts.bytes - frameBytes);
     await this.#limiter.wrote(facts.bytes - frameBytes);
+
     const { keyId } = this.#order;
     const named = { ...facts, name: nameOf(path), settled: false };
     this.#made.push(compactedInput(path, keyId === undefined ? named : { ...named, keyId }));
@@ -220,11 +224,13 @@ class CompactedWriter {
   add(source: FrameHeader, skip: number, recordCount: number, payload: Uint8Array): void {
     const length = encodedLength(payload, this.#sealer);
     if (this.#used + length > this.#slab.length) this.#newSlab(length);
+
     const { producer } = source;
     const baseOffset = (source.baseOffset + skip) as Offset;
     if (this.#frameBytes >= this.#nextIndexEntryAt) {
       this.#addIndexEntry(baseOffset, source.timestamp);
     }
+
     this.#chain = encodeFrameInto(
       this.#slab,
       this.#view,
@@ -244,6 +250,7 @@ class CompactedWriter {
       this.#chain,
       this.#sealer,
     );
+
     this.#used += length;
     this.#frameBytes += length;
     this.#records += recordCount;
@@ -265,6 +272,7 @@ class CompactedWriter {
     if (this.#first === undefined || this.#last === undefined) {
       throw new TypeError("a compacted file holds at least one frame");
     }
+
     await this.#write([
       this.#indexEntries.subarray(0, this.#indexEntryCount * COMPACTED_INDEX_ENTRY_BYTES),
     ]);
@@ -280,8 +288,10 @@ class CompactedWriter {
       rows: this.#indexEntryCount,
       lastChain: this.#chain,
     };
+
     const sha256 = this.#hash.copy().digest();
     await this.#write([encodeCompactedFooter({ ...facts, sha256 })]);
+
     await this.#file.sync();
     await this.#file.close();
     return { ...facts, bytes: this.#written, sha256: this.#hash.digest("hex") };

@@ -32,6 +32,7 @@ export class RetentionFilter {
     this.#table = table;
     this.#knownTo = knownTo;
     this.#youngFrom = order.snapshotTimestamp - order.rules.minCompactionLagMs;
+
     const end = covers.at(-1)?.nextOffset ?? 0;
     const keptFrom = order.rules.keepsLastRecord === true ? end - 1 : Number.POSITIVE_INFINITY;
     this.#expiredBelow = Math.min(keptFrom, expiredBelow(order, covers, oldest));
@@ -57,6 +58,7 @@ export class RetentionFilter {
     if (offset < this.#order.logStartOffset) return false;
     const { key } = record;
     if (key === undefined || offset >= this.#knownTo) return true;
+
     const entry = table.find(key);
     const young = timestamp > this.#youngFrom;
     if (entry >= 0 && table.offset(entry) > offset) {
@@ -65,8 +67,10 @@ export class RetentionFilter {
       this.#firstSuperseded = Math.min(this.#firstSuperseded, offset);
       return true;
     }
+
     if (!record.tombstone || young || offset >= this.#expiredBelow) return true;
     if (entry >= 0 && table.isPinned(entry)) return true;
+
     this.#deletionsDroppedTo = Math.max(this.#deletionsDroppedTo, offset + 1);
     return false;
   }
@@ -143,6 +147,7 @@ export class OffsetMap {
       this.#offsets[entry] = offset;
       return true;
     }
+
     const bytes = (this.#count + 1) * ENTRY_BYTES + this.#keyBytes + key.length;
     if (this.#count > 0 && bytes > this.#maxBytes) return false;
     this.#insert(slot, key, hash, offset);
@@ -189,12 +194,14 @@ export class OffsetMap {
     const entry = this.#count++;
     if (entry === this.#hashes.length) this.#growEntries();
     if (this.#keyBytes + key.length > this.#keys.length) this.#growKeys(key.length);
+
     this.#keys.set(key, this.#keyBytes);
     this.#hashes[entry] = hash;
     this.#keyAt[entry] = this.#keyBytes;
     this.#keyLength[entry] = key.length;
     this.#offsets[entry] = offset;
     this.#keyBytes += key.length;
+
     if (2 * this.#count > this.#slots.length) this.#growSlots();
     else this.#slots[slot] = entry + 1;
   }

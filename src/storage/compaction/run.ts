@@ -67,23 +67,27 @@ export async function runCompaction(
     ratio >= order.rules.minCleanableDirtyRatio ||
     inputs.some((input) => hasOldKey(input, order));
   if (inputs.length > 0 && !isWorthIt) return { kind: "skipped", dirtyRatio: ratio };
+
   const limiter = new RateLimiter(ports.pause, task.bytesPerSecond, signal);
   const encryption = ports.encryption && {
     ...ports.encryption,
     cipher: ports.encryption.cipher.forLog(order.logId),
   };
+
   const newSealer = () => {
     const { keyId } = order;
     if (keyId === undefined) return undefined;
     if (encryption !== undefined) return encryption.cipher.sealer(keyId, encryption.random);
     throw missingKey(keyId);
   };
+
   const files = new UnfinishedFiles(ports.fileSystem, directory, order.index, newSealer, maxBytes);
   const covers = [...task.covers, coverOf(task)];
   try {
     const merger = new Merger({ ...ports, encryption }, { ...task, covers }, limiter, files);
     const merged = await runSteps(merger, task);
     limiter.check();
+
     const manifest = {
       index: order.index,
       nextOffset,
@@ -94,6 +98,7 @@ export async function runCompaction(
       files: await nameFiles(files, merged.outputs, order),
     };
     await writeManifest(ports.fileSystem, directory, manifest);
+
     const { bytesRead, bytesWritten } = limiter;
     const { recordsDropped } = merged;
     const sealed = inputs.filter(({ kind }) => kind === "sealed");
@@ -121,6 +126,7 @@ async function runSteps(merger: Merger, task: CompactionTask): Promise<Merged> {
   let recordsDropped = 0;
   let { cleanTo } = task;
   let oldest = true;
+
   for (const step of planCompaction(task)) {
     if (step.kind === "keep") outputs.push(step.input);
     else {
@@ -132,12 +138,14 @@ async function runSteps(merger: Merger, task: CompactionTask): Promise<Merged> {
         );
       }
       recordsDropped += result.recordsDropped;
+
       // The oldest merge has compared all records below its end with each other.
       const end = Math.max(cleanTo, merge.inputs.at(-1)?.nextOffset ?? 0);
       if (oldest) cleanTo = Math.min(end, result.firstSuperseded) as Offset;
     }
     oldest = false;
   }
+
   return { outputs, recordsDropped, cleanTo };
 }
 
@@ -153,11 +161,13 @@ async function nameFiles(
       named.push(file);
       continue;
     }
+
     const name = compactedName(file.baseOffset, index);
     assert(!outputs.some((other) => other.file.name === name), "no two files share a name");
     await files.rename(path, name);
     named.push({ ...file, name });
   }
+
   await files.syncDirectory();
   return named;
 }

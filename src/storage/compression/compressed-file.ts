@@ -62,6 +62,7 @@ export class CompressedFile implements File {
       const within = at - block * blockBytes;
       const length = Math.min(end - at, blockBytes - within);
       const piece = into.subarray(at - position, at - position + length);
+
       const plain = await this.#block(block);
       if (plain === undefined) piece.fill(0);
       else piece.set(plain.subarray(within, within + length));
@@ -129,8 +130,10 @@ async function lastHead(
 ): Promise<Head | undefined> {
   if (first === "version") throw ofLaterVersion(file, 0);
   if (bytes < TRAILER_BYTES) return undefined;
+
   const length = decodeTrailer(await readAt(file, bytes - TRAILER_BYTES, TRAILER_BYTES));
   if (length === undefined || 2 * length + TRAILER_BYTES > bytes) return undefined;
+
   const position = bytes - TRAILER_BYTES - length;
   const head = decodeHead(await readAt(file, position, length));
   if (head === "version") throw ofLaterVersion(file, position);
@@ -188,15 +191,18 @@ export function logicalBytesOf({ blockBytes, logicalBytes }: Head, at: number): 
 export function encodeHead({ blockBytes, logicalBytes, blocks }: Head): Uint8Array {
   const bytes = new Uint8Array(headBytesFor(blocks.length));
   const view = viewOf(bytes);
+
   bytes.set(MAGIC);
   view.setUint32(8, COMPRESSION_VERSION, true);
   view.setUint32(12, blockBytes, true);
   writeU64(view, 16, logicalBytes);
   view.setUint32(24, blocks.length, true);
+
   for (const [at, { storedBytes, crc }] of blocks.entries()) {
     view.setUint32(HEAD_FIXED_BYTES + PLACE_BYTES * at, storedBytes, true);
     view.setUint32(HEAD_FIXED_BYTES + PLACE_BYTES * at + 4, crc, true);
   }
+
   const crcAt = bytes.length - 4;
   view.setUint32(crcAt, crc32(bytes.subarray(0, crcAt)), true);
   return bytes;
@@ -218,10 +224,12 @@ export function decodeHead(bytes: Uint8Array): Head | "corrupt" | "version" {
   const crcAt = bytes.length - 4;
   if (view.getUint32(crcAt, true) !== crc32(bytes.subarray(0, crcAt))) return "corrupt";
   if (view.getUint32(8, true) !== COMPRESSION_VERSION) return "version";
+
   const blocks: BlockPlace[] = [];
   for (let at = HEAD_FIXED_BYTES; at < crcAt; at += PLACE_BYTES) {
     blocks.push({ storedBytes: view.getUint32(at, true), crc: view.getUint32(at + 4, true) });
   }
+
   const head = {
     blockBytes: view.getUint32(12, true),
     logicalBytes: readU64(view, 16),
@@ -276,6 +284,7 @@ export function inflateBlock(
 ): Uint8Array | undefined {
   if (stored.length !== storedBytes || crc32(stored) !== crc) return undefined;
   if (storedBytes === logicalBytes) return stored;
+
   try {
     const plain = inflateRawSync(stored, { maxOutputLength: logicalBytes });
     return plain.length === logicalBytes ? plain : undefined;

@@ -18,6 +18,7 @@ export function inflatingFileSystem(beneath: FileSystem): FileSystem {
     async open(path, mode, writes) {
       const file = await beneath.open(path, mode, writes);
       if (mode === "create" || !mayBeCompressed(path)) return file;
+
       const compressed = await CompressedFile.over(file).catch(async (thrown: unknown) => {
         await file.close();
         throw thrown;
@@ -115,6 +116,7 @@ export async function expandFile(fileSystem: FileSystem, file: CompressedFile): 
 export function plainBytes(file: Uint8Array): Uint8Array {
   const head = decodeHead(file.subarray(0, headLength(file) ?? 0));
   if (typeof head === "string") return file;
+
   const plain = new Uint8Array(head.logicalBytes);
   let position = headLength(file) ?? 0;
   for (const [at, place] of head.blocks.entries()) {

@@ -33,6 +33,7 @@ export class FilePool {
     while (!this.#files.has(path) && !this.#hasRoom()) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
+
     const pooled = this.#take(path);
     try {
       return await read(await pooled.file);
@@ -64,10 +65,12 @@ export class FilePool {
       // The evicted file was only read, so nothing is lost if closing it fails.
       this.#makeRoom().catch(() => undefined);
     }
+
     pooled.readers++;
     // Insert the file again, so that the map stays ordered by last use.
     this.#files.delete(path);
     this.#files.set(path, pooled);
+
     const opened = pooled;
     opened.file.catch(() => {
       if (this.#files.get(path) === opened) this.#files.delete(path);

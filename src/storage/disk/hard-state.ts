@@ -46,6 +46,7 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
       reset === undefined || reset.last.index === lastIncluded?.index,
       "a log is reset to the snapshot",
     );
+
     return {
       ...record,
       // A reset replaces the entry, and the sector has no room for both.
@@ -67,15 +68,18 @@ export const HARD_STATE_FORMAT: RecordFormat<StoredHardState> = {
       return undefined;
     }
     if (votedFor !== undefined && !isText(votedFor)) return undefined;
+
     const { journal: journalId } = body;
     if (journalId !== undefined && !isCount(journalId)) return undefined;
     if (recent !== 0 && recent !== 1) return undefined;
     if (firstSegment === "wrong" || activeSegment === "wrong" || lastIncluded === "wrong") {
       return undefined;
     }
+
     const reset = logStart(body["reset"], lastIncluded);
     const committed = entryId(body["committed"]);
     if (!isCount(compactedTo) || reset === "wrong" || committed === "wrong") return undefined;
+
     const manifest = { firstSegment, activeSegment, lastIncluded, committed };
     const term = Term(currentTerm);
     const prefix = { compactedTo: LogIndex(compactedTo), reset };
@@ -158,6 +162,7 @@ export class HardStateStore {
           `voted and cannot know, so it does not vote`,
       );
     }
+
     const fresh = { record: FIRST_START, trusted: unused };
     const store = new HardStateStore(await PairedRecord.open(fileSystem, pair, fresh));
     if (winnerOf(pair) !== undefined) {

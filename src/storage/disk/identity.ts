@@ -31,11 +31,14 @@ export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
   encode: (identity) => ({ ...identity }),
   decode({ nodeId, diskId, cluster, hasLogs, log, ...reasons }) {
     if (!isText(nodeId) || !isText(diskId)) return undefined;
+
     const forgot = isText(reasons["forgot"]) ? reasons["forgot"] : undefined;
     const retired = isText(reasons["retired"]) ? reasons["retired"] : undefined;
     if (cluster === undefined) return { nodeId, diskId, cluster, forgot, retired };
+
     const known = isPlainObject(cluster) ? decodeCluster(cluster) : undefined;
     if (known === undefined) return undefined;
+
     const identity = { nodeId, diskId, cluster: known, forgot, retired };
     if (hasLogs === true) return { ...identity, hasLogs };
     if (log === undefined) return identity;
@@ -55,6 +58,7 @@ function decodeCluster(fields: JsonFields): ClusterIdentity | undefined {
   if (initialVersion !== undefined && !isCount(initialVersion)) return undefined;
   if (firstChain !== undefined && !isCount(firstChain)) return undefined;
   if (!isText(clusterId) || typeof formed !== "boolean" || !Array.isArray(voters)) return undefined;
+
   const known: Voter[] = [];
   for (const voter of voters as readonly unknown[]) {
     if (!isPlainObject(voter)) return undefined;
@@ -62,6 +66,7 @@ function decodeCluster(fields: JsonFields): ClusterIdentity | undefined {
     if (!isText(nodeId) || !isText(diskId)) return undefined;
     known.push({ nodeId, diskId });
   }
+
   return { clusterId, voters: known, formed, initialVersion, firstChain };
 }
 
@@ -80,6 +85,7 @@ export async function openIdentity(
   const found = winnerOf(pair);
   const value = found?.value ?? fresh;
   if (value === undefined) throw lost(pair);
+
   if (found !== undefined) notes.push(...repairNotes(pair));
   else if (pair.files.some((file) => file.kind !== "absent")) {
     notes.push(`a first start in ${pair.directory} was interrupted; it starts again`);

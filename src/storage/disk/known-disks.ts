@@ -26,6 +26,7 @@ export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
   }),
   decode({ clusterVersion, marks, before, beforeUnknown, compared, conflict }) {
     if (!isCount(clusterVersion)) return undefined;
+
     const known = byNode(marks, (fields) => {
       const { diskId, forgot } = fields;
       const progress = progressOf(fields);
@@ -34,6 +35,7 @@ export const KNOWN_DISKS_FORMAT: RecordFormat<KnownDisks> = {
     });
     const held = byNode(before, progressOf);
     if (known === undefined || held === undefined) return undefined;
+
     return {
       clusterVersion,
       marks: known,
@@ -64,6 +66,7 @@ function byNode<T>(
   read: (fields: JsonFields) => T | undefined,
 ): ReadonlyMap<NodeId, T> | undefined {
   if (!Array.isArray(list)) return undefined;
+
   const found = new Map<NodeId, T>();
   for (const fields of list as readonly unknown[]) {
     const value = isPlainObject(fields) ? read(fields) : undefined;
@@ -89,6 +92,7 @@ export function startedWith(
   const founders = cluster?.voters.map((voter) => voter.nodeId) ?? [];
   const others = new Set([...founders, ...marks.keys(), ...before.keys(), ...compared]);
   others.delete(nodeId);
+
   return {
     clusterVersion: Math.max(
       cluster?.initialVersion ?? FIRST_CLUSTER_VERSION,
@@ -120,6 +124,7 @@ export async function openKnownDisks(
         "knew of the other voters' disks is gone, and it asks them again",
     );
   }
+
   const record = await PairedRecord.open(fileSystem, pair, opened);
   const isUnchanged = found?.beforeUnknown !== undefined && isSame(found.before, opened.before);
   if (found !== undefined && !isUnchanged) await record.save(opened);

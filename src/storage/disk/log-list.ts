@@ -69,6 +69,7 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
   decode({ created, displaced, logs: stored, savesGroups }) {
     const logs = isPlainObject(stored) ? expandStates(stored) : stored;
     if (!isCount(created) || !Array.isArray(logs)) return undefined;
+
     const listed = new Map<LogId, ListedState>();
     for (const log of logs as readonly unknown[]) {
       if (!isPlainObject(log)) return undefined;
@@ -76,6 +77,7 @@ export const LOG_LIST_FORMAT: RecordFormat<LogList> = {
       if (state === undefined || !isLogId(log["id"])) return undefined;
       listed.set(log["id"], state);
     }
+
     return {
       created,
       logs: listed,

@@ -30,6 +30,7 @@ export function overlayOf(beneath: FileSystem): FileSystem {
     async list(path) {
       const names = await beneath.list(path);
       if (names === undefined && !directories.has(path)) return undefined;
+
       const listed = new Set(names);
       for (const [file, content] of changed) {
         if (directoryOf(file) !== path) continue;
@@ -97,10 +98,12 @@ class ChangedFile {
   async #read(into: Uint8Array, position: number): Promise<number> {
     const length = Math.max(0, Math.min(into.length, this.#size - position));
     const found = into.subarray(0, length).fill(0);
+
     const old = found.subarray(0, Math.max(0, this.#oldBytes - position));
     if (this.#path !== undefined && old.length > 0) {
       await withFile(this.#beneath, this.#path, "read", (file) => file.read(old, position));
     }
+
     for (const { position: at, bytes } of this.#written) {
       const from = Math.max(at, position);
       const to = Math.min(at + bytes.length, position + length);

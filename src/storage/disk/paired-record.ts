@@ -30,6 +30,7 @@ export async function readRecordPair<T>(
 ): Promise<RecordPair<T>> {
   const names = listed ?? (await fileSystem.list(directory)) ?? [];
   const pair = await inspectPair(fileSystem, directory, format, names);
+
   for (const [i, file] of pair.files.entries()) {
     if (file.kind === "newer") {
       throw new FatalError(
@@ -134,6 +135,7 @@ export class PairedRecord<T> {
     const files = await openBoth(fileSystem, pair);
     const begin = found ?? { kind: "valid", generation: 0, value: fresh };
     const record = new PairedRecord(pair.format, files, begin);
+
     if (found === undefined) await record.#write(fresh);
     else {
       const bytes = encodeRecord(pair.format, found.generation, found.value);
@@ -155,12 +157,14 @@ export class PairedRecord<T> {
   update(change: (current: T) => T): Promise<void> {
     if (this.#closed) return new Promise(() => undefined);
     if (this.#waiting.push(change) > 1 && this.#last !== undefined) return this.#last;
+
     const write = async (): Promise<void> => {
       const next = this.#waiting.splice(0).reduce((value, one) => one(value), this.#current);
       if (next !== this.#current) await this.#write(next);
     };
     const written = this.#last === undefined ? write() : this.#last.then(write);
     this.#last = written;
+
     const forget = (): void => {
       if (this.#last === written) this.#last = undefined;
     };
@@ -220,6 +224,7 @@ async function openBoth<T>(
     if (isTooLong) await file.truncate(fileBytes);
     return file;
   };
+
   const opened = [await open(0), await open(1)] as const;
   await fileSystem.syncDirectory(directory);
   return opened;
@@ -280,12 +285,14 @@ export function encodeRecord<T>(format: RecordFormat<T>, generation: number, val
   const body = Buffer.from(JSON.stringify(format.encode(value)));
   const room = format.fileBytes - BODY_AT;
   assert(body.length <= room, `a ${format.name} record of ${body.length} bytes, room for ${room}`);
+
   const bytes = Buffer.alloc(format.fileBytes);
   bytes.write(format.magic, 0, "latin1");
   bytes.writeUInt32LE(format.versionOf?.(value) ?? format.version, VERSION_AT);
   bytes.writeBigUInt64LE(BigInt(generation), GENERATION_AT);
   bytes.writeUInt32LE(body.length, BODY_LENGTH_AT);
   body.copy(bytes, BODY_AT);
+
   bytes.writeUInt32LE(crcOf(bytes), CRC_AT);
   return bytes;
 }
@@ -299,6 +306,7 @@ export function decodeRecord<T>(format: RecordFormat<T>, bytes: Uint8Array): Rec
   if (buffer.readUInt32LE(CRC_AT) !== crcOf(buffer)) {
     return corrupt(CRC_AT, "its checksum does not match its bytes");
   }
+
   const version = buffer.readUInt32LE(VERSION_AT);
   if (version > format.version) return { kind: "newer", version };
   if (bytes.length !== format.fileBytes || version === 0) {

@@ -150,22 +150,26 @@ export class DirectorySpace {
     const { reserveBytes } = this.#marks;
     const lowBytes = this.#marks.lowBytes + this.claimedBytes();
     this.#reserved ??= await this.#isReserved();
+
     const space = await this.#freeSpace();
     const free = usableBytes(space, lowBytes);
     this.#freeBytes = free;
     this.#takenBeforeCheck = this.#takenSinceCheck;
     this.#takenSinceCheck = 0;
+
     if (this.#reserved) {
       if (free >= lowBytes) return { ...space, low: false };
       await this.#release();
       return { ...(await this.#freeSpace()), low: true };
     }
+
     // Space stays low until there would be enough even with the reserve in place.
     if (free < lowBytes + reserveBytes || lacksInodes(space)) {
       // A process that ended while it created the reserve may have left a partial file.
       await this.#release();
       return { ...(await this.#freeSpace()), low: true };
     }
+
     if (reserveBytes > 0) await this.#make();
     this.#reserved = true;
     const left = await this.#freeSpace();

@@ -32,6 +32,7 @@ export function sharedDisk(
     await permits.run(sync, priority);
     done++;
   };
+
   const disk: Disk = { beneath, maxOpenFiles, inTurn, open: new Set() };
   const fileSystem = withOverrides(beneath, {
     async open(path, mode, writes) {

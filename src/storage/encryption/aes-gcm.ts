@@ -22,6 +22,7 @@ const AES_GCM: CipherFunctions = {
     const cipher = createDecipheriv(ALGORITHM, key, nonce, OPTIONS);
     cipher.setAAD(header);
     cipher.setAuthTag(encrypted.subarray(end));
+
     const plain = cipher.update(encrypted.subarray(0, end));
     try {
       cipher.final();

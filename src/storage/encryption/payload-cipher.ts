@@ -165,12 +165,15 @@ export class PayloadCipher {
     const name = `${this.#logId} ${keyId} ${Buffer.from(randomValue).toString("latin1")}`;
     const known = this.#cipherKeys.get(name);
     if (known !== undefined) return known;
+
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
+
     const [oldest] = this.#cipherKeys.keys();
     if (this.#cipherKeys.size >= MAX_CIPHER_KEYS && oldest !== undefined) {
       this.#cipherKeys.delete(oldest);
     }
+
     const made = this.#derive(key, randomValue, PAYLOAD_PURPOSE);
     this.#cipherKeys.set(name, made);
     return made;

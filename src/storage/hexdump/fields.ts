@@ -187,20 +187,24 @@ const FIXED_BYTES = 152;
 export function footerFields(footer: Footer): readonly Field[] {
   const fields = [...FIXED];
   let at = FIXED_BYTES;
+
   for (const run of footer.runs.keys()) {
     fields.push(number(`runs[${run}].term`, at, 8), number(`runs[${run}].count`, at + 8, 8));
     at += 16;
   }
+
   for (const entry of footer.nonData.keys()) {
     const name = `nonData[${entry}]`;
     fields.push(relative(`${name}.index`, at, 4, footer.firstIndex, "entry"));
     fields.push(number(`${name}.position`, at + 4, 4));
     at += 8;
   }
+
   for (const block of footer.blockCrcs.keys()) {
     fields.push(sum(`blocks[${block}].crc`, at));
     at += 4;
   }
+
   fields.push(number("length", at, 4), sum("crc", at + 4));
   fields.push(magic(at + FOOTER_TRAILER_BYTES - 8));
   return fields;

@@ -116,6 +116,7 @@ export async function inspectSubject(
   const isCompacted = isCompactedPath(file);
   const path = join(join(directory, isCompacted ? SNAPSHOT_DIRECTORY : LOG_DIRECTORY), file);
   if (file.includes("/") || !(await exists(fileSystem, path))) return [];
+
   if (isCompacted) {
     return [pictureOfStructure(await withFile(fileSystem, path, "read", compactedFooterOf))];
   }
@@ -141,6 +142,7 @@ export async function inspectEntry(
     }
     return found.toSorted((one, other) => Number(isFrame(other)) - Number(isFrame(one)));
   };
+
   const found = await look();
   // A running node may write both files between the two reads, so only the index entry is found.
   if (found.some(isFrame)) return found;
@@ -226,11 +228,13 @@ async function* structuresOfLog(
   const { logPath: file, logBytes = 0, footer } = summary;
   const opened = await fileSystem.open(file, "read");
   let last: FrameHeader | undefined;
+
   try {
     for await (const frame of dumpSegment(fileSystem, summary)) {
       if (frame.fault === undefined) last = frame.header;
       if (entry === undefined || frame.header?.index === entry) yield await frameOf(opened, frame);
     }
+
     if (typeof footer !== "object") return last;
     const position = footer.frameBytes;
     const bytes = await readAt(opened, position, logBytes - position);
@@ -271,24 +275,28 @@ async function* structuresOfIndex(
 async function* indexEntriesIn(opened: File, entry?: number): AsyncIterable<Structure> {
   const file = opened.path;
   const size = await opened.size();
+
   const head = await readAt(opened, 0, INDEX_HEADER_BYTES);
   const header = decodeIndexHeader(head);
   const start = typeof header === "string" ? undefined : header;
   const unread = typeof header === "string" ? `the header ${FAULT_WORDS[header]}` : undefined;
   const headFields = readFields(head, 0, INDEX_HEADER_FIELDS);
   yield { ...plain("index header", file, 0), fields: headFields, fault: unread };
+
   const layout = indexEntryFields(start);
   // Every entry of a segment has an index entry, in order.
   const number = entry === undefined ? 0 : entry - (start?.firstIndex ?? Infinity);
   if (number < 0) return;
   const first = INDEX_HEADER_BYTES + number * INDEX_ENTRY_BYTES;
   const end = entry === undefined ? size : Math.min(size, first + 1);
+
   for (let position = first; position < end; position += INDEX_ENTRY_BYTES) {
     const bytes = await readAt(opened, position, INDEX_ENTRY_BYTES);
     const whole = bytes.length === INDEX_ENTRY_BYTES;
     const intact =
       whole && (start === undefined || isIndexEntryIntact(viewOf(bytes), 0, start.crc));
     const fault = whole ? "it does not match its checksum" : "it is cut off";
+
     const index = start && intact ? start.firstIndex + viewOf(bytes).getUint32(0, true) : undefined;
     const fields = readFields(bytes, position, layout);
     yield { ...plain("row", file, position), index, fields, fault: intact ? undefined : fault };
@@ -320,10 +328,12 @@ async function* summed(
   const fields = kind === "manifest" ? MANIFEST_FIELDS : CHECKPOINT_FIELDS;
   const bytes = await readWhole(fileSystem, file);
   const end = Math.max(0, bytes.length - SHA_BYTES);
+
   const headBytes = fields.reduce((sum, { length }) => sum + length, 0);
   const head = readFields(bytes.subarray(0, Math.min(headBytes, end)), 0, fields);
   const payload = bytes.subarray(headBytes, Math.max(headBytes, end));
   yield { ...plain(kind, file, 0), fields: head, payload, fault };
+
   const sum = readFields(bytes.subarray(end), end, sha256Fields(0));
   yield { ...plain("checksum", file, end), fields: sum };
 }
@@ -338,11 +348,13 @@ async function* compactedIn(fileSystem: FileSystem, path: string): AsyncIterable
         await opened?.close();
         opened = await fileSystem.open(frame.file, "read");
       }
+
       // A corrupt footer is skipped here, because `endOf` yields it.
       if (frame.header !== undefined || frame.length === undefined) {
         yield await frameOf(opened, frame);
       }
     }
+
     if (opened !== undefined) yield* endOf(opened);
   } finally {
     await opened?.close();
@@ -362,6 +374,7 @@ async function* endOf(opened: File): AsyncIterable<Structure> {
       yield { ...plain("row", opened.path, position), fields, fault };
     }
   }
+
   yield await compactedFooterOf(opened);
 }
 

@@ -136,6 +136,7 @@ export function encodeGroups(into: Buffer, groups: readonly Group[]): number {
     into.writeUInt32LE(prevChain, at + PREV_CHAIN_AT);
     into.writeUInt8(logId.length, at + ID_LENGTH_AT);
     at += LOG_ID_AT + into.write(logId, at + LOG_ID_AT, "latin1");
+
     for (const chunk of chunks) {
       into.set(chunk, at);
       at += chunk.length;
@@ -159,6 +160,7 @@ export function decodeGroups(record: Buffer): readonly DecodedGroup[] | undefine
     const start = at + LOG_ID_AT + record.readUInt8(at + ID_LENGTH_AT);
     const end = start + record.readUInt32LE(at);
     if (end > record.length) return undefined;
+
     const logId = record.toString("latin1", at + LOG_ID_AT, start);
     const prevChain = record.readUInt32LE(at + PREV_CHAIN_AT);
     groups.push({ logId, prevChain, bytes: record.subarray(start, end), start });
@@ -170,6 +172,7 @@ export function decodeGroups(record: Buffer): readonly DecodedGroup[] | undefine
 /** Fills both copies of `slot` with the header and with the part of `record` that it names. */
 export function encodeSlot(slot: Buffer, header: SlotHeader, record: Buffer): void {
   const view = viewOf(slot);
+
   slot.set(MAGIC, 0);
   view.setUint32(ID_AT, header.id, true);
   writeU64(view, SEQUENCE_AT, header.sequence);
@@ -178,14 +181,17 @@ export function encodeSlot(slot: Buffer, header: SlotHeader, record: Buffer): vo
   view.setUint32(RECORD_BYTES_AT, header.recordBytes, true);
   view.setUint32(PART_AT, header.part, true);
   view.setUint32(NEXT_SLOTS_AT, header.nextSlots, true);
+
   const from = header.part * PART_BYTES;
   const to = Math.min(from + PART_BYTES, header.recordBytes);
   const copied = record.copy(slot, SLOT_HEADER_BYTES, from, to);
   slot.fill(0, SLOT_HEADER_BYTES + copied, JOURNAL_COPY_BYTES);
+
   if (header.erases !== undefined) {
     writeU64(view, ERASES_FROM_AT, header.erases.from);
     writeU64(view, ERASES_TO_AT, header.erases.to);
   }
+
   view.setUint32(CRC_AT, crcOf(slot), true);
   slot.copyWithin(JOURNAL_COPY_BYTES, 0, JOURNAL_COPY_BYTES);
 }
@@ -197,6 +203,7 @@ export function decodeSlotHeader(copy: Uint8Array): SlotHeader | undefined {
   }
   const view = viewOf(copy);
   if (view.getUint32(CRC_AT, true) !== crcOf(copy)) return undefined;
+
   return {
     id: view.getUint32(ID_AT, true),
     sequence: readU64(view, SEQUENCE_AT),

@@ -79,11 +79,13 @@ export class JournalWriter {
    */
   write(user: JournalUser, { prevChain, chunks, first, last }: NewGroup): Promise<boolean> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure.thrown);
+
     const { logId } = user;
     const bytes = groupBytes(logId, byteLengthOf(chunks));
     const entries = { logId, first, last };
     const written = deferred<boolean>();
     const waiting = { logId, prevChain, chunks, entries, user, bytes, written };
+
     // The default log goes first, because all other logs depend on it.
     if (logId === DEFAULT_LOG.id) this.#waiting.unshift(waiting);
     else this.#waiting.push(waiting);
@@ -138,21 +140,25 @@ export class JournalWriter {
 
   #writeNext(): void {
     if (this.#isErasureDue()) return this.#erase();
+
     const { pins, ring } = this;
     const { oldest } = pins;
     const room = ring.room(oldest);
     const [first] = this.#waiting;
+
     const wasFull = this.#isFull;
     this.#isFull = first !== undefined && first.bytes > room;
     if (this.#isFull && !wasFull) this.#timesFull++;
     if (this.#isFull) return this.#waitForRoom();
     if (first === undefined && !this.#isEmptyRecordDue()) return;
+
     // Each journal record announces the maximum size of the next one. If the first waiting group of
     // entries exceeds the announced size, this record stays empty and only announces a larger size.
     const taken = this.#take(Math.min(room, ring.announcedBytes));
     for (const { user } of taken) pins.add(user);
     this.#declaresPins = taken.length > 0 || oldest < ring.next;
     this.#declaresErasure = false;
+
     const from = ring.next;
     this.#follow(ring.write(taken, oldest, this.#waitingBytes()), taken);
     const entries = taken.map((waiting) => waiting.entries);

@@ -53,10 +53,12 @@ export class NodeJournal {
    */
   async start(options: JournalOptions): Promise<boolean> {
     if (this.#writer !== undefined) return true;
+
     const { scheduler, random, bytes = JOURNAL_BYTES, failed } = options;
     const { fileSystem, hardState, space, stored } = this.#place;
     await this.#remove();
     if (!(await space.hasRoomFor(bytes))) return false;
+
     const journalId = randomInteger(random, 1, MAX_JOURNAL_ID);
     const ring = await JournalRing.create(fileSystem, stored.path, journalId, bytes).catch(
       (thrown: unknown) => {
@@ -68,6 +70,7 @@ export class NodeJournal {
       await this.#remove();
       return false;
     }
+
     await hardState.update({ journalId });
     this.#writer = new JournalWriter(ring, scheduler, failed);
     return true;

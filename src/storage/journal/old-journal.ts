@@ -55,6 +55,7 @@ export async function readOldJournal(
   );
   if (bytes === undefined) return ABSENT_JOURNAL;
   if (bytes.length < FILE_BYTES) return shortJournal(bytes.length);
+
   const slots: (OldGroup | undefined)[] = [];
   const brokenCopies: number[] = [];
   for (let slot = 0; slot < bytes.length; slot += SLOT_BYTES) {
@@ -66,6 +67,7 @@ export async function readOldJournal(
       brokenCopies.push(...copies.filter((_, at) => groups[at] === undefined));
     }
   }
+
   const groups = slots.flatMap((group) => group ?? []).sort((a, b) => b.sequence - a.sequence);
   return { groups, brokenCopies, corruptGroup: corruptSlot(slots, groups[0]?.sequence) };
 }

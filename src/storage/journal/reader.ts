@@ -75,9 +75,11 @@ async function neededRecords(
   // Only the newest record may be torn.
   const proven = newest.sequence - newest.part;
   const end = proven + slotsFor(newest.recordBytes);
+
   let lost: JournalFault | undefined;
   let parts: Copy[] = [];
   let sequence = newest.oldest;
+
   for await (const { copy, position } of slotsOf(file, newest, end)) {
     const expected = sequence++;
     if (copy === undefined || copy.header.sequence !== expected) {
@@ -86,10 +88,12 @@ async function neededRecords(
       if (expected < proven && !isReused) lost ??= lostRecord(position);
       continue;
     }
+
     if (copy.header.part === 0) parts = [];
     parts.push(copy);
     if (isWhole(parts, copy.header) && !addGroups(groups, parts)) lost ??= lostRecord(position);
   }
+
   for (const ofLog of groups.values()) ofLog.reverse();
   return { groups, lost };
 }
@@ -113,9 +117,11 @@ function addGroups(groups: Map<LogId, JournaledGroup[]>, parts: readonly Copy[])
   const pieces = parts.map(({ bytes }) => bytes.subarray(SLOT_HEADER_BYTES));
   const decoded = decodeGroups(Buffer.concat(pieces, parts[0]?.header.recordBytes));
   if (decoded === undefined) return false;
+
   const positions = parts.map(({ position }) => position + SLOT_HEADER_BYTES);
   const inFile = (byte: number): number =>
     (positions[Math.floor(byte / PART_BYTES)] ?? 0) + (byte % PART_BYTES);
+
   for (const { logId, prevChain, bytes, start } of decoded) {
     const frames = framesOfGroup(bytes, prevChain);
     if (frames === undefined) return false;
@@ -136,11 +142,13 @@ async function* slotsOf(file: File, newest: SlotHeader, end: number): AsyncItera
     const count = Math.min(PIECE_SLOTS, end - sequence, slots - (sequence % slots));
     const [start] = copiesOf(newest, sequence);
     const piece = await readAt(file, start, count * SLOT_BYTES);
+
     const copyAt = (position: number): Copy | undefined => {
       const bytes = piece.subarray(position - start, position - start + JOURNAL_COPY_BYTES);
       const header = headerAt(bytes, position);
       return header?.id === newest.id ? { header, position, bytes } : undefined;
     };
+
     for (let at = 0; at < count; at++, sequence++) {
       const [first, second] = copiesOf(newest, sequence);
       yield { copy: newerOf(copyAt(first), copyAt(second)), position: first };

@@ -77,6 +77,7 @@ export class JournalRing {
       Number.isInteger(slots) && maxRecordSlots(slots) > 0,
       "a journal has enough whole slots",
     );
+
     const file = await fileSystem.open(path, "create", "synced");
     try {
       const blanks = Buffer.alloc(Math.min(BLANKS_BYTES, bytes), BLANK_COPY);
@@ -84,6 +85,7 @@ export class JournalRing {
         blanks.subarray(0, bytes - at * blanks.length),
       );
       await file.writeAndSync(pieces, 0);
+
       const ring = new JournalRing(file, id, slots);
       await ring.write([], 0);
       await fileSystem.syncDirectory(directoryOf(path));
@@ -135,12 +137,14 @@ export class JournalRing {
     const { id, slots } = this;
     const { to } = range;
     assert(to <= oldest, "only released slots are erased");
+
     // An erasure writes two journal records, one before and one after it overwrites the range. The
     // ring wraps around, so their slots may lie in the range. Such slots are not erased. A crash
     // while erasing one could tear the slot just after the newest record, and recovery could then
     // conclude that corruption has destroyed newer records.
     const from = Math.max(range.from, this.#next + ERASURE_RECORDS - slots);
     await this.write([], oldest, waitingBytes, { from, to });
+
     // Fill the erased slots with empty records, because a blank slot marks the end of the journal.
     // If erased slots were blank and corruption destroyed all newer slots, recovery would take them
     // for the end, and would not notice the loss.
@@ -166,12 +170,14 @@ export class JournalRing {
     const recordBytes = encodeGroups(this.#record, groups);
     const count = slotsFor(recordBytes);
     assert(count <= this.#announcedSlots, "a record is no larger than was announced");
+
     const nextSlots = this.#announce(count, slotsFor(waitingBytes));
     for (let part = 0; part < count; part++) {
       const sequence = this.#next++;
       const header = { id, sequence, oldest, slots, recordBytes, part, nextSlots, erases };
       encodeSlot(this.#encoded.subarray(part * SLOT_BYTES), header, this.#record);
     }
+
     return this.#writeSlots(this.#next - count, count);
   }
 

@@ -73,6 +73,7 @@ export async function readSavedGroups(
       failure = thrown;
     }
   }
+
   const intact = copies.find(({ saved }) => saved !== undefined);
   const corrupt = copies.findLast(({ saved }) => saved === undefined);
   if (intact !== undefined) return { ...intact, corruptFile: corrupt?.file };
@@ -126,16 +127,19 @@ function encode({ journalId, groups }: SavedGroups): Buffer {
 function decode(bytes: Buffer): SavedGroups | undefined {
   if (bytes.length < GROUPS_AT || !MAGIC.equals(bytes.subarray(0, CRC_AT))) return undefined;
   if (bytes.readUInt32LE(CRC_AT) !== crc32(bytes.subarray(ID_AT))) return undefined;
+
   const groups: JournaledGroup[] = [];
   for (let at = GROUPS_AT; at < bytes.length; ) {
     const start = at + FRAMES_AT;
     if (start > bytes.length) return undefined;
     at = start + bytes.readUInt32LE(at);
+
     // The first frame's checksum depends on the previous frame, so that link cannot be checked
     // here. Recovery checks that the frame continues the log.
     const frames = framesOfGroup(bytes.subarray(start, at), undefined);
     if (frames === undefined || at > bytes.length) return undefined;
     groups.push({ frames, positionOf: (byte) => start + byte });
   }
+
   return { journalId: bytes.readUInt32LE(ID_AT), groups };
 }

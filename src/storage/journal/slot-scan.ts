@@ -72,6 +72,7 @@ export async function scanSlots(file: File, fileBytes: number): Promise<SlotScan
       if (typeof found === "object" && found.sequence > (newest?.sequence ?? -1)) newest = found;
     }
   }
+
   return newest && judge(newest, slotsFromNewestRecord(newest, copies));
 }
 
@@ -99,9 +100,11 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
   // blank pattern.
   const beganAsZeros = newest.nextSlots === 0;
   const { from = 0, to = 0 } = newest.erases ?? {};
+
   return Array.from({ length: Math.min(newest.slots, copies.length) }, (_, after) => {
     const sequence = newest.sequence - newest.part + after;
     const unused = beganAsZeros && sequence < newest.slots ? "zeros" : "blank";
+
     const bad: number[] = [];
     let isWritten = false;
     let isOverwritten = false;
@@ -114,6 +117,7 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
         isOverwritten ||= found === "zeros" || found === "garbage";
       }
     }
+
     const previous = sequence - newest.slots;
     return { bad, isWritten, isOverwritten, mayBeErasing: previous >= from && previous < to };
   });
@@ -138,6 +142,7 @@ function judge(newest: SlotHeader, slots: readonly SlotState[]): SlotScan {
   const isWhole = end >= recordSlots;
   const reach = isWhole ? recordSlots + nextSlots : recordSlots;
   const beyond = slots.slice(reach);
+
   // If the newest record is complete, a torn slot at the end of the journal belongs to the next
   // write. That write began only after the newest record was durable, so any damage in the newest
   // record is corruption.
@@ -145,6 +150,7 @@ function judge(newest: SlotHeader, slots: readonly SlotState[]): SlotScan {
   const hasWiderCorruption = untorn.some((slot) => slot.isOverwritten || isDestroyed(slot));
   const atEnd = slots[end];
   const isEndLost = atEnd !== undefined && isDestroyed(atEnd) && hasWiderCorruption;
+
   const unexplained = beyond.filter(({ mayBeErasing }) => isEndLost || !mayBeErasing);
   const what = "more is corrupt than a torn write explains, and the newest records may be lost";
   return {

@@ -94,13 +94,16 @@ export class StoredJournal {
   /** Returns undefined if the log needs no journal, or {@link isDetached}. */
   async groupsOf(log: JournaledLog, use: JournalUse): Promise<UnflushedGroups | undefined> {
     if (use.oldJournal) return this.#oldGroups(join(log.path, JOURNAL_FILE));
+
     const saved = await this.#savedGroups(log, use);
     if (saved !== undefined) return saved;
+
     if (use.journalId === undefined || (await this.isDetached(log, use))) return undefined;
     const found = await this.#read();
     const file = this.path;
     if (!("groups" in found)) return { file, groups: [], faultAt: () => found };
     if (found.id !== use.journalId) return { file, groups: [], faultAt: () => OTHER_JOURNAL };
+
     const { brokenCopies, corruptCopies, groups, lost } = found;
     return {
       file,
@@ -167,11 +170,13 @@ export class StoredJournal {
     { journalId }: JournalUse,
   ): Promise<UnflushedGroups | undefined> {
     if (log.logId === DEFAULT_LOG.id) return undefined;
+
     const { corruptFile, file, saved } = (await readSavedGroups(this.#fileSystem, log.path)) ?? {};
     if (file === undefined) return undefined;
     if (saved === undefined) {
       return { file, groups: [], isSaved: true, faultAt: () => CORRUPT_SAVED_GROUPS };
     }
+
     if (journalId !== undefined && journalId !== saved.journalId) return undefined;
     return { file, groups: saved.groups, isSaved: true, corruptFile, faultAt: () => undefined };
   }

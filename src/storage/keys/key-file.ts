@@ -124,14 +124,17 @@ export class KeyFileEncoder {
   /** Adds the next pair. Returns a chunk of the file whenever one is complete. */
   add(pairs: DataView, at: number): Uint8Array | undefined {
     const view = this.#view;
+
     const beginsPage = this.#pairs % PAGE_PAIRS === 0;
     if (beginsPage) {
       this.#at = (pageBlock(this.#fences.length) - this.#firstBlock) * BLOCK_BYTES;
       this.#fences.push(pairs.getUint32(at, true));
     }
+
     if (beginsPage || comparePairs(pairs, at, view, this.#at - PAIR_BYTES) !== 0) {
       this.#addToFilter(pairs.getUint32(at + 4, true), pairs.getUint32(at + 8, true));
     }
+
     copyPair(pairs, at, view, this.#at);
     this.#at += PAIR_BYTES;
     this.#pairs++;
@@ -143,11 +146,13 @@ export class KeyFileEncoder {
     const fixedAt = 4 * this.#fences.length;
     const footer = new Uint8Array(fixedAt + FIXED_BYTES);
     const view = viewOf(footer);
+
     for (const [page, fence] of this.#fences.entries()) view.setUint32(4 * page, fence, true);
     const fields = { ...this.#range, pairs: this.#pairs };
     for (const [at, name] of U64_FIELDS.entries()) writeU64(view, fixedAt + 8 * at, fields[name]);
     view.setUint32(fixedAt + 48, fields.hashId, true);
     view.setUint32(fixedAt + 52, fields.compaction, true);
+
     const crcAt = fixedAt + FOOTER_CRC_AT;
     view.setUint32(crcAt, crc32(footer.subarray(0, crcAt)), true);
     footer.set(MAGIC, crcAt + 4);
@@ -171,6 +176,7 @@ export class KeyFileEncoder {
       const crc = blockCrc(this.#range, this.#firstBlock + at, block);
       this.#view.setUint32(at * BLOCK_BYTES + BLOCK_CRC_AT, crc, true);
     }
+
     this.#firstBlock += blocks;
     this.#chunk = new Uint8Array(chunk.length);
     this.#view = viewOf(this.#chunk);
@@ -182,16 +188,20 @@ export class KeyFileEncoder {
 export async function readKeyFooter(file: File): Promise<KeyFile> {
   const bytes = await file.size();
   const corrupt = () => new FileCorruption(file.path, bytes, "it has no intact footer");
+
   const fixed = await readAt(file, Math.max(0, bytes - FIXED_BYTES), FIXED_BYTES);
   if (!MAGIC.equals(fixed.subarray(FOOTER_CRC_AT + 4))) throw corrupt();
+
   const view = viewOf(fixed);
   const numbers = U64_FIELDS.map((name, at) => [name, readU64(view, 8 * at)]);
   const fields = Object.fromEntries(numbers) as Pick<KeyFile, (typeof U64_FIELDS)[number]>;
   if (keyFileBytes(fields.pairs) !== bytes) throw corrupt();
+
   const pages = Math.ceil(fields.pairs / PAGE_PAIRS);
   const footer = new Uint8Array(4 * pages + FOOTER_CRC_AT);
   await file.read(footer, blocksOf(pages) * BLOCK_BYTES);
   if (crc32(footer) !== view.getUint32(FOOTER_CRC_AT, true)) throw corrupt();
+
   const words = viewOf(footer);
   const fences = Uint32Array.from({ length: pages }, (_, page) => words.getUint32(4 * page, true));
   const [hashId, compaction] = [view.getUint32(48, true), view.getUint32(52, true)];
@@ -211,6 +221,7 @@ export async function readBlocks(
   const bytes = new Uint8Array(count * BLOCK_BYTES);
   const view = viewOf(bytes);
   const length = await opened.read(bytes, first * BLOCK_BYTES);
+
   for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
     const number = first + at / BLOCK_BYTES;
     const crc = blockCrc(file, number, bytes.subarray(at, at + BLOCK_BYTES));

@@ -56,6 +56,7 @@ export class KeyFolder {
     const path = this.#pathOf(span);
     await this.#fileSystem.makeDirectory(this.#path);
     await removeIfPresent(this.#fileSystem, path + UNFINISHED);
+
     try {
       await replaceFile(this.#fileSystem, path, path + UNFINISHED, async (file) => {
         let position = 0;
@@ -68,6 +69,7 @@ export class KeyFolder {
       await removeIfPresent(this.#fileSystem, path + UNFINISHED);
       throw thrown;
     }
+
     await this.#pool.forget(path);
     return this.open(span);
   }

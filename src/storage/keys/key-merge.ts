@@ -32,6 +32,7 @@ export function filesToMerge(
     }
     if (weight >= (GROWTH + 1) * weightOf(first)) return chosen;
   }
+
   // Writing a file again drops the pairs of deleted records.
   return files.slice(0, 1).filter(({ from, end }) => logStartOffset - from > end - logStartOffset);
 }
@@ -57,12 +58,14 @@ export async function* mergePairs(
   const encoder = new KeyFileEncoder(range);
   const open: PairCursor[] = [];
   for (const cursor of inputs) if (await cursor.load()) open.push(cursor);
+
   const chunks: Uint8Array[] = [];
   while (open.length > 0) {
     const spent = mergeLoaded(range, open, encoder, chunks);
     yield* chunks.splice(0);
     if (!(await spent.load())) open.splice(open.indexOf(spent), 1);
   }
+
   yield* encoder.finish();
 }
 
@@ -80,6 +83,7 @@ function mergeLoaded(
       const cursor = cursors[at] as PairCursor;
       if (comparePairs(cursor.view, cursor.at, least.view, least.at) < 0) least = cursor;
     }
+
     const offset = pairOffset(least.view, least.at);
     const chunk = offset >= from && offset < end ? encoder.add(least.view, least.at) : undefined;
     if (chunk !== undefined) chunks.push(chunk);

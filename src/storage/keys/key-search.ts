@@ -104,6 +104,7 @@ export class KeySearch {
   ): Offset[] | typeof ON_DISK {
     const found = this.#seek(file, digest, from);
     if (found === ON_DISK) return found;
+
     const offsets: Offset[] = [];
     for (let { number } = found; number < found.end && offsets.length < limit; number++) {
       const page = this.#pageOf(file, number);
@@ -123,6 +124,7 @@ export class KeySearch {
   ): Offset[] | typeof ON_DISK {
     const found = this.#seek(file, digest, before);
     if (found === ON_DISK) return found;
+
     const offsets: Offset[] = [];
     for (let number = found.number - 1; number >= found.first && offsets.length < limit; number--) {
       const page = this.#pageOf(file, number);
@@ -148,11 +150,13 @@ export class KeySearch {
     const upTo = partitionPoint(fences.length, (page) => (fences[page] as number) <= word);
     const first = Math.max(0, below - 1) * PAGE_PAIRS;
     const end = Math.min(pairs, upTo * PAGE_PAIRS);
+
     if (below === upTo && upTo > 0) {
       const filters = this.#block(file, filterBlock(upTo - 1));
       if (filters === undefined) return ON_DISK;
       if (!mayHold(filters, upTo - 1, digest)) return { first, number: first, end: first };
     }
+
     let isComplete = true;
     const before = partitionPoint(end - first, (at) => {
       const page = isComplete ? this.#pageOf(file, first + at) : undefined;

@@ -70,6 +70,7 @@ export class KeyTable {
     const words = new Uint32Array(this.#size);
     for (let at = 0; at < words.length; at++) words[at] = pairs.getUint32(at * PAIR_BYTES, true);
     const order = orderOf(words);
+
     const wordOf = (rank: number) => words[order[rank] as number];
     const compare = (a: number, b: number) =>
       comparePairs(pairs, a * PAIR_BYTES, pairs, b * PAIR_BYTES) || a - b;
@@ -81,6 +82,7 @@ export class KeyTable {
         order.subarray(first, rank + 1).sort(compare);
       }
     }
+
     const sorted = pairArray(order.length);
     for (let rank = 0; rank < order.length; rank++) {
       copyPair(pairs, (order[rank] as number) * PAIR_BYTES, sorted, rank * PAIR_BYTES);
@@ -121,6 +123,7 @@ function orderOf(words: Uint32Array): Uint32Array {
   let order = new Uint32Array(words.length);
   let next = new Uint32Array(words.length);
   for (let at = 0; at < order.length; at++) order[at] = at;
+
   for (let shift = 0; shift < 32; shift += RADIX_BITS) {
     const starts = new Uint32Array(RADIX + 1);
     for (let at = 0; at < words.length; at++) {
@@ -129,11 +132,13 @@ function orderOf(words: Uint32Array): Uint32Array {
     for (let digit = 1; digit < RADIX; digit++) {
       (starts[digit] as number) += starts[digit - 1] as number;
     }
+
     for (let rank = 0; rank < order.length; rank++) {
       const at = order[rank] as number;
       next[(starts[((words[at] as number) >>> shift) & (RADIX - 1)] as number)++] = at;
     }
     [order, next] = [next, order];
   }
+
   return order;
 }

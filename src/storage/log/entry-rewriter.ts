@@ -48,6 +48,7 @@ export class EntryRewriter {
   async possession(wanted: ChainedEntry): Promise<EntryPresence> {
     const { faults, terms } = this.#contents;
     const { index, term, chain } = wanted;
+
     while (await this.#has(wanted)) {
       if (faults.has(index)) return { kind: "haveFaulty" };
       try {
@@ -59,6 +60,7 @@ export class EntryRewriter {
         if (!(thrown instanceof LogError)) throw thrown;
       }
     }
+
     // A different chain at the same index and term means corruption or divergence. The answer must
     // not be `dontHave` then, because a leader truncates its log based on such answers. For the
     // same reason, a node never answers `dontHave` for an entry that it has trimmed.
@@ -84,6 +86,7 @@ export class EntryRewriter {
     const bytes = Uint8Array.from(given);
     const index = frameOf(bytes, undefined)?.header.index;
     if (index === undefined) throw refused("the bytes are not one whole frame");
+
     for (let entry = faults.get(index); entry !== undefined; entry = faults.get(index)) {
       const segment = segments.holding(index);
       const frame = await this.#verified(segment, entry, bytes).catch((thrown: unknown) => {
@@ -103,6 +106,7 @@ export class EntryRewriter {
       index === segment.firstIndex
         ? segment.start.prevChain
         : (await this.#reader.indexEntry(segment, before)).chain;
+
     const frame = frameOf(bytes, prevChain);
     if (
       frame?.header.chain !== chain ||
@@ -124,6 +128,7 @@ export class EntryRewriter {
     const { faults, segments } = this.#contents;
     const { index, position } = entry;
     const done = deferred<void>();
+
     this.#writer.exclusively(async () => {
       const { files } = segment;
       if (faults.get(index) === entry && files !== undefined && segments.holds(segment)) {
@@ -138,6 +143,7 @@ export class EntryRewriter {
       }
       done.resolve();
     });
+
     await done.promise;
   }
 }

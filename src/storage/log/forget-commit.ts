@@ -26,6 +26,7 @@ export async function forgetCommit(
   const bytes = await readWhole(files.fileSystem, path);
   const start = decodeIndexHeader(bytes);
   if (typeof start === "string") return;
+
   const view = viewOf(bytes);
   const seed = indexEntrySeed(start);
   for (
@@ -38,5 +39,6 @@ export async function forgetCommit(
     const knownCommit = Math.min(indexEntryKnownCommit(view, at, start), from - 1);
     signIndexEntry(view, at, index - knownCommit, seed);
   }
+
   await files.replace(path, (file) => file.write([bytes], 0));
 }

@@ -67,12 +67,14 @@ export class FrameReader {
   ): FrameRun | Promise<FrameRun> {
     const { start, tail, terms, cache } = this.#contents;
     if (from <= start.last.index) return Promise.reject(this.#contents.trimmedError());
+
     const last = Math.min(upTo, tail.last.index) as LogIndex;
     if (last >= from) {
       const cached = cache.read(from, maxBytes, last);
       if (cached !== undefined) trail?.note("frame", "the frame is recent, and still in memory");
       return cached ?? this.#readDisk(from, maxBytes, last, trail);
     }
+
     const index = Math.min(from - 1, tail.last.index) as LogIndex;
     const prevChain = this.#contents.chainAt(index) ?? 0;
     const before = { index, term: terms.termAt(index) };
@@ -88,6 +90,7 @@ export class FrameReader {
     const { cache, segments, cuts } = this.#contents;
     const last = Math.min(upTo, cache.firstIndex - 1) as LogIndex;
     const reading = this.readSegment(segments.holding(from), from, maxBytes, last, trail);
+
     try {
       const run = await reading;
       if (cuts === this.#contents.cuts) return run;
@@ -96,6 +99,7 @@ export class FrameReader {
       if (!cut && !(thrown instanceof LogError)) this.#halt.failReading(thrown);
       if (!cut || this.#halt.stopped) throw thrown;
     }
+
     // The log was truncated during the read, which may have returned removed frames. Read again.
     return this.read(from, maxBytes, upTo, trail);
   }
@@ -115,9 +119,11 @@ export class FrameReader {
     for (;;) {
       const known = faults.get(from);
       if (known !== undefined) throw corruptError(known);
+
       const corrupt = faults.firstFrom(from, upTo);
       const last = corrupt === undefined ? upTo : ((corrupt - 1) as LogIndex);
       const { cuts, repairs } = this.#contents;
+
       let found: FaultyEntry | undefined;
       try {
         const read = await this.lookUp(() => this.#readFile(segment, from, maxBytes, last, trail));
@@ -126,6 +132,7 @@ export class FrameReader {
       } catch (thrown) {
         if (segments.holds(segment)) throw thrown;
       }
+
       // If the segment has left the log, its files may be deleted or replaced by others of the same
       // name.
       if (found === undefined || !segments.holds(segment)) throw this.#contents.trimmedError();
@@ -150,6 +157,7 @@ export class FrameReader {
             "next: replace the disk",
           );
         }
+
         this.#contents.foundCorrupt(await this.#sealedRepair.rebuildIndexEntries(thrown));
       }
     }
@@ -175,16 +183,19 @@ export class FrameReader {
   ): Promise<FrameRun | FaultyEntry> {
     const last = Math.min(upTo, segment.lastIndex) as LogIndex;
     assert(first <= last, "a run holds at least one frame");
+
     const start = await this.#startOf(segment, first, last, trail);
     if (segment.sealed && segment.storedBytes !== undefined) {
       trail?.note("frame", "the file is compressed: a read inflates the blocks with its bytes");
     }
+
     const { position, length, term, chain } = start.indexEntry;
     return this.#files.pool.use(this.#files.logPath(segment.stem), async (opened) => {
       const file = trail?.watch("frame", opened) ?? opened;
       const wanted = Math.max(maxBytes, MIN_READ_BYTES, length);
       const bytes = Buffer.allocUnsafeSlow(Math.min(wanted, start.end - position));
       const filled = await file.read(bytes, position);
+
       return (
         intactRun(start, bytes.subarray(0, filled), maxBytes, last) ?? {
           index: first,
@@ -205,6 +216,7 @@ export class FrameReader {
   ): Promise<RunStart> {
     const before = first === segment.firstIndex ? undefined : ((first - 1) as LogIndex);
     const { prevChain } = segment.start;
+
     if (!segment.sealed) {
       const { indexEntries } = segment;
       const end = indexEntries.indexEntry(last);
@@ -214,6 +226,7 @@ export class FrameReader {
         end: end.position + end.length,
       };
     }
+
     const indexEntry = await this.#indexEntries.indexEntry(segment, first, trail);
     if (before === undefined) return { indexEntry, prevChain, end: segment.frameBytes };
     const { chain } = await this.#indexEntries.indexEntry(segment, before, trail);
@@ -234,16 +247,19 @@ function intactRun(
   let chain = prevChain;
   let next: number = first;
   let lastAt = 0;
+
   while (next <= upTo) {
     const length = checkFrame(view, at, chain);
     if (typeof length === "string" || headerIndexAt(view, at) !== next) break;
     if (next === first && headerChainAt(view, at) !== indexEntry.chain) break;
     if (next > first && at + length > maxBytes) break;
+
     chain = headerChainAt(view, at);
     lastAt = at;
     at += length;
     next++;
   }
+
   if (next === first) return undefined;
   return {
     first,

@@ -137,6 +137,7 @@ export class FrameWalk {
     const follows =
       header !== undefined &&
       (this.lastChain === undefined || chainFollows({ header, bytes }, this.lastChain));
+
     const what = wordsOf(fault);
     return {
       kind: "fault",
@@ -164,6 +165,7 @@ export class FrameWalk {
     const view = viewOf(bytes);
     let fault: FoundFault["fault"] = "end";
     let end = 0;
+
     while (end < bytes.length) {
       const length = checkFrame(view, end, this.lastChain);
       // The index, offset and segment distinguish a misplaced frame from one with a wrong chain.
@@ -175,6 +177,7 @@ export class FrameWalk {
         fault = length;
         break;
       }
+
       this.nextIndex = (headerIndexAt(view, end) + this.indexStep) as LogIndex;
       this.nextOffset = (headerBaseOffsetAt(view, end) + headerRecordCountAt(view, end)) as Offset;
       this.lastTerm = headerTermAt(view, end);
@@ -182,6 +185,7 @@ export class FrameWalk {
       this.lastChain = headerChainAt(view, end);
       end += length;
     }
+
     this.#position += end;
     return { frames: new FrameBlock(bytes.subarray(0, end)), fault };
   }
@@ -216,11 +220,13 @@ export class FrameWalk {
       this.pass(header, header.baseOffset, frameLength(header));
       return true;
     }
+
     const next = await findFrame(this.log, this.end, this.#position + 1, {
       segmentFirstIndex: this.segmentFirstIndex,
       index: this.index,
     });
     if (next === undefined) return false;
+
     this.#position = next.position;
     this.nextIndex = next.header.index;
     this.nextOffset = next.header.baseOffset;
@@ -320,11 +326,13 @@ export class SegmentWalk extends FrameWalk {
     const place = { file: this.log.path, byte: position, index, term: indexEntry?.term };
     const lost = (error: FatalError) =>
       ({ kind: "lost", fault: found, what, proof: proof ?? "", error }) as const;
+
     if (fault === "version") return lost(unknownVersion(place, "a frame is"));
     if (proof === undefined) {
       this.#torn = found;
       return undefined;
     }
+
     const intact = found.isNext ? found.header : undefined;
     const follows = intact !== undefined && found.follows;
     if (indexEntry !== undefined && !this.#continues(indexEntry)) {
@@ -341,6 +349,7 @@ export class SegmentWalk extends FrameWalk {
         corruptionAt(place, `${what}, and its header and its index entry contradict each other`),
       );
     }
+
     const identity = indexEntry ?? (follows ? indexEntryOf(intact, position) : undefined);
     if (identity === undefined) {
       return lost(
@@ -351,6 +360,7 @@ export class SegmentWalk extends FrameWalk {
         ),
       );
     }
+
     this.pass(identity, identity.offset, identity.length);
     return { kind: "faulty", indexEntry: identity, what, proof };
   }
@@ -400,6 +410,7 @@ function findHeader(
     // First compare two fields that rarely match by chance, to avoid computing most checksums.
     if (bytes[at] !== FRAME_VERSION) continue;
     if (firstLow !== undefined && view.getUint32(at + 32, true) !== firstLow) continue;
+
     const header = decodeHeader(bytes, at, view);
     if (typeof header === "string" || header.index < index) continue;
     if (segmentFirstIndex === undefined || header.segmentFirstIndex === segmentFirstIndex) {

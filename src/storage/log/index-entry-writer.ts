@@ -66,14 +66,17 @@ export class IndexEntryWriter {
   async #write(): Promise<void> {
     const extent = extentOf(this.#writing);
     if (extent === undefined) return;
+
     const { segment, first, last } = extent;
     const { files } = segment;
     assert(files !== undefined, "index entries follow frames into a segment that exists");
+
     // An entry is recorded as committed only if it was synced here. Otherwise its loss in a power
     // failure would look like corruption, although this node never acknowledged it.
     const knownCommit = Math.min(this.#contents.knownCommit, last);
     const indexEntries = segment.indexEntries.encode(first, last, knownCommit);
     await files.index.writeAndSync([indexEntries], indexEntryPosition(segment.start, first));
+
     const left = extentOf(this.#writing);
     if (left === undefined) return;
     this.#contents.savedCommit = Math.max(this.#contents.savedCommit, knownCommit) as LogIndex;

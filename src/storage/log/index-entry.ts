@@ -160,6 +160,7 @@ export interface IndexHeader extends SegmentStart {
 export function encodeIndexHeader(start: SegmentStart): Uint8Array {
   const bytes = new Uint8Array(INDEX_HEADER_BYTES);
   const view = viewOf(bytes);
+
   bytes.set(MAGIC);
   view.setUint32(VERSION_AT, INDEX_VERSION, true);
   view.setUint32(INDEX_ENTRY_BYTES_AT, INDEX_ENTRY_BYTES, true);
@@ -167,6 +168,7 @@ export function encodeIndexHeader(start: SegmentStart): Uint8Array {
   writeU64(view, 24, start.firstIndex);
   writeU64(view, 32, start.prevTerm);
   view.setUint32(40, start.prevChain, true);
+
   view.setUint32(HEADER_CRC_AT, crc32(bytes.subarray(0, HEADER_CRC_AT)), true);
   return bytes;
 }
@@ -190,8 +192,10 @@ export function decodeIndexHeader(bytes: Uint8Array): IndexHeader | IndexHeaderF
   const crc = view.getUint32(HEADER_CRC_AT, true);
   if (crc !== crc32(bytes.subarray(0, HEADER_CRC_AT))) return "corrupt";
   if (MAGIC.compare(bytes, 0, MAGIC.length) !== 0) return "corrupt";
+
   if (view.getUint32(VERSION_AT, true) !== INDEX_VERSION) return "version";
   if (view.getUint32(INDEX_ENTRY_BYTES_AT, true) !== INDEX_ENTRY_BYTES) return "version";
+
   return {
     baseOffset: readU64(view, 16) as Offset,
     firstIndex: readU64(view, 24) as LogIndex,

@@ -145,10 +145,12 @@ export class IndexEntryPages implements Holder {
       if (trail !== undefined && this.#pages.has(pageKey(segment, guess))) {
         trail.note("index", "that page is in memory");
       }
+
       const guessed = await this.#page(segment, guess, trail);
       if (this.#settles(guessed, key, target)) return this.#floorIn(guessed, key, target, trail);
       trail?.note("index", "it is not on that page, so the node notes where each page begins");
     }
+
     const bounds = await this.#boundsFor(segment, key, target, trail);
     const page = await this.#page(segment, bounds.pageOf(key, target), trail);
     return this.#floorIn(page, key, target, trail);
@@ -188,16 +190,19 @@ export class IndexEntryPages implements Holder {
   ): Promise<PageBounds> {
     const epoch = this.#epoch;
     const bounds = new PageBounds(pagesOf(segment));
+
     for (let from = 0; from < bounds.pages; from += SURVEY_PAGES) {
       const to = Math.min(bounds.pages, from + SURVEY_PAGES) - 1;
       const piece = await this.#load(segment, from, to, trail);
       for (let at = 0; at < piece.count; at += PAGE_INDEX_ENTRIES) {
         bounds.add(this.#indexEntryAt(piece, at));
       }
+
       const found = bounds.pageOf(key, target);
       this.#keep(piece, found);
       this.#keep(piece, found + 1);
     }
+
     if (epoch === this.#epoch) this.#bounds.set(segment.stem, bounds);
     return bounds;
   }
@@ -227,6 +232,7 @@ export class IndexEntryPages implements Holder {
     const key = pageKey(indexEntries.segment, number);
     if (from < 0 || from >= indexEntries.count || this.#pages.has(key)) return;
     if (indexEntries.epoch !== this.#epoch) return;
+
     const count = Math.min(PAGE_INDEX_ENTRIES, indexEntries.count - from);
     const { buffer, byteOffset } = indexEntries.view;
     const bytes = Buffer.from(
@@ -289,6 +295,7 @@ export class IndexEntryPages implements Holder {
     const count = Math.min((to - number + 1) * PAGE_INDEX_ENTRIES, segment.lastIndex - first + 1);
     const bytes = Buffer.allocUnsafe(count * INDEX_ENTRY_BYTES);
     const position = indexEntries.indexEntryPosition(segment.start, first);
+
     const version = this.version(segment);
     const epoch = this.#epoch;
     const reading = this.#files.pool.use(file, (opened) => opened.read(bytes, position));
@@ -297,6 +304,7 @@ export class IndexEntryPages implements Holder {
       return 0;
     });
     trail?.read("index", file, position, filled);
+
     if (filled < bytes.length) {
       throw new IndexEntryCorruption(
         segment,

@@ -57,6 +57,7 @@ export async function scanIndexEntries(
   const fileBytes = file === undefined ? 0 : await file.size();
   const bytes = Buffer.allocUnsafeSlow(Math.min(fileBytes, slotPosition(windowSlots)));
   const filled = file === undefined ? 0 : await file.read(bytes, 0);
+
   const header = decodeIndexHeader(bytes.subarray(0, filled));
   const place = { file: path, byte: 0 };
   if (header === "version") throw unknownVersion(place, "the header is");
@@ -65,6 +66,7 @@ export async function scanIndexEntries(
   if (start === undefined) {
     throw corruptionAt(place, `${fault}, and nothing else says where the segment begins`);
   }
+
   const rest = bytes.subarray(Math.min(INDEX_HEADER_BYTES, filled), filled);
   const window = new IndexWindow(file, start, rest, windowSlots);
   const slots = Math.floor(Math.max(0, fileBytes - INDEX_HEADER_BYTES) / INDEX_ENTRY_BYTES);
@@ -102,6 +104,7 @@ async function checkSlots(
     // less, the rescue of an earlier release has cut the log there and has written another entry.
     knownCommit = Math.max(Math.min(knownCommit, firstIndex + at - 1), window.knownCommit(at));
   }
+
   const isIntact = (at: number): boolean => intact[at] === 1;
   return {
     proven: countProven(slots, isIntact),

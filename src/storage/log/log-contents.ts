@@ -93,9 +93,11 @@ export class LogContents {
       dropped.push(this.#activeSegment);
       this.segments.pop();
     }
+
     const kept = this.#activeSegment;
     kept.state = "active";
     kept.cut(from);
+
     this.terms.cut(from);
     this.tail = this.#currentTail();
     this.cache.truncate(from, this.tail.chain);
@@ -122,12 +124,14 @@ export class LogContents {
   /** Removes all entries. The log continues after `start` with one empty segment. */
   restart(start: LogStart): { readonly gone: readonly Segment[]; readonly active: OpenSegment } {
     const gone = this.segments.dropFront(this.segments.all.length);
+
     this.start = start;
     this.terms.restart(start.last);
     this.faults.cut(0 as LogIndex);
     this.cuts++;
     this.cache.restart(start.last.index, start.chain);
     this.durable = start.last.index;
+
     const segmentStart = startBehind(start);
     const active = new OpenSegment(segmentStem(segmentStart, undefined), segmentStart);
     this.segments.push(active);

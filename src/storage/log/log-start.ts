@@ -47,12 +47,14 @@ export class LogStartMover {
       to <= this.#files.lastIncludedIndex(recorded),
       "only what a durable snapshot covers may be deleted",
     );
+
     const { segments } = this.#contents;
     let count = segments.immutableUpTo(to);
     const ends = (at: number) => segments.all[at - 1]?.lastIndex;
     for (let end = ends(count); end !== undefined && !this.#hasCheckpoint(end); end = ends(count)) {
       count--;
     }
+
     const gone = this.#drop(count);
     await this.#removeFiles(gone, recorded, halfway);
     return gone.map((segment) => segment.status());
@@ -76,6 +78,7 @@ export class LogStartMover {
       done.resolve();
     });
     await done.promise;
+
     // A corrupt entry in a removed segment may have kept later segments from being sealed.
     this.#sealer.sealNext();
   }
@@ -127,8 +130,10 @@ export class LogStartMover {
   ): Promise<void> {
     const { first } = this.#contents.segments;
     if (gone.length === 0) return recorded.lastIncluded && this.#files.record(recorded);
+
     assert(first !== undefined, "the active segment is never deleted");
     const { baseOffset, firstIndex } = first;
+
     await this.#sealedRepair.exclusively(async () => {
       await this.#sealer.idle();
       await closeAll(gone);

@@ -78,12 +78,14 @@ function startsSegment(
   hasRecords: boolean,
 ): boolean {
   if (tail.segmentBytes === 0 || tail.rollRequested) return true;
+
   const bytes = tail.segmentBytes + frameBytes;
   if (!hasRecords && !tail.segmentHasRecords && bytes <= MIN_BYTES_WITHOUT_RECORDS) return false;
   if (bytes > settings.segmentBytes) return true;
   if (tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES && bytes > (settings.minBytes ?? 0)) {
     return true;
   }
+
   if (settings.segmentMs === undefined) return false;
   return timestamp - tail.segmentFirstTimestamp >= settings.segmentMs;
 }
@@ -107,13 +109,16 @@ export function stampBlock(
   sealer?: PayloadSealer,
 ): FrameBlock {
   const sealerOf = (type: EntryType) => (type === "data" ? sealer : undefined);
+
   let byteLength = 0;
   for (const { type, payload } of inputs) byteLength += encodedLength(payload, sealerOf(type));
   const bytes = Buffer.allocUnsafe(byteLength);
   const view = viewOf(bytes);
+
   const end: Writable<LogTail> = { ...tail };
   const stamp = firstStamp(tail, term, Math.max(tail.timestamp, nowWallMs));
   let at = 0;
+
   for (const { type, payload, recordCount, producer } of inputs) {
     const length = encodedLength(payload, sealerOf(type));
     const startsPeriod = isTimePeriod(type, payload);
@@ -125,18 +130,22 @@ export function stampBlock(
       end.segmentNonDataBytes = 0;
       end.segmentFirstTimestamp = stamp.timestamp;
     }
+
     stamp.type = type;
     stamp.recordCount = recordCount;
     stamp.producer = producer;
     end.chain = encodeFrameInto(bytes, view, at, stamp, payload, end.chain, sealerOf(type));
+
     end.segmentBytes += length;
     end.segmentHasRecords ||= recordCount > 0;
     if (recordCount === 0) end.segmentNonDataBytes += length;
     end.rollRequested = isRollRequest(type, payload);
+
     at += length;
     stamp.index = (stamp.index + 1) as LogIndex;
     stamp.baseOffset = (stamp.baseOffset + recordCount) as typeof stamp.baseOffset;
   }
+
   return new FrameBlock(bytes, view);
 }
 
@@ -170,9 +179,11 @@ export function parseBlock(bytes: Uint8Array, prevChain: number | undefined): Fr
     chain = headerChainAt(view, at);
     at += length;
   }
+
   const frames = new FrameBlock(bytes, view);
   const fault = frames.count < 2 ? undefined : followFault(endBehind(frames.header(0)), frames, 1);
   if (fault === undefined) return frames;
+
   const [first, last] = [frames.header(0).index, frames.header(frames.count - 1).index];
   throw new LogError("CORRUPT", `entries ${first} to ${last} do not follow each other: ${fault}`);
 }
@@ -206,10 +217,12 @@ export function followFault(
   if (!chainFollowsAt(frames.view, frames.start(first), chain)) {
     return "frames continue the tail's chain";
   }
+
   let { index, term }: { index: number; term: number } = end.last;
   let offset: number = nextOffset;
   let time = timestamp;
   let segment: number = segmentFirstIndex;
+
   for (let at = first; at <= last; at++) {
     const header = frames.header(at);
     const { recordCount, segmentFirstIndex: ofSegment } = header;
@@ -223,12 +236,14 @@ export function followFault(
     if (ofSegment !== segment && ofSegment !== index + 1) {
       return "an entry continues or starts a segment";
     }
+
     index++;
     term = header.term;
     offset += recordCount;
     time = header.timestamp;
     segment = ofSegment;
   }
+
   return undefined;
 }
 

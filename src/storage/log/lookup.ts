@@ -116,6 +116,7 @@ export class Lookup {
     return this.#reader.lookUp(async () => {
       const segment = this.#contents.segments.reaching(timestamp, from);
       if (segment === undefined || segment.lastIndex < segment.firstIndex) return undefined;
+
       const before = await this.#floor(segment, "timestamp", timestamp - 1, trail);
       const index = before === undefined ? segment.firstIndex : ((before + 1) as LogIndex);
       trail?.note("index", `entry ${index} is the first one that is not older`);
@@ -149,6 +150,7 @@ export class Lookup {
     for (const segment of [...this.#contents.segments.all]) {
       if (segment.firstIndex > upTo) return;
       if (segment.lastIndex < from) continue;
+
       const indexes = segment.sealed ? await this.#nonDataOf(segment) : [...segment.nonData];
       for (const index of indexes) {
         if (index < from || index > upTo) continue;
@@ -190,6 +192,7 @@ export class Lookup {
         else if (changesState(header)) yield { header, bytes: NO_BYTES };
         continue;
       }
+
       for (const frame of changesIn(run)) yield frame;
       index = run.last.index;
     }
@@ -259,6 +262,7 @@ export class Lookup {
         if ((await this.#headerIfHeld(index))?.type !== "data") add(index);
         continue;
       }
+
       const bytes = Buffer.concat(run.chunks);
       const view = viewOf(bytes);
       for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
@@ -267,6 +271,7 @@ export class Lookup {
       }
       index = run.last.index;
     }
+
     return found;
   }
 

@@ -88,11 +88,14 @@ export class SealedRepair {
       const segment = faults.get(entry.index) === entry ? segments.holding(entry.index) : undefined;
       return segment?.sealed === true ? segment : undefined;
     };
+
     const first = segmentOfEntry();
     if (first === undefined) return;
+
     const waiting = this.#patches.get(first.stem) ?? new Map<LogIndex, Frame>();
     waiting.set(entry.index, frame);
     this.#patches.set(first.stem, waiting);
+
     await this.exclusively(async () => {
       const segment = segmentOfEntry();
       if (segment !== undefined) await this.#rewrite(segment, "footer written again");
@@ -127,17 +130,20 @@ export class SealedRepair {
   async #rewrite(segment: SealedSegment, why: string): Promise<void> {
     const patches = this.#patches.get(segment.stem) ?? new Map<LogIndex, Frame>();
     this.#patches.delete(segment.stem);
+
     const write = () => rebuildLog(this.#files, segment, this.#indexEntries, patches);
     const faulty = await write().catch(async (thrown: unknown) => {
       if (!(thrown instanceof IndexEntryCorruption)) throw thrown;
       await this.#rebuildIndexEntries(thrown);
       return write();
     });
+
     const left = new Set(faulty.map(({ index }) => index));
     const fixed = [...patches.keys()].filter((index) => !left.has(index));
     this.#contents.repaired(fixed);
     this.#contents.foundCorrupt(faulty);
     segment.storedBytes = undefined;
+
     const what = fixed.length === 0 ? why : `entries ${fixed.join(", ")} put back`;
     this.#listener.segmentRebuilt(
       segment.status(),
@@ -174,6 +180,7 @@ async function rebuildLog(
   const path = files.logPath(segment.stem);
   const old = await files.fileSystem.open(path, "read");
   const faulty: FaultyEntry[] = [];
+
   try {
     await files.replace(path, async (file) => {
       const statistics = new SegmentStatistics();
@@ -184,6 +191,7 @@ async function rebuildLog(
           statistics.add(found.position, found.frames);
           continue;
         }
+
         const { index, position, length, chain } = found.indexEntry;
         const patch = patches.get(index);
         if (patch?.header.chain === chain && patch.bytes.length === length) {
@@ -195,6 +203,7 @@ async function rebuildLog(
           faulty.push(faultyEntry(segment, found.indexEntry));
         }
       }
+
       const { frameBytes, lastIndex, lastChain } = segment;
       if (
         walk.index !== lastIndex + 1 ||
@@ -206,12 +215,14 @@ async function rebuildLog(
           "the frames do not end where the footer says",
         );
       }
+
       if (faulty.length > 0) await copyBytes(old, file, frameBytes, await old.size());
       else await file.write([await footerOf(old, segment, statistics)], frameBytes);
     });
   } finally {
     await old.close();
   }
+
   return faulty;
 }
 
@@ -279,6 +290,7 @@ export async function rebuildIndex(
   const { fileSystem } = files;
   const { start, firstIndex } = segment;
   const path = files.indexPath(segment.stem);
+
   const oldFile = (await fileSystem.exists(path)) ? await fileSystem.open(path, "read") : undefined;
   let old: IndexEntryScan;
   try {
@@ -286,11 +298,13 @@ export async function rebuildIndex(
   } finally {
     await oldFile?.close();
   }
+
   const log = await fileSystem.open(files.logPath(segment.stem), "read");
   const faulty: FaultyEntry[] = [];
   try {
     await files.replace(path, async (file) => {
       await file.write([encodeIndexHeader(start)], 0);
+
       const walk = walkSealed(log, segment, (index) => old.indexEntry(index - firstIndex));
       let at = INDEX_HEADER_BYTES;
       for (let found = await walk.next(); found !== undefined; found = await walk.next()) {
@@ -305,6 +319,7 @@ export async function rebuildIndex(
             position += bytes.length;
           }
         }
+
         const bytes = encodeIndexEntries(segment, entries);
         await file.write([bytes], at);
         at += bytes.length;
@@ -313,6 +328,7 @@ export async function rebuildIndex(
   } finally {
     await log.close();
   }
+
   return faulty;
 }
 

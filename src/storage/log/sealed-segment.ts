@@ -69,6 +69,7 @@ export class SealedSegment {
     if (this.#status !== undefined && this.#status.storedBytes === this.storedBytes) {
       return this.#status;
     }
+
     this.#status = {
       file: `${this.stem}.log`,
       state: "sealed",
@@ -176,6 +177,7 @@ export function encodeFooter(footer: Footer): Uint8Array {
     FOOTER_TRAILER_BYTES;
   const bytes = new Uint8Array(length);
   const view = viewOf(bytes);
+
   bytes.set(MAGIC);
   view.setUint32(8, FOOTER_VERSION, true);
   view.setUint32(12, BLOCK_BYTES, true);
@@ -186,6 +188,7 @@ export function encodeFooter(footer: Footer): Uint8Array {
   view.setUint32(108, nonData.length, true);
   view.setUint32(112, blockCrcs.length, true);
   bytes.set(footer.sha256, SHA_AT);
+
   let at = FIXED_BYTES;
   for (const { term, count } of runs) {
     writeU64(view, at, term);
@@ -201,6 +204,7 @@ export function encodeFooter(footer: Footer): Uint8Array {
     view.setUint32(at, crc, true);
     at += 4;
   }
+
   view.setUint32(at, length, true);
   view.setUint32(at + 4, crc32(bytes.subarray(0, at + 4)), true);
   bytes.set(MAGIC, at + 8);
@@ -225,11 +229,14 @@ export function decodeFooter(bytes: Uint8Array): Footer | FooterFault {
   const trailerAt = bytes.length - FOOTER_TRAILER_BYTES;
   if (trailerAt < FIXED_BYTES || MAGIC.compare(bytes, 0, 8) !== 0) return "corrupt";
   if (footerLength(bytes.subarray(trailerAt)) !== bytes.length) return "corrupt";
+
   const view = viewOf(bytes);
   const crc = crc32(bytes.subarray(0, trailerAt + 4));
   if (view.getUint32(trailerAt + 4, true) !== crc) return "corrupt";
+
   if (view.getUint32(8, true) !== FOOTER_VERSION) return "version";
   if (view.getUint32(12, true) !== BLOCK_BYTES) return "version";
+
   const runs = view.getUint32(104, true);
   const nonData = view.getUint32(108, true);
   const blocks = view.getUint32(112, true);
@@ -247,12 +254,14 @@ function readFields(
   const firstIndex = readU64(view, 32) as LogIndex;
   const nonDataAt = FIXED_BYTES + 16 * runs;
   const blocksAt = nonDataAt + 8 * nonData;
+
   // A start reads all footers, and one can list thousands. `Array.from` would be much slower.
   const listed: NonDataEntry[] = [];
   for (let at = nonDataAt; at < blocksAt; at += 8) {
     const index = (firstIndex + view.getUint32(at, true)) as LogIndex;
     listed.push({ index, position: view.getUint32(at + 4, true) });
   }
+
   return {
     baseOffset: readU64(view, 16) as Offset,
     nextOffset: readU64(view, 24) as Offset,
@@ -289,6 +298,7 @@ export async function readFooter(
   const length = footerLength(end.subarray(Math.max(0, end.length - FOOTER_TRAILER_BYTES)));
   if (length === undefined) return undefined;
   if (length > fileBytes) return "corrupt";
+
   if (length > end.length) end = await readAt(file, fileBytes - length, length);
   const footer = decodeFooter(end.subarray(end.length - length));
   if (typeof footer === "string") return footer;
@@ -313,6 +323,7 @@ export class SegmentStatistics {
     this.#first ??= frames.header(0);
     this.#last = frames.header(count - 1);
     this.#frames += count;
+
     for (let at = 0; at < count; at++) {
       const { index, term, type, recordCount } = frames.header(at);
       this.#records += recordCount;
@@ -356,6 +367,7 @@ export class SegmentStatistics {
     const first = this.#first;
     const last = this.#last;
     if (this.#broken || first === undefined || last === undefined) return undefined;
+
     return encodeFooter({
       ...start,
       nextOffset: Offset(last.baseOffset + last.recordCount),

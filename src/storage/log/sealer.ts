@@ -49,6 +49,7 @@ export class Sealer {
 
   #next(): { readonly segment: OpenSegment; readonly files: FilePair } | undefined {
     if (this.#stopped) return undefined;
+
     const { segments } = this.#contents;
     const settled = Math.min(this.#contents.committed, this.#contents.durable);
     for (const segment of segments.unsealed) {
@@ -83,16 +84,19 @@ export class Sealer {
     const digest = segment.digest ?? (await this.#digestOf(segment));
     // The segment has a corrupt entry. It will be sealed after the repair.
     if (digest === undefined || !this.#isWhole(segment)) return;
+
     const footer = this.#footerOf(segment, digest);
     const bytes = encodeFooter(footer);
     await files.log.write([bytes], footer.frameBytes);
     await files.log.sync();
+
     // If the segment has left the log meanwhile, the code that removed it closes its files.
     const { segments } = this.#contents;
     if (!segments.holds(segment)) return;
     const sealed = new SealedSegment(segment.stem, footer, footer.frameBytes + bytes.length);
     sealed.nonDataBytes = segment.nonDataBytes + LISTED_ENTRY_BYTES * segment.nonData.length;
     segments.replace(segment, sealed);
+
     await files.log.close();
     await files.index.close();
     this.#listener.segmentSealed(sealed.status());

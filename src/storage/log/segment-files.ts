@@ -200,6 +200,7 @@ export class SegmentFiles {
     // Delete the newest files first. If the hard state is lost too, the rest is a prefix of the
     // log.
     await this.#remove(ours.reverse().map((name) => join(this.#directory, name)));
+
     const segmentStart = startBehind(start);
     const { baseOffset, firstIndex } = segmentStart;
     const ref = { baseOffset, firstIndex };

@@ -89,6 +89,7 @@ export class SegmentVerifier {
     const from = Math.max(this.#next, segment.firstIndex) as LogIndex;
     let bytes = 0;
     if (from === segment.firstIndex) bytes += await this.#checkIndexEntries(segment);
+
     let last = from;
     if (!this.#contents.faults.has(from)) {
       try {
@@ -99,6 +100,7 @@ export class SegmentVerifier {
         if (!(thrown instanceof LogError)) throw thrown;
       }
     }
+
     if (last === segment.lastIndex) bytes += await this.#checkFooter(segment);
     this.#next = (last + 1) as LogIndex;
     return Math.max(bytes, 1);
@@ -109,11 +111,13 @@ export class SegmentVerifier {
       const path = this.#files.indexPath(segment.stem);
       const version = this.#indexEntries.version(segment);
       const bytes = await this.#indexEntries.verify(segment);
+
       const header = new Uint8Array(INDEX_HEADER_BYTES);
       const size = await this.#files.pool.use(path, async (file) => {
         await file.read(header, 0);
         return file.size();
       });
+
       const same = Buffer.compare(header, encodeIndexHeader(segment.start)) === 0;
       if (!same || size !== INDEX_HEADER_BYTES + bytes) {
         throw new IndexEntryCorruption(segment, version, `${path}: not the file that was written`);
@@ -128,6 +132,7 @@ export class SegmentVerifier {
     const footer = await pool.use(path, async (file) => readFooter(file, await file.size()));
     const compressed = segment.storedBytes !== undefined;
     const head = compressed ? await pool.use(path, headFaultOf) : undefined;
+
     const intact = typeof footer === "object" && footer.lastChain === segment.lastChain;
     const why = intact ? head?.what : "footer written again";
     // A footer is computed from all frames, so it can be rewritten only when none is corrupt.

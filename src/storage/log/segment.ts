@@ -241,6 +241,7 @@ export class IndexEntryTable {
     page.setUint32(at + CHAIN_AT, entry.chain, true);
     page.setFloat64(at + OFFSET_AT, this.#nextOffset, true);
     page.setFloat64(at + TIMESTAMP_AT, entry.timestamp, true);
+
     this.#terms.append(entry.term, 1);
     this.#count++;
     this.#frameBytes += length;
@@ -301,6 +302,7 @@ export class IndexEntryTable {
     const at = this.#at(index);
     const isLast = index === this.lastIndex;
     const end = isLast ? this.#frameBytes : this.#position((index + 1) as LogIndex);
+
     into.index = index;
     into.position = page.getUint32(at, true);
     into.length = end - into.position;

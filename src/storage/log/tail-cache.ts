@@ -115,6 +115,7 @@ export class TailCache implements Holder {
   /** Removes the entries from `from` on. `chain` is the chain of the entry before `from`. */
   truncate(from: LogIndex, chain: number): void {
     if (from >= this.#next) return;
+
     this.#written = Math.min(this.#written, from - 1);
     if (from <= this.#first) {
       this.#chunks = [];
@@ -122,6 +123,7 @@ export class TailCache implements Holder {
       this.#prevChain = chain;
     } else this.#end = this.#startOf(from);
     this.#next = from;
+
     while (true) {
       const chunk = this.#chunks.at(-1);
       if (chunk === undefined || chunk.start + chunk.bytes.length <= this.#end) return;
@@ -216,10 +218,12 @@ export class TailCache implements Holder {
     assert(first >= this.#first && last < this.#next, "only frames that are held can be sliced");
     const start = this.#startOf(first);
     const end = this.#endOf(last);
+
     const slices: Uint8Array[] = [];
     for (let at = this.#chunkAt(start); at < this.#chunks.length; at++) {
       const chunk = this.#chunks[at];
       if (chunk === undefined || chunk.start >= end) break;
+
       const { bytes, slab } = chunk;
       const from = Math.max(0, start - chunk.start);
       const to = Math.min(bytes.length, end - chunk.start);
@@ -258,10 +262,12 @@ export class TailCache implements Holder {
       this.#chunks.push({ firstIndex, start, bytes, slab: undefined });
       return;
     }
+
     const slab = this.#slabFor(bytes.length);
     const { memory, used } = slab;
     memory.set(bytes, used);
     slab.used += bytes.length;
+
     const last = this.#chunks.at(-1);
     if (last?.slab === slab && last.bytes.byteOffset + last.bytes.length === used) {
       last.bytes = memory.subarray(last.bytes.byteOffset, slab.used);

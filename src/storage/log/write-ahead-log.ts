@@ -71,6 +71,7 @@ export class WriteAheadLog {
     const writer = new LogWriter(contents, files, sealer, halt, listener, journal);
     this.#journal = journal;
     const repair = new EntryRewriter(contents, reader, sealedRepair, writer, halt);
+
     this.#contents = contents;
     this.#files = files;
     this.#halt = halt;
@@ -80,6 +81,7 @@ export class WriteAheadLog {
     this.#sealer = sealer;
     this.#writer = writer;
     this.#repair = repair;
+
     this.#startMover = new LogStartMover(
       contents,
       files,
@@ -90,6 +92,7 @@ export class WriteAheadLog {
     );
     this.#lookup = new Lookup(contents, files, indexEntries, reader);
     this.#scrubber = new SegmentVerifier(contents, files, indexEntries, reader, sealedRepair);
+
     contents.onCorrupt = (entries) => {
       listener.corruptionFound(entries);
       repair.repairFromMemory(entries);
@@ -189,9 +192,11 @@ export class WriteAheadLog {
   append(appended: FrameBlock | readonly Frame[]): void {
     const frames = appended instanceof FrameBlock ? appended : FrameBlock.of(appended);
     if (frames.count === 0 || this.#halt.stopped) return;
+
     const { tail, cache, segments } = this.#contents;
     assertFollows(tail, frames);
     cache.append(frames);
+
     let from = 0;
     for (let at = 0; at < frames.count; at++) {
       const { index, segmentFirstIndex, baseOffset } = frames.header(at);
@@ -419,21 +424,25 @@ export class WriteAheadLog {
   /** Waits for pending writes and closes the files. Later calls are ignored. */
   async close(): Promise<void> {
     if (!this.#halt.close()) return;
+
     if (!this.#halt.failed) await this.#halt.orHalted(this.#writer.idle());
     // A corrupt log must still finish its writes and close its files, because the process keeps
     // running and serves its other logs.
     if (this.#halt.isCorrupt) await this.#halt.orWritingFailed(this.#writer.idle());
+
     await this.#sealer.stop();
     await this.saveCommit();
     await this.#sealedRepair.idle();
     await this.#scrubber.idle();
     if (this.#halt.failed && !this.#halt.isCorrupt) return;
+
     for (const segment of this.#contents.segments.all) {
       if (segment.sealed) continue;
       await segment.files?.log.close();
       await segment.files?.index.close();
     }
     await this.#files.closeRead();
+
     this.#files.budgets.frames.leave(this.#contents.cache);
     this.#files.budgets.indexEntries.leave(this.#indexEntries);
     if (!this.#halt.failed) await this.#journal?.leave();

@@ -163,6 +163,7 @@ export class LogWriter {
     this.#current = group;
     const { segment } = group;
     if (!isEmptyGroup(group)) segment.files ??= await this.#roll(segment);
+
     const journal = this.#journalFor(group);
     // Earlier entries must be durable first: in the journal, or in the segment with index entries.
     if (journal !== undefined && this.#contents.durable < group.first - 1) {
@@ -171,6 +172,7 @@ export class LogWriter {
     // A truncation may empty the group during any wait.
     const isJournaled =
       journal !== undefined && !isEmptyGroup(group) && (await journal.write(this.#encoded(group)));
+
     if (!isEmptyGroup(group)) {
       const merged = this.#withJournaled(group);
       if (isJournaled) {
@@ -181,6 +183,7 @@ export class LogWriter {
         await this.#writeFrames(merged, this.#beginMove());
       }
     }
+
     this.#current = undefined;
   }
 
@@ -237,16 +240,19 @@ export class LogWriter {
     const { segment, first } = group;
     const { files } = segment;
     assert(files !== undefined, "frames are written into a segment that exists");
+
     const { position } = segment.indexEntries.indexEntry(first);
     const chunks = cache.slices(first, group.last);
     segment.diskBytes = position + cache.byteLength(first, group.last);
     const synced = files.log.writeAndSync(chunks, position);
+
     // Compute the digest while the disk is busy with the write.
     if (segment.digest?.length === position) {
       for (const chunk of chunks) segment.digest.update(chunk);
     }
     await synced;
     if (isEmptyGroup(group)) return indexed?.();
+
     cache.fitInto(this.#files.budgets.frameShare);
     cache.evict(group.last);
     this.#indexEntries.add(group, indexed);
@@ -271,6 +277,7 @@ export class LogWriter {
     // written again at other indexes and deleted later. That deletion would erase only the indexes
     // that it covers, so these copies could survive it.
     this.#journal?.erase(from, Infinity);
+
     await this.#indexEntries.idle();
     for (const [at, segment] of dropped.entries()) {
       if (segment.files === undefined) continue;
@@ -278,6 +285,7 @@ export class LogWriter {
       await this.#files.drop(segment.stem, segment.files, previous.ref);
       segment.files = undefined;
     }
+
     if (kept.files === undefined || kept.diskBytes <= keptBytes) return;
     // The digest covers the truncated bytes, so it is no longer valid.
     kept.digest = undefined;

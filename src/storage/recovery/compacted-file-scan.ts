@@ -82,8 +82,10 @@ class CompactedCheck {
         `${size} bytes; its manifest says ${listed.bytes}`,
       );
     } else await this.#check(size);
+
     const fault = await headFaultOf(this.#file);
     if (fault !== undefined) this.#findings.push(corruptHead(this.#file.path, fault));
+
     counts.files++;
     counts.bytes += size;
     counts.compactedFiles++;
@@ -101,13 +103,16 @@ class CompactedCheck {
       this.#findings.push(otherVersion({ file: this.#file.path, byte: at, what }));
       return;
     }
+
     const facts = this.#listed ?? (footer === "corrupt" ? undefined : footer);
     if (facts === undefined) {
       this.#corrupt(at, "it does not end in an intact footer");
       return;
     }
+
     await this.#checkFrames(facts);
     await this.#checkIndexEntries(facts);
+
     const [first, last] = [this.#first, this.#last];
     if (this.#findings.length === 0 && first !== undefined && last !== undefined) {
       await this.#checkFooter(facts, footer, at, first, last);
@@ -128,16 +133,19 @@ class CompactedCheck {
         if (!(await walk.skip(found))) return;
         continue;
       }
+
       for (const { header, bytes } of found.frames.frames()) {
         this.#first ??= header;
         this.#last = header;
         this.#frames++;
         this.#records += header.recordCount;
+
         if (position >= nextIndexEntryAt) {
           const { baseOffset: offset, timestamp } = header;
           this.#expected.push({ offset, timestamp, position, prevChain });
           nextIndexEntryAt = position + INDEX_ENTRY_INTERVAL_BYTES;
         }
+
         prevChain = header.chain;
         position += bytes.length;
       }
@@ -168,6 +176,7 @@ class CompactedCheck {
     last: FrameHeader,
   ): Promise<void> {
     const found = await readAt(this.#file, at, COMPACTED_FOOTER_BYTES);
+
     const hash = createHash("sha256");
     await hashOfFile(this.#file, 0, at, hash);
     const expected = encodeCompactedFooter({
@@ -183,12 +192,15 @@ class CompactedCheck {
       lastChain: last.chain,
       sha256: hash.copy().digest(),
     });
+
     const differs = expected.findIndex((byte, i) => byte !== found[i]);
     if (differs >= 0) this.#corrupt(at + differs, "the footer does not match these frames");
+
     const end = last.baseOffset + last.recordCount;
     if (first.baseOffset < baseOffset || end > nextOffset || last.index > lastIndex) {
       this.#corrupt(at + 16, "the file has frames outside the range that its footer gives");
     }
+
     const listed = this.#listed;
     if (listed === undefined || this.#findings.length > 0) return;
     const other = FOOTER_COUNTS.find(

@@ -66,8 +66,10 @@ export async function* checkCompactedLog(
     const sameBytes = Buffer.compare(look.manifestBytes, before.manifestBytes) === 0;
     if (look.index === before.index && sameBytes) break;
   }
+
   addCounts(counts, look.counts);
   yield* look.findings;
+
   const there = (await fileSystem.list(directory)) ?? [];
   const others = names.filter((name) => !look.needed.has(name) && there.includes(name));
   for (const name of others) {
@@ -75,6 +77,7 @@ export async function* checkCompactedLog(
     if (isCompactionName(name)) yield leftCompacted(file);
     else if (!isKnown(name)) yield unknownSnapshotFile(file);
   }
+
   const staged = others.filter(isStaged);
   if (staged[0] !== undefined) yield stagedSnapshot(join(directory, staged[0]), staged);
 }
@@ -117,6 +120,7 @@ async function lookAt(
   };
   const { findings, counts, needed } = look;
   if (index === 0) return look;
+
   const path = join(directory, manifestName(index));
   needed.add(nameOf(path));
   const bytes = await unlessDeleted(fileSystem, path, () => readWhole(fileSystem, path));
@@ -128,10 +132,12 @@ async function lookAt(
     findings.push(absentManifest(path, index));
     return look;
   }
+
   look.manifestBytes = bytes;
   counts.files++;
   counts.manifests++;
   counts.bytes += bytes.length;
+
   for (const listed of manifest?.files ?? []) {
     const file = join(directory, listed.name);
     needed.add(listed.name);
@@ -154,6 +160,7 @@ function manifestIn(
     findings.push(otherVersion({ file, byte: 8, what: "a manifest of another version" }));
     return undefined;
   }
+
   const fault = found === "corrupt" ? faultIn(bytes) : faultOf(found, index);
   if (fault !== undefined) findings.push(corruptManifest({ file, ...fault }));
   return found === "corrupt" ? undefined : found;
@@ -184,6 +191,7 @@ function faultOf(manifest: Manifest, index: LogIndex): Fault | undefined {
   if (manifest.index !== index) {
     return { byte: BODY_AT, what: `it is the manifest of entry ${manifest.index}` };
   }
+
   let end = 0;
   for (const { name, baseOffset, nextOffset } of manifest.files) {
     if (baseOffset < end || nextOffset < baseOffset) {
@@ -191,6 +199,7 @@ function faultOf(manifest: Manifest, index: LogIndex): Fault | undefined {
     }
     end = nextOffset;
   }
+
   if (end <= manifest.nextOffset) return undefined;
   return { byte: BODY_AT, what: `its files end after its own offset ${manifest.nextOffset}` };
 }

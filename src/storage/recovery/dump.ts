@@ -63,6 +63,7 @@ export async function* dumpFrames(
       yield frame;
     }
   }
+
   yield* dumpJournal(left, last);
 }
 
@@ -83,6 +84,7 @@ export async function* nonDataFrames(
     if (typeof footer !== "object" || footer.lastIndex <= after) continue;
     if (footer.firstIndex > sealedTo + 1) leftOut?.(sealedTo + 1);
     sealedTo = footer.lastIndex;
+
     yield* await withFile(fileSystem, logPath, "read", async (file) => {
       const { nonData } = await readFooterAgain(file, footer);
       const later = nonData.filter(({ index }) => index > after);
@@ -97,6 +99,7 @@ export async function* nonDataFrames(
       return frames;
     });
   }
+
   let next = sealedTo + 1;
   for await (const { bytes, header } of dumpFrames(fileSystem, path, sealedTo, journals)) {
     if (header === undefined || bytes === undefined || header.index <= sealedTo) continue;
@@ -157,6 +160,7 @@ async function* framesOf(file: string, walk: FrameWalk): AsyncIterable<DumpedFra
       if (!(await walk.skip(found))) return;
       continue;
     }
+
     for (const frame of found.frames.frames()) {
       const { bytes, header } = frame;
       const { length } = bytes;
@@ -199,12 +203,14 @@ async function* framesIn(opened: File): AsyncIterable<DumpedFrame> {
   const size = await opened.size();
   const footer = await readCompactedFooter(opened, size);
   const broken = typeof footer === "string";
+
   // Only the footer says where the frames end. Without it, frames are shown up to the first fault.
   const end = broken ? size : footer.frameBytes;
   for await (const frame of framesOf(file, new CompactedWalk(opened, end))) {
     if (frame.fault !== undefined && broken) break;
     yield frame;
   }
+
   if (!broken) return;
   const position = Math.max(0, size - COMPACTED_FOOTER_BYTES);
   const fault = footer === "version" ? "a footer of another version" : "the footer is corrupt";
@@ -243,6 +249,7 @@ export async function summarizeSegments(
 ): Promise<readonly SegmentSummary[]> {
   const stem = parseSegmentFileName(nameOf(path))?.stem;
   const directory = stem === undefined ? await logOf(fileSystem, path) : directoryOf(path);
+
   const names = (await fileSystem.list(directory)) ?? [];
   const chosen = names.filter((name) => {
     const found = parseSegmentFileName(name)?.stem;

@@ -21,11 +21,14 @@ export async function takeFromJournal(
   if (fault !== undefined) {
     throw corruptionAt({ file: left.file, byte: fault.byte ?? 0 }, fault.what);
   }
+
   const { active } = segments;
   if (entries.length === 0 || active?.files === undefined) return false;
+
   const { log } = active.files;
   await writeInPieces(log, active.indexEntries.frameBytes, entries);
   notes.push(`moved entries ${tail.last.index + 1} to ${last} from ${left.file} to ${log.path}`);
+
   for (const segment of segments.all) {
     if (segment.sealed) continue;
     await segment.files?.log.close();

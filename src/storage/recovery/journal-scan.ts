@@ -74,8 +74,10 @@ export class Journals {
     const record = winnerOf(pair)?.value.record;
     const namesNone = record?.oldJournal === false && record.journalId === undefined;
     if (namesNone && !hasSavedGroups(names)) return undefined;
+
     const identity = await storedIdentity(fileSystem, path);
     if (record === undefined && identity === undefined) return undefined;
+
     const log = { logId: identity?.log?.id ?? DEFAULT_LOG.id, path };
     const isNamed = log.logId !== DEFAULT_LOG.id;
     const stored = this.#journalIn(isNamed ? dataDirectoryOf(path) : path);
@@ -83,8 +85,10 @@ export class Journals {
     if (await stored.isDetached(log, use)) {
       return { stored, left: undefined, findings: [detachedLog(path)] };
     }
+
     const left = await stored.groupsOf(log, use);
     if (left === undefined) return undefined;
+
     // A bad copy loses nothing, so only the directory that holds the file reports it.
     const copies = isNamed && !use.oldJournal ? {} : left;
     const fault = left.faultAt(Number.POSITIVE_INFINITY);
@@ -116,6 +120,7 @@ export async function checkJournalFile(
     if (!("groups" in found)) return findingsOf(file, {}, found);
     return findingsOf(file, found, "lost" in found ? found.lost : undefined);
   };
+
   const first = await look();
   return first.length === 0 ? first : seenTwice(first, await look());
 }

@@ -73,6 +73,7 @@ async function openStatus(
 ): Promise<SegmentStatus | undefined> {
   const { stem, name, logPath, logBytes } = summary;
   if (logBytes === undefined) return undefined;
+
   const start = startOf(summary);
   const statistics = new SegmentStatistics();
   let bytes = 0;
@@ -83,11 +84,13 @@ async function openStatus(
     }
     bytes = walk.position;
   });
+
   const journaled = isLast ? journaledEntries(left, statistics.last) : [];
   for (const { frame } of journaled) {
     statistics.add(bytes, FrameBlock.of([frame]));
     bytes += frame.bytes.length;
   }
+
   const { first, last } = statistics;
   const firstIndex = start?.firstIndex ?? first?.index ?? LogIndex(0);
   const baseOffset = start?.baseOffset ?? name.baseOffset;
@@ -119,10 +122,12 @@ export async function listCompacted(
   path: string,
 ): Promise<readonly CompactedStatus[]> {
   if (!(await holdsSnapshots(fileSystem, path))) return [];
+
   // The hard state is read first, because a running node stores a manifest before it names it.
   const top = (await fileSystem.list(path)) ?? [];
   const hardState = winnerOf(await inspectPair(fileSystem, path, HARD_STATE_FORMAT, top));
   const compactedTo = hardState?.value.record.compactedTo ?? LogIndex(0);
+
   const directory = join(path, SNAPSHOT_DIRECTORY);
   const names = (await fileSystem.list(directory)) ?? [];
   const newest = newestManifest(names);
@@ -134,6 +139,7 @@ export async function listCompacted(
     );
   }
   if (newest === undefined) return [];
+
   const { files } = await readManifest(fileSystem, directory, newest);
   const found: CompactedStatus[] = [];
   for (const file of files) {
@@ -176,6 +182,7 @@ export async function snapshotFiles(
   if (one && !(await exists(fileSystem, path))) throw ioError("read", path, "ENOENT");
   const directory = one ? directoryOf(path) : await findSnapshotDirectory(fileSystem, path);
   if (directory === undefined) return [];
+
   const checkpoints: SnapshotFile[] = [];
   const others: SnapshotFile[] = [];
   for (const name of one ? [nameOf(path)] : ((await fileSystem.list(directory)) ?? [])) {
@@ -195,6 +202,7 @@ export async function snapshotFiles(
       });
     }
   }
+
   return [...checkpoints, ...others];
 }
 
@@ -257,6 +265,7 @@ async function describeManifest(
   const of = { path: manifest, kind: "manifest", index, bytes: content.length } as const;
   if (decoded === "version") return [{ ...of, damage: "a version that is not known here" }];
   if (decoded === "corrupt") return [{ ...of, damage: "byte 0: it does not match its SHA-256" }];
+
   const damage =
     decoded.index === index ? undefined : `it is the manifest of entry ${decoded.index}`;
   const files = decoded.files.map(async (file): Promise<SnapshotFile> => {
@@ -282,6 +291,7 @@ async function corruptionOf(
     const size = await file.size();
     if (size !== bytes) return `it has ${size} bytes, its manifest says ${bytes}`;
     if (!deep) return undefined;
+
     const hash = createHash("sha256");
     const isSame = (await hashOfFile(file, 0, bytes, hash)) && hash.digest("hex") === sha256;
     return isSame ? undefined : "its bytes do not match the SHA-256 of its manifest";

@@ -64,10 +64,12 @@ export class LogCheck {
       const file = join(this.#directory, name);
       yield isRepairName(name) ? unfinishedRepair(file) : foreignFile(file);
     }
+
     yield* this.#checkEnds(segments);
     const { first, end } = this.#namedAmong(segments);
     for (const { logPath } of segments.slice(0, first)) yield droppedSegment(logPath);
     yield* this.#checkSegments(segments.slice(first, end));
+
     const { activeSegment, manifestNow } = this.#facts;
     for (const summary of segments.slice(end)) {
       const found = this.#checkLeftover(summary);
@@ -115,6 +117,7 @@ export class LogCheck {
         expectedStart = undefined;
         continue;
       }
+
       const [previous, next] = [segments[at - 1], segments[at + 1]];
       yield* this.#checkNames(summary, previous, expectedStart);
       const report = await this.#checkSegment(summary, {
@@ -123,6 +126,7 @@ export class LogCheck {
         laterSealed: at < lastSealed,
         previousIsSealed: previous !== undefined && isSealed(previous),
       });
+
       if (report !== undefined) this.#count(summary, report);
       yield* report?.findings ?? [];
       if (summary.headFault !== undefined) yield corruptHead(summary.logPath, summary.headFault);
@@ -157,8 +161,10 @@ export class LogCheck {
     const { logBytes, logPath, header, indexPath, stem } = summary;
     if (logBytes === undefined) yield absentFile(logPath, "absent; its .index file is there");
     if (header === "absent") yield absentIndexEntries(indexPath);
+
     const start = startOf(summary);
     if (start === undefined || expected === undefined) return;
+
     const place = { file: logPath, byte: 0, index: start.firstIndex };
     const previousStart = previous && startOf(previous);
     if (start.firstIndex > expected.firstIndex) {
@@ -167,6 +173,7 @@ export class LogCheck {
     } else if (!continues(start, expected)) {
       yield discontinuity({ ...place, what: whyNotAfter(previous, expected) });
     }
+
     if (!isNamedAs(stem, start, previousStart)) {
       yield discontinuity({ ...place, what: "the file's name does not fit the entries in it" });
     }
@@ -182,10 +189,12 @@ export class LogCheck {
     neighbours: Neighbours,
   ): Promise<SegmentReport | undefined> {
     if (summary.logBytes === undefined) return undefined;
+
     const report = await unlessDeleted(this.#fileSystem, summary.logPath, () =>
       checkSegment(this.#fileSystem, summary, neighbours),
     );
     if (report === undefined || isSealed(summary) || report.findings.length === 0) return report;
+
     const again = await summarizeSegment(this.#fileSystem, this.#directory, summary.name);
     if (again.logBytes === undefined) return undefined;
     return checkSegment(this.#fileSystem, again, neighbours);
@@ -214,14 +223,17 @@ export class LogCheck {
       [indexPath, indexBytes, INDEX_HEADER_BYTES],
     ] as const) {
       if (bytes === undefined) continue;
+
       this.#counts.files++;
       this.#counts.bytes += bytes;
       if (bytes <= emptyBytes) continue;
+
       const what = "the segment holds entries, and the hard state does not name it";
       findings.push(
         corruptFrames({ file, byte: emptyBytes, what }, "a segment is named before it is filled"),
       );
     }
+
     if (findings.length > 0) return findings;
     return [leftover(logBytes === undefined ? indexPath : logPath)];
   }

@@ -65,12 +65,15 @@ export function takeInventory(
     directory,
     names.filter((name) => !isRepairName(name)),
   );
+
   const { firstSegment, activeSegment } = manifest;
   if (firstSegment === undefined || activeSegment === undefined) {
     return { named: [], dropped: [], leftovers: found, repairs };
   }
+
   const first = findNamed(directory, found, firstSegment, "oldest");
   const active = findNamed(directory, found, activeSegment, "active");
+
   const dropped = found.slice(0, first);
   const [stray] = dropped;
   // Older segments may exist only if a snapshot covers them. Their contents then do not matter.
@@ -81,11 +84,13 @@ export function takeInventory(
       "move it out of log/ and start the node again",
     );
   }
+
   const named = found.slice(first, active + 1);
   for (const { stem, log } of named) {
     const why = "the hard state names segments before or after it";
     if (!log) throw absent(join(directory, `${stem}.log`), why);
   }
+
   return { named, dropped, leftovers: found.slice(active + 1), repairs };
 }
 
@@ -100,10 +105,12 @@ function group(directory: string, names: readonly string[]): FoundSegment[] {
           "next: move it away and start the node again",
       );
     }
+
     const segment = found.get(name.stem) ?? { stem: name.stem, name, log: false, index: false };
     segment[name.kind] = true;
     found.set(name.stem, segment);
   }
+
   return [...found.values()].sort((a, b) => compareSegmentNames(a.name, b.name));
 }
 
@@ -166,6 +173,7 @@ export async function scanSegments(
   opened: File[],
 ): Promise<readonly Part[]> {
   const sealed = await readFooters(options, named);
+
   const parts: Part[] = [];
   let expected = originOf(options);
   for (const [at, found] of named.entries()) {
@@ -174,6 +182,7 @@ export async function scanSegments(
     parts.push(part);
     expected = startAfter(extentOf(part));
   }
+
   checkContinuity(options, parts.map(extentOf));
   return parts;
 }
@@ -213,6 +222,7 @@ function readSegmentEnd(
     const footer = await readFooter(file, fileBytes);
     if (footer === "version") throw unknownVersion({ file: file.path, byte: 0 }, "the footer is");
     if (footer === undefined || footer === "corrupt") return undefined;
+
     const segment = new SealedSegment(stem, footer, fileBytes, storedBytesOf(file));
     return { kind: "sealed", footer: withoutLists(footer), index, segment };
   });
@@ -247,12 +257,14 @@ async function lookInto(
 ): Promise<Part> {
   const { fileSystem, disk } = options;
   const { stem } = position.found;
+
   const log = await fileSystem.open(disk.logPath(stem), "write", "synced");
   opened.push(log);
   const index = position.found.index
     ? await fileSystem.open(disk.indexPath(stem), "write", "synced")
     : undefined;
   if (index !== undefined) opened.push(index);
+
   const scan = await scanSegment({
     stem,
     log,
@@ -272,6 +284,7 @@ async function firstIndexAfter(
 ): Promise<SegmentStart["firstIndex"] | undefined> {
   const next = named[at + 1];
   if (next === undefined) return undefined;
+
   const footer = sealed[at + 1]?.footer;
   if (footer !== undefined) return footer.firstIndex;
   if (at + 2 === named.length) return manifest.activeSegment?.firstIndex;
@@ -299,10 +312,12 @@ function checkContinuity(options: SegmentScanOptions, extents: readonly Extent[]
   const start = originOf(options);
   checkNamed(directory, extents.at(0), manifest.firstSegment);
   checkNamed(directory, extents.at(-1), manifest.activeSegment);
+
   for (const [at, extent] of extents.entries()) {
     const file = join(directory, `${extent.stem}.log`);
     const place = { file, byte: 0, index: extent.firstIndex };
     const previous = extents[at - 1];
+
     if (!isNamedAs(extent.stem, extent, previous)) {
       throw corruptionAt(place, "the file's name does not fit the entries in it");
     }
@@ -323,6 +338,7 @@ function checkNamed(
   if (extent === undefined || named === undefined) return;
   const { stem, firstIndex, baseOffset } = extent;
   if (firstIndex === named.firstIndex && baseOffset === named.baseOffset) return;
+
   const file = join(directory, `${stem}.log`);
   throw corruptionAt(
     { file, byte: 0, index: firstIndex },

@@ -40,12 +40,15 @@ export function checkPair<T>(pair: RecordPair<T>, lost: string): readonly Verify
     const finding = describe(file, path, winner === undefined ? lost : undefined);
     return finding === undefined ? [] : [finding];
   });
+
   const [first, second] = pair.files;
   if (first.kind !== "valid" || second.kind !== "valid") return findings;
+
   const ahead = first.generation - second.generation;
   if (ahead === 0 && !isSame(pair.format, first.value, second.value)) {
     return [oldRecord(pair.paths[1], "it differs from the other file of the same generation")];
   }
+
   // The first file is one generation ahead during an update, or after a crash interrupted one.
   if (ahead === 0 || ahead === 1) return findings;
   const stale = pair.paths[ahead < 0 ? 0 : 1];
@@ -100,19 +103,23 @@ export async function* checkCheckpoints(
     if (isUnfinishedCheckpoint(name)) faults.push(tornCheckpoint(file));
     const index = parseCheckpointName(name);
     if (index === undefined) continue;
+
     const read = await unlessDeleted(fileSystem, file, () =>
       readCheckpoint(fileSystem, file, index),
     );
     if (read === undefined) continue;
+
     counts.files++;
     counts.checkpoints++;
     counts.bytes += read.bytes.length;
+
     const { found } = read;
     if (found.kind === "valid") intact.push(found.checkpoint.start);
     else if (found.kind === "newer") {
       faults.push(otherVersion({ file, byte: 8, what: `format version ${found.version}` }));
     } else faults.push({ file, byte: found.byte, what: found.reason });
   }
+
   const hasAnother = intact.some(({ last }) => last.index + 1 >= (firstIndex ?? 0));
   const otherwise = firstIndex === 1 ? "log" : "none";
   const startsFrom = hasAnother ? "another" : otherwise;
@@ -140,8 +147,10 @@ export async function manifestOfFiles(
   const refs = segments.flatMap((segment) => refOf(segment) ?? []);
   const firstSegment = refs.at(0);
   if (firstSegment === undefined) return undefined;
+
   const found = { firstSegment, activeSegment: refs.at(-1) };
   if (firstSegment.firstIndex === 1) return { ...found, lastIncluded: undefined };
+
   const index = LogIndex(firstSegment.firstIndex - 1);
   const start = await startAt(fileSystem, snapshots, index);
   if (start !== undefined) return { ...found, lastIncluded: start.last };

@@ -50,12 +50,14 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
   const { fileSystem, directory, manifest, notes } = options;
   const names = (await fileSystem.list(directory)) ?? [];
   const inventory = takeInventory(directory, names, manifest);
+
   const opened: File[] = [];
   try {
     const parts = await scanSegments(options, inventory.named, opened);
     await removeLeftovers(fileSystem, directory, inventory, notes);
     const lastSealed = parts.findLast((part) => part.kind === "sealed");
     if (lastSealed !== undefined) await writeFooterAgain(options, lastSealed);
+
     const faulty: FaultyEntry[] = [];
     const segments: Segment[] = [];
     for (const part of parts) {
@@ -67,6 +69,7 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
       }
     }
     await dropEmptyActive(options, segments);
+
     const start = startOf(options, segments);
     const terms = termsOf(start, parts);
     const contents = new LogContents(start, segments, terms, faulty, options.cacheBytes);
@@ -101,6 +104,7 @@ async function repairOpen(
     index = await disk.createIndex(scan.segment.stem);
     opened.push(index);
   }
+
   const files: FilePair = { log, index };
   await repairSegment(scan, files, active, notes);
   if (part.index === undefined) await disk.syncNames();
@@ -131,6 +135,7 @@ async function dropEmptyActive(
   const previous = segments.at(-2);
   if (active === undefined || active.sealed || active.indexEntries.count > 0) return;
   if (active.files === undefined || previous === undefined || previous.sealed) return;
+
   await disk.drop(active.stem, active.files, previous.ref);
   previous.state = "active";
   segments.pop();
@@ -158,6 +163,7 @@ function knownCommitOf(
 ): LogIndex {
   const isHeld = saved !== undefined && terms.idAt(saved.index)?.term === saved.term;
   let known: number = isHeld ? saved.index : start.last.index;
+
   for (const part of parts) {
     // A segment is sealed only when the entry after it is committed.
     const shown =
@@ -191,15 +197,18 @@ async function repairSegment(
   const { segment, indexEntries, logBytes } = scan;
   const { frameBytes, count } = segment.indexEntries;
   const proven = Math.min(indexEntries.proven, count);
+
   if (indexEntries.fileBytes > indexBytes(proven)) await files.index.truncate(indexBytes(proven));
   // The index entries and truncations that the scan saw may have reached only the page cache.
   await files.index.sync();
+
   if (logBytes > frameBytes) await files.log.truncate(frameBytes);
   await files.log.sync();
   if (logBytes > frameBytes) {
     const what = active ? "never acknowledged" : "an unfinished footer";
     notes.push(`cut ${logBytes - frameBytes} bytes (${what}) off ${files.log.path}`);
   }
+
   // If the index header was corrupt, acknowledged frames may also lack index entries, and a crash
   // while such a frame is rewritten could lose it. So they are not rewritten then. An index entry
   // too many costs less, because its entry would only be marked as faulty.
@@ -214,6 +223,7 @@ async function repairSegment(
         "they had no index entries",
     );
   }
+
   await repairIndexEntries(scan, files, notes);
   for (const { index, term, position, what } of scan.faulty) {
     notes.push(
@@ -221,6 +231,7 @@ async function repairSegment(
         "the node requests the entry from the others",
     );
   }
+
   segment.diskBytes = frameBytes;
   segment.files = files;
 }
@@ -258,6 +269,7 @@ async function addIndexEntries(
   const { segment, indexEntries } = scan;
   const missing = missingIndexEntries(indexEntries, segment.indexEntries.count);
   if (missing.length === 0) return;
+
   let added = 0;
   for (const [first, last] of missing) {
     const knownCommit = Math.min(indexEntries.knownCommit, last);
@@ -267,6 +279,7 @@ async function addIndexEntries(
     );
     added += last - first + 1;
   }
+
   await index.sync();
   notes.push(`added ${added} missing index entries to ${index.path}`);
 }
@@ -286,14 +299,17 @@ export async function removeLeftovers(
     await fileSystem.unlink(path);
     notes.push(`removed ${path}: empty, and not named by the hard state`);
   }
+
   for (const path of droppedFiles(directory, inventory)) {
     await fileSystem.unlink(path);
     notes.push(`removed ${path}: the log begins after it`);
   }
+
   for (const name of inventory.repairs) {
     await fileSystem.unlink(join(directory, name));
     notes.push(`removed ${join(directory, name)}: a repair or compression that was interrupted`);
   }
+
   // The sync also covers files that an earlier process removed just before it was killed.
   await fileSystem.syncDirectory(directory);
 }
@@ -321,6 +337,7 @@ export async function emptyLeftovers(
     ...(log ? [{ path: join(directory, `${stem}.log`), emptyBytes: 0 }] : []),
     ...(index ? [{ path: join(directory, `${stem}.index`), emptyBytes: INDEX_HEADER_BYTES }] : []),
   ]);
+
   for (const { path, emptyBytes } of files) {
     if ((await withFile(fileSystem, path, "read", (file) => file.size())) > emptyBytes) {
       throw corruptionAt(
@@ -367,6 +384,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
   const { fileSystem, directory, hardState, chainSeed, listener, checkpoints, notes } = options;
   const disk = new SegmentFiles(fileSystem, directory, hardState, options.budgets);
   await fileSystem.makeDirectory(directory);
+
   const { reset } = hardState.current;
   if (reset !== undefined) {
     const { log, index } = await disk.finishReset(reset);
@@ -375,6 +393,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
     const { index: before } = reset.last;
     notes.push(`${directory}: finished an interrupted reset; the log starts after entry ${before}`);
   }
+
   const recover = async () =>
     recoverLog({
       fileSystem,
@@ -387,6 +406,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
       notes,
       cacheBytes: options.cacheBytes ?? MAX_TAIL_CACHE_BYTES,
     });
+
   let recovered = await recover();
   const { left } = options;
   const { all: faulty } = recovered.faults;
@@ -395,6 +415,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
     recovered = await recover();
     for (const entry of faulty) recovered.faults.add(entry);
   }
+
   return new WriteAheadLog(recovered, disk, listener, checkpoints, options.journal);
 }
 
@@ -408,6 +429,7 @@ async function startOfLog(
 ): Promise<LogStart | undefined> {
   const index = ((firstSegment?.firstIndex ?? 1) - 1) as LogIndex;
   if (index === 0 || checkpoints === undefined) return undefined;
+
   try {
     return (await checkpoints.read(index))?.start;
   } catch (thrown) {
@@ -429,6 +451,7 @@ export async function newestInLog(
   for (;;) {
     const found = await checkpoints.newest(atMost);
     if (found === undefined || found.start.last.index < log.start.last.index) return undefined;
+
     const { last, chain } = found.start;
     if (log.chainAt(last.index) === chain) return found;
     atMost = (last.index - 1) as typeof atMost;

@@ -71,6 +71,7 @@ export class RemoteScan {
       const { firstIndex: index, object } = segment;
       const report = this.#read.get(object) ?? (await this.#readObject(segment));
       this.#read.set(object, report);
+
       const place = { file: `${this.#store.place}/${object}`, index };
       const unusable = (what: string) =>
         unusableObject("damaged", { ...place, byte: 0, what }, isHere(segment, local));
@@ -80,9 +81,11 @@ export class RemoteScan {
         previous = undefined;
         continue;
       }
+
       if (previous !== undefined && !continues(report.footer, startAfter(previous))) {
         yield unusable("it does not continue the object before it");
       }
+
       previous = report.footer;
       const next = startAfter(previous);
       if (local?.firstIndex === next.firstIndex && !continues(local, next)) {
@@ -96,6 +99,7 @@ export class RemoteScan {
     if ((await this.#store.get(object, 0, 1)) === undefined) {
       return { kind: "absent", what: "absent; the log names this object" };
     }
+
     const remote = new RemoteLog(() => [segment], this.#store);
     try {
       const footer = await verifyObject(this.#store, remote.fileOf(segment), segment);

@@ -45,13 +45,16 @@ export async function repairLog(
 ): Promise<void> {
   const { fileSystem } = repair;
   const names = (await fileSystem.list(directory)) ?? [];
+
   const opened: File[] = [];
   try {
     const manifest = await findManifest();
     const inventory = takeInventory(directory, names, manifest);
+
     await repairLeftovers(repair, directory, inventory);
     const named = inventory.named.map(({ stem }) => `${stem}.log`);
     await repairCompressed(repair, directory, named);
+
     const disk = new SegmentFiles(fileSystem, directory);
     const before = (manifest.firstSegment?.firstIndex ?? 1) - 1;
     const origin = checkpoints.find(({ last }) => last.index === before);
@@ -61,6 +64,7 @@ export async function repairLog(
       const what = `the log begins with entry ${before + 1}, and no intact checkpoint is there`;
       repair.report("stuck", directory, what);
     }
+
     const lastSealed = parts.findLastIndex(({ kind }) => kind === "sealed");
     for (const [at, part] of parts.entries()) {
       if (part.kind === "sealed") await repairSealed(repair, disk, part);
@@ -69,6 +73,7 @@ export async function repairLog(
     }
   } catch (thrown) {
     if (!(thrown instanceof FatalError) || thrown.kind === "io") throw thrown;
+
     // For a named log, the error's advice to start with an empty data directory is left out,
     // because the node's other logs are not affected.
     const isNamed = isLogId(nameOf(directoryOf(directory)));
@@ -90,6 +95,7 @@ async function repairLeftovers(
     ...(await emptyLeftovers(fileSystem, directory, inventory)),
     ...inventory.repairs.map((name) => join(directory, name)),
   ];
+
   for (const path of removable) {
     repair.report("mend", path, "left by work that was interrupted; removed");
   }
@@ -123,6 +129,7 @@ async function repairClosed(
   laterSealed: boolean,
 ): Promise<void> {
   reportFaulty(repair, part);
+
   const { log, scan } = part;
   const { path: indexPath } = scan.indexEntries;
   const fault = indexFault(part);
@@ -130,6 +137,7 @@ async function repairClosed(
     repair.report("mend", indexPath, fault);
     if (repair.apply) await repairIndex(disk, part);
   }
+
   const rest = scan.logBytes - scan.segment.indexEntries.frameBytes;
   if (laterSealed && scan.faulty.length === 0) await repairFooter(repair, part);
   else if (rest > 0) {
@@ -168,11 +176,13 @@ async function repairFooter(repair: OfflineRepair, { scan, log }: OpenPart): Pro
   const what = "the footer is corrupt; rebuilt from the frames";
   repair.report("mend", log.path, what, { byte: frameBytes });
   if (!repair.apply) return;
+
   const nextFirstIndex = (segment.lastIndex + 1) as LogIndex;
   const evidence = { indexEntries, nextFirstIndex, previousIsSealed: false };
   const statistics = await readFrames(repair, log.path, walkSegment(log, frameBytes, evidence));
   const footer = statistics.footerBytes(segment.start);
   if (footer === undefined) return;
+
   await log.write([footer], frameBytes);
   await log.truncate(frameBytes + footer.length);
   await log.sync();
@@ -189,6 +199,7 @@ async function repairSealed(
   const footer = await wholeFooter({ fileSystem, disk }, part);
   const { start, firstIndex, lastIndex, frameBytes } = segment;
   const [logPath, indexPath] = [disk.logPath(segment.stem), disk.indexPath(segment.stem)];
+
   const indexEntries = index
     ? await withFile(fileSystem, indexPath, "read", (file) =>
         scanIndexEntries(indexPath, file, start),
@@ -198,11 +209,13 @@ async function repairSealed(
   const statistics = await withFile(fileSystem, logPath, "read", (log) =>
     readFrames(repair, logPath, walkSegment(log, frameBytes, evidence)),
   );
+
   const computed = statistics.footerBytes(start);
   if (computed !== undefined && Buffer.compare(computed, encodeFooter(footer)) !== 0) {
     const what = "each frame is intact, but together they do not match the footer's SHA-256";
     repair.report("stuck", logPath, what, { byte: frameBytes });
   }
+
   const count = lastIndex - firstIndex + 1;
   const [missing] = missingIndexEntries(indexEntries, count);
   const wrong =
@@ -213,6 +226,7 @@ async function repairSealed(
       ? undefined
       : "bytes follow the last index entry");
   if (wrong === undefined) return;
+
   repair.report("mend", indexPath, `${wrong}; rebuilt from the frames`);
   if (apply) await rebuildIndex(disk, segment);
 }
@@ -229,6 +243,7 @@ async function readFrames(
       statistics.add(found.position, found.frames);
       continue;
     }
+
     const { position: byte, index, term } = found.indexEntry;
     repair.report("peers", path, found.what, { byte, index, term });
     statistics.break();
@@ -248,6 +263,7 @@ export async function repairCompressed(
       if (!(file instanceof CompressedFile)) return;
       const fault = await file.checkHeads();
       if (fault === undefined) return;
+
       const { byte, what } = fault;
       repair.report("mend", file.path, `${what}; the file is written again, uncompressed`, {
         byte,

@@ -40,11 +40,13 @@ export async function repairDataDirectory(
   { apply, only }: { readonly apply: boolean; readonly only?: readonly string[] | undefined },
 ): Promise<readonly RepairFinding[]> {
   if ((await fileSystem.list(path)) === undefined) throw ioError("repair", path, "ENOENT");
+
   const lock = apply ? await fileSystem.lock(path) : undefined;
   try {
     const repair = new OfflineRepair(fileSystem, apply);
     const logs = await storedLogs(fileSystem, path);
     if (only === undefined) await repairList(repair, logs);
+
     const all = [path, ...logs.ready.map((log) => log.path)];
     const journals = new Journals(fileSystem);
     for (const directory of only ?? all) await repairAll(repair, directory, journals);
@@ -72,32 +74,39 @@ async function repairList(repair: OfflineRepair, { findings, list }: StoredLogs)
 async function repairAll(repair: OfflineRepair, path: string, journals: Journals): Promise<void> {
   const { fileSystem } = repair;
   const names = (await fileSystem.list(path)) ?? [];
+
   const noIdentity = "it is unknown which node this disk belongs to: put a copy of the file back";
   const identities = await inspectPair(fileSystem, path, IDENTITY_FORMAT, names);
   const identity = await repairRecord(repair, identities, noIdentity);
   if (identity === undefined) return;
+
   const effect = identity.log === undefined ? "takes part without a vote" : "closes this log";
   const unsure = `the node cannot know whether it voted, and ${effect}`;
   const hardStates = await inspectPair(fileSystem, path, HARD_STATE_FORMAT, names);
   const stored = await repairRecord(repair, hardStates, unsure);
+
   const disks = await inspectPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent")) {
     await repairRecord(repair, disks, WITHOUT_KNOWN_DISKS);
   }
+
   reportJournal(repair, await journals.check(path));
   // A node that has not joined a cluster yet has no log.
   if (identity.cluster === undefined) return;
+
   const directory = join(path, LOG_DIRECTORY);
   const snapshots = join(path, SNAPSHOT_DIRECTORY);
   const firstIndex = stored && (stored.record.firstSegment?.firstIndex ?? 1);
   const checkpoints = await repairCheckpoints(repair, snapshots, firstIndex);
   await repairCompactedLog(repair, snapshots, stored?.record.compactedTo);
+
   const { reset } = stored?.record ?? {};
   if (reset !== undefined) {
     const what = `being reset to start after entry ${reset.last.index}; the next start finishes it`;
     repair.report("start", directory, what);
     return;
   }
+
   const findManifest = async (): Promise<LogManifest> =>
     stored?.record ??
     (await manifestOfFiles(fileSystem, directory, snapshots)) ?? {
@@ -138,6 +147,7 @@ async function repairCompactedLog(
   const names = (await fileSystem.list(directory)) ?? [];
   const unfinished: string[] = [];
   await repairCompressed(repair, directory, names);
+
   const now = () => Promise.resolve(compactedTo);
   for await (const seen of checkCompactedLog(fileSystem, directory, names, now, noCounts())) {
     if (/\.(?:compacted\.tmp|manifest\.tmp|compacted\.deflate)$/.test(seen.file)) {
@@ -145,6 +155,7 @@ async function repairCompactedLog(
       unfinished.push(seen.file);
     } else if (!isCorruptHead(seen)) reportCompacted(repair, seen);
   }
+
   await remove(repair, directory, unfinished);
 }
 
@@ -175,6 +186,7 @@ async function repairCheckpoints(
   const { fileSystem } = repair;
   const names = (await fileSystem.list(directory)) ?? [];
   const checks = checkCheckpoints(fileSystem, directory, names, noCounts(), firstIndex);
+
   const unfinished: string[] = [];
   for (;;) {
     const { done, value } = await checks.next();
@@ -182,6 +194,7 @@ async function repairCheckpoints(
       await remove(repair, directory, unfinished);
       return value;
     }
+
     const { kind, file, byte, what, next } = value;
     const index = parseCheckpointName(nameOf(file));
     if (kind === "torn") {
@@ -219,6 +232,7 @@ async function repairRecord<T>(
     else repair.report("mend", file, `${what}; written again from the other file`, { byte });
   }
   if (winner === undefined) return undefined;
+
   if (repair.apply && findings.length > 0) {
     const record = await PairedRecord.open(repair.fileSystem, pair, winner.value);
     await record.close();

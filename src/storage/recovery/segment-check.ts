@@ -62,12 +62,14 @@ export async function checkSegment(
   const { indexPath, logPath, header } = summary;
   const start = startOf(summary) ?? neighbours.expectedStart;
   const scan = (file?: File) => start && scanIndexEntries(indexPath, file, start);
+
   // The index is read first. A running node writes index entries after their frames, so every index
   // entry read here has its frame.
   const indexEntries =
     header === "absent" || header === "version"
       ? await scan()
       : await withFile(fileSystem, indexPath, "read", async (file) => scan(file));
+
   const check = new SegmentCheck(summary, neighbours, indexEntries);
   return withFile(fileSystem, logPath, "read", (log) => check.run(log));
 }
@@ -96,11 +98,13 @@ class SegmentCheck {
     const fileBytes = await log.size();
     const indexEntries = this.#indexEntries;
     const footer = this.#footer;
+
     this.#checkIndexHeader();
     const evidence = { ...this.#neighbours, indexEntries, footer };
     const walk = walkSegment(log, footer?.frameBytes ?? fileBytes, evidence);
     if (await this.#checkFrames(walk, fileBytes)) await this.#checkEnd(log, fileBytes, walk);
     this.#checkIndexEntries(walk);
+
     return {
       findings: this.#findings,
       statistics: this.#statistics,
@@ -127,10 +131,12 @@ class SegmentCheck {
         this.#take(found);
         continue;
       }
+
       this.#statistics.break();
       const { position: byte, index } = found.kind === "lost" ? found.fault : found.indexEntry;
       const { what, proof } = found;
       const seen = { file: this.#summary.logPath, byte, index, what };
+
       if (found.kind === "lost") {
         const { fault } = found.fault;
         this.#findings.push(fault === "version" ? otherVersion(seen) : lostEntry(seen, proof));
@@ -150,10 +156,12 @@ class SegmentCheck {
         const seen = { file: this.#summary.logPath, byte: at, index: header.index, what };
         this.#findings.push(corruptFrames(seen, "its checksums are right"));
       }
+
       this.#checkIndexEntry(indexEntryOf(header, at));
       previous = header;
       at += bytes.length;
     }
+
     this.#statistics.add(position, frames);
   }
 
@@ -163,10 +171,12 @@ class SegmentCheck {
     const { index } = found;
     const indexEntry = indexEntries?.indexEntry(index - indexEntries.start.firstIndex);
     if (indexEntries === undefined || indexEntry === undefined) return;
+
     if (isSameEntry(indexEntry, found)) {
       this.#goodIndexEntries++;
       return;
     }
+
     const { path: file, start } = indexEntries;
     const what = "the index entry does not describe the frame in the log";
     const byte = indexEntryPosition(start, index);
@@ -194,9 +204,11 @@ class SegmentCheck {
     const { header } = this.#summary;
     const indexEntries = this.#indexEntries;
     if (indexEntries === undefined || (typeof header === "string" && header !== "corrupt")) return;
+
     const { start, path: file, proven, fileBytes } = indexEntries;
     const durable = this.#footer !== undefined || this.#neighbours.nextFirstIndex !== undefined;
     const count = next - start.firstIndex;
+
     for (const [from, to] of missingIndexEntries(indexEntries, count)) {
       const what =
         from === to
@@ -206,6 +218,7 @@ class SegmentCheck {
       const wasThere = durable || from < start.firstIndex + proven;
       this.#findings.push(wasThere ? corruptIndexEntries(seen) : unwrittenIndexEntries(seen));
     }
+
     const end = indexBytes(count);
     if (fileBytes <= end) return;
     const seen = { file, byte: end, what: `${fileBytes - end} bytes after the last index entry` };
@@ -227,12 +240,14 @@ function checkFooter(
   if (found.length === 0 && !laterSealed) return [];
   const differs = footer.findIndex((byte, at) => byte !== found[at]);
   if (differs < 0 && found.length === footer.length) return [];
+
   const seen = { file, byte: position + (differs < 0 ? footer.length : differs) };
   if (found.length < footer.length) {
     if (laterSealed) return [corruptFooter({ ...seen, what: "the footer is cut off" })];
     // The next start cuts off the whole unfinished footer.
     return [tornEnd({ file, byte: position, what: "the footer is not complete" })];
   }
+
   const more = `${found.length - footer.length} bytes after the footer`;
   const what = differs < 0 ? more : "the footer does not match these entries";
   return [corruptFooter({ ...seen, what })];

@@ -73,13 +73,16 @@ export async function proofOf(
     knownCommit: indexEntries?.knownCommit ?? -1,
   });
   if (proof !== undefined || footer !== undefined || nextFirstIndex !== undefined) return proof;
+
   // The index file of the newest segment may itself be lost or out of date.
   const rest = end - position;
   if (indexEntries === undefined) return rest > 0 ? "it may have been synced" : undefined;
+
   const { firstIndex } = indexEntries.start;
   if (previousIsSealed && index === firstIndex) {
     return "the footer of the segment before proves that it was synced";
   }
+
   const { headerFault } = indexEntries;
   if (headerFault !== undefined && indexEntries.proven === 0 && rest > 0) {
     return `it may have been synced (${indexEntries.path}: ${headerFault})`;
@@ -87,6 +90,7 @@ export async function proofOf(
   if (rest > 0 && hasBadSlot(indexEntries, index - firstIndex)) {
     return "the length of the index file proves that it was synced";
   }
+
   const segmentFirstIndex = firstIndex;
   const later = await findFrame(log, end, position + MAX_GROUP_BYTES, { segmentFirstIndex, index });
   return later && `the frame at byte ${later.position} was written only after it was synced`;
@@ -125,6 +129,7 @@ export function missingIndexEntries(
   const runs: [LogIndex, LogIndex][] = [];
   for (let at = 0; at < count; at++) {
     if (indexEntries.isIntact(at)) continue;
+
     const index = (indexEntries.start.firstIndex + at) as LogIndex;
     const run = runs.at(-1);
     if (run?.[1] === index - 1) run[1] = index;

@@ -65,6 +65,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
   const indexEntries = await scanIndexEntries(indexPath, index, expected, WINDOW_SLOTS);
   const { baseOffset, firstIndex, prevTerm, prevChain } = indexEntries.start;
   const segment = new OpenSegment(stem, { baseOffset, firstIndex, prevTerm, prevChain });
+
   const logBytes = await log.size();
   const walk = walkSegment(log, logBytes, { ...source, indexEntries });
   const faulty: (FaultyEntry & { readonly what: string })[] = [];
@@ -79,11 +80,13 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
       faulty.push({ index, term, chain, file: `${stem}.log`, position, what: found.what });
     }
   }
+
   const { count, frameBytes } = segment.indexEntries;
   for (let at = 0; at < Math.min(indexEntries.proven, count); at++) {
     if (at % WINDOW_SLOTS === 0) await indexEntries.load(at);
     checkIndexEntry(indexPath, segment, indexEntries.indexEntry(at));
   }
+
   // A closed segment ends where the next one begins, because it was synced completely before that.
   if (
     nextFirstIndex !== undefined &&
@@ -94,6 +97,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
       "two segments hold the same entry",
     );
   }
+
   return { segment, indexEntries, logBytes, faulty };
 }
 
@@ -155,6 +159,7 @@ export async function summarizeLog(
     if (name === undefined) foreign.push(file);
     else stems.set(name.stem, name);
   }
+
   const ordered = [...stems.values()].sort(compareSegmentNames);
   const segments: SegmentSummary[] = [];
   for (const name of ordered) segments.push(await summarizeSegment(fileSystem, directory, name));
@@ -171,6 +176,7 @@ export async function summarizeSegment(
   const indexPath = join(directory, `${stem}.index`);
   const look = <T>(path: string, use: (file: File) => Promise<T>): Promise<T | undefined> =>
     unlessDeleted(fileSystem, path, () => withFile(fileSystem, path, "read", use));
+
   const log = await look(logPath, async (file) => {
     const logBytes = await file.size();
     const footer = await readFooter(file, logBytes);
@@ -181,10 +187,12 @@ export async function summarizeSegment(
       headFault: await headFaultOf(file),
     };
   });
+
   const index = await look(indexPath, async (file) => ({
     indexBytes: await file.size(),
     header: decodeIndexHeader(await readAt(file, 0, INDEX_HEADER_BYTES)),
   }));
+
   return { stem, name, logPath, indexPath, ...(log ?? NO_LOG), ...(index ?? NO_INDEX) };
 }
 

@@ -46,6 +46,7 @@ export interface StoredLogs {
 export async function storedLogs(fileSystem: FileSystem, path: string): Promise<StoredLogs> {
   const root = await storedIdentity(fileSystem, path);
   const names = (await namesIn(fileSystem, path)) ?? [];
+
   // The folder is read before the list, because a running node lists a log before it creates the
   // log's directory.
   const present = names.includes(LOGS_DIRECTORY)
@@ -54,6 +55,7 @@ export async function storedLogs(fileSystem: FileSystem, path: string): Promise<
   const list = await inspectPair(fileSystem, path, LOG_LIST_FORMAT, names);
   const { logs = new Map<LogId, ListedState>() } = winnerOf(list)?.value ?? {};
   const hasList = root?.hasLogs === true || winnerOf(list) !== undefined;
+
   const all: StoredLog[] = [];
   const ready: StoredLog[] = [];
   const findings: VerifyFinding[] = [];
@@ -63,11 +65,13 @@ export async function storedLogs(fileSystem: FileSystem, path: string): Promise<
     // If the list is lost, a node uses each directory whose identity matches its name.
     const isTaken = hasList && winnerOf(list) === undefined && identity?.log?.id === id;
     const log = { path: directory, state: isTaken ? "ready" : logs.get(id), identity };
+
     const finding = await findingOn(fileSystem, log, id, root);
     all.push(log);
     if (finding === undefined) ready.push(log);
     else findings.push(finding);
   }
+
   return { list: hasList ? list : undefined, all, ready, findings };
 }
 

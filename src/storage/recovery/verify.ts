@@ -103,6 +103,7 @@ async function* findings(
     }
     return yield* checkFile(await readRecordFile(fileSystem, path, KNOWN_DISKS_FORMAT), path);
   }
+
   const isSegment = parseSegmentFileName(name) !== undefined;
   if (isSegment || isSnapshotFile(name) || name === JOURNAL_FILE) {
     if (!(await exists(fileSystem, path))) throw ioError("verify", path, "ENOENT");
@@ -114,11 +115,13 @@ async function* findings(
       ? checkOneSegment(fileSystem, path, counts)
       : checkSnapshotFile(fileSystem, path, counts);
   }
+
   const names = await fileSystem.list(path);
   if (names === undefined) throw ioError("verify", path, "ENOENT");
   if (names.includes(LOG_DIRECTORY) || names.some(isRecordFile)) {
     return yield* checkDirectory(fileSystem, path, names, counts, journals);
   }
+
   if (!names.some((file) => parseSegmentFileName(file) !== undefined)) {
     throw new FatalError(
       "config",
@@ -177,17 +180,21 @@ async function* checkDirectory(
   const identity = await inspectPair(fileSystem, path, IDENTITY_FORMAT, names);
   const seen = await readConsistentListing(fileSystem, path, hardStateNow);
   const { hardState, segments, snapshots } = seen;
+
   yield* checkRecord(identity, "it is unknown which node this disk belongs to", counts);
   yield* checkRecord(hardState, "the node cannot know whether it voted", counts);
   const disks = await inspectPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   if (disks.files.some((file) => file.kind !== "absent")) {
     yield* checkRecord(disks, WITHOUT_KNOWN_DISKS, counts);
   }
+
   const logs = await storedLogs(fileSystem, path);
   if (logs.list !== undefined) yield* checkRecord(logs.list, WITHOUT_LOG_LIST, counts);
   yield* logs.findings;
+
   if (journal !== undefined && names.includes(JOURNAL_FILE)) counts.files++;
   yield* journal ?? [];
+
   const folder = join(path, SNAPSHOT_DIRECTORY);
   const manifest = manifestOf(hardState);
   const firstIndex = manifest && (manifest.firstSegment?.firstIndex ?? 1);
@@ -195,6 +202,7 @@ async function* checkDirectory(
   const manifestNow = async () => manifestOf(await hardStateNow());
   const compactedTo = async () => (await manifestNow())?.compactedTo;
   yield* checkCompactedLog(fileSystem, folder, snapshots, compactedTo, counts);
+
   const directory = join(path, LOG_DIRECTORY);
   if (manifest?.reset !== undefined) {
     return yield unfinishedReset(directory, manifest.reset.last.index);
@@ -219,19 +227,23 @@ async function checkJournaled(
   const look = async () => {
     const left = await journals.leftOf(path);
     if (left === undefined || left.groups.length === 0) return undefined;
+
     let [last, frames] = [0, 0];
     for await (const { file, header } of dumpFrames(fileSystem, path, Infinity, journals)) {
       last = header?.index ?? last;
       if (file === left.file) frames++;
     }
+
     const fault = left.faultAt(last);
     return { frames, finding: fault && unusableJournal({ file: left.file, ...fault }) };
   };
+
   // A running node may delete a segment, or fill and empty the journal, while they are read.
   const tryLook = () =>
     look().catch((thrown: unknown) => {
       if (!isAbsent(thrown)) throw thrown;
     });
+
   const first = await tryLook();
   counts.journaledFrames += first?.frames ?? 0;
   const finding = first?.finding && (await tryLook())?.finding;

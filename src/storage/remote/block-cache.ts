@@ -67,6 +67,7 @@ export class BlockCache implements Holder {
       const number = Math.floor((position + filled) / BLOCK_BYTES);
       const from = (position + filled) % BLOCK_BYTES;
       const part = into.subarray(filled, Math.min(end, filled + BLOCK_BYTES - from));
+
       this.#readAhead(object, number, size);
       const count = await this.#copy(object, number, from, part);
       filled += count;
@@ -113,12 +114,14 @@ export class BlockCache implements Holder {
     if (kept !== undefined) {
       this.#kept.delete(key);
       this.#kept.set(key, kept);
+
       const { fileSystem } = this.#options;
       const read = withFile(fileSystem, kept.path, "read", (file) => file.read(into, from));
       const count = await read.catch(unlessDiskFails);
       if (count !== undefined && count === Math.min(into.length, kept.bytes - from)) return count;
       await this.#drop(key);
     }
+
     const bytes = await this.#fetch(object, number);
     const found = bytes.subarray(from, from + into.length);
     into.set(found);
@@ -134,6 +137,7 @@ export class BlockCache implements Holder {
       if (this.#followed.size > MAX_FOLLOWED) this.#followed.delete(oldest);
       break;
     }
+
     if (before === undefined || number < before || number > before + 1) return;
     for (let next = number + 1; next <= number + BLOCKS_AHEAD; next++) {
       if (next * BLOCK_BYTES < size && !this.#kept.has(`${object} ${next}`)) {
@@ -167,10 +171,12 @@ export class BlockCache implements Holder {
     if (bytes.length === 0 || this.#closed || this.#kept.has(key)) return;
     if (!this.#isWanted(object)) return;
     if (!(await hasRoomFor(bytes.length))) return this.#dropAll();
+
     for (const oldest of [...this.#kept.keys()]) {
       if (this.#bytes + bytes.length <= budget.limit) break;
       await this.#drop(oldest);
     }
+
     const path = join(directory, String(this.#files++));
     await fileSystem.makeDirectory(directory);
     try {
@@ -179,6 +185,7 @@ export class BlockCache implements Holder {
       // The file may hold a part of the records, and no trim would find it.
       return fileSystem.unlink(path);
     }
+
     this.#kept.set(key, { object, path, bytes: bytes.length });
     this.#bytes += bytes.length;
     budget.report(this, this.#bytes);

@@ -40,8 +40,10 @@ export class LostObjects {
   async retryNext(): Promise<boolean> {
     const [next] = this.#losses;
     if (next === undefined) return false;
+
     const [object, loss] = next;
     this.add(object, loss);
+
     try {
       if (this.#segments().some((one) => one.object === object)) await loss.retry();
     } catch (thrown) {

@@ -165,6 +165,7 @@ export class RemoteLog {
       return;
     }
     this.#followed = segments;
+
     // Most caches are empty, so the set is built only on demand.
     let objects: ReadonlySet<string> | undefined;
     void this.#cache.keepOnly((object) => {
@@ -196,6 +197,7 @@ export class RemoteLog {
     if (segment === undefined) {
       throw new LogError("UNAVAILABLE", `the log names no remote object for offset ${offset}`);
     }
+
     const frames = await this.#using(segment, trail, async (opened, file, notes) => {
       const found = await this.#reader.read(opened, file, offset, maxBytes, next, notes);
       const { first, last } = found?.run ?? {};
@@ -223,16 +225,19 @@ export class RemoteLog {
     this.#needStore();
     const { object } = segment;
     trail?.note("segment", `the remote storage has it in ${object}; reads go through a cache`);
+
     for (let attempt = 1; ; attempt++) {
       try {
         const file = await this.#fileOf(segment, trail);
         return await read(this.#opened(object, checkpointPosition(file)), file, trail);
       } catch (thrown) {
         if (!(thrown instanceof FileCorruption)) throw thrown;
+
         this.#files.delete(object);
         this.#reader.forget({ name: object });
         await this.#cache?.forget(object);
         if (attempt === 1) continue;
+
         const error = this.#corrupt(thrown);
         const retry = () => this.#using(segment, undefined, read);
         this.lost.add(object, { what: error.message, retry });
@@ -245,9 +250,11 @@ export class RemoteLog {
     const { object, bytes } = segment;
     const known = this.#files.get(object);
     if (known !== undefined) return known;
+
     const opened = this.#opened(object, bytes);
     const footer = await footerOf(trail?.watch("segment", opened) ?? opened, segment);
     const file = objectFile(object, bytes, footer);
+
     this.#files.set(object, file);
     for (const oldest of this.#files.keys()) {
       if (this.#files.size > MAX_KNOWN_FILES) this.#files.delete(oldest);

@@ -110,6 +110,7 @@ export async function upload(
   const footer = await footerOf(source, segment);
   const file = objectFile(object, bytes, footer);
   const totalBytes = checkpointPosition(file) + checkpoint.length;
+
   const sealed = createHash("sha256");
   const appended = createHash("sha256");
   const content = async function* (): AsyncGenerator<Uint8Array> {
@@ -118,6 +119,7 @@ export async function upload(
       sealed.update(part);
       yield part;
     }
+
     for (const part of [index.finish(), checkpoint]) {
       for (let at = 0; at < part.length; at += PIECE_BYTES) {
         const piece = part.subarray(at, at + PIECE_BYTES);
@@ -126,7 +128,9 @@ export async function upload(
       }
     }
   };
+
   await store.put(object, content(), totalBytes);
+
   const sha256 = sealed.digest("hex");
   const isEqual =
     (await hashOf(store, object, 0, bytes)) === sha256 &&
@@ -150,17 +154,20 @@ export async function verifyObject(
   const { bytes, object, sha256 } = segment;
   const footer = await footerOf(sealedFile, segment);
   const file = objectFile(object, bytes, footer);
+
   const index = new IndexWriter(file);
   const hash = createHash("sha256");
   for await (const part of sealedParts(sealedFile, bytes, footer, index)) hash.update(part);
   if (hash.digest("hex") !== sha256) {
     throw new FileCorruption(object, 0, "its SHA-256 is not the one in the log");
   }
+
   const position = checkpointPosition(file);
   const rows = await store.get(object, bytes, position - bytes);
   if (Buffer.compare(rows ?? new Uint8Array(0), index.finish()) !== 0) {
     throw new FileCorruption(object, bytes, "its index entries are not those of its frames");
   }
+
   if (segment.firstIndex === 1) return footer;
   const checkpoint = await storedCheckpoint(store, object, position);
   const found = decodeCheckpoint(checkpoint ?? new Uint8Array(0));

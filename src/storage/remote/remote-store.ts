@@ -209,6 +209,7 @@ export function uploadMs(bytes: number): number {
 /** Wraps a store so that its calls time out, and fail with a LogError that names the store. */
 export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteStore {
   const { place } = store;
+
   const within = <T>(
     ms: number,
     call: (signal: AbortSignal, renew: RenewTimeout) => Promise<T>,
@@ -221,6 +222,7 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
             cause,
           }),
         );
+
       const late = new AbortController();
       const start = (limitMs: number) =>
         scheduler.after(limitMs, () => {
@@ -233,6 +235,7 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
         cancel();
         cancel = start(limitMs);
       };
+
       call(late.signal, renew)
         .finally(() => cancel())
         .then(resolve, (thrown: unknown) => {
@@ -240,6 +243,7 @@ export function withDeadlines(store: RemoteStore, scheduler: Scheduler): RemoteS
           fail(`failed: ${reason}`, thrown);
         });
     });
+
   return {
     place,
     put: (name, content, bytes) =>

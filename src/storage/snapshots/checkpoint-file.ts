@@ -57,14 +57,17 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
 export async function writeCheckpoint(file: File, checkpoint: Checkpoint): Promise<void> {
   const { state } = checkpoint;
   if (state.length <= PIECE_BYTES) return file.write([encodeCheckpoint(checkpoint)], 0);
+
   const header = headerOf(checkpoint);
   const hash = createHash("sha256").update(header);
   await file.write([header], 0);
+
   for (let at = 0; at < state.length; at += PIECE_BYTES) {
     const piece = state.subarray(at, at + PIECE_BYTES);
     hash.update(piece);
     await file.write([piece], header.length + at);
   }
+
   await file.write([hash.digest()], header.length + state.length);
 }
 
@@ -81,11 +84,13 @@ export function isSameCheckpoint(one: Checkpoint, other: Checkpoint): boolean {
 function headerOf(checkpoint: Checkpoint): Uint8Array {
   const { start, state } = checkpoint;
   assert(checkpointBytes(checkpoint) <= MAX_CHECKPOINT_BYTES, "a state fits into a checkpoint");
+
   const bytes = new Uint8Array(CHECKPOINT_HEADER_BYTES);
   const view = viewOf(bytes);
   bytes.set(MAGIC);
   view.setUint32(VERSION_AT, CHECKPOINT_VERSION, true);
   view.setUint32(STATE_LENGTH_AT, state.length, true);
+
   const { last, nextOffset, timestamp, chain } = start;
   for (const [at, value] of [last.index, last.term, nextOffset, timestamp].entries()) {
     writeU64(view, NUMBERS_AT + at * 8, value);
@@ -113,18 +118,22 @@ function decodeWithSum(bytes: Uint8Array, sum: Uint8Array): CheckpointFile {
   if (Buffer.compare(sum, bytes.subarray(end)) !== 0) {
     return corrupt(end, "its SHA-256 does not match its bytes");
   }
+
   const view = viewOf(bytes);
   const version = view.getUint32(VERSION_AT, true);
   if (version > CHECKPOINT_VERSION) return { kind: "newer", version };
   if (version !== CHECKPOINT_VERSION) {
     return corrupt(VERSION_AT, `version ${version} was never written`);
   }
+
   if (view.getUint32(STATE_LENGTH_AT, true) !== end - CHECKPOINT_HEADER_BYTES) {
     return corrupt(STATE_LENGTH_AT, "an impossible length");
   }
   if (view.getUint32(ZERO_AT, true) !== 0) return corrupt(ZERO_AT, "bytes that should be zero");
+
   const start = startIn(view);
   if (start === undefined) return corrupt(NUMBERS_AT, "an impossible number");
+
   const state = new Uint8Array(bytes.buffer, bytes.byteOffset, end).subarray(
     CHECKPOINT_HEADER_BYTES,
   );
@@ -209,6 +218,7 @@ async function readInPieces(file: File): Promise<ReadCheckpoint> {
     const reason = `it has more than ${MAX_CHECKPOINT_BYTES} bytes`;
     return { bytes: new Uint8Array(0), found: corrupt(MAX_CHECKPOINT_BYTES, reason) };
   }
+
   const bytes = new Uint8Array(size);
   const summed = bytes.subarray(0, -CHECKPOINT_SUM_BYTES);
   const hash = createHash("sha256");
@@ -216,5 +226,6 @@ async function readInPieces(file: File): Promise<ReadCheckpoint> {
     await file.read(bytes.subarray(at, at + PIECE_BYTES), at);
     hash.update(summed.subarray(at, at + PIECE_BYTES));
   }
+
   return { bytes, found: decodeWithSum(bytes, hash.digest()) };
 }

@@ -60,6 +60,7 @@ export class CheckpointStore {
     const store = new CheckpointStore(fileSystem, directory);
     const names = await fileSystem.list(directory);
     if (names === undefined) return store;
+
     const indexes = names.flatMap((name) => parseCheckpointName(name) ?? []);
     for (let at = 0; at < indexes.length; at += LOOKS_AT_ONCE) {
       const some = indexes.slice(at, at + LOOKS_AT_ONCE);
@@ -72,10 +73,12 @@ export class CheckpointStore {
         }
       }
     }
+
     for (const name of names.filter(isUnfinishedCheckpoint)) {
       await fileSystem.unlink(join(directory, name));
       notes.push(`removed ${join(directory, name)}: a checkpoint that was not finished`);
     }
+
     // The hard state is about to rely on these file names and on the directory's name. Sync them,
     // because they may exist only in the page cache.
     await fileSystem.syncDirectory(directory);
@@ -169,6 +172,7 @@ export class CheckpointStore {
       const { found } = await this.#readAndCheck(index);
       if (found.kind === "valid" && isSameCheckpoint(found.checkpoint, checkpoint)) return;
     }
+
     const fileSystem = this.#fileSystem;
     await fileSystem.makeDirectory(this.directory);
     const path = this.#path(index);

@@ -64,8 +64,10 @@ export class IncomingSnapshot {
     const incoming = new IncomingSnapshot(fileSystem, directory, recordEveryBytes);
     const names = (await fileSystem.list(directory)) ?? [];
     if (!names.some(isOfIncoming)) return incoming;
+
     const record = names.includes(META) ? await incoming.#readRecord() : undefined;
     if (record !== undefined && names.includes(CONTENT)) await incoming.#resume(record);
+
     const kept: readonly string[] = incoming.#staging === undefined ? [] : [CONTENT, META];
     await incoming.#remove((name) => !kept.includes(name));
     return incoming;
@@ -88,11 +90,13 @@ export class IncomingSnapshot {
     if (this.#staging !== undefined && staged !== undefined && isSame(staged, offer)) {
       return this.#staging.bytes;
     }
+
     await this.discard();
     await this.#fileSystem.makeDirectory(this.#directory);
     const file = await this.#fileSystem.open(join(this.#directory, CONTENT), "create");
     // The file's name must be durable before `incoming.meta` refers to its content.
     await this.#fileSystem.syncDirectory(this.#directory);
+
     const hash = createHash("sha256");
     this.#staging = { offer, file, hash, bytes: 0, recordedBytes: 0, contents: undefined };
     return 0;
@@ -109,6 +113,7 @@ export class IncomingSnapshot {
       position === staging.bytes && position + bytes.length <= staging.offer.totalBytes,
       "a piece continues what is staged",
     );
+
     await this.#withRoom(async () => {
       await staging.file.write([bytes], position);
       staging.hash.update(bytes);
@@ -159,6 +164,7 @@ export class IncomingSnapshot {
         }
         copied.push({ name: part.name, path });
       }
+
       await this.#fileSystem.syncDirectory(this.#directory);
     });
     return copied;
@@ -231,15 +237,18 @@ export class IncomingSnapshot {
     if (tableBytes === undefined || tableBytes > offer.totalBytes) {
       return "it begins with no table of parts";
     }
+
     const table = await readExactly(file, 0, tableBytes);
     if (hashOfContents(table) !== offer.hash) return "its table has another SHA-256";
     const contents = decodeContents(table);
     if (contents?.totalBytes !== offer.totalBytes) return "its table does not fit its length";
+
     for (const { name, position, bytes, sha256 } of contents.parts) {
       const hash = createHash("sha256");
       const whole = await hashOfFile(file, position, bytes, hash);
       if (!whole || hash.digest("hex") !== sha256) return `${name} has another SHA-256`;
     }
+
     staging.contents = contents;
     return undefined;
   }
@@ -266,10 +275,12 @@ export class IncomingSnapshot {
     const names = (await this.#fileSystem.list(this.#directory)) ?? [];
     const ours = names.filter((name) => isOfIncoming(name) && which(name));
     if (ours.length === 0) return;
+
     if (ours.includes(META)) {
       await this.#fileSystem.unlink(join(this.#directory, META));
       await this.#fileSystem.syncDirectory(this.#directory);
     }
+
     for (const name of ours) {
       if (name !== META) await this.#fileSystem.unlink(join(this.#directory, name));
     }

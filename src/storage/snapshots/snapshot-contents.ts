@@ -78,6 +78,7 @@ export function tableBytesOf(head: Uint8Array): number | undefined {
  */
 export function decodeContents(bytes: Uint8Array): SnapshotContents | undefined {
   if (tableBytesOf(bytes) !== bytes.length) return undefined;
+
   const parts: PlacedPart[] = [];
   const names = new Set<string>();
   let position = bytes.length;
@@ -88,6 +89,7 @@ export function decodeContents(bytes: Uint8Array): SnapshotContents | undefined 
     parts.push({ name, bytes: length, sha256, position });
     position += length;
   }
+
   if (parts.length === 0 || !Number.isSafeInteger(position)) return undefined;
   return { parts, tableBytes: bytes.length, totalBytes: position };
 }

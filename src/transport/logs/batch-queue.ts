@@ -61,12 +61,14 @@ export class BatchQueue<Item extends Packed> {
 
   add(message: LogMessage): void {
     if (this.#state === "ended") return;
+
     const waiting = { logId: message.logId, item: this.#stream.pack(message) };
     this.#bytes += countedBytes(waiting.item.bytes);
     if (message.kind !== "raft" || message.message.message.type !== "AppendEntries") {
       this.#urgent.push(waiting);
     } else if (message.message.frames.length === 0) this.#addHeartbeat(waiting);
     else this.#addEntries(waiting);
+
     if (this.#urgent.length <= MAX_URGENT_MESSAGES) return this.#planFlush();
     this.end();
     // The call is deferred because the handler is in the middle of a call to `send`.
@@ -117,6 +119,7 @@ export class BatchQueue<Item extends Packed> {
 
   #flush(): void {
     if (!this.#canWrite()) return;
+
     const batch: Item[] = [];
     let bytes = 0;
     while (bytes < this.#context.limits.batchBytes) {
@@ -126,6 +129,7 @@ export class BatchQueue<Item extends Packed> {
       batch.push(next.item);
       bytes += countedBytes(next.item.bytes);
     }
+
     this.#bytes -= bytes;
     this.#unwrittenBytes += bytes;
     this.#stream.write(batch, () => {

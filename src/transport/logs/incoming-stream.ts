@@ -98,12 +98,14 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
 
   #receive(received: ReceivedLogMessage): void {
     if (received.kind === "pulse") return this.#queue.add(pulseAt(this.#context.clock.wallMs()));
+
     const { logId } = received;
     const handler = this.#context.handlers.get(logId);
     if (handler === undefined || handler.isClosed === true) {
       if (received.kind === "raft") handler?.received(this.#peer, received.message);
       return this.#queue.add({ logId, kind: "unknown" });
     }
+
     switch (received.kind) {
       case "raft":
         return this.#requested(logId, handler, received.message);
@@ -126,12 +128,14 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     const { message } = request;
     // Anybody may have opened this stream, so an answer that arrives on it cannot be trusted.
     if (isAnswer(message) || !speaksFor(this.#peer, message)) return this.#refuse(logId);
+
     const follows = message.type === "AppendEntries";
     if (follows) {
       const followed = this.#followed.get(logId) ?? this.#follow(logId, handler);
       followed.heardMs = this.#context.clock.nowMs();
       followed.spans?.received(request.traced);
     } else this.#asked.add(logId);
+
     const fault = handler.received(this.#peer, request);
     if (fault !== undefined && follows) this.#refuse(logId);
   }

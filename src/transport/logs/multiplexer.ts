@@ -62,6 +62,7 @@ export class LogMultiplexer<Item extends Packed> {
   open(logId: LogId, handler: LogPeerHandler): LogChannel {
     assert(!this.#handlers.has(logId), "a log has one channel at a time");
     if (!this.#closed) this.#handlers.set(logId, handler);
+
     let isClosed = false;
     const isOpen = (): boolean => !this.#closed && !isClosed;
     return {

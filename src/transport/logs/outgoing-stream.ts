@@ -173,6 +173,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
   #answered(logId: LogId, answer: PeerMessage): void {
     const { message } = answer;
     if (!isAnswer(message)) return this.stopLeading(logId);
+
     const led = this.#led.get(logId);
     const isResult = message.type === "AppendEntriesResult";
     if (isResult) {
@@ -180,6 +181,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
       led.answeredMs = this.#context.clock.nowMs();
       led.isUnknown = false;
     }
+
     const fault = this.#context.handlers.get(logId)?.received(this.#peer, answer);
     if (fault !== undefined && isResult) this.stopLeading(logId);
   }

@@ -55,6 +55,7 @@ export class Pulses {
     for (const peer of plan.peers) linkOf(peer).resting.add(plan);
     for (const peer of plan.silent) linkOf(peer).awaiting.add(plan);
     if (this.#cancel === undefined) this.#lookAfter(0);
+
     return {
       heard: (peer) => {
         const { heardMs, originMs } = linkOf(peer);
@@ -68,6 +69,7 @@ export class Pulses {
   forget(logId: LogId): void {
     const plan = this.#plans.get(logId);
     if (plan === undefined) return;
+
     this.#plans.delete(logId);
     for (const link of this.#links[plan.leads ? "to" : "from"].values()) {
       link.resting.delete(plan);
@@ -75,6 +77,7 @@ export class Pulses {
       // Without pulses, the reading of the clock would become old.
       if (link.resting.size === 0) link.originMs = undefined;
     }
+
     if (this.#plans.size > 0) return;
     this.#cancel?.();
     this.#cancel = undefined;
@@ -97,6 +100,7 @@ export class Pulses {
     // All logs of a node have the same timeouts.
     const [any] = this.#plans.values();
     if (any === undefined) return;
+
     const nowMs = this.#clock.nowMs();
     if (nowMs >= this.#pulseDueMs) {
       this.#pulseDueMs = nowMs + msUntilPulse(this.#clock.wallMs(), any.pulseEveryMs);
@@ -104,6 +108,7 @@ export class Pulses {
         if (awaiting.size + resting.size > 0) this.#sendPulse(peer);
       }
     }
+
     let nextMs = this.#pulseDueMs;
     const woken: RestPlan[] = [];
     for (const { heardMs, resting } of [...this.#links.to.values(), ...this.#links.from.values()]) {
@@ -112,6 +117,7 @@ export class Pulses {
       if (leftMs <= 0) woken.push(...resting);
       else nextMs = Math.min(nextMs, nowMs + leftMs);
     }
+
     this.#lookAfter(Math.ceil(nextMs - nowMs));
     for (const plan of new Set(woken)) plan.wake();
   }

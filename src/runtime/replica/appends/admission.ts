@@ -74,6 +74,7 @@ export class Admission {
       }
     }
     if (this.#keys?.useless === true) this.#keys = undefined;
+
     for (let at = 0; at < frames.count; at++) {
       if (!changesState(frames.header(at))) continue;
       const frame = frames.frame(at);
@@ -163,6 +164,7 @@ export class AppendChecks {
       (isNamed ? this.#beyondEnd(producer, records) : undefined) ??
       (expect && (this.#unexpected(expect, records) ?? this.#unexpectedKey(expect, append)));
     if (answer !== undefined) return answer;
+
     if (isNamed) {
       const { kind = "producer" } = this.#cursors.get(producer.id) ?? {};
       this.#next.set(producer.id, nextAfter(kind, producer.sequence, recordCount));
@@ -174,12 +176,14 @@ export class AppendChecks {
   #known({ epoch, id, sequence }: ProducerStamp, recordCount: number): DeferredAnswer | undefined {
     const name = this.#cursors.get(id);
     if (name?.epoch !== epoch) return () => epochProblem(this.#cursors, id, epoch);
+
     const next = this.#next.get(id) ?? name.next;
     if (name.kind === "kafkaProducer") {
       return continuesKafkaProducer(sequence, next)
         ? undefined
         : () => this.#kafkaFirstCopy(id, sequence, recordCount);
     }
+
     if (name.kind === "group" ? sequence > next : sequence >= next) return undefined;
     if (nextAfter(name.kind, sequence, recordCount) > next) {
       return () => overlapping(sequence, next);
@@ -208,6 +212,7 @@ export class AppendChecks {
     if (first === undefined || endOfRun(latest, first) < nextAfter(kind, sequence, count)) {
       return OFFSET_UNKNOWN;
     }
+
     const { index, offset, term } = first;
     return { offset: (offset + sequence - first.sequence) as Offset, term, index, duplicate: true };
   }
@@ -245,15 +250,18 @@ export class AppendChecks {
     if (lastKeyOffset === undefined) return undefined;
     const { key } = recordOfBatch(payload, 0);
     if (key === undefined) return () => NO_KEY;
+
     const newest = this.#keys.newest(key);
     if (newest instanceof LogError) {
       // The producer will send this append again, so its later appends must not overtake it.
       if (newest.retryable && producer !== undefined) this.#fences.close(producer.id);
       return () => newest;
     }
+
     // A deleted key counts as missing. The offset of its tombstone also meets the condition.
     const actual = newest === undefined || newest.isTombstone ? null : newest.offset;
     if (lastKeyOffset === actual || lastKeyOffset === newest?.offset) return undefined;
+
     const found =
       actual === null
         ? "there is no such key"
@@ -293,6 +301,7 @@ function epochProblem(cursors: CursorTable, id: number, epoch: number): LogError
       hint: "its name was not used for too long, or was deleted: open it again",
     });
   }
+
   return new LogError("PRODUCER_FENCED", `epoch ${epoch} of this ${kind} has ended`, {
     outcome: "unknown",
     hint: "another program, or another connection of this one, has opened the same name",

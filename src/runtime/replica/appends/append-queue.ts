@@ -62,6 +62,7 @@ export class AppendQueue {
         return group;
       }
     }
+
     this.#gathered = [];
     this.#gatheredBytes = 0;
     return group;

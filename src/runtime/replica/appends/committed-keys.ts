@@ -83,18 +83,21 @@ export class CommittedKeys {
     const history = this.#keyIndex;
     const first = appends[at] as ProposedEntry;
     if (!history.isOn) return undefined;
+
     const search = history.search();
     const isOnDisk = ({ expect, payload }: ProposedEntry) => {
       const key = expect?.lastKeyOffset === undefined ? undefined : recordOfBatch(payload, 0).key;
       return key !== undefined && isAsked(key) && history.newestNow(key, search) === ON_DISK;
     };
     const mustWait = (append: ProposedEntry) => !this.#loaded.has(append) && isOnDisk(append);
+
     const looksAhead = !this.#loaded.has(first) && (this.#prefetched <= 0 || isOnDisk(first));
     const waiting = looksAhead ? this.#lookAhead(appends.slice(at, at + LOOK_AHEAD), mustWait) : [];
     if (waiting.length === 0) {
       this.#prefetched--;
       return undefined;
     }
+
     for (const append of waiting) this.#loaded.add(append);
     this.#search = search;
     return new Promise((resolve, reject) => {
@@ -103,6 +106,7 @@ export class CommittedKeys {
         isLate = true;
         resolve();
       });
+
       const loadAll = async () => {
         for (let left = waiting; left.length > 0 && !isLate; left = left.filter(isOnDisk)) {
           await history.load(search);

@@ -38,9 +38,11 @@ export class LogInitializer {
   begin(): void {
     if (this.#settingsProposed) return;
     this.#settingsProposed = true;
+
     const { leader, options, state } = this.#context;
     const key = this.#keys.next();
     if (key === "awaited") return this.#beginLater();
+
     const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
     const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
     const keyIndex = options.settings.keyIndex && state.clusterVersion >= SINCE_VERSION.keyIndex;
@@ -60,6 +62,7 @@ export class LogInitializer {
         retentionMs: undefined,
       }),
     };
+
     const entry = { control: "settings", settings } as const;
     this.#queue.propose(key === undefined ? [entry] : [key, entry], (result) => {
       // The core refuses settings while a disk is full, for example.
@@ -111,6 +114,7 @@ export function ignoredRetention({
   if (!retentionKeepUnprocessed || settings?.retentionKeepUnprocessed !== false) return undefined;
   const { clusterVersion } = originOf(directory.identity.current);
   if (clusterVersion >= SINCE_VERSION.keepUnprocessed) return undefined;
+
   const lacking = ["retention.keep.unprocessed=true"];
   if (retentionBytes !== undefined && settings.retentionBytes === undefined) {
     lacking.push(`retention.bytes=${retentionBytes}`);
@@ -118,6 +122,7 @@ export function ignoredRetention({
   if (retentionMs !== undefined && settings.retentionMs === undefined) {
     lacking.push(`retention.ms=${retentionMs}`);
   }
+
   return (
     `the default log began at cluster version ${clusterVersion}, ` +
     `so it lacks the configured ${lacking.join(" ")}`

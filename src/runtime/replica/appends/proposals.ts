@@ -179,6 +179,7 @@ export class ProposalQueue {
     this.#context.scheduler.defer(() => {
       if (!this.#open) return changed.reject(this.#context.leader.refusal());
       if (this.#paused) return changed.reject(this.#context.leader.refusal("transferring"));
+
       try {
         const entries = decide(this.#admission.cursors);
         if (entries.length > 0) return this.#proposeOwn(entries, settleOf(changed));
@@ -201,6 +202,7 @@ export class ProposalQueue {
     group: readonly ProposedEntry[],
   ): FrameBlock {
     if (source === "proposals") this.#context.metrics.proposals.proposed(last.index);
+
     const count = last.index - first + 1;
     const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
     const frames = stampBlock(
@@ -211,9 +213,11 @@ export class ProposalQueue {
       accepted,
       this.#sealer,
     );
+
     this.#context.budgets.lowDisk.take(frames.bytes.length);
     this.#admission.stamped(frames, accepted);
     assert(frames.header(0).index === first, "the core and the log agree on the next index");
+
     for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
       if (type === "control") this.#sealWith(keyNamedIn(payload));
       const { index, baseOffset, timestamp } = frames.header(at);
@@ -221,6 +225,7 @@ export class ProposalQueue {
       this.#queue.stamped(settle, index, baseOffset);
       if (span !== undefined) this.traced.add(index, span);
     }
+
     return frames;
   }
 
@@ -317,11 +322,13 @@ export class ProposalQueue {
     const { leader } = this.#context;
     if (this.#open || leader.role !== "leader" || !this.#context.core.status().ready) return;
     if (this.#context.state.settings === undefined) return this.#beginning.begin();
+
     const keyId = this.#context.state.encryptionKeys.at(-1)?.keyId;
     // A node that lacks the key is about to halt. Until then it must not write plain records.
     if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
     // The sealer exists already if this leader has stamped an entry that names the key.
     if (this.#sealer === undefined) this.#sealWith(keyId);
+
     this.#open = true;
     this.#admission.begin();
     this.#context.tracer.trace("leader.ready", {
@@ -338,6 +345,7 @@ export class ProposalQueue {
   #flush(): void {
     if (!this.#open || this.#paused || this.#context.leader.role !== "leader") return;
     if (this.#isLoading) return;
+
     let group: ProposedEntry[] = [];
     let bytes = 0;
     const isEncrypted = this.#sealer !== undefined;
@@ -345,6 +353,7 @@ export class ProposalQueue {
     let admission: AppendChecks | undefined;
     let records = 0;
     let answers: AnsweredAppend[] = [];
+
     const proposeGroup = () => {
       if (group.length > 0) this.#propose(group);
       const cut = this.#refusedSuffixes.get(group);
@@ -354,24 +363,28 @@ export class ProposalQueue {
         if (cut !== undefined && cut.from < after) this.#refuseForNow(append, cut.error);
         else if (append.settle !== undefined) this.#answer(answer, append.settle);
       }
+
       admission = undefined;
       records = 0;
       answers = [];
       group = [];
       bytes = 0;
     };
+
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
       // When disks are full, the Raft core accepts a group of entries only if all of them help to
       // free space (`makesRoom`). So an entry that frees space is never grouped with one that does
       // not.
       if (group.length > 0 && append.makesRoom !== group[0]?.makesRoom) proposeGroup();
+
       const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
       const loading = asksKey ? this.#admission.load(taken, at) : undefined;
       if (loading !== undefined) {
         this.#flushAfter(loading, taken.slice(at));
         return proposeGroup();
       }
+
       // Since the append was gathered, its producer may have opened a newer connection, or one of
       // its appends may have been refused, also in the group that was just proposed.
       const fenced = this.#fences.check(append.producer);
@@ -380,6 +393,7 @@ export class ProposalQueue {
         append.settle?.(fenced);
         continue;
       }
+
       const answer = needsAdmission(append)
         ? (admission ??= this.#admission.group(group)).admit(append, records)
         : undefined;
@@ -387,11 +401,13 @@ export class ProposalQueue {
         answers.push({ append, answer, after: group.length });
         continue;
       }
+
       group.push(append);
       records += append.recordCount;
       bytes += append.bytes;
       if (bytes >= GROUP_BYTES) proposeGroup();
     }
+
     proposeGroup();
     if (this.#queue.gathered > 0) this.#context.scheduler.defer(() => this.#flush());
   }
@@ -422,6 +438,7 @@ export class ProposalQueue {
       settle(isNowhere ? leader.refusal() : leader.lost());
     };
     const confirm = () => void this.#gate.pass().then(() => settle(answer()), lost);
+
     const { index } = log.tail.last;
     if (state.appliedIndex >= index) return confirm();
     const committed: AppendCallback = (result) => (result instanceof LogError ? lost() : confirm());

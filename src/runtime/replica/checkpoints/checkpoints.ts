@@ -94,10 +94,12 @@ export class Checkpointer {
       const start = startAfter(log, segment);
       // A snapshot may have replaced the segment meanwhile.
       if (this.#stopped || start === undefined) return;
+
       const sinceMs = clock.nowMs();
       await directory.checkpoints.save({ start, state: encodeStateImage(image) });
       this.#saved(clock.nowMs() - sinceMs);
     });
+
     this.#saving = done.catch(() => undefined);
     return done;
   }
@@ -117,14 +119,17 @@ export async function checkpointBefore(
   const { checkpoints, identity } = directory;
   const index = LogIndex(firstIndex - 1);
   if (index === 0) return new Uint8Array(0);
+
   if (isIntact(checkpoints, index)) {
     checkpoints.derived = undefined;
     return checkpoints.readFile(index);
   }
+
   const { start: logStart } = log;
   const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
   // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
   if (log.start !== logStart) return checkpointBefore(context, segment);
+
   const before = log.segmentEndingAt(index);
   const start = before && startAfter(log, before);
   if (start === undefined) throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
@@ -176,9 +181,11 @@ export async function deriveImage(
   if (base === undefined && start > 0) {
     throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
   }
+
   const state = base === undefined ? new LogState(origin) : stateAt(base);
   const leftOut: LogIndex[] = [];
   for await (const frame of changesBehind(log, state, leftOut, index)) state.apply(frame);
+
   const torn = leftOut.find((at) => at <= index);
   if (torn === undefined) return state.image();
   throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
@@ -233,6 +240,7 @@ export async function restoreState(
   const newest = await newestInLog(store, log);
   const corrupt = store.list().filter(({ corruption }) => corruption !== undefined);
   if (newest === undefined && start > 0) throw lost(start, store.directory, corrupt);
+
   const state = newest === undefined ? new LogState(origin) : stateAt(newest);
   const captured: { index: LogIndex; image: StateImage }[] = [];
   for (const { index } of corrupt) {
@@ -240,6 +248,7 @@ export async function restoreState(
     const image = await deriveImage(log, store, origin, index).catch(unlessCorrupt);
     if (image !== undefined) captured.push({ index, image });
   }
+
   return { state, captured, corrupt, committed: newest?.start.last, ...(await survey(log, state)) };
 }
 
@@ -266,16 +275,19 @@ async function survey(
   let trimmedTo = 0;
   const leftOut: LogIndex[] = [];
   const last = log.tail.last.index;
+
   for await (const frame of changesBehind(log, state, leftOut, last)) {
     held.add(frame);
     const configuration = configurationIn(frame);
     if (configuration !== undefined) configurations.push(configuration);
+
     const control = checkControl(frame);
     if (control?.control === "trim") trimmedTo = Math.max(trimmedTo, control.logStartOffset);
     if (control?.control === "key" && control.keyId !== keys.at(-1)?.keyId) {
       keys.push({ from: frame.header.baseOffset, keyId: control.keyId });
     }
   }
+
   const unread: LogIndex[] = [];
   for (const index of leftOut) if (await mayNameMembers(log, index)) unread.push(index);
   const { frames: changes, droppedUpTo } = held;

@@ -35,6 +35,7 @@ export function withLongerSegments(
   if (minBytes === 0) {
     return segmentBytes === settings.segmentBytes ? settings : { ...settings, segmentBytes };
   }
+
   const { segmentMs } = settings;
   return {
     ...settings,

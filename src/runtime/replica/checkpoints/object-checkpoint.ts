@@ -17,12 +17,14 @@ export function objectCheckpoint(file: Uint8Array): Uint8Array {
   const decoded = decodeCheckpoint(file);
   // The first segment of a log has no checkpoint.
   if (decoded.kind !== "valid") return file;
+
   const { start, state } = decoded.checkpoint;
   const image = decodeStateImage(state);
   // The checkpoint's own version decides, so that an older program refuses every shortened one.
   if (image.remote === undefined || image.clusterVersion < SINCE_VERSION.shortObjectLists) {
     return file;
   }
+
   const remote = { ...image.remote, segments: image.remote.segments.slice(-1), leaving: [] };
   const remoteSha256 = sha256Of(image.remote);
   return encodeCheckpoint({ start, state: encodeStateImage({ ...image, remote, remoteSha256 }) });
@@ -38,11 +40,13 @@ export function wholeCheckpoint(
 ): Uint8Array | undefined {
   const decoded = decodeCheckpoint(file);
   if (decoded.kind !== "valid") return undefined;
+
   const { start, state } = decoded.checkpoint;
   const { remoteSha256, ...image } = decodeStateImage(state);
   if (image.remote === undefined || image.clusterVersion < SINCE_VERSION.shortObjectLists) {
     return file;
   }
+
   const [last] = image.remote.segments;
   const earlier = listed.filter(({ firstIndex }) => firstIndex < (last?.firstIndex ?? 0));
   const remote = { ...image.remote, segments: [...earlier, ...image.remote.segments] };

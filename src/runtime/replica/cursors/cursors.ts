@@ -84,10 +84,12 @@ export class Cursors implements CursorsApi {
     const hash = hashOf(kind, name);
     const isCounted = [opening.first, opening.next].every((at = 0) => at <= MAX_RECEIVED_NUMBER);
     if (!isCounted) throw new LogError("INVALID_ARGUMENT", "the position is too large");
+
     const { first = 0, firstMayRise = false, next, source } = opening;
     const position = this.#proposals.stampedCursors.find(kind, hash);
     const offset = next ?? position?.next ?? first;
     const held = kind === "group" && needsHold(position, offset) ? [{ source, offset }] : [];
+
     return this.#consumers.whileHeld(held, ([start = 0]) => {
       if (next !== undefined) checkKept(name, next, start);
       // Fail if another member has created the group while this call was waiting. If this older
@@ -97,6 +99,7 @@ export class Cursors implements CursorsApi {
           hint: "join again",
         });
       }
+
       return this.#open(kind, name, {
         ...opening,
         first: firstMayRise ? Math.max(first, start) : first,
@@ -114,6 +117,7 @@ export class Cursors implements CursorsApi {
       checkSource(name, known, source);
       if (known?.stopped === true && opening.next === undefined) throw stopped(name, known.next);
       if (resumes && known !== undefined && known.holder !== holder) throw taken(name);
+
       const forgets = known === undefined ? this.#makeRoom(cursors, kind) : [];
       const { epoch, id } = nextOpening(cursors.lastEpoch, known);
       const text = storedName(this.#context, name, hash);
@@ -121,6 +125,7 @@ export class Cursors implements CursorsApi {
       opened = { kind, id, epoch, hash, holder, ...text, next, source };
       return [{ control: "open", opened, ...(this.#namesLast && { forgets }) }];
     });
+
     const { id, epoch, next: continues } = opened as OpenedCursor;
     this.#firstOwnEpoch = Math.min(this.#firstOwnEpoch, epoch);
     return { id, epoch, next: continues, term, barrier: offset };
@@ -141,6 +146,7 @@ export class Cursors implements CursorsApi {
     const isBounded = !mayGoBack && this.#context.state.cursors.get(id)?.source === undefined;
     // A leader that was replaced without noticing it may lack records that the member has read.
     if (isBounded && next > log.tail.nextOffset) await this.#gate.pass();
+
     await this.#proposals.changeCursors((cursors) => {
       const name = cursors.get(id);
       if (name?.epoch !== epoch) throw replaced();
@@ -148,6 +154,7 @@ export class Cursors implements CursorsApi {
       if (isBounded && next > Math.max(name.next, log.tail.nextOffset)) {
         throw commitBeyondEnd(next, log.tail.nextOffset);
       }
+
       // A commit may arrive late, after appends of the group have already moved its position
       // further.
       const position = mayGoBack ? next : Math.max(next, name.next);
@@ -167,15 +174,18 @@ export class Cursors implements CursorsApi {
   join(name: string, member: GroupMember): GroupPlace {
     if (!this.#proposals.open) throw this.#context.leader.refusal();
     checkName(this.#context, "group", name);
+
     const known = this.find("group", name);
     checkSource(name, known ?? this.#groups.get(name)?.firstMember, member.source);
     if (known?.stopped === true) throw stopped(name, known.next);
     const { epoch = 0 } = known ?? {};
     if (member.epoch !== 0 && member.epoch !== epoch) throw replaced();
+
     const inheritedMs = epoch < this.#firstOwnEpoch ? this.#ledSinceMs : undefined;
     const group =
       this.#groups.get(name) ?? new GroupCoordinator(this.#context, this, name, inheritedMs);
     this.#groups.set(name, group);
+
     const place = group.join(member);
     const leave = (isBroken?: boolean): void => {
       place.leave(isBroken);
@@ -226,12 +236,15 @@ export class Cursors implements CursorsApi {
   activityOf(id: number, range: ReadRange): GroupActivity | undefined {
     const group = this.#context.state.cursors.get(id);
     if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
+
     const { isPresent, members } = this.#membersOf(group);
     // `stopped` is set if the log has lost records that the group had read, as in a restore from a
     // backup. The group's position is then invalid, so no lag can be computed.
     if (group.stopped === true) return { members, unattended: false };
+
     const { lag, lost } = backlogOf(group.next, range);
     if (lag === 0) return { members, lagMs: 0, unattended: false };
+
     const nowMs = this.#context.clock.wallMs();
     const timestamp = this.#unread.timestampOf(id, group.next + lost);
     const lagMs = timestamp === undefined ? undefined : Math.max(0, Math.round(nowMs - timestamp));
@@ -252,8 +265,10 @@ export class Cursors implements CursorsApi {
       const members = this.#groups.get(groupName)?.members() ?? [];
       return { members, isPresent: liveCount(members) > 0 };
     }
+
     const all = this.kafkaGroups.membersOf(groupName);
     if (all.length === 0) return { members: [], isPresent: false };
+
     const { logs } = this.#context.state.catalogue;
     const { topic } = partitionOf((logs.find(({ id }) => id === group.source) ?? DEFAULT_LOG).name);
     const members = all
@@ -294,12 +309,14 @@ export class Cursors implements CursorsApi {
     const others = cursors.all().filter((name) => name.kind === kind);
     const { log, time } = this.#context;
     if (others.length < MAX_NAMES) return [];
+
     const oldest = others.reduce((one, other) => (other.usedMs < one.usedMs ? other : one));
     if (kind === "kafkaProducer") {
       return [replacedKafkaProducer(oldest, time.nowMs(log.tail.timestamp))];
     }
     const lasts = kind === "group" && this.#namesLast;
     if (!lasts && hasExpired(oldest, log.tail.timestamp)) return [oldest.id];
+
     // Waiting does not help, so the error is one that clients do not retry.
     throw new LogError("INVALID_ARGUMENT", `the log knows ${MAX_NAMES} ${kind}s already`, {
       hint:

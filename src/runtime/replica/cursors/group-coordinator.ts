@@ -90,6 +90,7 @@ export class GroupCoordinator {
     };
     this.#leases.push(lease);
     this.#assignPlace();
+
     return {
       heard: () => {
         const nowMs = this.#context.clock.nowMs();
@@ -139,6 +140,7 @@ export class GroupCoordinator {
   #assignPlace(): void {
     this.#cancel?.();
     if (this.#next !== undefined) return;
+
     const { epoch } = this.#cursors.find("group", this.#name) ?? {};
     const waiting = this.#leases.filter((lease) => lease !== this.#active);
     // Choose who reads for the group next. A member that was reading before it reconnected comes
@@ -146,6 +148,7 @@ export class GroupCoordinator {
     const shortestLease = waiting.toSorted((a, b) => a.member.leaseMs - b.member.leaseMs)[0];
     const next = waiting.find(({ member }) => member.epoch === epoch) ?? shortestLease;
     if (next === undefined) return;
+
     const nowMs = this.#context.clock.nowMs();
     const untilMs =
       this.#active === undefined || next.member.epoch === epoch
@@ -174,11 +177,13 @@ export class GroupCoordinator {
   #opened(next: MemberLease, opened: CursorOpened): void {
     // The group was ended while the entry was being committed.
     if (this.#next !== next) return;
+
     this.#inheritedMs = undefined;
     const replaced = this.#leases.filter((lease) => {
       return lease === this.#active || (lease !== next && lease.member.epoch !== 0);
     });
     for (const lease of replaced) this.#remove(lease);
+
     if (this.#leases.includes(next)) {
       this.#active = next;
       // The member may have waited without sending heartbeats.
@@ -186,6 +191,7 @@ export class GroupCoordinator {
       next.member.activated(opened);
     }
     this.#next = undefined;
+
     // Each of these members leaves when it gets the error, and that calls `#assignPlace` again.
     for (const { member } of replaced) {
       member.ended(
@@ -194,6 +200,7 @@ export class GroupCoordinator {
         }),
       );
     }
+
     this.#assignPlace();
   }
 }

@@ -73,6 +73,7 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   async all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>> {
     await this.#proposals.changeCursors(() => []);
+
     const { cursors } = this.#context.state;
     const groups = new Map<string, KafkaPosition[]>();
     // A group has one committed offset for each partition, and each stores the group's name,
@@ -91,6 +92,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     { confirm, metadata }: CommitOptions = {},
   ): Promise<ReadonlyMap<LogId, CommitRefusal>> {
     checkName(this.#context, KIND, group);
+
     const coordinator = this.#coordinator;
     const commit = async (some: typeof offsets): Promise<ReadonlyMap<LogId, CommitRefusal>> => {
       const refusals = new Map<LogId, CommitRefusal>();
@@ -100,14 +102,17 @@ export class KafkaGroups implements KafkaGroupsApi {
       ]);
       return refusals;
     };
+
     const held = this.#positionsToHold(group, offsets);
     if (held.length === 0) return commit(offsets);
+
     // `held` has the offsets that are new or move backward. Before such an offset is committed, its
     // topic must stop deleting the records from that offset on. The other offsets are committed
     // first, so that an unavailable topic cannot block them.
     const others = new Map(offsets);
     for (const { source } of held) others.delete(source);
     const refusals = others.size > 0 ? await commit(others) : [];
+
     const later = await this.#whileHeld(group, held, () => {
       confirm?.();
       return commit(new Map(held.map(({ offset, source }) => [source, offset])));
@@ -154,6 +159,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     const hash = hashOf(KIND, group);
     const own = new Map(cursors.withHash(hash).map((one) => [one.source, one]));
     const fits = this.#roomIn(cursors, group);
+
     const changes: CursorControl[] = [];
     let { lastEpoch } = cursors;
     let { metadataBytes } = cursors.kafkaUsage;
@@ -162,6 +168,7 @@ export class KafkaGroups implements KafkaGroupsApi {
       const text = next === undefined ? undefined : texts?.get(source);
       const metadata = this.#storedMetadata(hash, known, text);
       const growth = (metadata?.text.length ?? 0) - (known?.metadata?.text.length ?? 0);
+
       if (known?.stopped === true) refusals.set(source, "stopped");
       else if (metadataBytes + growth > MAX_KAFKA_METADATA_BYTES) {
         refusals.set(source, "metadataFull");
@@ -171,6 +178,7 @@ export class KafkaGroups implements KafkaGroupsApi {
       else changes.push(this.#open(group, { source, next, metadata }, lastEpoch++));
       if (!refusals.has(source)) metadataBytes += growth;
     }
+
     return changes;
   }
 
@@ -249,6 +257,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     if (next > MAX_RECEIVED_NUMBER) {
       throw new LogError("INVALID_ARGUMENT", "the position is too large");
     }
+
     const knownIn = (cursors: CursorTable) =>
       cursorsOf(cursors, group).find((one) => one.source === source);
     const checkRoom = (cursors: CursorTable): void => {
@@ -256,6 +265,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     };
     // A seek that is refused must not disturb the members.
     if (this.#proposals.open) checkRoom(this.#context.state.cursors);
+
     const held = this.#positionsToHold(group, new Map([[source, next]]));
     await this.#whileHeld(group, held, ([start = 0]) => {
       checkKept(group, next, start);
@@ -283,11 +293,13 @@ export class KafkaGroups implements KafkaGroupsApi {
     const attended = new Set(active.map((group) => hashOf(KIND, group)));
     const used = new Set([...this.#read, ...attended]);
     this.#read.clear();
+
     const { stampedCursors } = this.#proposals;
     // The log may still store a member list for a group that has no members, for example after a
     // failed write. Such lists are deleted.
     const leftOver = generationsOf(stampedCursors).filter(({ hash }) => !attended.has(hash));
     const ids = cursorsOf(stampedCursors).map(({ id }) => id);
+
     do {
       await this.#proposals.changeCursors((cursors) => {
         const ended = leftOver.filter((one) => cursors.generations.get(one.hash) === one);
@@ -315,10 +327,12 @@ export class KafkaGroups implements KafkaGroupsApi {
     if (source !== DEFAULT_LOG.id && hasDeleted(state.catalogue, source)) {
       return this.#move(known, undefined);
     }
+
     if (used.has(known.hash) || this.#read.has(known.hash)) {
       return this.#move(known, known.next, known.metadata);
     }
     if (this.#mayHoldRecords(source)) return [];
+
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;
     // `stopped` is set if the log has lost records that the group had read. The offset of a stopped

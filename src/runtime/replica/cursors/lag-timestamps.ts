@@ -45,6 +45,7 @@ export class LagTimestamps {
     for (const id of this.#found.keys()) {
       if (state.cursors.get(id) === undefined) this.#found.delete(id);
     }
+
     for (const group of state.cursors.all().filter(isGroup)) {
       this.#lookups.start(
         group.id,

@@ -44,6 +44,7 @@ export function rosterChanges(
   const before = cursors.generations.get(hash);
   if (before?.revision === roster?.revision) return [];
   if (roster === undefined || !hasSpace) return before ? [endOfGeneration(before)] : [];
+
   const ofOthers = cursors.kafkaUsage.generationBytes - (before?.text.length ?? 0);
   const whole = storedText(context, roster.text(), hash);
   const fits =

@@ -34,12 +34,14 @@ export class SlowDiskDetector {
     this.#persisted = index;
     const awaited = this.#awaited;
     if (awaited === undefined) return false;
+
     const hasArrived = index >= awaited.index;
     if (hasArrived) this.#awaited = undefined;
     if (nowMs - awaited.sinceMs < LATE_MS) {
       if (hasArrived) this.reset();
       return false;
     }
+
     // A sync counts as late even if it covers only entries before `awaited`. Otherwise a slow disk
     // with a long backlog would be detected only after it had written that whole backlog.
     this.#slowSinceMs ??= awaited.sinceMs;

@@ -89,14 +89,18 @@ export class Fitness implements FitnessApi {
   /** Checks whether this replica is fit to lead, and returns whether the next check is urgent. */
   check(): boolean {
     if (this.#isStopped) return false;
+
     const { clock, leader, state } = this.#context;
     const isLeader = leader.role === "leader";
     this.state?.observe({ nowMs: clock.nowMs(), highWatermark: state.highWatermark, isLeader });
+
     this.#judge();
     this.#watchLink();
     this.#considerHandOver();
+
     const { reader, standstill } = this.#parts;
     if (standstill !== undefined) reader.leftBehind(standstill);
+
     // If the log has job queues, always ask for the next check soon. A queue may read its jobs from
     // another log, and only these checks notice when that other log fails.
     const hasQueues = state.queues.all().length > 0;
@@ -163,17 +167,20 @@ export class Fitness implements FitnessApi {
     const { state, unrepaired, validation } = this.#context;
     const { compactedKeys, fileRepair, keyIndex } = this.#parts;
     const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
+
     const causes: UnfitCause[] = [];
     if (this.#isDiskSlow) causes.push("slowDisk");
     if (validation.link.isSlow) causes.push("slowLink");
     if (this.#tier.isUnusable) causes.push("remoteStore");
     if ((unrepaired.status() ?? fileRepair.awaited) !== undefined) causes.push("corruption");
     if (!this.#index.keepsUp(index?.position, state.highWatermark)) causes.push("keyIndex");
+
     const ofState = this.state?.fitness ?? "fit";
     // A stopped state must rank below a slow one. The protocol has no free bit at that rank, so a
     // stopped state sets the next lower bit too.
     if (this.#sourceFault() !== undefined || ofState === "stopped") causes.push("source");
     if (ofState !== "fit") causes.push("staleState");
+
     return causes;
   }
 
@@ -187,11 +194,13 @@ export class Fitness implements FitnessApi {
     if (state.settings?.retentionKeepUnprocessed === true) {
       for (const id of allLogIds(this.#context)) this.needsSource(id);
     }
+
     for (const id of this.#missedSources) {
       const reason = whyUnreadable(id);
       if (reason !== undefined) return reason;
       this.#missedSources.delete(id);
     }
+
     return this.#parts.queues.stall;
   }
 
@@ -207,9 +216,11 @@ export class Fitness implements FitnessApi {
     this.#checksByCause = new Map(
       causes.map((cause) => [cause, (this.#checksByCause.get(cause) ?? 0) + 1]),
     );
+
     const lasting = causes.filter((cause) => this.#lasts(cause));
     const unfitness = lasting.reduce((bits, cause) => bits | UNFIT_CAUSES[cause].bit, FIT);
     if (unfitness === this.#unfitness) return;
+
     this.#unfitness = unfitness;
     if (unfitness === FIT) tracer.trace("replica.fit");
     else tracer.trace("replica.unfit", { reason: unfitnessText(unfitness) });
@@ -225,11 +236,13 @@ export class Fitness implements FitnessApi {
     const before = this.#statusAsLeader;
     this.#statusAsLeader = leader.role === "leader" ? core.status() : undefined;
     if (this.#statusAsLeader === undefined) return;
+
     // `stalled` may ask the peers to test their network links. That costs CPU time, so it is
     // skipped if this node is short of CPU time.
     if (hasStalled(before, this.#statusAsLeader) && !budgets.processor.isShort) {
       validation.link.stalled();
     }
+
     if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS) {
       core.post({ type: "linkSaturated", unheard: validation.link.unheard });
     }
@@ -242,13 +255,16 @@ export class Fitness implements FitnessApi {
     // that in their answers to handshakes. Only the default log sends these handshakes, but all
     // logs use the answers.
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
+
     const status = this.#context.core.status();
     if (status.unfitness === FIT && !isShort) this.#attempts = 0;
+
     // Hand over only if two checks in a row find a successor. A fault that all nodes share does not
     // begin or end at the same moment on each, so one node may briefly look better.
     const hadSuccessor = this.#hadSuccessor;
     this.#hadSuccessor = this.#successor(status) !== undefined;
     if (!hadSuccessor || !this.#hadSuccessor || clock.nowMs() < this.#nextAttemptMs) return;
+
     this.#nextAttemptMs = Number.POSITIVE_INFINITY;
     policy.handOverUnfit(() => this.#handOver());
   }

@@ -53,6 +53,7 @@ export class ConsumerMonitor {
     if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log))) {
       return { offset: start, by: "unknown" };
     }
+
     const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
     if (consumers.every(({ kind }) => kind === "hold")) {
       return holds.consumerLogs && { offset: start, by: "no consumer" };
@@ -63,6 +64,7 @@ export class ConsumerMonitor {
     ) {
       return { offset: start, by: "only observers" };
     }
+
     const slowest = consumers.reduce((slow, next) => (next.offset < slow.offset ? next : slow));
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }
@@ -76,12 +78,15 @@ export class ConsumerMonitor {
     const { clock, state } = this.#context;
     const { consumerLogs: known } = state.holds;
     if (known === undefined) return [];
+
     const found = this.#search?.after === known ? this.#search.logs : undefined;
     const complete = known.complete || found !== undefined;
     if (!complete && !this.#isSearching) void this.#searchLogs(known);
+
     const isUrgent = found !== undefined || this.#hasNewHold(known);
     if (!isUrgent && clock.nowMs() < this.#reviewAtMs) return [];
     this.#reviewAtMs = clock.nowMs() + REVIEW_EVERY_MS;
+
     const logs = this.#updated(found ?? known.logs);
     const isSame =
       logs.length === known.logs.length && logs.every(({ id }) => indexIn(known.logs, id) > 0);
@@ -119,6 +124,7 @@ export class ConsumerMonitor {
       await log?.catchUp();
       return log && { id, index: log.state.appliedIndex };
     };
+
     this.#isSearching = true;
     try {
       // Catch up with the default log first, because it has the list of the other logs.

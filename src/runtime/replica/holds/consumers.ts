@@ -61,6 +61,7 @@ export function unprocessedText({ by, offset }: Unprocessed, maySee: VisibilityC
   }
   if (by === "unknown") return "this node has yet to read the queues and groups of another log";
   if (by.kind === "hold") return `a queue or a group is about to read from offset ${offset}`;
+
   const name = maySee(by.log.name) ? by.name() : undefined;
   const place = by.kind === "Kafka group" ? "" : ` of the log ${by.log.name}`;
   const who =

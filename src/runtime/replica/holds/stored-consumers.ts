@@ -95,12 +95,14 @@ export class StoredConsumers implements SiblingLog {
     const context = this.#context;
     const { logRef: log, state } = context;
     const found: Consumer[] = [];
+
     for (const queue of state.queues.all()) {
       const { definition } = queue;
       if ((definition.source ?? log.id) !== source) continue;
       const name = () => new QueueTexts(context, definition.hash).open(definition.name);
       found.push({ kind: "queue", log, offset: oldestJob(queue, start), name });
     }
+
     for (const cursor of state.cursors.all()) {
       if (!isGroup(cursor) || (cursor.source ?? log.id) !== source) continue;
       const kind = cursor.kind === "group" ? "group" : "Kafka group";
@@ -110,14 +112,17 @@ export class StoredConsumers implements SiblingLog {
       const name = () => plainName(context, cursor);
       found.push({ kind, log, offset, name, observes: isObserver(cursor) });
     }
+
     for (const cursor of this.#kafkaGroupsMissingIn(source)) {
       const name = () => plainName(context, cursor);
       found.push({ kind: "Kafka group", log, offset: start, name, lacksPosition: true });
     }
+
     const hold = state.holds.taken.find((one) => one.source === source);
     if (hold !== undefined) {
       found.push({ kind: "hold", log, offset: hold.offset, name: () => undefined });
     }
+
     return found;
   }
 
@@ -170,6 +175,7 @@ export class StoredConsumers implements SiblingLog {
       for (const { source } of rest) held.add(source);
       return this.whileHeld(rest, () => holdRest(starts));
     };
+
     return this.whileHeld(positions, holdRest);
   }
 
@@ -200,8 +206,10 @@ export class StoredConsumers implements SiblingLog {
     if (holds.every(({ source }) => source === logRef.id && !this.#keepsUnprocessed(source))) {
       return change(holds.map(() => 0));
     }
+
     if (!this.#proposals.open) throw leader.refusal();
     const { term } = leader;
+
     for (const hold of holds) this.#wanted.add(hold);
     try {
       const starts = await Promise.all(holds.map((hold) => this.#take(hold)));
@@ -269,11 +277,13 @@ export class StoredConsumers implements SiblingLog {
     const { source } = hold;
     if (source !== logRef.id) await this.#learnSettings(source);
     if (!this.#keepsUnprocessed(source)) return 0;
+
     requireFeature(this.#context, "keepUnprocessed");
     const offset = Math.min(hold.offset, ...this.#offsetsWanted(source));
     const { index } = await this.#proposals.appendMaintenance([
       { control: "hold", source, offset },
     ]);
+
     const untilMs = clock.nowMs() + CONFIRMATION_MS;
     while (this.#proposals.open && clock.nowMs() < untilMs) {
       const state = neighbour(source)?.state;
@@ -285,6 +295,7 @@ export class StoredConsumers implements SiblingLog {
       }
       await sleep(scheduler, POLL_MS, stopped);
     }
+
     throw unconfirmed();
   }
 }

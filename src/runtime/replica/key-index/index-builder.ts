@@ -84,17 +84,20 @@ export class IndexBuilder {
     // A node that lacks the newest encryption key is still in its replay, or about to halt.
     const hasher = hashers.current;
     if (hasher === undefined) return false;
+
     if (keys.end < reader.logStartOffset) {
       // The merger deletes the files, which lie below the log start.
       if (keys.files.length > 0) return false;
       this.#beginTable(reader.logStartOffset);
     }
+
     const [next] = unused;
     if (next !== undefined && (next.from <= keys.end || next.end > replica.state.highWatermark)) {
       await this.#use(next);
       unused.shift();
       return true;
     }
+
     const end = Offset(Math.min(next?.from ?? Infinity, replica.state.highWatermark));
     if (keys.end >= end) return false;
     const fetched = await this.#remote.fetch(end);
@@ -162,15 +165,18 @@ export class IndexBuilder {
     const { compaction, hashers, reader, replica, signal } = this.#context;
     const { compacted, log, remote } = replica;
     if (hashers.find(file.hashId) === undefined) return false;
+
     const compactedTo = compacted.upTo.nextOffset;
     const isCompacted = Math.max(file.from, reader.logStartOffset) < compactedTo;
     if (isCompacted && file.compaction !== compaction) return false;
+
     const last = Offset(file.end - 1);
     // A start must not depend on the remote store, so its segments are judged by their bounds.
     const segment = remote.segments().find(({ nextOffset }) => last < nextOffset);
     if (last < log.logStartOffset && segment !== undefined && segment.baseOffset <= last) {
       return segment.firstIndex <= file.index && file.index <= segment.lastIndex;
     }
+
     if (last < compactedTo) return true;
     if (last < reader.logStartOffset) return false;
     const { index, term, timestamp } = await within(signal, reader.locate(last));
@@ -183,6 +189,7 @@ export class IndexBuilder {
     const { end: from, hasher, table } = keys;
     const { run, nextOffset } = await within(signal, reader.read(from, READ_BYTES, "local"));
     signal.throwIfAborted();
+
     const bytes = bytesOfRun(run);
     const view = viewOf(bytes);
     for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
@@ -194,11 +201,13 @@ export class IndexBuilder {
         if (isWanted) table.add(hasher.digest(key), offset, tombstone);
         offset++;
       }
+
       const [index, term] = [headerIndexAt(view, at), headerTermAt(view, at)];
       this.#last = { index, term, timestamp: headerTimestampAt(view, at) };
       // If a later batch cannot be read, the next attempt must not add these pairs again.
       keys.end = Offset(Math.max(from, Math.min(offset, limit)));
     }
+
     keys.end = Offset(Math.min(nextOffset, limit));
     this.#tableLogBytes += bytes.length;
     replica.budgets.keys.recentPairs.report(this.#holder, table.size);

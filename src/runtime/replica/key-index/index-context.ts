@@ -70,6 +70,7 @@ export function writeMerged(
       signal.throwIfAborted();
       return readBlocks(file, first, count);
     });
+
   claimSpace(
     context,
     files.reduce((sum, { pairs }) => sum + pairs, 0),

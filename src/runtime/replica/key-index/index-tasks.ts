@@ -121,6 +121,7 @@ export class IndexTasks {
         this.#wakeMaintenance();
       }
     };
+
     const task = new BackgroundTask(replica, { step, retryMs });
     lane.tasks.push(task);
     return task;
@@ -169,6 +170,7 @@ export class IndexTasks {
     const [first, last] = [files[0], files.at(-1)];
     if (first === undefined || last === undefined) return false;
     if (first.end <= reader.logStartOffset) return false;
+
     const range = {
       ...last,
       compaction,
@@ -181,6 +183,7 @@ export class IndexTasks {
     } finally {
       merges.release();
     }
+
     for (const file of files) await folder.remove(file);
     return true;
   }

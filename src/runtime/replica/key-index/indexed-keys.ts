@@ -82,6 +82,7 @@ export class IndexedKeys {
       else offsets.push(...found);
     }
     if (!isComplete) return ON_DISK;
+
     const recent = offsets.length < limit ? this.table.offsets(digestOf(this.hasher.id), from) : [];
     const first = offsets.concat(recent).slice(0, limit);
     const end = first.length < limit ? this.end : Offset((first.at(-1) as Offset) + 1);
@@ -110,6 +111,7 @@ export class IndexedKeys {
       if (found === ON_DISK) return found;
       offsets.push(...found);
     }
+
     return offsets;
   }
 

@@ -83,12 +83,15 @@ export class KeyIndex implements KeyIndexApi {
     const { log, state } = this.#context;
     this.#mayHaveFiles ||= this.isOn;
     if (!this.#mayHaveFiles || this.#isStopped) return;
+
     if (this.#index !== undefined && !this.#isValid(this.#index)) this.#end();
     this.#index?.tasks.wake();
     if (this.#index !== undefined || this.#ending !== undefined) return;
+
     const isRecovered = state.appliedIndex >= Math.min(this.#recoveredIndex, log.tail.last.index);
     if (!isRecovered || !this.#reader.isReadable) return;
     if (this.isOn) return this.#begin();
+
     this.#mayHaveFiles = false;
     this.#rebuilding = undefined;
     this.#end(() => this.#folder.removeAll());
@@ -165,6 +168,7 @@ export class KeyIndex implements KeyIndexApi {
         "and then `balsa config set key.index=true`; an upgrade cannot be undone"
       );
     }
+
     const isLasting = (one: { readonly sinceMs: number } | undefined) =>
       one && clock.nowMs() >= one.sinceMs + LASTING_MS;
     const failure = [this.#index?.tasks.failure, this.#rebuilding].find(isLasting);
@@ -209,6 +213,7 @@ export class KeyIndex implements KeyIndexApi {
       options.signal?.throwIfAborted();
       const problem = this.problem(end);
       if (problem !== undefined) throw problem;
+
       const found = find(search, this.#index as RunningIndex);
       if (found !== ON_DISK) return found;
       await this.load(search);
@@ -230,6 +235,7 @@ export class KeyIndex implements KeyIndexApi {
     const hashers = new KeyHashers(replica);
     // A node that lacks the newest encryption key is still in its replay, or about to halt.
     if (hashers.current === undefined) return;
+
     const abort = new AbortController();
     const context: IndexContext = {
       replica,
@@ -241,6 +247,7 @@ export class KeyIndex implements KeyIndexApi {
       signal: abort.signal,
       readBlocks: (file, first, count) => this.#readBlocks(file, first, count),
     };
+
     const tasks = new IndexTasks(context, () => this.#advanced());
     this.#index = { ...context, tasks, abort, manifest: replica.compacted.manifest };
     tasks.wake();
@@ -275,6 +282,7 @@ export class KeyIndex implements KeyIndexApi {
     this.#index = undefined;
     this.#waiters.advance(Offset(0));
     index?.abort.abort(ENDED);
+
     const end = async () => {
       await index?.tasks.ended();
       // A file that cannot be deleted is judged again by the next index.

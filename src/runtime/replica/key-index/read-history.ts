@@ -58,6 +58,7 @@ export class HistoryReader {
     for (;;) {
       const found = await this.#source.keyIndex.newest(this.#key, end, this.#options);
       if (found === undefined) return undefined;
+
       try {
         const [frame] = (await this.#read([found.offset])).frames;
         if (frame !== undefined) return frame;
@@ -76,6 +77,7 @@ export class HistoryReader {
    */
   async page(from: Offset, maxBytes: number): Promise<HistoryPage | undefined> {
     if (from >= this.#listed.end && !(await this.#list(from))) return undefined;
+
     let unread = this.#listed.offsets.filter((offset) => offset >= from);
     const frames: Frame[] = [];
     for (let bytes = 0; unread.length > 0 && bytes < maxBytes; ) {
@@ -89,6 +91,7 @@ export class HistoryReader {
         bytes += frame.bytes.length;
       }
     }
+
     const end = unread[0] ?? this.#listed.end;
     const offsetOf = ({ header }: Frame) => header.baseOffset;
     const inOrder = frames.filter((frame) => offsetOf(frame) < end);
@@ -130,6 +133,7 @@ export class HistoryReader {
         const { run, nextOffset: end = Offset(first + 1) } = answer;
         // An entry without records may come first; the next read continues after it.
         if (end <= first && run.byteLength > 0) continue;
+
         this.#reach = Math.max(1, end - first, Number.isFinite(this.#reach) ? this.#reach >> 1 : 0);
         return { frames: this.#select(bytesOfRun(run), offsets, end), end };
       }

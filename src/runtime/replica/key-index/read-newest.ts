@@ -68,14 +68,17 @@ export async function readNewest(
     const history = new HistoryReader({ keyIndex, reader }, reads, key, options);
     return { frame: await history.newest(highWatermark), highWatermark };
   }
+
   let end = highWatermark;
   for (let before: Offset | undefined; ; ) {
     await compactedKeys.reached(end, options);
     const offset = compactedKeys.newest(key)?.offset;
     // If the record is gone and the key has no newer one, it was a tombstone or was trimmed.
     if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
+
     const frame = await reads.run(() => recordAt(reader, offset, options), options.signal);
     if (frame !== undefined) return { frame, highWatermark };
+
     before = offset;
     // If a snapshot has replaced the log, the index may not have read the newer record yet.
     end = (await reader.offsets("local")).highWatermark;

@@ -37,14 +37,17 @@ export class RemoteKeys {
     const { folder, keys, replica } = this.#context;
     const { log, remote, state, tracer } = replica;
     if (remote.store === undefined || keys.end >= log.logStartOffset) return undefined;
+
     const segment = state.remote?.segments.find(({ nextOffset }) => keys.end < nextOffset);
     if (segment === undefined || segment.object === this.#asked) return undefined;
+
     const { baseOffset, nextOffset: end, object } = segment;
     const fits = keys.from === keys.end ? baseOffset <= keys.end : baseOffset === keys.end;
     if (!fits || end > limit || !(await this.#exists(remote.store, segment))) {
       this.#asked = object;
       return undefined;
     }
+
     const span = { from: baseOffset, end };
     claimSpace(this.#context, end - baseOffset);
     try {
@@ -82,6 +85,7 @@ export class RemoteKeys {
     const hashId = files[0]?.hashId;
     // A segment in which the encryption key changed has pairs of two hash functions.
     const isUniform = hashId !== undefined && files.every((file) => file.hashId === hashId);
+
     if (isUniform && !(await this.#exists(store, segment))) {
       const same = files.find((file) => file.from === from && file.end === end);
       const range = { from, end, index, term: 0, timestamp: lastTimestamp, hashId, compaction };
@@ -92,6 +96,7 @@ export class RemoteKeys {
         if (file !== same) await folder.remove(file);
       }
     }
+
     this.#done.add(segment);
   }
 

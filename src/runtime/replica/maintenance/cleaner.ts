@@ -86,6 +86,7 @@ export class Cleaner {
     this.#tier = tier;
     this.#compactedKeys = compactedKeys;
     this.#pins = pins;
+
     this.#task = new BackgroundTask(context, { step: () => this.#step(), retryMs: RETRY_MS });
     this.checkpointer = new Checkpointer(context, (durationMs) => {
       context.metrics.trace.checkpointed(durationMs);
@@ -164,6 +165,7 @@ export class Cleaner {
     const [corrupt] = compacted.corruption;
     const delay = corrupt === undefined ? this.delay : `${corrupt.file} must be repaired first`;
     if (delay !== undefined) return { reason: "delayed", explanation: delay };
+
     if (this.#skipped?.upTo !== state.snapshotMark.index) return undefined;
     const { dirtyRatio, ratio } = this.#skipped;
     const percent = Math.floor(dirtyRatio * 1000) / 10;
@@ -221,6 +223,7 @@ export class Cleaner {
     if (compacted.segments().some(({ nextOffset }) => nextOffset <= start)) {
       await compacted.trim(start);
     }
+
     this.#isDeleting = true;
     try {
       await this.#deleteSegments();
@@ -228,6 +231,7 @@ export class Cleaner {
       this.#isDeleting = false;
     }
     await this.#pruneCheckpoints();
+
     // A replay may pass through a policy or a key that no longer applies. But on a full disk it may
     // not end before a compaction has made room.
     if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();
@@ -249,17 +253,20 @@ export class Cleaner {
     for (const pin of released) pin.release();
     const last = going.at(-1);
     if (last === undefined) return;
+
     await this.#saveCheckpoint(last);
     if (this.#stopped) return;
     const term = termAt(log.terms(), last.lastIndex);
     // A snapshot was installed meanwhile.
     if (term === undefined || last.lastIndex <= log.start.last.index) return;
+
     const { lastIndex } = last;
     failpoint?.("snapshot.saved", { lastIndex });
     const halfway = failpoint && (() => failpoint("truncation.halfway", { lastIndex }));
     const lastIncluded = { index: lastIndex, term };
     const gone = await log.truncatePrefix(lastIndex, { lastIncluded }, halfway);
     if (gone.length === 0 || this.#stopped) return;
+
     core.post({ type: "prefixTruncated", last: lastIncluded });
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     this.#traceDeleted(gone, state.logStartOffset);
@@ -293,6 +300,7 @@ export class Cleaner {
     for (const entry of log.faulty) {
       kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
     }
+
     const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
     const start = log.start.last.index;
     const hasPassed = store.list().some((one) => one.corruption !== undefined && one.index < start);
@@ -304,6 +312,7 @@ export class Cleaner {
     const { log, state, compacted, directory, tracer } = this.#context;
     const { settings, snapshotMark } = state;
     if (settings === undefined || !compacts(settings)) return;
+
     const ratio = settings.minCleanableDirtyRatio;
     const skipped = this.#skipped?.upTo === snapshotMark.index && this.#skipped.ratio === ratio;
     if (snapshotMark.index <= compacted.upTo.index || skipped) return;
@@ -311,6 +320,7 @@ export class Cleaner {
     if (upTo === snapshotMark.index && directory.space.spareBytes <= MORE_ROOM * triedBytes) return;
     // A compaction would stop at the corrupt file each time.
     if (snapshotMark.index <= log.start.last.index || compacted.corruption.length > 0) return;
+
     const segments = log
       .segments()
       .filter(
@@ -325,6 +335,7 @@ export class Cleaner {
     // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
     // caught up.
     if (!this.#compactedKeys.covers(last.nextOffset)) return;
+
     // Entries that are applied during the compaction may move the snapshot.
     const order = {
       ...orderOf(state, settings, compacted.upTo.index),
@@ -332,11 +343,13 @@ export class Cleaner {
     };
     await this.#saveCheckpoint(last);
     if (this.#stopped || this.#suspended || !this.#compacts) return;
+
     this.#compaction = new AbortController();
     const { signal } = this.#compaction;
     const { cleaning } = this.#context.budgets;
     const job = this.#jobOf(order, segments);
     const isPermitted = cleaning.tryBegin(job) || (await cleaning.begin(job, signal));
+
     const before = compacted.counters;
     let spareBytes = 0;
     try {
@@ -345,6 +358,7 @@ export class Cleaner {
       await directory.space.check();
       if (!cleaning.fits(job)) return this.#task.wake();
       spareBytes = directory.space.spareBytes;
+
       tracer.trace("compaction.started", { upTo: snapshotMark.index });
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
@@ -352,6 +366,7 @@ export class Cleaner {
       if (outcome.kind === "skipped") {
         this.#skipped = { upTo: snapshotMark.index, ratio, dirtyRatio: outcome.dirtyRatio };
       } else this.#task.wake();
+
       const { bytesWritten, recordsDropped } = compacted.counters;
       tracer.trace("compaction.finished", {
         upTo: snapshotMark.index,
@@ -384,10 +399,12 @@ export class Cleaner {
   async #compress(compressor: Compressor): Promise<void> {
     const { settings, snapshotMark } = this.#context.state;
     if (settings === undefined || this.#stopped || this.#suspended) return;
+
     const { cleaning } = this.#context.budgets;
     const job = { bytes: segmentLimit(settings), dueMs: Number.POSITIVE_INFINITY };
     // Another log is compacting or compressing. The next wake tries again.
     if (!cleaning.tryBegin(job)) return;
+
     const leaving = { upTo: snapshotMark.index, all: compacts(settings) };
     this.#compression = new AbortController();
     try {
@@ -418,6 +435,7 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
   const { deleteRetentionMs, minCompactionLagMs, minCleanableDirtyRatio } = settings;
   const { compactionStrategy: strategy } = settings;
   const segmentBytes = segmentLimit(settings);
+
   return {
     index: snapshotMark.index,
     snapshotTimestamp: snapshotMark.timestamp,

@@ -51,10 +51,12 @@ export class Compressor {
     const cold = [...this.#coldFiles(), ...this.#coldSegments(leaving)];
     const chosen = cold.filter(({ file }) => !this.#refused.has(file)).slice(0, cleanerThreads);
     const bytesPerSecond = Math.ceil(cleanerBytesPerSecond / Math.max(1, chosen.length));
+
     // Every compression must end before this returns, even if one fails.
     const ended = await Promise.allSettled(
       chosen.map((one) => this.#compress(one, bytesPerSecond, signal)),
     );
+
     let room = true;
     for (const one of ended) {
       if (one.status === "rejected") throw one.reason;
@@ -69,6 +71,7 @@ export class Compressor {
     const corrupt = new Set(compacted.corruption.map(({ file }) => file));
     const plain = compacted.segments().filter(({ storedBytes }) => storedBytes === undefined);
     const names = new Set(plain.map(({ file }) => file).filter((file) => !corrupt.has(file)));
+
     return (compacted.manifest?.files ?? [])
       .filter(({ name }) => names.has(name))
       .map((file) => ({
@@ -86,6 +89,7 @@ export class Compressor {
     const { faulty } = log;
     const isIntact = ({ firstIndex, lastIndex }: SegmentStatus) =>
       !faulty.some(({ index }) => index >= firstIndex && index <= lastIndex);
+
     return log
       .segments()
       .filter(({ state }) => state === "sealed")
@@ -113,6 +117,7 @@ export class Compressor {
       bytesPerSecond,
     };
     const result = await compactionWorkers.compress(task, signal);
+
     if (result.kind === "done") {
       const { storedBytes } = result;
       if (await take(storedBytes)) tracer.trace("segment.compressed", { file, bytes, storedBytes });

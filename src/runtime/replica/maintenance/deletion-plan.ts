@@ -52,6 +52,7 @@ export function planDeletion<Pin extends PinLimit>(input: DeletionInput<Pin>): D
   const candidates = candidatesOf(input);
   let going = candidates;
   let obstacle: Obstacle | undefined;
+
   // A log has no holes, so a segment that stays also keeps all later ones.
   const keepFrom = (why: Obstacle, stays: (segment: SegmentStatus) => boolean): void => {
     const at = going.findIndex(stays);

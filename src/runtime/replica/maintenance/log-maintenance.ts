@@ -168,10 +168,12 @@ export class LogMaintenance implements MaintenanceApi {
     if (this.#settings.differFromTopic) return;
     // Until the state knows of a jump of the clocks, the jump would count as age.
     if (this.#proposals.isStartingPeriod) return;
+
     const input = this.#retentionInput();
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
     const decision = decideRetention(input);
     this.#noteHeld(decision);
+
     const active = input.segments.at(-1);
     const mayRoll = active && isWorthCheckpoint(this.#context.state, active, input.nowMs);
     const roll = mayRoll ? decision.roll : undefined;
@@ -183,6 +185,7 @@ export class LogMaintenance implements MaintenanceApi {
       ...entriesFor({ ...decision, roll, snapshot, trim }),
     ];
     if (entries.length === 0) return;
+
     this.#isProposing = true;
     const settled = (): void => {
       this.#isProposing = false;
@@ -235,6 +238,7 @@ export class LogMaintenance implements MaintenanceApi {
       this.#periodIndex = period.index;
       tracer.trace("period.started", { ...period });
     }
+
     if (logStartOffset === this.#logStartOffset && snapshotMark.index === this.#snapshotIndex) {
       return;
     }
@@ -242,6 +246,7 @@ export class LogMaintenance implements MaintenanceApi {
     if (snapshotMark.index !== this.#snapshotIndex) {
       tracer.trace("snapshot.taken", { upTo: snapshotMark.index });
     }
+
     this.#logStartOffset = logStartOffset;
     this.#snapshotIndex = snapshotMark.index;
     this.#cleaner.wake();
@@ -294,6 +299,7 @@ export class LogMaintenance implements MaintenanceApi {
   async trim(beforeOffset: Offset): Promise<Offset> {
     const { embedded, state, tracer } = this.#context;
     this.#needLeader();
+
     const logStartOffset = Offset(Math.min(beforeOffset, state.highWatermark));
     if (logStartOffset > state.logStartOffset) {
       const refusal = embedded && trimRefusal(embedded, logStartOffset);
@@ -303,6 +309,7 @@ export class LogMaintenance implements MaintenanceApi {
       }
       await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
     }
+
     this.checkRetention();
     return state.logStartOffset;
   }
@@ -317,11 +324,13 @@ export class LogMaintenance implements MaintenanceApi {
     if (refusal !== undefined) throw refusal;
     this.#needLeader();
     if (this.#purges.isUseful) return this.#purges.order();
+
     const index = LogIndex((await this.roll()) - 1);
     if (index <= Math.max(state.snapshotMark.index, log.start.last.index)) {
       return state.snapshotMark.index;
     }
     await this.#rolls.sealedAt(index);
+
     // With remote storage, a snapshot entry would let nodes delete the segments that
     // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
     if (state.remote !== undefined && !compacts(settingsInForce(this.#context))) return index;
@@ -335,18 +344,22 @@ export class LogMaintenance implements MaintenanceApi {
     const previous = state.snapshotMark.index;
     const atCall = { segments: log.segments(), compacted: compacted.segments() };
     const index = await this.triggerSnapshot();
+
     const sealed = log.segments();
     const next = sealed.find(({ firstIndex }) => firstIndex > index);
     const offset = next?.baseOffset ?? log.start.nextOffset;
     const isCovered = index > 0 && index <= state.snapshotMark.index;
     const snapshot = !isCovered ? "none" : index > previous ? "taken" : "unchanged";
+
     // `before` lists the files as they were before the cleanup. It uses the segments' current
     // sizes, because the active segment has grown since this method was called. The segments that
     // were deleted meanwhile come from `atCall`.
     const gone = atCall.segments.filter(({ firstIndex }) => firstIndex <= log.start.last.index);
     const before = { ...atCall, segments: [...gone, ...sealed] };
+
     // The state is saved after the roll, so that its trim frees all the sealed segments.
     const saved = embedded?.save && (await this.#savedWithin(waitMs, embedded.save()));
+
     for (;;) {
       const cleanup = cleanupOf(index, before, {
         ...this.#statusInput(),
@@ -357,6 +370,7 @@ export class LogMaintenance implements MaintenanceApi {
       if (saved === "late") {
         return { index, offset, snapshot, cleanup: { ...cleanup, ...STILL_SAVING } };
       }
+
       const report: SnapshotReport = {
         index,
         offset,
@@ -367,6 +381,7 @@ export class LogMaintenance implements MaintenanceApi {
       const isDeleting = cleanup.deletedSegments > 0 && this.#cleaner.isDeleting;
       const hasEnded = cleanup.reason !== "in progress" && !isDeleting;
       if (hasEnded || clock.nowMs() >= untilMs) return report;
+
       await new Promise<void>((resolve) => scheduler.after(CLEANUP_POLL_MS, resolve));
       // The snapshot is committed, so the call has succeeded even if the node stops or steps down.
       if (this.#stopped || !this.#proposals.open) return report;
@@ -456,6 +471,7 @@ export class LogMaintenance implements MaintenanceApi {
     const before = this.#held?.from === from ? this.#held : undefined;
     const sinceMs = before?.sinceMs ?? clock.nowMs();
     this.#held = from === undefined ? undefined : { from, sinceMs, bytes: bytesOf(awaited) };
+
     if (
       from !== undefined &&
       !this.#isMeasured &&
@@ -498,6 +514,7 @@ export class LogMaintenance implements MaintenanceApi {
     const isCompacted = usesCompacted(this.#context);
     const leads = leader.role === "leader";
     const settings = withLongerSegments(settingsInForce(this.#context), state);
+
     return {
       settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
       segments: log.segments(),

@@ -41,12 +41,14 @@ export function addLogGauges(
     const { retentionBytes } = input.settings;
     return retentionBytes && bytesOf(retained(input)) / retentionBytes;
   });
+
   gauge("compaction_backlog_bytes", "Sealed bytes not compacted.", ({ input }) => backlog(input));
   gauge("compaction_dirty_ratio", "Share of the log not compacted.", ({ input }) => {
     const all = bytesOf(retained(input));
     return all === 0 ? 0 : backlog(input) / all;
   });
   gauge("log_fragmentation_ratio", "Share of segments below half of segment.bytes.", fragmentation);
+
   gauge("compressed_segments", "Segments kept compressed.", (now) => compressed(now).length);
   gauge("compressed_plain_bytes", "Bytes of segments kept compressed, as they are read.", (now) =>
     bytesOf(compressed(now)),
@@ -54,6 +56,7 @@ export function addLogGauges(
   gauge("compressed_stored_bytes", "What they take on the disk.", (now) =>
     compressed(now).reduce((sum, { storedBytes = 0 }) => sum + storedBytes, 0),
   );
+
   gauge("write_amplification_ratio", "Bytes written for a byte that was compacted.", (now) => {
     const { bytesWritten, bytesMerged } = now.compacted.counters;
     return bytesMerged === 0 ? 1 : 1 + bytesWritten / bytesMerged;
@@ -66,6 +69,7 @@ export function addLogGauges(
   counted("compaction_records_dropped_total", "Records superseded by newer ones.", (now) => {
     return now.compacted.counters.recordsDropped;
   });
+
   gauge("snapshot_index", "Last entry of the newest snapshot.", ({ snapshots }) => snapshots.index);
   gauge("snapshot_bytes", "Bytes of all checkpoints.", ({ snapshots }) =>
     bytesOf(snapshots.checkpoints),

@@ -60,6 +60,7 @@ export class PurgeDeadline {
     const { clock, state } = this.#context;
     const lagMs = state.settings?.maxCompactionLagMs;
     if (lagMs === undefined) return undefined;
+
     this.review();
     if (this.#oldest === undefined || clock.nowMs() <= this.#oldest.sinceMs + lagMs) {
       return undefined;
@@ -76,6 +77,7 @@ export class PurgeDeadline {
     const uncompared = compacted.segments().find(({ nextOffset }) => nextOffset > from);
     const file = uncompared ?? log.segments().find(hasRecords);
     if (file === undefined) return undefined;
+
     // Estimate the current time on the clock that timestamps records. This node's wall clock may be
     // ahead of that clock by up to `2 * MAX_SKEW_MS`, so subtract that much.
     const reachedMs = Math.max(log.tail.timestamp, clock.wallMs() - 2 * MAX_SKEW_MS);

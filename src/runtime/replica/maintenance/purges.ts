@@ -78,6 +78,7 @@ export class Purges {
     const { log, state } = this.#context;
     const purge = { from: log.tail.segmentFirstIndex - 1 };
     this.#pending.add(purge);
+
     try {
       for (;;) {
         let index = LogIndex((await this.#rolls.roll()) - 1);
@@ -87,6 +88,7 @@ export class Purges {
           index = LogIndex((await this.#rolls.force()) - 1);
         }
         await this.#rolls.sealedAt(index);
+
         const next = log.segments().find(({ firstIndex }) => firstIndex > index);
         const purgeTo = next?.baseOffset ?? log.start.nextOffset;
         await this.#proposals.appendMaintenance([{ control: "snapshot", index, purgeTo }]);
@@ -113,6 +115,7 @@ export class Purges {
     if (settings?.maxCompactionLagMs === undefined) return false;
     const dueMs = purgeDueMs(settings, state, log.segments());
     if (dueMs === undefined) return false;
+
     // Use the leader's time even if no majority has confirmed it, because an early purge is
     // harmless.
     const atMs = clock.nowMs() + dueMs - time.nowMs(log.tail.timestamp);
@@ -136,8 +139,10 @@ function purgeDueMs(
 ): number | undefined {
   const { deleteRetentionMs, maxCompactionLagMs, minCompactionLagMs } = settings;
   if (maxCompactionLagMs === undefined || !compacts(settings)) return undefined;
+
   const waitMs = (maxCompactionLagMs - minCompactionLagMs - RESERVED_MS) / 2;
   const { coveredMs, lastMs } = timesOf(state);
+
   const due: number[] = [];
   if (hasNewRecords(state)) due.push(Math.max(lastMs, firstNewMs(state, segments)) + waitMs);
   if (state.isPurgeOutdated) due.push(lastMs + waitMs);
@@ -149,6 +154,7 @@ function purgeDueMs(
   if (lastMs < coveredMs + deleteRetentionMs) {
     due.push(Math.max(lastMs + waitMs, coveredMs + deleteRetentionMs));
   }
+
   return due.length === 0 ? undefined : Math.min(...due);
 }
 

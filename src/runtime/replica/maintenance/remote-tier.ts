@@ -149,6 +149,7 @@ export class RemoteTier {
     this.#proposals = parts.proposals;
     this.#settings = parts.settings;
     this.#found = found;
+
     const jobs: readonly Job[] = [
       (store) => this.#verifyNext(store),
       (store) => this.#uploadNext(store),
@@ -161,6 +162,7 @@ export class RemoteTier {
       const step = () => this.#turns.run(() => this.#try(job));
       return new BackgroundTask(context, { step, retryMs: RETRY_MS });
     });
+
     // A token must not wait for its turn behind a long upload.
     const raise: Job = (store) => this.#raiseFence(store);
     const step = () => this.#try(raise);
@@ -312,6 +314,7 @@ export class RemoteTier {
   async #try(job: Job): Promise<void> {
     const { clock, remote, tracer } = this.#context;
     if (this.#stopped || remote.store === undefined) return;
+
     try {
       // Progress in one kind of work may enable the others, so wake all tasks.
       if (await job(remote.store)) this.wake();
@@ -319,8 +322,10 @@ export class RemoteTier {
     } catch (thrown) {
       if (!(thrown instanceof LogError) && !(thrown instanceof FileCorruption)) throw thrown;
       if (thrown instanceof LogError && thrown.code === "ABORTED") return;
+
       const count = (this.#failures.get(job)?.count ?? 0) + 1;
       if (this.#leads) this.#failures.set(job, { count, lastMs: clock.nowMs() });
+
       const { message: reason } = thrown;
       const isKnown = this.#allTasks.some(({ failure }) => failure?.error.message === reason);
       if (!isKnown && !this.#stopped) tracer.trace("remote.delayed", { reason });
@@ -337,6 +342,7 @@ export class RemoteTier {
     const { segments = [] } = state.remote ?? {};
     const first = log.start.last.index + 1;
     for (const index of this.#verified.keys()) if (index < first) this.#verified.delete(index);
+
     const covered = segments.slice(
       countBefore(segments, first),
       countBefore(segments, state.snapshotMark.index + 1),
@@ -349,9 +355,11 @@ export class RemoteTier {
     );
     const segment = next && this.#sealed(next.firstIndex);
     if (next === undefined || segment === undefined) return false;
+
     const kept = await this.#read(segment, (file) => footerOf(file, segment));
     if (kept === undefined) return true;
     await this.#compare(store, next, kept);
+
     this.#verified.set(next.firstIndex, next.object);
     this.#found();
     return true;
@@ -368,6 +376,7 @@ export class RemoteTier {
     // that finds corruption keeps its copy, even if it stops leading.
     const isOld = clock.wallMs() - segment.lastTimestamp >= READ_AGAIN_AFTER_MS;
     const readsAll = isOld && (this.#leads || this.#replaceAtMs.has(object));
+
     const file = remote.fileOf(segment);
     try {
       const { sha256 } = await (readsAll
@@ -400,6 +409,7 @@ export class RemoteTier {
   async #uploadNext(store: RemoteStore): Promise<boolean> {
     const { log, state } = this.#context;
     if (!this.#copies) return false;
+
     const { segments = [] } = state.remote ?? {};
     const last = segments.at(-1)?.lastIndex ?? 0;
     const next =
@@ -416,6 +426,7 @@ export class RemoteTier {
           `storage, so nothing after them is copied; ${trimAdvice(this.#context, next.baseOffset)}`,
       );
     }
+
     await this.#upload(store, next);
     return true;
   }
@@ -428,9 +439,11 @@ export class RemoteTier {
   async #replaceNext(store: RemoteStore): Promise<boolean> {
     const { clock, remote, state } = this.#context;
     if (!this.#copies) return false;
+
     const { segments = [] } = state.remote ?? {};
     this.#ownsAll ||= segments.every(({ object }) => this.#isOurs(object));
     if (this.#ownsAll && this.#replaceAtMs.size === 0) return false;
+
     const nowMs = clock.nowMs();
     const at = segments.findIndex(({ object, firstIndex, nextOffset }) => {
       if (!this.#isNeeded({ nextOffset })) return false;
@@ -440,6 +453,7 @@ export class RemoteTier {
     });
     const next = at < 0 ? undefined : remote.segments()[at];
     if (next === undefined) return false;
+
     this.#replaceAtMs.set(next.file, nowMs + REPLACE_AGAIN_MS);
     await this.#upload(store, next);
     this.#replaceAtMs.delete(next.file);
@@ -450,11 +464,13 @@ export class RemoteTier {
   async #eraseNext(store: RemoteStore): Promise<boolean> {
     const objects = this.#context.state.remote?.leaving.slice(0, MAX_ERASED) ?? [];
     if (!this.#leads || objects.length === 0) return false;
+
     const { term } = this.#context.leader;
     await this.#compareList(store);
     await this.#checkFence(store, term);
     // This is not thrown as a failure, because another leader could do no better.
     if (this.#fenced?.term === term || this.#listedInTerm !== term) return false;
+
     for (const object of objects.filter((one) => this.#isOurs(one))) {
       await store.delete(object);
       // The log may have had `key.index` at any time.
@@ -474,21 +490,26 @@ export class RemoteTier {
     const { term } = leader;
     const isDue = this.#listedInTerm !== term || clock.nowMs() >= this.#listAtMs;
     if (!this.#leads || !isDue) return false;
+
     const { segments = [], leaving = [], upload: running } = state.remote ?? {};
     const named = new Set([...segments.map(({ object }) => object), ...leaving, running?.object]);
     const listed = await store.list(this.#folder);
+
     const present = new Set(listed);
     for (const { object } of segments) {
       if (this.#isOurs(object) && !present.has(object)) remote.noteMissing(object);
     }
     await this.#findInherited(store, segments);
+
     const isUnknown = (object: string) => this.#isOurs(object) && !named.has(object);
     const unknown = listed.filter((name) => isUnknown(segmentObjectOf(name)));
     await this.#checkFence(store, term, unknown);
+
     const [first] = unknown;
     const facts = { place: store.place, objects: unknown.length, first };
     if (first !== undefined) tracer.trace("remote.unknown", { ...facts, first });
     this.#unknownObjects = eventText("remote.unknown", facts);
+
     this.#listedInTerm = term;
     this.#listAtMs = clock.nowMs() + LIST_EVERY_MS;
     return false;
@@ -527,19 +548,23 @@ export class RemoteTier {
     const { firstIndex } = segment;
     await log.measureNonData(firstIndex);
     await this.#checkStore(store);
+
     const object = objectName(this.#folder, firstIndex, randomHex(random, 8));
     await this.#proposals.appendMaintenance([{ control: "upload", object, firstIndex }]);
     const { segments = [], upload: named } = state.remote ?? {};
     if (named?.object !== object) return;
+
     const kept = this.#sealed(firstIndex);
     const listed = segments[countBefore(segments, firstIndex)];
     const before = listed?.firstIndex === firstIndex ? listed : undefined;
     // The segment was deleted meanwhile, and so was the state before it.
     if (kept === undefined && before === undefined) return;
+
     const fromStore = kept === undefined && before !== undefined;
     const checkpoint = fromStore
       ? ((await remote.checkpointBefore(firstIndex)) ?? new Uint8Array(0))
       : objectCheckpoint(await checkpointBefore(this.#context, segment));
+
     const queued: RemoteStore = { ...store, put: (...call) => this.#putInTurn(store, call) };
     const copy = (file: Pick<File, "path" | "read">) =>
       upload(queued, object, file, segment, checkpoint);
@@ -551,6 +576,7 @@ export class RemoteTier {
     if (before !== undefined && copied.sha256 !== before.sha256) {
       throw new FileCorruption(before.object, 0, "this node has another segment in its place");
     }
+
     const isCounted = state.clusterVersion >= SINCE_VERSION.keepUnprocessed;
     const measured = isCounted ? log.nonDataBytes(firstIndex) : undefined;
     const nonDataBytes = before === undefined ? measured : before.nonDataBytes;
@@ -560,6 +586,7 @@ export class RemoteTier {
     if (taken === undefined && !isDeleted(segment, state.logStartOffset)) {
       throw new LogError("UNAVAILABLE", `the log did not take over the new object ${object}`);
     }
+
     const { bytes, lastIndex } = segment;
     tracer.trace("segment.uploaded", { object, lastIndex, bytes });
   }
@@ -573,6 +600,7 @@ export class RemoteTier {
     const uploads = this.#failures.size > 0 ? budgets.repeatedUploads : budgets.uploads;
     const waits = !uploads.tryAcquire();
     if (waits) await uploads.acquire();
+
     try {
       // Nobody would delete an object that is written long after its upload was abandoned.
       const isNamed = this.#context.state.remote?.upload?.object === call[0];
@@ -664,6 +692,7 @@ export function remoteStorageProblem(
       );
     }
   }
+
   const willCompact = settings !== undefined && compacts({ ...settings, ...changes });
   // A segment without records may remain in the store at the log start, and does not count.
   const holdsRecords = state.remote?.segments.some((one) => one.nextOffset > state.logStartOffset);
@@ -674,5 +703,6 @@ export function remoteStorageProblem(
       "remote.storage.enable off, and wait until retention or a trim has deleted that part"
     );
   }
+
   return undefined;
 }

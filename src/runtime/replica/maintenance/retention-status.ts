@@ -33,6 +33,7 @@ export function retentionStatusOf(
 ): readonly SegmentRetention[] {
   const survey = surveyOf(input, maySee);
   const objects = new Map(input.remote.map(({ firstIndex, file }) => [firstIndex, file]));
+
   return select([...input.compacted, ...onlyRemote(input), ...input.segments]).map((segment) => {
     const [reason, explanation] = why(input, survey, segment);
     const goesAtWallMs = goesAt(input, segment, reason);
@@ -43,6 +44,7 @@ export function retentionStatusOf(
       goesAtWallMs,
       object: objects.get(segment.firstIndex),
     };
+
     if (segment.nextOffset <= (survey.unprocessed?.offset ?? Number.POSITIVE_INFINITY)) {
       return status;
     }
@@ -75,12 +77,14 @@ interface Survey {
 function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey {
   const unprocessed = input.unprocessed();
   const decision = decideRetention({ ...input, unprocessed: () => unprocessed });
+
   const newerBytes = new Map<SegmentStatus, number>();
   let retainedBytes = 0;
   for (const segment of retained(input).toReversed()) {
     newerBytes.set(segment, retainedBytes);
     retainedBytes += segment.bytes;
   }
+
   return {
     decision,
     expiredAt: new Map(decision.expired.map(({ segment }, at) => [segment, at])),
@@ -100,19 +104,23 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   if (segment.state === "active") {
     return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`];
   }
+
   const compacted = survey.compacted.has(segment);
   const remote = segment.state === "remote";
   if (!compacted && !remote && !isSealed(input, segment)) {
     return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
   }
+
   const planned = compacted || remote ? undefined : inPlan(input, segment);
   if (planned !== undefined) return planned;
+
   const { decision, expiredAt } = survey;
   const at = expiredAt.get(segment) ?? -1;
   if (at >= 0 && at < decision.goes) {
     return ["goes next", `${decision.expired[at]?.why} no longer keeps it`];
   }
   if (at >= 0) return heldBack(input, decision);
+
   if (survey.awaited.has(segment)) return ["unprocessed", survey.whyAwaited];
   if (compacted) return ["compacted", `holds the newest record of each of its keys`];
   return stays(input, survey, segment);
@@ -161,6 +169,7 @@ function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStat
     return ["waits for compaction", `snapshot ${snapshotMark.index} covers it`];
   }
   if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
+
   const { retentionBytes, retentionMs } = settings;
   const reasons: string[] = [];
   if (retentionBytes !== undefined) {
@@ -170,6 +179,7 @@ function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStat
     );
   }
   if (retentionMs !== undefined) reasons.push(ageReason(input, segment, retentionMs));
+
   if (reasons.length > 0) return ["retained", reasons.join("; ")];
   return ["retained", "neither retention.ms nor retention.bytes is set"];
 }

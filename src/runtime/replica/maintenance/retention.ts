@@ -96,10 +96,12 @@ export function decideRetention(input: RetentionInput): RetentionDecision {
     input,
     expired.map(({ segment }) => segment),
   );
+
   const last = expired[goes - 1]?.segment;
   const isInLog = last !== undefined && !isCompacted(input, last) && !isRemote(last);
   const compaction = snapshotToCompact(input);
   const snapshot = Math.max(isInLog ? last.lastIndex : 0, compaction.index, localEnd(input));
+
   return {
     roll: rollByAge(input) ?? (compaction.needsRoll ? "snapshot" : undefined),
     snapshot: snapshot > input.snapshotMark.index ? LogIndex(snapshot) : undefined,
@@ -171,6 +173,7 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
   const all = retained(input);
   const { retentionBytes } = input.settings;
   const overLimit = retentionBytes === undefined ? 0 : countOverLimit(all, retentionBytes);
+
   const expired: { segment: SegmentStatus; why: ExpiryReason }[] = [];
   for (const segment of all) {
     if (!isSealed(input, segment) && !isCompacted(input, segment) && !isRemote(segment)) break;
@@ -178,6 +181,7 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
     if (why === undefined) break;
     expired.push({ segment, why });
   }
+
   return expired;
 }
 
@@ -190,10 +194,12 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;
   if (unprocessed === undefined) return beyond.length;
+
   const processed = beyond.filter(({ segment }) => segment.nextOffset <= unprocessed.offset).length;
   const { retentionBytes, retentionKeepUnprocessed } = input.settings;
   if (retentionKeepUnprocessed || processed === beyond.length) return processed;
   if (retentionBytes === undefined) return beyond.length;
+
   // A segment whose record bytes are not measured yet counts as empty.
   const records = retained(input).map((one) => ({ ...one, bytes: input.recordBytes(one) ?? 0 }));
   const going = Math.max(processed, countOverLimit(records, retentionBytes));
@@ -262,6 +268,7 @@ function heldBack(
     going,
     live.map(({ matchIndex }) => matchIndex),
   );
+
   const limit = MAX_HELD_BACK_SEGMENTS * segmentLimit(settings);
   let bytes = bytesOf(going.slice(needed));
   let goes = needed;
@@ -270,6 +277,7 @@ function heldBack(
     bytes -= segment.bytes;
     goes++;
   }
+
   return { goes, heldFor: goes < going.length ? slowest?.peer : undefined };
 }
 
@@ -281,9 +289,11 @@ function localEnd(input: RetentionInput): number {
   const { nowMs, remote, segments, settings } = input;
   const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
   if (!remoteStorageEnable) return 0;
+
   const uploadedTo = remote.at(-1)?.lastIndex ?? 0;
   const overLimit =
     localRetentionBytes === undefined ? 0 : countOverLimit(segments, localRetentionBytes);
+
   const going: SegmentStatus[] = [];
   for (const segment of segments) {
     if (!isSealed(input, segment) || segment.lastIndex > uploadedTo) break;
@@ -292,6 +302,7 @@ function localEnd(input: RetentionInput): number {
     if (!enough && !(aged && newestMs(input, segment) + localRetentionMs <= nowMs)) break;
     going.push(segment);
   }
+
   return going[heldBack(input, going).goes - 1]?.lastIndex ?? 0;
 }
 
@@ -307,6 +318,7 @@ function snapshotToCompact(input: RetentionInput): {
   if (!compacts(input.settings) || !hasContent(behind) || !isSnapshotDue(input, behind)) {
     return { index: 0, needsRoll: false };
   }
+
   const sealed = behind.filter((segment) => isSealed(input, segment));
   if (sealed.length === 0) {
     return { index: 0, needsRoll: behind.length === 1 && behind[0]?.state === "active" };
@@ -318,6 +330,7 @@ function snapshotToCompact(input: RetentionInput): {
 function isSnapshotDue(input: RetentionInput, behind: readonly SegmentStatus[]): boolean {
   const { settings, snapshotMark, nowMs } = input;
   if (bytesOf(behind) >= settings.snapshotMaxRecordBytes) return true;
+
   const snapshotMs = entryMs(
     input,
     snapshotMark.period?.index ?? LogIndex(0),

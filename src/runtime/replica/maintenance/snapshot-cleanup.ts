@@ -26,6 +26,7 @@ export function cleanupOf(index: LogIndex, before: Files, now: CleanupInput): Sn
   const kept = now.segments.filter(({ lastIndex }) => lastIndex <= index);
   const deletedBytes = diskBytes(deleted);
   const compactedBytes = diskBytes(now.compacted);
+
   return {
     deletedSegments: deleted.length,
     deletedBytes,
@@ -73,6 +74,7 @@ function whyKept(oldest: SegmentStatus, input: CleanupInput): CleanupReason {
   if (compacts(settings) && oldest.lastIndex > compactedTo) {
     return obstacle ?? inProgress("compaction");
   }
+
   const { reason, explanation = "" } = retentionStatusOf(input, () => [oldest])[0] ?? {};
   const waitsFor = input.plan.obstacle?.kind;
   if (reason === "goes next" || waitsFor === "unverified") {
@@ -84,6 +86,7 @@ function whyKept(oldest: SegmentStatus, input: CleanupInput): CleanupReason {
   if (waitsFor === "early checkpoint" || waitsFor === "gap") {
     return { reason: "remote storage", explanation: `the oldest segment stays: ${explanation}` };
   }
+
   if (settings.remoteStorageEnable) {
     return {
       reason: "remote storage",

@@ -34,6 +34,7 @@ export function timelineOf(
     .filter(({ firstIndex }) => compactedTo < firstIndex && firstIndex < knownFrom)
     .map(({ firstIndex, firstTimestamp }) => ({ index: firstIndex, timestamp: firstTimestamp }));
   const starts = [...possible, ...periods];
+
   const jumps: Jump[] = [];
   for (const [at, { index, timestamp }] of [...starts.entries()].toReversed()) {
     const fromMs = at === 0 && knownFrom > 0 ? undefined : endMs(files, starts[at - 1], index);
@@ -43,6 +44,7 @@ export function timelineOf(
     if (!isForward) break;
   }
   jumps.reverse();
+
   return (index, timestamp) => {
     const before = lastAtMost(jumps.length, (at) => (jumps[at] as Jump).index, index);
     return convert(timestamp, jumps[before + 1]);

@@ -158,6 +158,7 @@ export class MemberChanges implements MembersApi {
         hint: "start it, and wait until it has the log",
       });
     }
+
     const isJoint = changeTo(present, wanted).outgoing !== undefined;
     try {
       const { index } = await this.#propose(described);
@@ -233,8 +234,10 @@ export class MemberChanges implements MembersApi {
   leaderChanged(): void {
     const { core, leader } = this.#context;
     if (leader.role === "leader") return this.advance();
+
     this.#learners.clear();
     this.#followLeaving();
+
     const ending = this.#ending;
     this.#ending = undefined;
     const { commitIndex, configuration } = core.status();
@@ -256,6 +259,7 @@ export class MemberChanges implements MembersApi {
     const { clock, core, log, options } = this.#context;
     const { lastIndex, peers } = core.status();
     const nowMs = clock.nowMs();
+
     return peers.flatMap((peer) => {
       const catchUp = this.#learners.get(peer.peer);
       if (catchUp === undefined) return [];
@@ -284,18 +288,21 @@ export class MemberChanges implements MembersApi {
     const longestMs = NEEDED_VOTER_TIMEOUTS * options.electionTimeoutMsMax;
     let endMs = clock.nowMs() + longestMs;
     const round = Math.max(...core.status().peers.map(({ readRound }) => readRound));
+
     while (!this.#isStopped && clock.nowMs() <= endMs) {
       const missing = core.status().peers.filter((one) => !one.admitted || one.readRound < round);
       const answered = needed.filter((voter) => !missing.some(({ peer }) => peer === voter));
       const hasMajority = answered.length >= majorityOf(needed);
       // This is long enough to notice a dead voter. A distant one must not hold up the change.
       if (hasMajority) endMs = Math.min(endMs, clock.nowMs() + options.electionTimeoutMsMax);
+
       const mayAnswer = (one: PeerProgressStatus): boolean => {
         const isPatient = !hasMajority && validation.handshakes.isReachable(one.peer);
         const silentMsMax = isPatient ? longestMs : options.electionTimeoutMsMax;
         return one.admitted && isConnected(one, clock.nowMs(), silentMsMax);
       };
       if (!missing.some((one) => members.voters.includes(one.peer) && mayAnswer(one))) return;
+
       await sleep(scheduler, ANSWERS_EVERY_MS);
     }
   }
@@ -313,6 +320,7 @@ export class MemberChanges implements MembersApi {
     const { transport, validation } = this.#context;
     const ours = validation.handshake(nodeId);
     const answer = await transport.contact?.(address, ours, CONTACT_MS).catch(() => undefined);
+
     // A process with another disk counts as another node.
     const { diskId = answer?.identity.diskId } = validation.details(nodeId);
     const { identity } = answer ?? {};
@@ -343,21 +351,27 @@ export class MemberChanges implements MembersApi {
     const { core, nodeId, scheduler } = this.#context;
     this.#cancel?.();
     if (!this.#proposals.open) return;
+
     const status = core.status();
     const { commitIndex, configuration, peers, resting } = status;
     const { learners = [], outgoing, preferred = [], promotions = [] } = configuration.membership;
     // Before the first change the log names no members, so nothing can be due.
     if (configuration.index === 0 && preferred.length === 0) return;
+
     const isQuiet = learners.length === 0 && (resting || (preferred[0] ?? nodeId) === nodeId);
     if (!isQuiet) this.#cancel = scheduler.after(LOOK_EVERY_MS, () => this.advance());
+
     this.#observe(learners, peers);
     if (outgoing !== undefined || configuration.index > commitIndex || this.#isPromoting) return;
+
     const corrected = correctedMembers(this.#context);
     if (corrected !== undefined) return this.#correct(corrected);
+
     const due = promotions.find((promotion) =>
       peers.some((peer) => peer.peer === promotion.nodeId && this.#isClose(peer)),
     );
     if (due !== undefined) return this.#promote(due);
+
     this.#preferLeader(preferred, status);
   }
 
@@ -365,9 +379,11 @@ export class MemberChanges implements MembersApi {
     const { clock, core } = this.#context;
     const { lastIndex } = core.status();
     const nowMs = clock.nowMs();
+
     for (const nodeId of this.#learners.keys()) {
       if (!learners.includes(nodeId)) this.#learners.delete(nodeId);
     }
+
     for (const peer of peers) {
       if (!learners.includes(peer.peer)) continue;
       const catchUp = this.#learners.get(peer.peer) ?? new CatchUp(nowMs, lastIndex);
@@ -421,6 +437,7 @@ export class MemberChanges implements MembersApi {
     // A node whose event loop or disk is slow postpones the handover to the preferred leader. That
     // handover costs an election and is not urgent.
     if (isEventLoopBusy(budgets.processor.lostShare) || budgets.syncs.isSlow) return;
+
     const nowMs = clock.nowMs();
     const own = preferred.indexOf(nodeId);
     const better = preferred.slice(0, own < 0 ? preferred.length : own);
@@ -432,6 +449,7 @@ export class MemberChanges implements MembersApi {
     );
     const next = this.#transfer.preference.choose(nowMs, better, able, commitIndex);
     if (next === undefined) return;
+
     this.#context.policy.handOver(async () => {
       await this.#transfer.request(next).catch(() => undefined);
       this.#transfer.preference.handedOver(clock.nowMs());
@@ -503,6 +521,7 @@ export class CatchUp {
       this.#lastRoundMs = nowMs - this.#round.sinceMs;
       this.#round = { sinceMs: nowMs, last: lastIndex };
     }
+
     const last = this.#samples.at(-1);
     if (last !== undefined && nowMs - last.atMs < SAMPLE_EVERY_MS) return;
     this.#samples.push({ atMs: nowMs, lastIndex, missingBytes: missingBytes() });
@@ -527,6 +546,7 @@ export class CatchUp {
     if (first === undefined || seconds === 0) {
       return { missingBytes, bytesPerSecond: 0, remainingMs: undefined };
     }
+
     const caughtUp = first.missingBytes - missingBytes;
     const received = Math.max(0, caughtUp + bytesAfter(segments, first.lastIndex));
     return {

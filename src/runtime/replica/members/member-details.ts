@@ -17,6 +17,7 @@ export function describeMembers(context: ReplicaContext, wanted: Membership): re
   const given = new Map(wanted.nodes?.map((node) => [node.nodeId, node]));
   // Removed voters are needed until the change has ended.
   const all = [...membersOf({ ...wanted, outgoing: voters })].sort();
+
   return all.map((nodeId) => {
     const known = given.get(nodeId) ?? members.node(nodeId) ?? founder(context, nodeId);
     // A node that is added may run on another disk than when it was a member before.
@@ -40,6 +41,7 @@ function founder(context: ReplicaContext, nodeId: NodeId): Member {
   if (peerAddress !== undefined) {
     return { nodeId, peerAddress, diskId: foundingDisk(context, nodeId) };
   }
+
   throw new LogError("INVALID_ARGUMENT", `other nodes would not find ${nodeId}`, {
     hint:
       nodeId === self
@@ -87,9 +89,11 @@ export function voterProblem(context: ReplicaContext, wanted: Membership): strin
   for (const { nodeId, diskId } of wanted.nodes ?? []) {
     if (!wanted.voters.includes(nodeId) || members.voters.includes(nodeId)) continue;
     if (diskId === undefined) return `${nodeId} cannot vote: its disk is not known`;
+
     const known = members.node(nodeId);
     // Until the log names a founder, that node itself relies on the disk id from the founding.
     if (known === undefined && foundingDisk(context, nodeId) === diskId) continue;
+
     const learner = peers.find(({ peer }) => peer === nodeId);
     // After a restart, the leader does not know the disk of the learner until the learner answers.
     if (learner?.state !== "replicate") return `${nodeId} cannot vote yet: it lacks the log`;
@@ -98,5 +102,6 @@ export function voterProblem(context: ReplicaContext, wanted: Membership): strin
       return `${nodeId} cannot vote yet: its log does not name its disk`;
     }
   }
+
   return undefined;
 }

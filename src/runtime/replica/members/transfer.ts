@@ -53,11 +53,13 @@ export class LeadershipTransfer {
       return Promise.reject(new LogError("INVALID_ARGUMENT", `${nodeId} is the only voter`));
     }
     if (this.#running !== undefined) return Promise.reject(leader.refusal("transferring"));
+
     const done = deferred<NewLeader>();
     const cancelTimer = this.#expireAfter(2 * options.electionTimeoutMsMax);
     const running = { done, cancelTimer, term: leader.term };
     this.#running = running;
     this.#proposals.pause();
+
     const extendTimer = (): void => {
       const { transferAllowanceMs = 0 } = core.status();
       if (transferAllowanceMs === 0 || this.#running !== running) return;
@@ -65,6 +67,7 @@ export class LeadershipTransfer {
       const timeoutMs = options.electionTimeoutMsMax + transferAllowanceMs;
       running.cancelTimer = this.#expireAfter(2 * timeoutMs);
     };
+
     core.post({ type: "transferRequested", to }, { processed: extendTimer });
     return done.promise;
   }
@@ -82,12 +85,14 @@ export class LeadershipTransfer {
   async beforeStop(): Promise<void> {
     const { leader, scheduler } = this.#context;
     if (leader.role !== "leader") return;
+
     const { promise, resolve } = deferred<void>();
     const end = (): void => resolve();
     const timers = [scheduler.after(STOP_TIMEOUT_MS, end)];
     leader.onChange((led) => {
       if (led && leader.role !== "leader") timers.push(scheduler.after(SUCCESSOR_TIMEOUT_MS, end));
     });
+
     (this.#running?.done.promise ?? this.request(undefined)).then(end, end);
     await promise;
     for (const cancel of timers) cancel();
@@ -165,6 +170,7 @@ export class PreferredLeader {
       this.#waitMs = hasLasted ? HEALTHY_MS : Math.min(LASTING_MS, 2 * this.#waitMs);
       this.#handedOverMs = undefined;
     }
+
     const healthy = new Set(
       peers
         .filter(({ admitted, matchIndex, state }) => {
@@ -176,6 +182,7 @@ export class PreferredLeader {
         .map(({ peer }) => peer),
     );
     this.#commitIndex = commitIndex;
+
     for (const nodeId of this.#healthySinceMs.keys()) {
       if (!healthy.has(nodeId) || !better.includes(nodeId)) this.#healthySinceMs.delete(nodeId);
     }
@@ -184,6 +191,7 @@ export class PreferredLeader {
         this.#healthySinceMs.set(nodeId, nowMs);
       }
     }
+
     const next = better.find(
       (nodeId) => nowMs - (this.#healthySinceMs.get(nodeId) ?? nowMs) >= this.#waitMs,
     );

@@ -31,10 +31,12 @@ export function afterFailure(
   // A dead letter that cannot be written must not be lost, so the job waits for an operator.
   if (job.step === "bury") return { ...unchanged(job), step: "park", error };
   if (retryAfterMs !== undefined) return { ...unchanged(job), error, delayMs: retryAfterMs };
+
   const counted = { ...unchanged(job), failures: job.failures + 1, error };
   if (givesUp || counted.failures >= worker.maxAttempts) {
     return { ...counted, step: deadStep(worker) };
   }
+
   const { retryDelayMs } = worker;
   const doubledMs = retryDelayMs * 2 ** Math.min(job.failures, 32);
   const delayMs = Math.max(retryDelayMs, Math.min(doubledMs, LONGEST_DOUBLED_DELAY_MS));

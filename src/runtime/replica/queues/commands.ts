@@ -53,12 +53,14 @@ function* retry(queue: Queue, command: Retry, { logMs, name, roundJobs }: Comman
   const { delayed, failed, logStartOffset, parked } = command;
   const named = namedJobs(queue, command, name);
   for (const job of named) checkRetry(job, logStartOffset, name);
+
   const isSelected = (job: OpenJob): boolean =>
     stateOf(job) === "parked"
       ? parked
       : isDelayed(job, logMs) && (delayed || (failed && job.attempt > 0));
   const canRun = (job: OpenJob): boolean => job.offset >= logStartOffset && isSelected(job);
   const select = parked || delayed || failed ? canRun : undefined;
+
   let isFirst = true;
   for (const { isLast, jobs } of pagesOf(queue, named, select, roundJobs)) {
     // A job whose record was deleted cannot run again. If only such jobs are selected, `checkRetry`
@@ -69,6 +71,7 @@ function* retry(queue: Queue, command: Retry, { logMs, name, roundJobs }: Comman
       }
     }
     isFirst = false;
+
     yield {
       control: { ...emptyDeal(queue), release: jobs.map(afterRetry) },
       count: jobs.length,
@@ -83,6 +86,7 @@ function checkRetry(job: OpenJob, logStartOffset: number, name: string): void {
     const message = `the job ${offset} is ${stateOf(job)}, not parked or delayed`;
     throw new LogError("INVALID_ARGUMENT", message, { hint: "it gets its next attempt by itself" });
   }
+
   if (offset < logStartOffset) {
     throw new LogError("OFFSET_TRIMMED", `the record of the job ${offset} is deleted`, {
       logStartOffset,
@@ -101,6 +105,7 @@ function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits):
   const isSelected = (job: OpenJob): boolean =>
     isDropped(job) || (lost && job.offset < logStartOffset && job.holder === undefined);
   const select = parked || lost ? isSelected : undefined;
+
   for (const { isLast, jobs } of pagesOf(
     queue,
     namedJobs(queue, command, name),
@@ -111,6 +116,7 @@ function* drop(queue: Queue, command: Drop, { name, roundJobs }: CommandLimits):
       dropped: jobs.filter(isDropped).map(({ offset }) => offset),
       ...(lost && { lost: jobs.filter((job) => !isDropped(job)).map(({ offset }) => offset) }),
     };
+
     const next = Math.max(queue.next, logStartOffset);
     const resumption = { lostTo: next, next, resume: true } as const;
     const control = { ...emptyDeal(queue), close, ...(lost && isLast && resumption) };
@@ -133,6 +139,7 @@ function* pagesOf(
   const namedOffsets = new Set(named.map(({ offset }) => offset));
   let jobs = [...named];
   let from = 0;
+
   do {
     const rest = queue.jobs.values(from);
     from = end;
@@ -145,6 +152,7 @@ function* pagesOf(
       }
       jobs.push(job);
     }
+
     yield { jobs, isLast: from === end };
     jobs = [];
   } while (from < end);

@@ -45,6 +45,7 @@ export class DueHeap {
     if (this.dueMs > nowMs) return undefined;
     const first = this.#get(0);
     const last = this.#get(--this.#size);
+
     let hole = 0;
     for (let child = 1; child < this.#size; child = 2 * hole + 1) {
       if (child + 1 < this.#size && isEarlier(this.#get(child + 1), this.#get(child))) child++;
@@ -53,6 +54,7 @@ export class DueHeap {
       hole = child;
     }
     this.#set(hole, last);
+
     if (8 * (FIELDS * this.#size + SMALLEST) < this.#numbers.length) this.#resize(1 / 2);
     return first;
   }

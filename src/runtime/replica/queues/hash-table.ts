@@ -28,12 +28,14 @@ export class HashTable {
     const mask = slots.length - 1;
     let hole = this.#find(hash);
     if (slots[hole] === FREE) return;
+
     // A lookup stops at a free slot, so later keys that probed past the hole are moved into it.
     for (let at = (hole + 2) & mask; slots[at] !== FREE; at = (at + 2) & mask) {
       if (((at - this.#homeOf(slots[at] as number)) & mask) < ((at - hole) & mask)) continue;
       slots.copyWithin(hole, at, at + 2);
       hole = at;
     }
+
     slots[hole] = FREE;
     this.#size--;
     if (this.#load < 1 / 32 && slots.length > 2 * FEWEST_SLOTS) this.#resize(1 / 4);

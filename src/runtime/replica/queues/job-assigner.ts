@@ -59,10 +59,12 @@ export class JobAssigner {
   ) {
     this.#health = health;
     this.#nowMs = nowMs;
+
     const available = workers.filter(({ isAvailable }) => isAvailable);
     this.#brieflyUnavailable = workers
       .filter(({ isAvailable, isLost, stopping }) => !isAvailable && !isLost && !stopping)
       .map((worker) => ({ worker, isThrottled: health.isFailing(worker.holder.id) }));
+
     const areAllFailing = available.every(({ holder }) => health.isFailing(holder.id));
     this.#loads = available.map((worker) => {
       const { holder, options } = worker;
@@ -102,6 +104,7 @@ export class JobAssigner {
       hasRoom(load) &&
       load.running < capacityAfter(job, load) &&
       this.#mayReduceCapacity(load, job);
+
     for (const loads of choices) {
       const load = leastBusy(loads, fits);
       if (load === undefined) continue;
@@ -109,6 +112,7 @@ export class JobAssigner {
       add(load, job.offset);
       return undefined;
     }
+
     if (job.step === "bury") return "dead";
     if (!isSuspect(job)) {
       return this.#loads.some((load) => isLastAttempt(job, load)) ? "lastAttempt" : "retry";
@@ -126,6 +130,7 @@ export class JobAssigner {
       return [this.#loads.filter(({ worker }) => worker.options.deadLetters !== undefined)];
     }
     if (job.failures === 0) return [this.#loads];
+
     const hasFailed = ({ worker }: Candidate): boolean =>
       this.#health.hasFailed(worker.holder.id, job.offset);
     const mayBeBroken = (one: Candidate): boolean =>
@@ -133,6 +138,7 @@ export class JobAssigner {
       (isLastAttempt(job, one) && this.#health.isUnproven(one.worker, job.offset, this.#nowMs));
     const riskOf = (load: Candidate): number =>
       4 * Number(load.isThrottled) + 2 * Number(mayBeBroken(load)) + Number(hasFailed(load));
+
     const isTolerable = (load: Load): boolean => {
       const isLast = isLastAttempt(job, load);
       if (load.isThrottled && (isLast || hasFailed(load))) return false;
@@ -140,6 +146,7 @@ export class JobAssigner {
         dueMs + (isLast && mayBeBroken(load) ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS),
       );
     };
+
     const least = Math.min(...this.#loads.map(riskOf), ...this.#brieflyUnavailable.map(riskOf));
     return [
       this.#loads.filter((load) => riskOf(load) === least),

@@ -182,6 +182,7 @@ export class JobDispatcher {
     this.#awaitedIndex ??= log.tail.last.index;
     if (state.appliedIndex < this.#awaitedIndex) return this.#wakeAfter(REFUSED_PAUSE_MS);
     if (state.queues.get(this.#queue.id) === undefined) return this.end(deletedQueue(this.#name));
+
     const nowMs = clock.nowMs();
     // Give the workers that got jobs from an earlier leader time to reconnect. Their leases start
     // only now, because this leader had to apply all earlier entries to learn which workers have
@@ -189,13 +190,16 @@ export class JobDispatcher {
     if (!this.#hasBegun) this.pool.awaitHolders(nowMs);
     this.#hasBegun = true;
     const leaseLookMs = this.pool.checkLeases(nowMs);
+
     const moment = { nowMs, logMs: this.#logMs };
     this.#followJobs(moment);
     this.#followSource();
+
     this.pool.answer(this.#committed);
     this.#committed = NO_OUTCOMES;
     if (this.#records !== undefined) this.pool.deliver(this.#records, this.#schedule, nowMs);
     this.pool.dismiss();
+
     const command = this.#commands.shift();
     if (command === undefined) this.#runRound(moment, leaseLookMs);
     else this.#continueCommand(command);
@@ -232,11 +236,13 @@ export class JobDispatcher {
       sinceMs: (job) => this.pool.sinceMs(job),
       seal: (text) => this.#texts.seal(text),
     });
+
     if (deal === undefined && results.length === 0) {
       return this.#wakeAfter(
         Math.min(dueMs, leaseLookMs, spaceLookMs, this.#schedule.nextLookMs(moment)) - nowMs,
       );
     }
+
     this.pool.served(deal?.give ?? [], nowMs);
     this.#commit(results, deal, (error) => {
       if (error !== undefined) return;
@@ -272,16 +278,19 @@ export class JobDispatcher {
   ): void {
     this.#isBusy = true;
     this.#schedule.expect(changedJobs(results, control));
+
     const settle: AppendCallback = (result) => {
       const error = result instanceof LogError ? result : undefined;
       settled(error);
       if (this.#hasEnded) return;
       if (error === undefined) return this.#continue();
+
       this.#awaitedIndex = undefined;
       this.#cancelTimer?.();
       const pauseMs = error.retryAfterMs ?? REFUSED_PAUSE_MS;
       this.#cancelTimer = this.#context.scheduler.after(pauseMs, () => this.#continue());
     };
+
     // The last entry reports the outcome.
     const last = control === undefined ? results.length - 1 : undefined;
     const group = results.map((batch, at) =>
@@ -304,6 +313,7 @@ export class JobDispatcher {
     if (this.#reader === undefined || this.pool.connected().length === 0) {
       return this.#stopReading();
     }
+
     const { jobs, limits } = this.#context.budgets;
     jobs.caching.add(this);
     const records: JobRecords =
@@ -315,6 +325,7 @@ export class JobDispatcher {
         stalled: (error) => this.#ports.stalled(error, () => records.retry()),
       });
     this.#records = records;
+
     try {
       this.#records.follow();
     } catch (thrown) {

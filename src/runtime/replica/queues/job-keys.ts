@@ -77,6 +77,7 @@ export class JobKeys {
     if (!this.#queue.definition.byKey) return NO_KEY;
     const hash = key === undefined ? NO_KEY : this.#hash(key);
     if (!this.#isInRow(this.#queue.jobs.get(offset))) this.#hashes.set(offset, hash);
+
     if (
       key !== undefined &&
       this.#keyPrefixes.size < MAX_DETAILED_JOBS &&

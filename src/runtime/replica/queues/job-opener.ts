@@ -44,10 +44,12 @@ export class JobOpener {
       const keyHash = schedule.keys.note(this.#record);
       const runAt = runAtIn(this.#record, clusterVersion, logMs);
       const isDue = typeof runAt === "number" && runAt <= logMs;
+
       this.#record = this.#ahead.next().value;
       this.#open.push(offset);
       this.#keyHashes.push(keyHash);
       this.#runAt.push(isDue ? 0 : runAt);
+
       if (this.#takeKey(keyHash) && isDue) return offset;
       this.#waiting++;
     }

@@ -56,16 +56,19 @@ export class JobPicker {
   pick(opener: JobOpener): void {
     const { schedule } = this.#input;
     while (!this.#assigner.isFull) if (!this.#dealFrom("dead")) break;
+
     // First assign the jobs that are suspected of crashing workers. Such a job may only go to a
     // worker that runs few other jobs, and there would be no such worker once the ordinary jobs are
     // assigned.
     while (this.#mayStart) if (!this.#dealFrom("suspect")) break;
+
     while (this.#mayStart) {
       if (schedule.dealtSinceNewJob >= OPEN_JOBS_PER_NEW_JOB && this.#dealNew(opener)) continue;
       if (this.#dealFrom("lastAttempt") || this.#dealFrom("retry") || this.#dealFrom("any")) {
         schedule.dealtSinceNewJob++;
       } else if (!this.#mayStart || this.#jobsLeftToExamine === 0 || !this.#dealNew(opener)) break;
     }
+
     for (const { due, lane } of this.#passedOver) schedule.lanes[lane].push(due);
   }
 
@@ -98,6 +101,7 @@ export class JobPicker {
       if (due === undefined) break;
       const job = this.#validJob(due, lane);
       const waitsIn = job && this.#offer(job, due);
+
       if (waitsIn === lane) this.#misses.set(lane, (this.#misses.get(lane) ?? 0) + 1);
       else this.#jobsLeftToExamine--;
       if (waitsIn !== undefined) this.#passedOver.push({ lane: waitsIn, due });

@@ -104,6 +104,7 @@ export class JobRecords implements KnownRecords {
   follow(): void {
     const { jobs, next } = this.#queue;
     this.readTo = Math.max(this.readTo, next);
+
     for (const offset of this.#ahead.offsets()) {
       if (offset >= next) break;
       const record = this.#ahead.take(offset) as LogRecord;
@@ -113,7 +114,9 @@ export class JobRecords implements KnownRecords {
         this.#open.add(record);
       }
     }
+
     for (const offset of this.compacted) if (!jobs.has(offset)) this.compacted.delete(offset);
+
     // This comes last, because it may throw. A record left in the buffer would become a job again.
     this.logStartOffset = this.#reader().logStartOffset;
   }
@@ -148,11 +151,13 @@ export class JobRecords implements KnownRecords {
     if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset) {
       this.#aheadLoop.run(this.#readAhead());
     }
+
     if (!this.#openLoop.isIdle) return;
     const needed = [...new Set([...wanted, ...schedule.unknownKeys(KEYS_AT_ONCE)])];
     const offsets = needed.length > 0 ? needed : schedule.keys.takeKeysToRead(KEYS_AT_ONCE);
     const missing = offsets.filter((offset) => !this.isGone(offset));
     if (missing.length === 0) return;
+
     // The jobs after an unreadable one come first, so that it cannot hold them back.
     const turnOf = (offset: number): number => Number(offset <= this.#stuckAt);
     missing.sort((one, other) => turnOf(one) - turnOf(other) || one - other);
@@ -207,6 +212,7 @@ export class JobRecords implements KnownRecords {
     const found = new KeptRecords(this.#open.maxBytes);
     let [start, end] = [0, 0];
     let byOffset = new Map<number, LogRecord>();
+
     try {
       for (const offset of missing) {
         if (found.isFull) break;
@@ -218,11 +224,13 @@ export class JobRecords implements KnownRecords {
           [start, end] = [offset, read.end];
           if (wanted.has(offset)) this.#cacheWaitingJobs(byOffset.values(), found);
         }
+
         const record = byOffset.get(offset);
         if (record === undefined) this.compacted.add(offset);
         else if (this.#queue.jobs.has(offset)) keys.note(record);
         if (record !== undefined && wanted.has(offset)) found.add(copyOf(record));
       }
+
       this.#stuckAt = Number.NEGATIVE_INFINITY;
     } finally {
       for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
@@ -386,6 +394,7 @@ export async function readPage(
     const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = Math.max(nextOffset, baseOffset + recordCount);
     if (end > from) return { frames, end };
+
     // A read may return only entries without records. The next read continues after those entries.
     if (run.last.index <= passedIndex) {
       throw new LogError("UNAVAILABLE", `offset ${from} cannot be read yet`);

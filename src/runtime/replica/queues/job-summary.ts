@@ -39,6 +39,7 @@ function surveyOf({ jobs }: Queue, nowMs: number): JobSummary {
   // The set of delayed keys is needed only to check a job that is ready to run, and often there is
   // no such job. So the keys first go into this cheaper array, and into the set only on demand.
   const pendingKeys: number[] = [];
+
   for (const job of jobs.values()) {
     if (stateOf(job) !== "waiting") continue;
     if (isDelayed(job, nowMs)) {
@@ -46,9 +47,11 @@ function surveyOf({ jobs }: Queue, nowMs: number): JobSummary {
       if (job.keyHash > NO_KEY) pendingKeys.push(job.keyHash);
       continue;
     }
+
     while (pendingKeys.length > 0) delayedKeys.add(pendingKeys.pop() as number);
     if (delayedKeys.has(job.keyHash)) delayed++;
     else oldestDueMs = Math.min(oldestDueMs ?? nowMs, job.sinceMs + job.delayMs);
   }
+
   return { delayed, oldestDueMs };
 }

@@ -39,15 +39,18 @@ export class JobsByKey {
   advance(keyHash: number, isOpen: IsOpen): boolean {
     const first = this.#firsts.get(keyHash);
     if (first === undefined || isOpen(first)) return false;
+
     const list = this.#lists.get(keyHash) ?? { offsets: [first], first: 0 };
     const closed = firstOpen(list, isOpen) - list.first;
     list.first += closed;
     this.size -= closed;
+
     const next = list.offsets[list.first];
     if (next === undefined) {
       this.#firsts.delete(keyHash);
       this.#lists.delete(keyHash);
     } else this.#firsts.set(keyHash, next);
+
     if (2 * list.first > list.offsets.length) {
       list.offsets = list.offsets.slice(list.first);
       list.first = 0;

@@ -160,11 +160,13 @@ export class JoinedWorker {
       this.#outcomeBytes -= bytesOf(outcome);
       return false;
     });
+
     for (const { id, isEarlier } of this.delivered.values()) {
       if (this.held(queue, id) !== undefined) continue;
       this.delivered.delete(id.offset);
       (isEarlier === true && !queue.jobs.has(id.offset) ? closed : taken).push(id);
     }
+
     if (closed.length + taken.length === 0) return;
     this.stream?.answer(closed, taken);
     if (this.#outcomeBytes < this.#maxOutcomeBytes) this.stream?.resume();

@@ -42,6 +42,7 @@ function difference(
     return queue.source === undefined ? "has no source" : "reads another source";
   }
   if (wanted.byKey !== queue.byKey) return queue.byKey ? "is ordered by key" : "has no order";
+
   const { window = queue.window } = wanted;
   if (wanted.id !== undefined) return undefined;
   // The worker's `window` (the limit of unfinished jobs) must equal the queue's current window. Two
@@ -60,6 +61,7 @@ export function noRoom(name: string, window: number, table: QueueTable): LogErro
       hint: unused,
     });
   }
+
   const message =
     `the queue "${name}" does not fit: its window is ${window}, and the other queues ` +
     `leave ${table.room()} of the log's ${MAX_OPEN_JOBS} open jobs`;

@@ -69,9 +69,11 @@ export class Queues implements QueuesApi {
     if (id !== undefined && known?.id !== id) {
       throw known === undefined ? deletedQueue(name) : replacedQueue(name);
     }
+
     const queue = known ?? (await this.#create(wanted, worker));
     const mismatch = optionsMismatch(wanted, queue);
     if (mismatch !== undefined) throw mismatch;
+
     const dispatcher = this.#dispatcherOf(queue);
     dispatcher.readFrom(wanted.reader);
     return dispatcher.pool.join(worker);
@@ -182,12 +184,15 @@ export class Queues implements QueuesApi {
     const { byKey, name, source } = wanted;
     const { state } = this.#context;
     requireFeature(this.#context, "queues");
+
     const isLarge = state.clusterVersion >= SINCE_VERSION.largeQueues;
     const window = wanted.window ?? (isLarge ? DEFAULT_QUEUE_WINDOW : SMALL_QUEUE_WINDOW);
     if (window > MAX_OPEN_JOBS) requireFeature(this.#context, "largeQueues");
+
     const { skipTrimmed } = worker.options;
     const offsets = await wanted.reader().offsets("linearizable");
     const offset = firstOffset(wanted, offsets, skipTrimmed);
+
     const hash = hashOf(name);
     // This check may be outdated when the new entry is applied: another worker may have created the
     // same queue, or the log may have reached its limits for queues. The entry is then ignored.
@@ -203,6 +208,7 @@ export class Queues implements QueuesApi {
       });
       if (result instanceof LogError) throw result;
     }
+
     const created = state.queues.find(hash);
     if (created === undefined) throw noRoom(name, window, state.queues);
     return created;
@@ -229,8 +235,10 @@ export class Queues implements QueuesApi {
   async #stalled({ id }: Queue, error: LogError, retry: () => Promise<void>): Promise<void> {
     const { scheduler, state, tracer } = this.#context;
     if (this.#stalls.has(id)) return;
+
     tracer.trace("queue.stalled", { reason: error.message });
     this.#stalls.set(id, error);
+
     const { signal } = this.#stopping;
     while (!signal.aborted && state.queues.get(id) !== undefined) {
       try {
@@ -245,6 +253,7 @@ export class Queues implements QueuesApi {
         this.#context.unexpected(thrown);
       }
     }
+
     this.#stalls.delete(id);
   }
 
@@ -257,6 +266,7 @@ export class Queues implements QueuesApi {
     const present = (dispatcher?.pool.connected() ?? []).filter(({ isLost }) => !isLost);
     const sourceSurvey = this.#leads ? this.#sources.forQueue(queue) : undefined;
     let survey: JobSummary | undefined;
+
     return {
       queue,
       name: texts.open(queue.definition.name),
@@ -298,6 +308,7 @@ function firstOffset(
 ): number {
   if (first === undefined || (skipTrimmed && first < logStartOffset)) return logStartOffset;
   if (first >= logStartOffset && first <= highWatermark) return first;
+
   const code = first < logStartOffset ? "OFFSET_TRIMMED" : "OFFSET_BEYOND_END";
   throw new LogError(code, `the queue "${name}" cannot begin at offset ${first}`, {
     logStartOffset,

@@ -87,6 +87,7 @@ class RoundPlanner {
     const { health, nowMs, records, workers } = this.#input;
     // Record the outcomes first, so that no job is taken from a worker that has finished it.
     const upToDate = workers.filter((worker) => this.#takeOutcomes(worker));
+
     const held = jobsByWorker(this.#queue);
     const jobsOf = ({ holder }: JoinedWorker): OpenJob[] =>
       (held.get(holder.id) ?? []).filter((job) => !this.#isChanged(job));
@@ -96,10 +97,12 @@ class RoundPlanner {
         jobsOf(worker).filter(({ offset }) => !this.#unstored.has(offset)),
       );
     }
+
     const runningOn = (worker: JoinedWorker): OpenJob[] =>
       jobsOf(worker).filter((job) => this.#usesCapacity(job, worker));
     const assigner = new JobAssigner(workers, runningOn, health, nowMs);
     if (records !== undefined && !this.#queue.stopped) this.#dealFrom(records, assigner);
+
     const outcomes = this.#outcomes;
     return { results: this.#results, deal: this.#deal(assigner), outcomes, dueMs: this.#dueMs };
   }
@@ -113,6 +116,7 @@ class RoundPlanner {
         this.#unstored.add(job.offset);
         continue;
       }
+
       if (this.#outcomeBytes >= this.#input.roundBytes) return false;
       this.#outcomeBytes += bytesOf(outcome);
       this.#record(outcome, job, worker);
@@ -135,6 +139,7 @@ class RoundPlanner {
     this.#outcomes.add(outcome);
     if (error !== undefined) return this.#fail(job, this.#input.seal(error), worker, outcome);
     if (job.step === "bury") return this.#bury(job, outcome, worker);
+
     this.#input.health.finished(worker.holder.id, job);
     if (results === undefined) this.#closeAs("finished", job);
     else {
@@ -180,11 +185,13 @@ class RoundPlanner {
     const { delivered, holder, isLost, options } = worker;
     let running = jobs.filter(({ offset }) => delivered.has(offset)).length;
     const ranAlone = running === 1;
+
     for (const job of jobs) {
       const delivery = delivered.get(job.offset);
       // A single job that is left over would look to the next round as if it had run alone.
       const isLast = isLost && delivery !== undefined && running === 1;
       if (this.#takenBack >= roundJobs && !isLast) continue;
+
       if (delivery === undefined) {
         const isStuck = worker.isStuck(this.#input.sinceMs(job));
         if (isLost || isStuck || records?.isGone(job.offset) === true) {
@@ -192,6 +199,7 @@ class RoundPlanner {
         }
       } else if (isLost) this.#release(afterCrash(job, holder, ranAlone));
       else if (worker.isOverdue(delivery)) this.#fail(job, timedOut(options.jobTimeoutMs), worker);
+
       if (!this.#released.has(job.offset)) continue;
       this.#takenBack++;
       if (delivery !== undefined) running--;
@@ -202,15 +210,18 @@ class RoundPlanner {
     const input = this.#input;
     const { logStartOffset } = records;
     if (input.schedule.trimmed(logStartOffset) > 0) return this.#skipTrimmed(logStartOffset);
+
     for (const offset of records.compacted) {
       const job = this.#queue.jobs.get(offset);
       if (job !== undefined && job.holder === undefined) this.#closeAs("compacted", job);
     }
     if (this.#queue.definition.byKey) this.#scheduleSuccessors();
+
     const opener = new JobOpener(input, records, this.#closed);
     const picker = new JobPicker(input, assigner, this.#closed);
     picker.pick(opener);
     for (const job of picker.deadJobsToPark) this.#release({ ...unchanged(job), step: "park" });
+
     this.#opening = opener.opening;
     this.#nextStartMs = picker.pace.nextStartMs;
     this.#dueMs = picker.nextLookMs;
@@ -246,6 +257,7 @@ class RoundPlanner {
     const release = [...this.#released.values()];
     const changes = Object.keys(this.#close).length + release.length + give.length;
     if (changes === 0 && this.#opening.next === next) return undefined;
+
     const letters = [...this.#letterEnds].map(([log, end]) => ({ log, end }));
     const closed = { close: this.#close, ...(letters.length > 0 && { letters }) };
     return {

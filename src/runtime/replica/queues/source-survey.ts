@@ -85,10 +85,12 @@ export class SourceSurveys {
     const known = this.#caches.get(queue);
     const cache: SurveyCache = known?.keptMs === keptMs ? known : { keptMs, ranges: [] };
     this.#caches.set(queue, cache);
+
     const { next } = queue;
     const unopenedDueMs = await this.#earliestDue(source.reader, next, cache);
     const unopened = cache.ranges.reduce((sum, range) => sum + range.expiring, 0);
     const expiring = (): number => unopened + this.#expiringOpenJobs(queue, source, cache);
+
     cache.latest = {
       survey: { unopenedDueMs, expiring },
       next,
@@ -113,6 +115,7 @@ export class SourceSurveys {
     // would create many tiny ranges.
     if (highWatermark !== cache.highWatermark) known.pop();
     cache.highWatermark = highWatermark;
+
     const ranges: RangeSummary[] = [];
     cache.ranges = ranges;
     let dueMs = Number.POSITIVE_INFINITY;
@@ -120,15 +123,18 @@ export class SourceSurveys {
     // cannot start earlier, because timestamps ascend and no job starts before its timestamp.
     while (from < highWatermark && (ranges.at(-1)?.lastTimestamp ?? -1) < dueMs) {
       if (ranges.length === MAX_RANGES) return undefined;
+
       let range = known[0]?.from === from ? known.shift() : undefined;
       if (range === undefined) {
         if (ranges.length > 0) await sleep(this.#context.scheduler, 0, this.#signal);
         range = await this.#read(reader, from, known[0]?.from ?? highWatermark, cache.keptMs);
       }
+
       ranges.push(range);
       dueMs = Math.min(dueMs, range.dueMs);
       from = range.end;
     }
+
     return dueMs;
   }
 
@@ -137,6 +143,7 @@ export class SourceSurveys {
       readPage(reader, from, RANGE_BYTES, this.#signal),
     );
     const end = Math.min(page.end, to);
+
     let dueMs = Number.POSITIVE_INFINITY;
     let lastTimestamp = 0;
     let expiring = 0;
@@ -148,6 +155,7 @@ export class SourceSurveys {
       dueMs = Math.min(dueMs, lastTimestamp + delayMs);
       if (delayMs > keptMs) expiring++;
     }
+
     return { from, end, lastTimestamp, dueMs, expiring };
   }
 
@@ -177,10 +185,12 @@ function countExpiring({ jobs }: Queue, source: SourceLog, keptMs: number, nowMs
   for (const job of jobs.values()) {
     if (!isDelayed(job, nowMs)) continue;
     while ((segments[at]?.nextOffset ?? Number.POSITIVE_INFINITY) <= job.offset) at++;
+
     // A job does not store its record's timestamp. The record is no newer than `job.sinceMs` or
     // than the end of its segment, so use the earlier of these two times.
     const appendedMs = Math.min(job.sinceMs, segments[at]?.lastTimestamp ?? job.sinceMs);
     if (job.sinceMs + job.delayMs > appendedMs + keptMs) count++;
   }
+
   return count;
 }

@@ -26,14 +26,17 @@ export class SpaceWait {
   look(workers: readonly JoinedWorker[], nowMs: number): number {
     const lack = lackOfSpace(this.#context, "ordinary");
     if (lack === undefined && !this.refusesRecords) return Number.POSITIVE_INFINITY;
+
     this.refusesRecords = lack !== undefined;
     if (lack === undefined) this.#waiting.clear();
     const what = this.#whatWaits();
     this.reason = lack && what && `${what}, because ${lack.message}`;
+
     for (const worker of workers) {
       worker.endTimeLimits();
       worker.stream?.waitsForSpace(this.reason);
     }
+
     return workers.length > 0 || what !== undefined
       ? nowMs + LOOK_EVERY_MS
       : Number.POSITIVE_INFINITY;

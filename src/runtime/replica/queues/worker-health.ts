@@ -86,6 +86,7 @@ export class WorkerHealth {
     for (const other of this.#streaks.values()) {
       other.firstSuccessMs = Math.min(other.firstSuccessMs, sinceMs);
     }
+
     const streak = this.#streakOf(offset);
     if (streak === undefined) return;
     this.#failedIn.delete(offset);
@@ -125,6 +126,7 @@ export class WorkerHealth {
     ) {
       return false;
     }
+
     const [oldest] = delivered.values();
     const isBusy =
       oldest !== undefined && (oldest.isEarlier ?? nowMs - oldest.sinceMs >= QUICK_FAILURE_MS);

@@ -79,6 +79,7 @@ export class WorkerPool {
     if (!this.#workers.has(id) && this.connected().length >= MAX_QUEUE_WORKERS) {
       throw tooManyWorkers(this.#name);
     }
+
     let worker: JoinedWorker | undefined;
     return {
       queueId: this.#queue.id,
@@ -86,6 +87,7 @@ export class WorkerPool {
       term: this.#context.leader.term,
       heard: (outcomes, stops) => {
         if (this.#endedBy !== undefined) return stream.end(this.#endedBy);
+
         const isNews = worker === undefined || worker.isLost || outcomes.length > 0 || stops;
         worker ??= this.#connect(id, joining);
         worker.heard(outcomes, clock.nowMs());
@@ -109,6 +111,7 @@ export class WorkerPool {
     const nowMs = this.#context.clock.nowMs();
     const before = this.#workers.get(id);
     before?.stream?.end(REPLACED);
+
     const { outcomeBytes } = this.#context.budgets.limits;
     const worker = new JoinedWorker(
       id,
@@ -151,16 +154,19 @@ export class WorkerPool {
     for (const job of this.#queue.jobs.held.values()) {
       const { delivered, isLost, stream } = (job.holder && this.#workers.get(job.holder.id)) ?? {};
       if (delivered?.has(job.offset) !== false || isLost || stream?.isCongested !== false) continue;
+
       const record = records.take(job.offset);
       if (record === undefined) {
         unread.push(job.offset);
         continue;
       }
+
       const id = idOf(job);
       delivered.set(job.offset, { id, sinceMs: nowMs });
       this.#failpoint("job.dealt", id);
       stream.send({ id, record, lastError: this.#texts.show(job.error ?? "") });
     }
+
     records.read(unread, schedule);
     const obstacle = this.#obstacle(records.logStartOffset, schedule);
     if (obstacle !== undefined) this.stopAll(obstacle);
@@ -197,6 +203,7 @@ export class WorkerPool {
   dismiss(): void {
     const leaving = this.all().filter(({ stopping, stream }) => stopping ?? stream === undefined);
     if (leaving.length === 0) return;
+
     const held = jobsByWorker(this.#queue);
     for (const { delivered, holder, stopping, stream } of leaving) {
       // If the worker is being stopped because of an error, wait only for the jobs that were
@@ -204,6 +211,7 @@ export class WorkerPool {
       // be unreadable.
       const isDone = stopping?.reason === undefined ? !held.has(holder.id) : delivered.size === 0;
       if (isDone) stream?.end(stopping?.reason);
+
       if (held.has(holder.id)) continue;
       this.#workers.delete(holder.id);
       this.health.forget(holder.id);

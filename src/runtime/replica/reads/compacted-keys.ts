@@ -205,6 +205,7 @@ export class CompactedKeys implements CompactedKeysApi {
         throw thrown;
       }
     }
+
     if (!this.#isAwaited) return;
     this.#isAwaited = false;
     this.#caughtUp();
@@ -216,12 +217,15 @@ export class CompactedKeys implements CompactedKeysApi {
     const { run, nextOffset } = await this.#reader.read(from, READ_BYTES, "local");
     // The index was released or rebuilt during the read, because the settings changed.
     if (records !== this.#records || this.#isStopped) return;
+
     const compaction = compactionOf(compacted);
     if (compaction !== this.#compaction && from < compacted.upTo.nextOffset) return this.#begin();
     this.#compaction = compaction;
+
     if (!addRecords(records, this.#ordered, run)) return this.#giveUp("own");
     this.#position = nextOffset;
     this.#waiters.advance(nextOffset);
+
     this.#budgets.orderedBytes.report(this.#ofOrder, this.#ordered?.bytes ?? 0);
     this.#budgets.keys.report(this.#ofKeys, records.size);
   }
@@ -302,5 +306,6 @@ function addRecords(
     }
     at = end;
   }
+
   return true;
 }

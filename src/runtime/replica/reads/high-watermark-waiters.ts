@@ -35,12 +35,14 @@ export class HighWatermarkWaiters {
     if (this.#highWatermark > beyond) return Promise.resolve();
     const { isPatient = false, signal } = options;
     if (signal?.aborted === true) return Promise.reject(LogError.from(signal.reason));
+
     return new Promise((resolve, reject) => {
       const onAbort = () => waiter.reject(LogError.from(signal?.reason));
       const end = () => {
         this.#waiters.delete(waiter);
         signal?.removeEventListener("abort", onAbort);
       };
+
       const waiter: Waiter = {
         beyond,
         isPatient,
@@ -53,6 +55,7 @@ export class HighWatermarkWaiters {
           reject(error);
         },
       };
+
       signal?.addEventListener("abort", onAbort);
       this.#waiters.add(waiter);
     });
@@ -95,10 +98,12 @@ export async function awaitHighWatermark(
   late: (bound: Offset) => LogError = behind,
 ): Promise<void> {
   if (minHighWatermark === 0 || waiters.hasReached(minHighWatermark)) return;
+
   const ending = new AbortController();
   const follow = () => ending.abort(signal?.reason);
   signal?.addEventListener("abort", follow, { once: true });
   const cancel = scheduler.after(LONGEST_WAIT_MS, () => ending.abort(late(minHighWatermark)));
+
   try {
     await waiters.wait(Offset(minHighWatermark - 1), { signal: ending.signal });
   } finally {

@@ -61,12 +61,15 @@ export class LogReader {
     this.gate.refusal = undefined;
     this.gate.applied(this.#context.state.appliedIndex);
     this.#readable ||= ownTerm;
+
     // A reader that is woken now will most likely wait again.
     if (this.#readersWait && this.#waiters.areAllPatient && !this.#awaitsCommit) {
       this.#reportReaders(false);
     }
+
     const { highWatermark, logStartOffset } = this.#context.state;
     this.#waiters.advance(highWatermark);
+
     if (logStartOffset === this.#trimmedTo) return;
     this.#trimmedTo = logStartOffset;
     for (const listener of this.#trimListeners) listener();
@@ -151,9 +154,11 @@ export class LogReader {
         hint: `the next record will get offset ${this.#context.state.highWatermark}`,
       });
     }
+
     const location = await this.locate(wanted, trail);
     const { index, baseOffset, recordCount } = location;
     await this.#source.readLocated(index, trail).catch(lostAsCorrupt);
+
     const offset = Offset(Math.max(wanted, baseOffset));
     if (offset > wanted) trail.note("record", `compaction removed offset ${wanted}`);
     const place = `record ${offset - baseOffset + 1} of ${recordCount}`;
@@ -210,6 +215,7 @@ export class LogReader {
           : await this.#readUnlessTrimmed(from, maxBytes, appliedIndex);
       // A trim may meanwhile have deleted records before those that were read.
       this.#checkRange(from, isPinned);
+
       const { compactedTo } = this.#source;
       const { logStartOffset } = this;
       const { compacted, encryption, state } = this.#context;
@@ -219,6 +225,7 @@ export class LogReader {
         state.encryptionKeys.length === 0 &&
         compacted.segments().every(({ keyId }) => keyId === undefined);
       const run = isPlain ? found.run : await this.#decrypter.decrypt(found.run);
+
       const { nextOffset, deletionsDroppedTo = Offset(0) } = found;
       return { run, nextOffset, compactedTo, deletionsDroppedTo, logStartOffset, highWatermark };
     });
@@ -306,6 +313,7 @@ export class LogReader {
         { logStartOffset, hint: `read from ${logStartOffset} on` },
       );
     }
+
     if (from > highWatermark) {
       throw new LogError("OFFSET_BEYOND_END", `offset ${from} is past the end ${highWatermark}`, {
         logStartOffset,
@@ -317,18 +325,21 @@ export class LogReader {
   async #pass(consistency: Consistency, options: ReadOptions): Promise<void> {
     const { signal } = options;
     if (signal?.aborted === true) throw LogError.from(signal.reason);
+
     const { lostEntry } = this.#context.leader;
     if (lostEntry !== undefined) {
       // Only a leader that was ready when it found the lost entry still knows where the log ends.
       const mayServe = consistency === "local" ? this.#readable : this.#context.core.status().ready;
       if (!mayServe) throw lostEntry;
     }
+
     if (consistency === "linearizable") await this.gate.pass();
     else if (!this.#readable) {
       throw new LogError("UNAVAILABLE", "this node has not learned yet what is committed", {
         hint: "it needs to hear from a leader; try again or ask another node",
       });
     }
+
     const { scheduler, state } = this.#context;
     if ((options.minHighWatermark ?? 0) > state.highWatermark) this.#reportReaders(true);
     await awaitHighWatermark(this.#waiters, scheduler, options);

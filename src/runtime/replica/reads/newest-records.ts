@@ -25,6 +25,7 @@ export class KeyHash {
     let v1 = this.#k1;
     let v2 = 0x6c796765 ^ this.#k0;
     let v3 = 0x74656462 ^ this.#k1;
+
     // There is one round for each word of the key, and three for each word of the result.
     for (let round = 0; round < wordCount + 9; round++) {
       const at = 4 * round;
@@ -40,6 +41,7 @@ export class KeyHash {
         word = length << 24;
         for (let i = at; i < length; i++) word |= (key[i] as number) << (8 * (i - at));
       }
+
       v3 ^= word;
       v0 = (v0 + v1) | 0;
       v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0;
@@ -52,6 +54,7 @@ export class KeyHash {
       v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2;
       v2 = (v2 << 16) | (v2 >>> 16);
       v0 ^= word;
+
       const done = round - wordCount + 1;
       if (done > 0 && done % 3 === 0) this.words[done / 3 - 1] = v1 ^ v3;
     }
@@ -105,6 +108,7 @@ export class NewestRecords {
     const number = (words[0] as number) % TABLES;
     let table = this.#tables[number] as Uint32Array;
     let slot = slotOf(table, words);
+
     const isNew = isFree(table, slot);
     if (isNew) {
       const isCrowded = 4 * (this.#used[number] as number) + 4 > 3 * (table.length / SLOT_WORDS);
@@ -113,10 +117,12 @@ export class NewestRecords {
         slot = slotOf(table, words);
       }
       if (this.#size >= this.#maxKeys) return "refused";
+
       table.set(words, slot);
       this.#size++;
       (this.#used[number] as number)++;
     }
+
     const high = Math.floor((offset + 1) / TWO_32);
     table[slot + 3] = offset + 1;
     table[slot + 4] = isTombstone ? high + TOMBSTONE_BIT : high;
@@ -138,6 +144,7 @@ export class NewestRecords {
     for (let slot = 0; slot < old.length; slot += SLOT_WORDS) {
       if (!isFree(old, slot) && this.#isNeeded(recordIn(old, slot))) kept.push(slot);
     }
+
     let slots = FIRST_SLOTS;
     while (slots < 2 * kept.length) slots *= 2;
     const table = new Uint32Array(slots * SLOT_WORDS);
@@ -145,6 +152,7 @@ export class NewestRecords {
       const words = old.subarray(slot, slot + SLOT_WORDS);
       table.set(words, slotOf(table, words));
     }
+
     this.#size -= (this.#used[number] as number) - kept.length;
     this.#used[number] = kept.length;
     this.#tables[number] = table;

@@ -115,6 +115,7 @@ export class OrderedKeys {
       .sort()
       .filter((name, i, all) => name !== all[i - 1]);
     this.#size -= keys.length - names.length;
+
     const [first = [], ...others] = halfPages(names);
     const pages = others.map((part) => pageOf(part[0] as string, part));
     this.#replace(at, old.length, [pageOf((old[0] as Page).low, first), ...pages]);

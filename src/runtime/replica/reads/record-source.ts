@@ -79,12 +79,14 @@ export class RecordSource {
   async #readRun(from: Offset, maxBytes: number, upTo: LogIndex): Promise<SourcedRun> {
     const part = this.#partWith(from);
     if (part === "compacted") return this.#intactPrefix(() => this.#compacted.read(from, maxBytes));
+
     const next = this.#remoteContinuation(from);
     if (next !== undefined || part === "remote") {
       const found = await this.#remote.read(from, maxBytes, next);
       this.#remember(found.nextOffset, LogIndex(found.run.last.index + 1));
       return found;
     }
+
     const run = await this.#readLog(from, maxBytes, upTo);
     const nextOffset = await this.#log.offsetAfter(run.last.index);
     // The entry left the log meanwhile, so only the compacted log knows where it ended.
@@ -149,6 +151,7 @@ export class RecordSource {
     const part = this.#partWith(offset);
     if (part === "remote") return this.#remote.locate(offset, trail);
     if (part === "local") return this.#log.locate(offset, trail);
+
     const { logStartOffset } = this.#log;
     const found = await this.#intactPrefix(() => this.#compacted.locate(offset, trail));
     if (found !== undefined) return found;
@@ -224,11 +227,13 @@ export class RecordSource {
     const { start } = log;
     const prefix = this.#usableCompacted;
     const remote = this.#usesRemote && prefix === undefined ? this.#remote : undefined;
+
     const older = prefix?.segments() ?? remote?.segments() ?? [];
     const inPrefix = older.filter(({ baseOffset }) => baseOffset < log.logStartOffset);
     const inLog = log.segments().filter(({ firstIndex, lastIndex }) => firstIndex <= lastIndex);
     const segment = segmentAtTime([...inPrefix, ...inLog], periods, timestamp, nowMs);
     if (segment === undefined) return undefined;
+
     trail?.note(
       "segment",
       `each segment's last time is in memory; ${segment.file} is the first that is not older: ` +
@@ -236,6 +241,7 @@ export class RecordSource {
     );
     // A better match may be in an older segment that this node does not know about yet.
     if (remote !== undefined && segment === inLog[0]) this.#needAllBefore(log.logStartOffset);
+
     if (prefix !== undefined && inPrefix.includes(segment)) {
       const { baseOffset } = segment;
       const found = await this.#intactPrefix(() => prefix.locateTime(timestamp, baseOffset, trail));
@@ -245,6 +251,7 @@ export class RecordSource {
       const found = await remote.locateTime(timestamp, segment.firstIndex, trail);
       if (found !== undefined) return found;
     }
+
     const located = await log.locateTime(timestamp, segment.firstIndex, trail);
     // The record may have moved from the log to the compacted log during the search.
     if (start !== log.start) return this.#searchTime(timestamp, nowMs, periods, trail);

@@ -26,6 +26,7 @@ export function segmentAtTime(
   for (const stretch of stretchesOf(segments, periods)) {
     const { from, to, sinceMs } = stretch;
     if (sinceMs > timestamp) continue;
+
     const last = segments[to - 1]?.lastTimestamp ?? 0;
     if (timestamp <= last) {
       return segments.slice(from, to).find((segment) => segment.lastTimestamp >= timestamp);
@@ -33,6 +34,7 @@ export function segmentAtTime(
     if (to === segments.length && timestamp <= nowMs) return undefined;
     missed ??= stretch;
   }
+
   return segments[missed?.to ?? 0];
 }
 
@@ -43,12 +45,14 @@ function* stretchesOf(
 ): Iterable<Stretch> {
   const periodOf = (segment: SegmentStatus) =>
     periods.findLastIndex(({ index }) => index <= segment.firstIndex);
+
   let to = segments.length;
   for (let at = to - 1; at >= 0; at--) {
     const [before, segment] = [segments[at - 1], segments[at]];
     if (before !== undefined && segment !== undefined && periodOf(before) === periodOf(segment)) {
       continue;
     }
+
     const period = segment && periods[periodOf(segment)];
     yield { from: at, to, sinceMs: period?.timestamp ?? segment?.firstTimestamp ?? 0 };
     to = at;

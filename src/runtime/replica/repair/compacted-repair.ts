@@ -71,16 +71,20 @@ export class CompactedRepair {
     const bytes = await fetchWhole(this.#transport, peer, { kind: "manifest" });
     const theirs = bytes && decodeManifest(bytes);
     if (theirs === undefined || typeof theirs === "string") return false;
+
     // If the manifest does not fit, one of the two nodes must catch up first. That is not a
     // refusal.
     this.isRefused = this.#fits(theirs);
     if (!this.isRefused) return false;
+
     const target = this.#repairedWith(theirs) ?? theirs;
     const corrupt = new Set(compacted.corruption.map(({ file }) => file)).size;
     const lacking = compacted.lacking(target);
     if (!(await this.#fetch(peer, lacking))) return false;
+
     await compacted.repair(target, this.#files.paths);
     await this.#files.discard();
+
     const sentBytes = bytesOf(lacking);
     tracer.trace("snapshot.mended", {
       from: peer,
@@ -118,6 +122,7 @@ export class CompactedRepair {
     const { compacted } = this.#context;
     const ours = compacted.manifest;
     if (ours === undefined) return undefined;
+
     const corrupt = new Set(compacted.lacking(ours));
     const files: CompactedFile[] = [];
     for (const file of ours.files) {
@@ -125,6 +130,7 @@ export class CompactedRepair {
       if (found === undefined) return undefined;
       files.push(found);
     }
+
     // The other node's files may lack the records below its log start.
     const logStartOffset = Math.min(theirs.logStartOffset, ours.nextOffset) as Offset;
     return { ...ours, logStartOffset, files };
@@ -137,6 +143,7 @@ export class CompactedRepair {
     if (wanted.length > 0 && (low || freeBytes < totalBytes)) {
       throw new LogError("STORAGE_FULL", `no room for ${totalBytes} bytes`);
     }
+
     const receiving = { peer, totalBytes, bytes: 0 };
     this.#receiving = receiving;
     try {
@@ -217,6 +224,7 @@ export async function fetchWhole(
   for (let at = 0; ; ) {
     const piece = await fetchPiece(transport, peer, file, at);
     if (piece === undefined || piece.totalBytes > MAX_CHECKPOINT_BYTES) return undefined;
+
     pieces.push(piece.bytes);
     at += piece.bytes.length;
     if (at === piece.totalBytes) return Buffer.concat(pieces);

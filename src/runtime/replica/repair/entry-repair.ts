@@ -96,13 +96,16 @@ export class EntryRepair {
       const entries = this.#nextEntries();
       await Promise.all(entries.map((entry) => this.#repair(entry)));
       if (this.#stopped) break;
+
       this.#reportFaulty();
       // The log may also have written back an entry that it had in memory.
       this.#applier.resume();
+
       if (log.faulty.length === 0) break;
       const isInVain = entries.every((entry) => log.faulty.includes(entry));
       if (isInVain && log.faulty.every((entry) => this.#askedIn.has(entry))) await this.#pause();
     }
+
     this.#running = false;
   }
 
@@ -132,6 +135,7 @@ export class EntryRepair {
     const known = members.peers.length > 0 ? members.peers : members.contacts;
     const peers = new Set([...known, leader.leaderId ?? nodeId]);
     peers.delete(nodeId);
+
     const { promise, resolve } = deferred<void>();
     const asked = [...peers].map(async (peer) => {
       const request = { index, term, chain };
@@ -143,6 +147,7 @@ export class EntryRepair {
     Promise.all(asked)
       .then((answers) => this.#noteSearch(entry, answers))
       .then(() => resolve(), fail);
+
     // Fetching from the remote store may take long, so the next round does not wait for it.
     this.#repairFromStore(entry).then((isRepaired) => isRepaired && resolve(), fail);
     return promise;
@@ -154,6 +159,7 @@ export class EntryRepair {
   ): Promise<void> {
     const { log, remote, unrepaired, validation } = this.#context;
     if (this.#stopped || !log.faulty.includes(entry)) return;
+
     const unanswered: string[] = [];
     const deniedBy: NodeId[] = [];
     for (const [peer, answer] of answers) {
@@ -164,10 +170,12 @@ export class EntryRepair {
         return unrepaired.searched(entry, undefined);
       }
     }
+
     if (answers.length === 0 && !validation.marks.isAlone) unanswered.push("the other members");
     if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry)) {
       unanswered.push(REMOTE_STORE);
     }
+
     const records = await log.locateEntry(entry.index).catch(unlessLogError);
     unrepaired.searched(entry, records && { unanswered, deniedBy, records });
   }
@@ -177,6 +185,7 @@ export class EntryRepair {
     const { log, remote } = this.#context;
     const { index } = entry;
     if (!remote.holdsEntry(index) || this.#fetching.has(index)) return false;
+
     this.#fetching.add(index);
     try {
       const { baseOffset } = (await log.locateEntry(index)) ?? {};
@@ -199,16 +208,19 @@ export class EntryRepair {
     const { core, log, tracer } = this.#context;
     const { index, term } = entry;
     if (this.#stopped || !log.faulty.some((one) => one.index === index)) return true;
+
     if (answer.kind === "dontHave") {
       const missing = { peer, term: answer.term, entry: { index, term } };
       this.#context.validation.marks.whenMarked(peer, answer.term, () =>
         core.post({ type: "entryMissing", ...missing }),
       );
     }
+
     if (answer.kind !== "have" || this.#writing.has(index)) return false;
     const frame = decodeFrame(answer.frame, 0, undefined);
     if (typeof frame === "string" || !isSameEntry(frame, entry)) return false;
     if (!(await this.#write(frame))) return false;
+
     tracer.trace("entry.repaired", { index, from: peer, file: entry.file });
     if (frame.header.type !== "data") {
       const { membership } = configurationIn(frame) ?? {};

@@ -112,6 +112,7 @@ export class FileRepair {
       }
       if (this.#stopped) return false;
     }
+
     this.#noteRefusals(refusals > 0 && refusals === members.peers.length);
     return false;
   }

@@ -102,6 +102,7 @@ export class UnrepairedCorruption {
       const records = await log.locateEntry(index);
       search = records && { unanswered: [], deniedBy: [], records };
     }
+
     if (entry && search) return errorOf(this.#describe(entry, search), cause);
     return new LogError("UNAVAILABLE", `entry ${index} is corrupt here and being repaired`, {
       hint: "try again, or read from another node",
@@ -162,6 +163,7 @@ export class UnrepairedCorruption {
     const path = `${this.#folder(LOG_DIRECTORY)}${file}`;
     const what = `entry ${index}${offsetsText(records)} is corrupt (${path}, byte ${position})`;
     const stopsLog = !this.#isCovered(entry);
+
     if (unanswered.length > 0) {
       return {
         what: `${what}, and there is no answer from ${joinNames(unanswered)}`,
@@ -178,6 +180,7 @@ export class UnrepairedCorruption {
         stopsLog,
       };
     }
+
     const fix = stopsLog
       ? "the log cannot go on: restore a backup, or end it before the entry with " +
         "`balsa rescue DIR`; either way the later records are lost"

@@ -69,12 +69,15 @@ export class FileServer {
   /** Reads a piece of a file. Undefined if this node lacks the file or knows that it is corrupt. */
   async piece(from: NodeId, { file, position }: PieceRequest): Promise<FilePiece | undefined> {
     if (this.#stopped) return undefined;
+
     try {
       if (file.kind === "checkpoint") {
         return await this.#checkpointPiece(file.index, position, from === BACKUP_READER);
       }
+
       const found = await this.#find(from, file, position);
       if (found === undefined) return undefined;
+
       const left = Math.max(0, found.bytes - position);
       const bytes = new Uint8Array(Math.min(left, SNAPSHOT_CHUNK_BYTES));
       const filled = bytes.length === 0 ? 0 : await found.read(bytes, position);
@@ -100,6 +103,7 @@ export class FileServer {
     const { fileSystem, log, options } = this.#context;
     const found = log.sealedSegment(firstIndex);
     if (this.#stopped) return undefined;
+
     try {
       if (found === undefined) return await this.#remotePiece(firstIndex, position);
       const path = join(join(options.dataDirectory, LOG_DIRECTORY), found.file);
@@ -134,6 +138,7 @@ export class FileServer {
     const kept = this.#checkpoints.get(key)?.bytes;
     const bytes = kept ?? (await this.#readCheckpoint(index, isBackup));
     if (bytes === undefined || this.#stopped) return undefined;
+
     this.#dropCheckpoint(key);
     const end = position + SNAPSHOT_CHUNK_BYTES;
     if (end < bytes.length) {
@@ -143,6 +148,7 @@ export class FileServer {
         this.#dropCheckpoint(older);
       }
     }
+
     return { totalBytes: bytes.length, bytes: bytes.subarray(position, end) };
   }
 
@@ -150,6 +156,7 @@ export class FileServer {
     const { compacted, directory, log, remote, state } = this.#context;
     const { checkpoints } = directory;
     if (checkpoints.list().some((one) => one.index === index)) return checkpoints.readFile(index);
+
     const stored = await remote.checkpointBefore(LogIndex(index + 1));
     if (isBackup) return stored;
 
@@ -186,6 +193,7 @@ export class FileServer {
     const session = this.#sessions.get(from);
     if (session === undefined) return undefined;
     this.#keep(from, session);
+
     const [manifest, ...files] = session.exported.files;
     return file.kind === "manifest"
       ? manifest

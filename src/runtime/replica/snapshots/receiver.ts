@@ -124,6 +124,7 @@ export class SnapshotReceiver {
    */
   async offered(from: NodeId, offer: SnapshotOffer): Promise<SnapshotSink> {
     await this.#untilFree();
+
     const { currentTerm } = this.#context.core.status();
     if (offer.term < currentTerm) {
       throw this.#refused(from, new LogError("ABORTED", `term ${offer.term} is over`));
@@ -134,10 +135,12 @@ export class SnapshotReceiver {
     if (offer.leaderId !== from && this.#receiving !== undefined) {
       throw this.#refused(from, new LogError("BACKPRESSURE", "another one is on its way"));
     }
+
     return this.#run(async (incoming) => {
       // The previous transfer may have ended meanwhile, and `begin` would delete its files.
       this.#checkFree();
       await this.#checkRoom(from, offer);
+
       const position = await incoming.begin(offer);
       const receiving: Receiving = { from, offer, bytes: position };
       this.#receiving = receiving;
@@ -152,6 +155,7 @@ export class SnapshotReceiver {
       verified !== undefined && isSame(verified.checkpoint.start.last, last),
       "the core installs the snapshot that was offered",
     );
+
     this.#installing = true;
     const quiet = this.#cleaner.suspend();
     this.#run(async (incoming) => {
@@ -223,11 +227,13 @@ export class SnapshotReceiver {
           throw thrown instanceof LogError ? this.#refused(from, thrown) : thrown;
         });
       });
+
     return {
       position,
       write: (at, bytes) =>
         ifCurrent(async (incoming) => {
           await incoming.write(at, bytes);
+
           const { last, totalBytes } = receiving.offer;
           const wasBelowHalf = 2 * receiving.bytes < totalBytes;
           receiving.bytes = at + bytes.length;
@@ -251,15 +257,19 @@ export class SnapshotReceiver {
     }
     const fault = checkpointFault(this.#context.state, checkpoint);
     if (fault !== undefined) return discardCorrupt(incoming, fault);
+
     // The files are extracted before the core knows, because nothing may fail once it decides to
     // install the snapshot.
     const compacted = await incoming.extract(rest);
     if (this.#stopped) return;
+
     this.#receiving = undefined;
     this.#verified = { checkpoint, compacted };
+
     const { last, totalBytes } = offer;
     const facts = { from, lastIndex: last.index, ofTerm: last.term, totalBytes };
     this.#context.tracer.trace("snapshot.received", facts);
+
     const { configuration } = decodeStateImage(checkpoint.state);
     this.#post(from, offer, { configuration });
   }
@@ -299,6 +309,7 @@ export class SnapshotReceiver {
     const { last } = start;
     await quiet;
     await this.#context.directory.checkpoints.save(checkpoint);
+
     // The log, or the compacted log, may start later than the snapshot by now.
     const reached = Math.max(
       this.#context.log.start.last.index,
@@ -306,6 +317,7 @@ export class SnapshotReceiver {
     );
     const prepared =
       reached >= last.index ? undefined : await this.#context.compacted.install(compacted);
+
     const taken = (): void => {
       prepared?.show();
       this.#restore(checkpoint, true);
@@ -315,6 +327,7 @@ export class SnapshotReceiver {
       taken,
       prepared && { compactedTo: prepared.index },
     );
+
     await prepared?.adopt();
     this.#installed(last, { keepSuffix: true });
   }
@@ -370,6 +383,7 @@ export class SnapshotReceiver {
     return this.#jobs.run(async () => {
       const { fileSystem, options, fail } = this.#context;
       if (this.#stopped) throw new LogError("CLOSED", "the node is stopping");
+
       try {
         const directory = join(options.dataDirectory, SNAPSHOT_DIRECTORY);
         this.#incoming ??= await IncomingSnapshot.open(fileSystem, directory);
@@ -403,6 +417,7 @@ function checkpointFault(
   if (nextOffset > MAX_RECEIVED_NUMBER || timestamp > MAX_RECEIVED_NUMBER) {
     return "the checkpoint has a number that is too large";
   }
+
   const tooLow = last.index >= appliedIndex && nextOffset < highWatermark;
   const tooHigh = last.index <= appliedIndex && nextOffset > highWatermark;
   if (tooLow || tooHigh) {
@@ -411,6 +426,7 @@ function checkpointFault(
       `and ${highWatermark} follows ${appliedIndex} here`
     );
   }
+
   try {
     const { logStartOffset } = decodeStateImage(image);
     return logStartOffset > nextOffset ? "the checkpoint's log begins after its end" : undefined;

@@ -125,6 +125,7 @@ export class SnapshotSender {
   async #transfer(to: NodeId, term: Term, leaderId: NodeId): Promise<EntryId | undefined> {
     const transfer: Transfer = { abort: new AbortController(), source: undefined };
     this.#transfers.set(to, transfer);
+
     const permits = this.#context.budgets.snapshotsTo(to);
     // The log is pinned only after this wait, so a waiting transfer holds back no segments.
     const isPermitted =
@@ -146,9 +147,11 @@ export class SnapshotSender {
     const { log, nodeId, tracer, transport } = this.#context;
     const unanswered = this.#unanswered.get(to) ?? 0;
     this.#unanswered.delete(to);
+
     const pin = this.#pins.pin(log.start.last.index);
     const followers = leaderId === nodeId ? this.followers : undefined;
     let keepsPin = false;
+
     try {
       const content = await this.#openContent();
       try {
@@ -158,10 +161,12 @@ export class SnapshotSender {
         pin.last = () => last.index;
         pin.worthBytes = totalBytes + this.#bytesToCompact(content);
         followers?.offered(to, last.index);
+
         const facts = { to, lastIndex: last.index, ofTerm: last.term, totalBytes };
         tracer.trace("snapshot.sending", { ...facts, unanswered });
         await transport.installSnapshot(to, source, transfer.abort.signal);
         tracer.trace("snapshot.sent", facts);
+
         keepsPin = followers !== undefined && !transfer.abort.signal.aborted;
         if (keepsPin) followers?.delivered(to, last.index, pin);
         return last;
@@ -171,6 +176,7 @@ export class SnapshotSender {
     } catch (thrown) {
       if (!(thrown instanceof LogError)) throw thrown;
       if (!transfer.abort.signal.aborted) followers?.refused(to, thrown);
+
       const isUnanswered = thrown.code === "UNAVAILABLE" && transfer.source?.hasBegun === false;
       const inARow = isUnanswered ? unanswered + 1 : 0;
       this.#unanswered.set(to, inARow);
@@ -207,6 +213,7 @@ export class SnapshotSender {
           Promise.resolve(),
         );
       }
+
       const exported = await this.#context.compacted.exportFiles();
       try {
         const checkpoint = await this.#context.directory.checkpoints.readFile(exported.index);
@@ -263,6 +270,7 @@ export class ContentSource implements SnapshotSource {
     );
     const contents = decodeContents(this.#table);
     assert(contents !== undefined, "the table of a snapshot can be read back");
+
     this.#parts = contents.parts;
     this.#files = files;
     const { totalBytes } = contents;
@@ -271,9 +279,11 @@ export class ContentSource implements SnapshotSource {
 
   async read(position: number, maxBytes: number): Promise<Uint8Array> {
     if (position < this.#table.length) return this.#table.subarray(position, position + maxBytes);
+
     const at = this.#parts.findIndex((part) => position < part.position + part.bytes);
     const [part, file] = [this.#parts[at], this.#files[at]];
     assert(part !== undefined && file !== undefined, "a source is read within its length");
+
     const within = position - part.position;
     const bytes = Buffer.allocUnsafeSlow(Math.min(maxBytes, part.bytes - within));
     const filled = await file.read(bytes, within);

@@ -34,6 +34,7 @@ async function takeOrders(total: number): Promise<void> {
 async function writeBills(): Promise<void> {
   await using map = settings.view({ codec: codecs.text });
   await using billing = bills.group("billing", { source: "orders", codec: codecs.json<Order>() });
+
   for await (const records of billing.batches()) {
     const percent = Number((await map.get("tax-percent")) ?? 0);
     const results = records.flatMap(({ key, value: order }) => {
@@ -41,6 +42,7 @@ async function writeBills(): Promise<void> {
       const cents = Math.round(order.cents * (1 + percent / 100));
       return { key, value: { number: order.number, cents } };
     });
+
     try {
       await billing.append(results, { commit: records }); // the bills and the position, or neither
     } catch (err) {

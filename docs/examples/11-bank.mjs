@@ -27,6 +27,7 @@ async function transfer(from, to, amount) {
   for (;;) {
     const { balance, lastKeyOffset } = await load(from);
     if (balance < amount) return false;
+
     // Both events are written, or neither. The condition is about the key of the first one.
     const events = [
       { key: from, value: { type: "sent", to, amount: -amount } },

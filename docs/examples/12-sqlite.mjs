@@ -48,6 +48,7 @@ function storePosition(database, position) {
 function execute({ key, value }) {
   const [command, ...words] = String(Buffer.from(value ?? "")).split(" ");
   if (!COMMANDS.has(command)) return "refused: unknown command";
+
   try {
     const statement = db.prepare(COMMANDS.get(command));
     statement.setAllowUnknownNamedParameters(true);
@@ -80,6 +81,7 @@ const stateMachine = {
   async *snapshot() {
     const copy = join(scratch, randomUUID());
     const frozen = new DatabaseSync(file, { readOnly: true });
+
     try {
       // A transaction sees no changes after its first read. The first chunk lets `apply` continue.
       frozen.exec("BEGIN; SELECT * FROM progress");

@@ -18,6 +18,7 @@ class Schedule {
   apply({ key, value, term, timestamp }: LogRecord): boolean {
     const [command, argument] = String(Buffer.from(value ?? [])).split(" ");
     const job = this.jobs.get(String(key));
+
     if (job === undefined) {
       const dueMs = timestamp + Number(argument) * 1000;
       if (command !== "add" || !Number.isFinite(dueMs)) return false;
@@ -25,6 +26,7 @@ class Schedule {
       return true;
     }
     if (job.status === "done") return false;
+
     // A replaced leader can still append, but its record then has the term of the new leader.
     if (command === "start" && Number(argument) === term) job.status = "started";
     else if (command === "finish") job.status = "done";

@@ -201,15 +201,18 @@ async function produce(
 ): Promise<void> {
   await using client = await connected(endpoints, timeoutMs, pace);
   if (client === undefined) return;
+
   const producer = history.logOf(client).producer({ codec: codecs.text });
   const pending = new Set<Promise<void>>();
   let number = 0;
   let sequence = 0;
+
   const append = (): void => {
     const count = pace.draw(1, maxRecords);
     const operation = history.begin(name, ++number, count, sequence);
     sequence += count;
     const inputs = operation.values.map((value) => ({ value }));
+
     const answered = producer.appendBatch(inputs, { timeoutMs, signal: closing }).then(
       ([first]) => history.acknowledge(operation, first?.offset ?? -1),
       (thrown: unknown) => {
@@ -220,6 +223,7 @@ async function produce(
     pending.add(answered);
     void answered.then(() => pending.delete(answered));
   };
+
   while (!pace.stopped) {
     await pace.pause(PRODUCER_PAUSE_MS_MAX);
     while (pending.size >= MAX_PENDING) await Promise.race(pending);
@@ -269,10 +273,12 @@ async function readAtRandom(
   /** The log start that a node reported when it refused a read. */
   let start = 0;
   let seenEnd = 0;
+
   const readOne = async ({ nodeId, client: address }: ChaosNode): Promise<void> => {
     const newest = pace.draw(0, 3) > 0;
     const from = newest ? seenEnd : pace.draw(start, seenEnd);
     const sessionEnd = Math.max(seenEnd, history.acknowledgedEnd(client));
+
     const operation: ReadOperation = {
       client,
       nodeId,
@@ -284,6 +290,7 @@ async function readAtRandom(
       answer: undefined,
     };
     history.reads.push(operation);
+
     try {
       const page = await calls.read(address, {
         from,
@@ -304,6 +311,7 @@ async function readAtRandom(
       seenEnd = Math.max(seenEnd, start);
     }
   };
+
   while (!pace.stopped) {
     await pace.pause(100);
     const node = nodes[pace.draw(0, nodes.length - 1)];
@@ -319,6 +327,7 @@ async function follow(
   pace: ClientPacing,
 ): Promise<void> {
   let position = start;
+
   const tailOnce = async (): Promise<void> => {
     await using client = await connect({
       endpoints: node.client,
@@ -330,6 +339,7 @@ async function follow(
       signal: pace.stopping,
       onTrimmed: "skip-to-start",
     });
+
     let skipped = 0;
     let invokedMs = driverNowMs();
     for await (const batch of tail.batches()) {
@@ -341,6 +351,7 @@ async function follow(
       invokedMs = driverNowMs();
     }
   };
+
   while (!pace.stopped) {
     try {
       await tailOnce();
@@ -365,6 +376,7 @@ function readOf(
   // The client library accepts gaps only where the log is compacted. The checkers decide whether
   // the records in them may be gone.
   const compactedTo = offsets.findLast((offset, i) => offset !== (offsets[i - 1] ?? from - 1) + 1);
+
   return {
     client: `tail-${nodeId}`,
     nodeId,

@@ -32,6 +32,7 @@ export async function confirmedLeader(
   const connections = new NodeConnections(await accessOf({ tls }));
   using search = new Scope().follow(signal).limit(systemScheduler, timeoutMs);
   const answers = new Map<NodeId, string>();
+
   const untilLeads = async ({ client, nodeId }: ChaosNode): Promise<NodeId | undefined> => {
     for (; !search.signal.aborted; await sleep(RETRY_MS)) {
       if (whySilent(nodeId) !== undefined) continue;
@@ -46,6 +47,7 @@ export async function confirmedLeader(
     }
     return undefined;
   };
+
   try {
     const leader = await Promise.race(nodes.map(untilLeads));
     if (leader !== undefined) return leader;
@@ -53,6 +55,7 @@ export async function confirmedLeader(
     search.end(new LogError("ABORTED", "the search for the leader is over"));
     connections.close();
   }
+
   signal.throwIfAborted();
   const states = nodes.map(
     ({ nodeId }) => `${nodeId} ${whySilent(nodeId) ?? answers.get(nodeId) ?? "has not answered"}`,

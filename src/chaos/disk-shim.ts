@@ -98,6 +98,7 @@ function shortened(chunks: readonly Uint8Array[]): readonly Uint8Array[] {
 function install(): void {
   wrap("fdatasync", aroundSync);
   wrap("fsync", aroundSync);
+
   wrap("writev", (original, [fd, chunks, ...rest]) =>
     aroundWrite(original, [fd, shortened(chunks as Uint8Array[]), ...rest]),
   );
@@ -109,12 +110,14 @@ function install(): void {
     const part = fault?.kind === "short-write" ? Math.ceil(length / 2) : length;
     return aroundWrite(original, [fd, bytes, offset, part, position, done]);
   });
+
   const { statfs } = fs.promises;
   fs.promises.statfs = (async (...args: Parameters<typeof statfs>) => {
     const stats = await statfs(...args);
     update();
     return fault?.kind === "low-space" ? Object.assign(stats, { bavail: 0, bfree: 0 }) : stats;
   }) as typeof statfs;
+
   syncBuiltinESMExports();
 }
 

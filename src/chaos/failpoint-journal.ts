@@ -154,11 +154,13 @@ export class FailpointJournal extends ArmedFailpoints {
           own?.fire(moment);
         });
       }
+
       case "disarm": {
         const counter = this.#counters.get(id);
         this.#own.delete(id);
         return counter && super.disarm(counter);
       }
+
       case "pass": {
         this.passedAtMs = line.wallMs;
         const isDriver = this.#own.size > 0;
@@ -168,6 +170,7 @@ export class FailpointJournal extends ArmedFailpoints {
         else if (rule.action === "pause") this.#append({ id, kind: "takeOver" });
         return;
       }
+
       case "takeOver":
         return void this.#fired.delete(id);
     }

@@ -22,6 +22,7 @@ export function prepareFault(
   const outgoing = others.map((to): Link => ({ from: target, to }));
   const incoming = others.map((from): Link => ({ from, to: target }));
   const byMs = () => randomInteger(random, plan.by.minMs, plan.by.maxMs);
+
   switch (plan.do) {
     case "kill":
       return killFault(cluster, [target]);
@@ -123,6 +124,7 @@ function resetFault(
   const reset = () => {
     for (const other of others) links?.reset(node, other);
   };
+
   return {
     nodes: [],
     facts: { hinders: true },

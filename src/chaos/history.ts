@@ -196,6 +196,7 @@ export async function keepHistory(
     const to = join(directory, nodeId);
     if (existsSync(to)) continue;
     cpSync(from, to, { recursive: true, filter });
+
     const names = readdirSync(to, { recursive: true, encoding: "utf8" });
     await makeDurable(...names.map((name) => join(to, name)));
   }
@@ -210,6 +211,7 @@ export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
   const { keyReads, names, refusals, repeatedNonces, programs, backlog, misdirected } = record;
   const limits = bounds?.limits;
   const line = (kind: string, item: object) => JSON.stringify({ line: kind, of, ...item });
+
   const judged = {
     recovery,
     timing,
@@ -235,6 +237,7 @@ export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {
     logs: named.map(({ deletedMs, id, name }) => ({ id, name, deletedMs })),
   };
   const queues = record.queues && { ...record.queues, logs: [...record.queues.logs] };
+
   yield line("run", { nodes, mayBeEmpty, ...judged, limits, namedLogs, queues });
   for (const append of record.appends) yield line("append", append);
   for (const read of record.reads) yield line("read", read);

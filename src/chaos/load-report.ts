@@ -31,6 +31,7 @@ export function loadReportOf(record: RunRecord): LoadReport | null {
   const ofJobs = logNamed(record, JOBS_LOG)?.record;
   const idle = logNamed(record, IDLE_LOG)?.record;
   if (ofJobs === undefined || idle === undefined) return null;
+
   const conditional: readonly ChaosAppend[] = ofJobs.appends.filter(({ keys }) => keys);
   const group = jobHistories(record, GROUP) ?? [];
   const queue = jobHistories(record, QUEUE) ?? [];

@@ -88,6 +88,7 @@ export class NamedLogs implements Disposable {
         }
       }
     }, deadlineMs);
+
     for (const plan of plans) {
       const log = await this.#create(plan, deadlineMs);
       this.#options.signal.throwIfAborted();
@@ -184,9 +185,11 @@ export class NamedLogs implements Disposable {
     );
     const id = created?.id;
     if (id === undefined || this.#isGivingUp) return undefined;
+
     change.id = id;
     change.outcome = "acknowledged";
     this.#options.log(`the log ${name} is created`);
+
     const history = new RunHistory(this.#defaultLog.history.prefix, { id, name });
     const log = { id, name, load: new LoadedLog(this.#options, history) };
     this.#logs.push(log);
@@ -268,16 +271,19 @@ export class NamedLogs implements Disposable {
     const { nodeId } = node;
     const { calls } = this.#defaultLog;
     const listed = await calls.namedLogs(node.client);
+
     // A user's program may have created logs of its own, which the checks must ignore.
     const isForeign = (id: LogId): boolean =>
       listed.some((log) => log.id === id && !this.#changes.some(({ name }) => name === log.name));
     const own = (ids: readonly LogId[]): readonly LogId[] => ids.filter((id) => !isForeign(id));
+
     const open = [];
     for (const { id, load } of this.#logs) {
       if (listed.some((log) => log.id === id && log.status !== null)) {
         open.push({ id, members: await load.calls.members(node) });
       }
     }
+
     const [, data] = this.#options.dataDirectories?.find(([one]) => one === nodeId) ?? [];
     const folder = data === undefined ? undefined : join(data, LOGS_DIRECTORY);
     return {

@@ -59,16 +59,19 @@ export class Nemesis {
     const lastsMs = draw(random, plan.lasts);
     const target = await this.#chooseTarget(plan, random);
     if (target === undefined) return this.#sleep(RETRY_MS);
+
     const fault = prepareFault(plan, cluster, target, random);
     // Only one fault may act on links at a time, because ending one would also end the other.
     const uses = FAULTS[plan.do].need === "links" ? (["links"] as const) : fault.nodes;
     if (uses.some((used) => this.#busy.has(used))) return this.#sleep(RETRY_MS);
+
     for (const used of uses) this.#busy.add(used);
     try {
       if (!signal.aborted) await this.#inject(plan, target, fault, lastsMs);
     } finally {
       for (const used of uses) this.#busy.delete(used);
     }
+
     // Wait until the restarted nodes listen. On a slow machine, a start may take longer than the
     // pause between faults. Without this wait, the next fault could take down a second node, and
     // the cluster would lose its majority. Parallel fault sequences may still hit a starting node.
@@ -86,8 +89,10 @@ export class Nemesis {
     const fault = { kind: plan.do, atMs: driverNowMs(), untilMs: undefined, target, ...facts };
     const noted: { -readonly [Key in keyof Fault]: Fault[Key] } = fault;
     this.faults.push(noted);
+
     const whom = plan.do === "kill-all" || plan.do === "ring" ? "" : ` ${target}`;
     this.#options.log(`${plan.do}${whom} for ${(lastsMs / 1000).toFixed(1)} s`);
+
     try {
       await begin();
       await this.#sleep(lastsMs);

@@ -65,6 +65,7 @@ export class NodeCalls implements Disposable {
     const consistency = WIRE_CONSISTENCY[call.consistency];
     const request = { fromOffset, maxBytes, consistency, minHighWatermark, rawFrames: true };
     const { frames, ...page } = await this.#channel(address).unary("Read", request, signal);
+
     const { highWatermark, logStartOffset, compactedTo, nextOffset } = page;
     const entries = [...this.#entriesOf(frames)];
     return { entries, highWatermark, logStartOffset, compactedTo, nextOffset };
@@ -176,6 +177,7 @@ export function foreignAppends(logs: readonly ReadLog[], history: RunHistory): A
       for (const name of values) if (history.isForeign(name)) names.add(name);
     }
   }
+
   return [...names].map((name) => {
     const { key, deletes = false } = history.keyOf(name) ?? {};
     return {
@@ -199,12 +201,14 @@ export function countDeletedUnread({ appends, reads, logs }: Omit<RunRecord, "no
   const starts = logs.map(({ snapshotEnd = 0 }) => snapshotEnd);
   const start = starts.length === 0 ? 0 : Math.min(...starts);
   if (start === 0) return 0;
+
   const seen = new Set<string>();
   for (const read of reads) {
     for (const [i, value] of (read.answer?.values ?? []).entries()) {
       if (offsetAt(read, i) < start) seen.add(`${offsetAt(read, i)} ${value}`);
     }
   }
+
   let unseen = 0;
   for (const { outcome, offset, values } of appends) {
     if (outcome === "acknowledged" && offset !== undefined) {

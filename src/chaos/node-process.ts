@@ -69,9 +69,11 @@ export class NodeProcess {
     } finally {
       closeSync(output);
     }
+
     this.#child.stdin?.on("error", () => {});
     this.#child.unref();
     reaper.watch(this.#child);
+
     this.#ended = new Promise((resolve) => {
       const over = (code: number | null, reason: string): void => {
         this.isRunning = false;
@@ -81,6 +83,7 @@ export class NodeProcess {
         if (!this.#isEnding) this.ownExit = this.#describeExit(nodeId, code, reason);
         resolve(code);
       };
+
       this.#child.on("error", (error) => over(null, error.message));
       this.#child.once("exit", (code, signal) =>
         over(code, signal === null ? `exit code ${code}` : `killed by ${signal}`),

@@ -81,10 +81,12 @@ function traceEventOf(node: NodeId, line: string): TraceEvent | undefined {
   if (typeof seq !== "number" || typeof time !== "number" || typeof term !== "number") {
     return undefined;
   }
+
   const facts: Record<string, string | number | boolean | undefined> = {};
   for (const [name, value] of Object.entries(fields)) {
     if (!COMMON_FIELDS.has(name) && isPlain(value)) facts[name] = value;
   }
+
   return {
     seq,
     node,

@@ -109,16 +109,19 @@ export class PeerNetwork {
     // Opening a connection takes packets in both directions.
     await holdUntil(near, Promise.all([forth.passable(), back.passable()]));
     if (near.destroyed) return;
+
     const target = this.#peers.get(to) ?? "";
     const far = connect(portOf(target), hostOf(target));
     const connection = { ends: [near, far], between: [from, to] } as const;
     this.#connections.add(connection);
+
     far.on("error", () => far.destroy());
     near.on("close", () => far.destroy());
     far.on("close", () => {
       near.destroy();
       this.#connections.delete(connection);
     });
+
     void pump(near, far, forth);
     void pump(far, near, back);
   }
@@ -154,6 +157,7 @@ async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
     from.destroy();
     to.destroy();
   };
+
   let copied = Promise.resolve();
   let waitingBytes = 0;
   const copy = async (piece: Buffer, sentMs: number): Promise<void> => {
@@ -161,6 +165,7 @@ async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
     if (!to.destroyed && !to.write(piece)) await once(to, "drain");
     waitingBytes -= piece.length;
   };
+
   try {
     // The loop keeps reading while earlier chunks are being delayed. Otherwise a chunk's delay
     // would begin only when the previous chunk was sent, and the delays would add up.
@@ -170,6 +175,7 @@ async function pump(from: Socket, to: Socket, link: PeerLink): Promise<void> {
       copied = copied.then(() => copy(piece, sentMs)).catch(closeBoth);
       if (link.delayMs === 0 || waitingBytes > MAX_DELAYED_BYTES) await copied;
     }
+
     await copied;
     await link.passable();
     to.end();

@@ -38,10 +38,12 @@ export function jobHistories(record: RunRecord, client: string): readonly JobHis
   const ofJobs = logNamed(record, JOBS_LOG)?.record;
   const ofResults = logNamed(record, RESULTS_LOG)?.record;
   if (ofJobs === undefined || ofResults === undefined) return undefined;
+
   const source = finalLog(ofJobs);
   const runs: readonly ChaosAppend[] = ofResults.appends;
   const offsets = finalLog(ofResults)?.offsets(runs);
   if (source === undefined || offsets === undefined) return undefined;
+
   const lastDue = ofJobs.appends.reduce((last, { offset = -1 }) => Math.max(last, offset), -1);
   const jobs = new Map<number, JobHistory>();
   const addJob = (offset: number): JobHistory => {
@@ -51,6 +53,7 @@ export function jobHistories(record: RunRecord, client: string): readonly JobHis
     return job;
   };
   for (let offset = source.start; offset < source.end; offset++) addJob(offset);
+
   for (const [at, run] of runs.entries()) {
     if (run.client !== client || run.job === undefined) continue;
     const job = jobs.get(run.job.offset) ?? addJob(run.job.offset);
@@ -58,6 +61,7 @@ export function jobHistories(record: RunRecord, client: string): readonly JobHis
     job.runs.push(run);
     if (!Number.isNaN(offset)) job.results.push({ run, offset });
   }
+
   return [...jobs.values()];
 }
 
@@ -142,6 +146,7 @@ export function judgePipeline(record: RunRecord, verdict: Verdict): Verdict {
   for (const [{ id, name }, client, rules] of CHECKS) {
     const jobs = jobHistories(record, client);
     if (log === undefined || jobs === undefined) return verdict;
+
     const found = new Findings({ check: id, name });
     for (const [{ offset, runs }, what] of rules.flatMap((rule) => [...rule(jobs)])) {
       const facts = { logId: log.id, offset, operations: runs };
@@ -149,6 +154,7 @@ export function judgePipeline(record: RunRecord, verdict: Verdict): Verdict {
     }
     violations.push(...found.all);
   }
+
   // The verdict lists the checks of jobs and keys as skipped, because they do not apply to the
   // default log. They did run on the logs of jobs and results, so they are taken off that list.
   const made = new Set([newestOfKey.id, ...CHECKS.map(([{ id }]) => id)]);

@@ -76,16 +76,19 @@ function restarted(
 ): (pace: ClientPacing) => Promise<void> {
   const runOnce = async (pace: ClientPacing): Promise<void> => {
     await using client = await connect({ endpoints, retry: { maxElapsedMs: TIMEOUT_MS } });
+
     const life = new AbortController();
     void pace.pause(LIFE_MS_MAX).then(() => life.abort());
     const close = (): void => void client.close().catch(() => undefined);
     closing.addEventListener("abort", close);
+
     try {
       await main({ log: history.logOf(client), history, pace, signal: life.signal });
     } finally {
       closing.removeEventListener("abort", close);
     }
   };
+
   return async (pace) => {
     while (!pace.stopped) {
       await runOnce(pace).catch((thrown: unknown) => {
@@ -104,6 +107,7 @@ async function writeJobs(name: string, run: Run): Promise<void> {
   const { history, log, pace, signal } = run;
   const producer = log.producer({ codec: codecs.text });
   const view = log.view({ codec: codecs.text });
+
   const lastOffsetOf = async (key: string): Promise<number | null> => {
     const read = { client: name, nodeId: "some node", key, invokedMs: driverNowMs() };
     const entry = await view.entry(key);
@@ -111,6 +115,7 @@ async function writeJobs(name: string, run: Run): Promise<void> {
     history.keyReads.push({ ...read, settledMs: driverNowMs(), answer });
     return answer?.offset ?? null;
   };
+
   while (!signal.aborted) {
     const key = `k${Math.floor(history.appends.length / APPENDS_PER_KEY) + pace.draw(0, 2)}`;
     const expect =
@@ -119,6 +124,7 @@ async function writeJobs(name: string, run: Run): Promise<void> {
         : { lastKeyOffset: await lastOffsetOf(key) };
     // This pause often lets the other writer append first, which makes the condition fail.
     await pace.pause(WRITER_PAUSE_MS_MAX);
+
     const operation = history.beginConditional(name, key, expect);
     try {
       const { offset } = await producer.append({ key, value: valueOf(operation) }, { expect });
@@ -146,6 +152,7 @@ async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<voi
       results.set(offset, operation);
       return operation;
     });
+
     const inputs = operations.map((operation) => ({ value: valueOf(operation) }));
     const acks = await group.append(inputs, { commit: batch });
     for (const [at, operation] of operations.entries()) {
@@ -168,9 +175,11 @@ async function work({ history, log, pace, signal }: Run): Promise<void> {
     operation.job = { offset, value, attempt };
     await sleep(pace.draw(0, JOB_MS_MAX));
     if (attempt === 1 && offset % JOBS_PER_FAILURE === 0) throw new Error("a planned failure");
+
     operation.job.returnedMs = driverNowMs();
     return [{ value: valueOf(operation) }];
   };
+
   await log.queue(QUEUE, { source: JOBS_LOG, order: "key", codec: codecs.text }).work(handle, {
     concurrency: 4,
     maxAttempts: MAX_JOB_ATTEMPTS,

@@ -361,8 +361,10 @@ export class ProcessCluster implements ChaosCluster, AsyncDisposable {
     const { environment = process.env, faults = false, nodeFlags } = this.#options;
     const flags = [...(faults ? ["--import", SHIM] : []), ...(nodeFlags?.(nodeId) ?? [])];
     if (this.failpoints !== undefined) flags.push(FAILPOINT_SHIM_FLAG);
+
     // The user's `BALSA_` variables are meant for other nodes, so these nodes do not inherit them.
     const inherited = Object.entries(environment).filter(([name]) => !name.startsWith("BALSA_"));
+
     return {
       args: [
         ...WITHOUT_DEBUGGER,

@@ -23,14 +23,17 @@ export async function recover(
 ): Promise<Recovery> {
   for (const { nodeId } of cluster.nodes) await cluster.start(nodeId);
   const healedMs = driverNowMs();
+
   const waitFor = (condition: () => Promise<boolean>) => pollUntil(condition, signal);
   const leaderMs = await waitFor(async () => (await cluster.leader()) !== undefined);
   const acknowledgedMs = await waitFor(() => appendOne(cluster, history));
+
   await finishClients();
   const finishedMs = driverNowMs();
   const reachedMs = await waitFor(() => haveEqualLogs(cluster, calls));
   // The time that the clients took to finish does not count.
   const equalMs = reachedMs === undefined ? undefined : healedMs + (reachedMs - finishedMs);
+
   const states = equalMs === undefined ? await statesOf(cluster, calls) : undefined;
   return { healedMs, limitMs: LIMIT_MS, leaderMs, acknowledgedMs, equalMs, states };
 }

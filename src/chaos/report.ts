@@ -91,6 +91,7 @@ export function reportOf(
   const { faults = [] } = record;
   const main = logNamed(record, MAIN_LOG)?.record ?? record;
   const { recovery } = main;
+
   const named = record.namedLogs?.logs ?? [];
   const uncheckedIn = (log: NamedLog) => uncheckedByLog.get(log.id) ?? [];
   const unchecked = [
@@ -98,9 +99,11 @@ export function reportOf(
     ...(command !== null && faults.length === 0 ? ["--duration ended before the first fault"] : []),
     ...named.flatMap((log) => uncheckedIn(log).map((reason) => `${titleOf(log)}: ${reason}`)),
   ];
+
   const own = main.appends.filter(({ client }) => client !== "foreign");
   const { acknowledged = 0, failed = 0, unknown = 0 } = counts(own.map(({ outcome }) => outcome));
   const elections = record.trace.filter(({ event }) => event === "election.won");
+
   return {
     scenario,
     seed,
@@ -183,6 +186,7 @@ export function reportText(report: ChaosReport): string {
     ["verdict", VERDICTS[report.verdict]],
     ...(report.command === null ? [] : [["command", commandText(report.command)] as const]),
   ];
+
   const width = Math.max(...lines.map(([name]) => name.length));
   return lines.map(([name, value]) => `${name.padEnd(width)}  ${value}\n`).join("");
 }

@@ -60,13 +60,16 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const over = new AbortController();
   const end = () => over.abort();
   signal.addEventListener("abort", end);
+
   const nemesis = new Nemesis({ ...options, signal: over.signal });
   using _restarts = restartLateHalts(options.cluster, nemesis.faults);
+
   try {
     return await judgeUnderLoad({ ...options, namedLogs: options.scenario.logs }, async () => {
       signal.throwIfAborted();
       if (durationMs !== undefined) backgroundScheduler.after(durationMs, end);
       void program?.ended.then(end);
+
       const started = program && startAtFirstFault(program, nemesis.faults, over.signal);
       await Promise.all([nemesis.run(), started]);
       return nemesis.faults;
@@ -104,16 +107,20 @@ export async function judgeUnderLoad(
   const [first] = cluster.nodes;
   const endOffset =
     first === undefined ? 0 : (await defaultLog.calls.status(first.client)).highWatermark;
+
   using others = ownsCluster ? new NamedLogs(options, defaultLog) : undefined;
   await others?.create(initialLogs(program !== undefined));
+
   const history = others?.historyOf(MAIN_LOG) ?? defaultLog.history;
   const reports = setInterval(() => log(`${history.acknowledged} acknowledged`), REPORT_EVERY_MS);
   const startedMs = driverNowMs();
+
   if (program === undefined) defaultLog.start(fullLoad, endOffset);
   others?.start(namedLogs);
   const faults = await injectFaults(history).finally(() => clearInterval(reports));
   const endedMs = driverNowMs();
   others?.stop();
+
   signal.throwIfAborted();
   log("faults are over; the cluster recovers");
   const recoverDefaultLog = async (): Promise<void> => {
@@ -123,9 +130,11 @@ export async function judgeUnderLoad(
     if (program !== undefined) defaultLog.start(fullLoad, endOffset);
     await defaultLog.recover();
   };
+
   for (const { nodeId } of cluster.nodes) await cluster.start(nodeId);
   await Promise.all([recoverDefaultLog(), others?.recover()]);
   signal.throwIfAborted();
+
   const judged = await readAndJudge(options, defaultLog, others, faults);
   return { ...judged, startedMs, endedMs };
 }
@@ -140,11 +149,14 @@ async function readAndJudge(
   const { record: read, unchecked } = await defaultLog.readBack();
   const named = await others?.readBack(faults);
   signal.throwIfAborted();
+
   const trace = (await cluster.trace()).filter(({ logId }) => logId === undefined);
   const record: RunRecord = { ...read, trace, faults, namedLogs: named?.record };
+
   log(`judging ${record.appends.length} appends and ${record.reads.length} reads`);
   const { violations, skipped } = judgePipeline(record, judge(record));
   const verdict = { violations: [...violations, ...unexplainedExits(cluster, record)], skipped };
+
   const uncheckedByLog = named?.unchecked ?? new Map();
   return { record, verdict, unchecked, uncheckedByLog };
 }

@@ -67,12 +67,14 @@ export async function logsToCopy(
   if (isStopped) {
     notes.push("the default log is corrupt, so one node lists the logs: it may not know them all");
   }
+
   const all: LogToCopy[] = [];
   for (const { id, name } of logs) {
     const logRef = { id, name };
     const handle = isDefaultLog(logRef) ? client : client.log(exactName(name), { id });
     // A local call resolves the name without the default log. The copy reports any failure.
     if (isStopped) await handle.admin.status().catch(() => undefined);
+
     const sources = async () => {
       const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
       return findSources(access, logRef, firstIndex);
@@ -80,6 +82,7 @@ export async function logsToCopy(
     const refersTo = logs.length === 1 ? [] : await referencesOf(handle, logs);
     all.push({ logRef, refersTo, sources });
   }
+
   return { logs: all, clusterTime };
 }
 
@@ -136,17 +139,20 @@ export async function findSources(
   const deadlineMs = Date.now() + timeout;
   const sourceOf = (node: WireNodeStatus) =>
     new NodeFiles(node, firstIndex, logRef.id, connections, args);
+
   do {
     const all = await args.connection.askFullStatus(
       await resolveEndpoints(endpoints),
       timeout,
       logRef.id,
     );
+
     const names = all.map(({ nodeId }) => nodeId);
     if (wanted !== undefined && !names.includes(wanted)) {
       confirmUnlisted(all, wanted);
       throw invalidValue("--from-node", `there is no node ${wanted}`, `nodes: ${names.join(", ")}`);
     }
+
     const leader = leaderOf(all);
     // A node of another cluster may run at the address of a member.
     const ofCluster = all.filter(({ clusterId }) => clusterId === leader?.clusterId);
@@ -159,8 +165,10 @@ export async function findSources(
       const others = members.filter((member) => member !== chosen);
       return [sourceOf(chosen), ...others.map(sourceOf)];
     }
+
     await sleep(POLL_MS);
   } while (Date.now() < deadlineMs);
+
   const who = wanted === undefined ? "no follower has" : `${wanted} has not`;
   const { name } = logRef;
   throw new LogError(

@@ -14,6 +14,7 @@ export function groupedByTask(help: string): string {
   return help.replace(/^.*\n( {2}balsa cluster [^]*?)\n\n/m, (whole, list: string) => {
     const rows = list.split(/\n(?= {2}balsa\b)/);
     const byName = new Map(rows.map((row) => [/^ {2}balsa (\S+)/.exec(row)?.[1], row]));
+
     // A very narrow terminal wraps the command names. The help is then left ungrouped.
     if (
       !Object.values(TASKS)
@@ -22,6 +23,7 @@ export function groupedByTask(help: string): string {
     ) {
       return whole;
     }
+
     const sections = Object.entries(TASKS).map(([task, names]) =>
       [`${task}:`, ...names.map((name) => byName.get(name))].join("\n"),
     );

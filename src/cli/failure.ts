@@ -69,6 +69,7 @@ const FATAL_CODES = {
 export function reportOf(thrown: unknown): FailureReport {
   if (thrown instanceof ReportedFailure) return thrown.report;
   if (thrown instanceof Failure) return { ...pick(thrown), retryable: false, outcome: "failed" };
+
   if (thrown instanceof LogError) {
     const { code, retryable, outcome } = thrown;
     const exitCode = outcome === "unknown" ? EXIT.outcomeUnknown : EXIT_OF_CODE[code];
@@ -81,11 +82,13 @@ export function reportOf(thrown: unknown): FailureReport {
       outcome,
     };
   }
+
   if (thrown instanceof FatalError) {
     const code = thrown.kind === "invariant" ? "INVARIANT" : FATAL_CODES[thrown.kind];
     const { exitCode, message } = thrown;
     return { exitCode, code, message, hint: undefined, retryable: false, outcome: "failed" };
   }
+
   if (isError(thrown) && thrown.name === "ConfigError") {
     return plain(EXIT.invalidValue, "INVALID_ARGUMENT", thrown.message);
   }

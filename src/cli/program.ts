@@ -58,20 +58,24 @@ async function run(line: Line): Promise<void> {
     .fail((message) => {
       throw badUsage(message, helpHint(line.path));
     });
+
   const completes = line.words[0] === COMPLETE;
   if (completes) parser.completion("completion", false, completionFor(line));
+
   let output = "";
   const argv = await addCommands(parser, line, [], BALSA).parseAsync(
     completes ? completionWords(line.words) : line.words,
     {},
     (_error, _argv, text) => void (output = text),
   );
+
   const word = argv._[line.path.length];
   if ("commands" in line.reached && word !== undefined && !completes) {
     if (word !== "help") throw unknownCommand(String(word), line.path, line.reached);
     const words = line.words.toSpliced(line.words.indexOf(word), 1);
     return runAgain(line, ["--help", ...words]);
   }
+
   if (line.reached === BALSA) output = groupedByTask(output);
   if (output !== "") await write(`${output}\n`);
 }
@@ -117,6 +121,7 @@ function commandModule(
   const path = [...group, name];
   let args: Readonly<Record<string, unknown>> | undefined;
   let reordered: readonly string[] | undefined;
+
   return {
     command: name,
     aliases: alias ?? [],
@@ -127,11 +132,13 @@ function commandModule(
       Object.assign(line, { path, reached: command });
       declareFlags(parser.version(false), command);
       if (words[0] === COMPLETE) return parser;
+
       if (wantsHelp) describeCommand(parser, path, summary, command);
       else hideFlags(parser, command);
       // yargs takes a last word `help` for the flag. Here it is a value: `balsa append help`.
       const hasHelpFlag = beforeDashes(words).some((word) => word === "--help" || word === "-h");
       if (words.includes("help") && !hasHelpFlag) parser.help(false);
+
       // This runs before the checks of yargs, whose messages have no hints.
       return parser.config(contextFlags(command, words)).middleware((argv) => {
         reordered = withCommandFirst(parser, path, words);
@@ -141,6 +148,7 @@ function commandModule(
     },
     async handler() {
       if (reordered !== undefined) return runAgain(line, reordered);
+
       const command = await load();
       if ("endpoints" in command.flags) {
         args = { ...args, connection: ClusterConnection.forCommand(args ?? {}) };

@@ -26,6 +26,7 @@ export function onCtrlC(stop: Stop): void {
 function listen(signals: readonly StopSignal[], stop: Stop, force: Stop): Disposable {
   let next = stop;
   let isRepetition = false;
+
   const listener = (signal: StopSignal): void => {
     if (isRepetition) return;
     isRepetition = true;
@@ -34,6 +35,7 @@ function listen(signals: readonly StopSignal[], stop: Stop, force: Stop): Dispos
     next(EXIT_OF_SIGNAL[signal], signal);
     next = force;
   };
+
   for (const signal of signals) process.on(signal, listener);
   return {
     [Symbol.dispose]() {

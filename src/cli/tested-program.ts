@@ -86,11 +86,13 @@ export class TestedProgram implements ChaosProgram, AsyncDisposable {
     const [program, ...args] = words;
     const { signal } = this.#stopping;
     if (signal.aborted) return STOPPED;
+
     const id = randomUUID();
     using guard = new GuardProcess("the chaos run", ({ message }) =>
       log(`the command will survive if this process is killed: ${message}`),
     );
     guard.tell(`starting ${id}`);
+
     log("the command starts");
     const child = spawn(program, args, {
       env: { ...this.#environment, [RUN_VARIABLE]: id },
@@ -100,6 +102,7 @@ export class TestedProgram implements ChaosProgram, AsyncDisposable {
     if (child.pid === undefined) await once(child, "spawn");
     const group = child.pid as number;
     guard.tell(`started ${id} ${group}`);
+
     const end = await endOf(child, signal, timeoutMs);
     await endGroup(group);
     return end;

@@ -29,11 +29,13 @@ export function makeTables(polynomial: number): Tables {
   const table = () => new Int32Array(256);
   const tables: Tables = [table(), table(), table(), table(), table(), table(), table(), table()];
   const [first] = tables;
+
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
     first[byte] = crc;
   }
+
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (const one of tables) {
@@ -41,6 +43,7 @@ export function makeTables(polynomial: number): Tables {
       one[byte] = crc;
     }
   }
+
   return tables;
 }
 
@@ -53,6 +56,7 @@ export function crc32Short(view: DataView, at: number, length: number, seed: num
   let crc = ~seed;
   let next = at;
   const end = at + length;
+
   for (; next + 8 <= end; next += 8) {
     const a = view.getInt32(next, true) ^ crc;
     const b = view.getInt32(next + 4, true);
@@ -66,6 +70,7 @@ export function crc32Short(view: DataView, at: number, length: number, seed: num
       at8(T1, b >>> 16) ^
       at8(T0, b >>> 24);
   }
+
   for (; next < end; next++) crc = (crc >>> 8) ^ at8(T0, crc ^ view.getUint8(next));
   return ~crc >>> 0;
 }

@@ -170,6 +170,7 @@ export function encodeFrameInto(
   const { producer, flags = 0 } = stamp;
   const end = at + encodedLength(payload, sealer);
   const payloadLength = end - at - FRAME_HEADER_BYTES;
+
   view.setUint8(at, FRAME_VERSION);
   view.setUint8(at + 1, ENTRY_TYPES.indexOf(stamp.type) + 1);
   view.setUint16(at + 2, sealer === undefined ? flags : flags | ENCRYPTED_FLAG, true);
@@ -183,10 +184,12 @@ export function encodeFrameInto(
   view.setUint32(at + 52, producer === undefined ? 0 : producer.epoch, true);
   writeU64(view, at + 56, producer === undefined ? 0 : producer.id);
   writeU64(view, at + 64, producer === undefined ? 0 : producer.sequence);
+
   if (sealer === undefined) into.set(payload, at + FRAME_HEADER_BYTES);
   else sealer.seal(into.subarray(at, end), payload);
   const payloadCrc = crc32At(view, at + FRAME_HEADER_BYTES, payloadLength);
   view.setUint32(at + PAYLOAD_CRC_AT, payloadCrc, true);
+
   const chain = chainOf(view, at, previousChain);
   view.setUint32(at + CHAIN_AT, chain, true);
   view.setUint32(at + HEADER_CRC_AT, crc32Short(view, at, HEADER_CRC_AT, 0), true);
@@ -305,11 +308,14 @@ export function checkFrame(
 ): number | FrameFault {
   const fault = headerFault(view, at);
   if (fault !== undefined) return fault;
+
   const payloadLength = view.getUint32(at + 4, true);
   const length = FRAME_HEADER_BYTES + payloadLength;
   if (at + length > view.byteLength) return "cut";
+
   const payloadCrc = crc32At(view, at + FRAME_HEADER_BYTES, payloadLength);
   if (payloadCrc !== view.getUint32(at + PAYLOAD_CRC_AT, true)) return "payload";
+
   if (
     previousChain !== undefined &&
     chainOf(view, at, previousChain) !== view.getUint32(at + CHAIN_AT, true)

@@ -100,6 +100,7 @@ export function sleep(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted === true) return reject(LogError.from(signal.reason));
+
     const stop = () => {
       cancel();
       reject(LogError.from(signal?.reason));

@@ -121,6 +121,7 @@ export class AppendAdmission {
         { hint: "a majority of the nodes must be up; run `balsa check`" },
       );
     }
+
     const busy = calls.whyBusy === undefined ? "" : `, and ${calls.whyBusy}`;
     return new LogError(
       "BACKPRESSURE",

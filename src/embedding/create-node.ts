@@ -106,9 +106,11 @@ export async function createNode<Result>(
       });
     }
   }
+
   const resolved = await loadConfig(file === undefined ? settings : { config: file, ...settings });
   const { nodeId } = resolved.config.node;
   const { tls } = resolved.config;
+
   const refusal = settingsRefusal(resolved.config.node.settings);
   if (refusal !== undefined) throw refusal;
   if (tls !== undefined && options.client === undefined) {
@@ -117,6 +119,7 @@ export async function createNode<Result>(
     });
   }
   checkMachine(stateMachine);
+
   const embedded: EmbeddedState = { savedTo: 0, isLost: false, version: versionOf(stateMachine) };
   const running = await runNode(resolved, {
     limits: portLimits(openFileLimit()),
@@ -126,6 +129,7 @@ export async function createNode<Result>(
   });
   const { node, config } = running;
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
+
   try {
     const client = await connectThrough(
       (access) => new InProcessConnections(access, running.service),
@@ -135,6 +139,7 @@ export async function createNode<Result>(
         ...options.client,
       },
     );
+
     const state = new ReplicatedState<Result>({
       node,
       embedded,
@@ -149,11 +154,13 @@ export async function createNode<Result>(
       fail: onFatal,
       divergenceFile: new DivergenceFile(config.node.dataDirectory),
     });
+
     const close = async () => {
       await state.close();
       await client.close();
       await running.close();
     };
+
     return {
       nodeId,
       endpoint,
@@ -178,6 +185,7 @@ function* ignoredValuesIn(options: NodeOptions<unknown, Saved>): Generator<strin
       yield `ignores ${kindOf(value)} as "${name}". Give a plain object.`;
     }
   }
+
   if (config !== undefined && (settings?.["config"] ?? config) !== config) {
     yield 'ignores "config", because "settings.config" is given. Give only one.';
   }
@@ -187,6 +195,7 @@ function* ignoredValuesIn(options: NodeOptions<unknown, Saved>): Generator<strin
   if (onFatal !== undefined && typeof onFatal !== "function") {
     yield `ignores ${kindOf(onFatal)} as "onFatal". Give a function.`;
   }
+
   const bytes: unknown = snapshotEveryBytes ?? 0;
   if (Number.isNaN(Number(bytes))) {
     yield 'cannot read "snapshotEveryBytes", so the log keeps growing. Give a number of bytes.';
@@ -218,10 +227,12 @@ function checkArgument(options: NodeOptions<unknown, Saved>): void {
   if (options.config !== undefined && typeof options.config !== "string") {
     throw invalid(`config is ${kindOf(options.config)}, not the path of a file`, hint);
   }
+
   usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
   for (const mistake of ignoredValuesIn(options)) {
     usageWarnings.report("createNode()", mistake, () => mistake);
   }
+
   if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log)) {
     throw new LogError("INVALID_ARGUMENT", `log is ${JSON.stringify(options.log)}`, {
       hint:

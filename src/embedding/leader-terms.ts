@@ -46,17 +46,20 @@ export class LeaderTerms {
       for (const waiter of this.#waiters.splice(0)) waiter.reject(stopping.reason);
       return;
     }
+
     const { highWatermark, raft } = node.defaultLog.status();
     const term = raft?.role === "leader" ? raft.currentTerm : undefined;
     if (this.#current !== undefined && this.#current.term !== term) {
       this.#end(new LogError("NOT_LEADER", `${node.nodeId} no longer leads the default log`));
     }
+
     // Only a ready leader knows that the records of earlier terms are committed.
     if (this.#current === undefined && term !== undefined && raft?.ready === true) {
       const ending = new AbortController();
       allowManyListeners(ending.signal);
       this.#current = { term, signal: ending.signal, ending, from: highWatermark };
     }
+
     this.wake();
   }
 

@@ -105,11 +105,13 @@ export class MachineCalls<Result> {
     const machine = this.#machine;
     const what = `restore the snapshot up to offset ${covered}`;
     const rest: [position?: string] = position === undefined ? [] : [position];
+
     if (typeof machine.restoreChunks !== "function") {
       const whole = await joined(pieces, bytes);
       const restore = () => this.#timed("restore()", () => machine.restore(whole, ...rest));
       return this.#call("restore()", what, restore);
     }
+
     const readErrors: unknown[] = [];
     let readBytes = 0;
     async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -127,6 +129,7 @@ export class MachineCalls<Result> {
         throw thrown;
       }
     }
+
     const [outcome] = await Promise.allSettled([
       this.#call("restoreChunks()", what, () => machine.restoreChunks?.(chunks(), ...rest)),
     ]);

@@ -75,6 +75,7 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
   const logger = quietLogger(dataDirectory);
   const halted = new AbortController();
   let isOpening = true;
+
   const running = await runNode(resolved, {
     limits: portLimits(openFileLimit()),
     logger,

@@ -54,6 +54,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const stopping = this.#stopping.signal;
     // Waiting calls add listeners, so a large number of them is not a leak.
     allowManyListeners(stopping);
+
     const warn = (text: string) => embedded.warn?.(text);
     const whyBehind = () => this.#applier.whyBehind;
     const context: StateContext<Result> = {
@@ -71,14 +72,17 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         options.fail(error);
       },
     };
+
     this.#context = context;
     this.#appends = new StateAppends(context);
     this.#terms = new LeaderTerms(context);
     this.#saver = new StateSaver(context, this.#terms);
     const parts = { appends: this.#appends, saver: this.#saver, terms: this.#terms };
     this.#applier = new StateApplier(context, parts);
+
     embedded.whyBehind = whyBehind;
     embedded.save = () => this.#saver.request();
+
     this.#stopWatching = node.defaultLog.onChange(() => this.#roleChanged());
     this.#ended = this.#applier.run();
   }
@@ -147,9 +151,11 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     if (end === Number.POSITIVE_INFINITY) {
       throw new LogError("TIMEOUT", "the state is not saved: the default log has no leader");
     }
+
     if (this.#terms.current !== undefined || triggerSnapshot === undefined) {
       return this.#saver.request();
     }
+
     const { cleanup } = await triggerSnapshot({ timeoutMs, signal: stopping });
     const logStart = (): number => node.defaultLog.status().logStartOffset;
     // The leader answers early if its state is large.
@@ -158,6 +164,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
         await sleep(scheduler, TRIM_POLL_MS, stopping);
       }
     }
+
     await this.readable({ timeoutMs });
     const { newest } = this.#saver;
     if (newest.offset >= end) return { ...newest };

@@ -94,8 +94,10 @@ export class StateAppends<Result> {
     const endMs = clock.nowMs() + timeoutMs;
     const append = { from: this.#next };
     let offset: number | undefined;
+
     this.#pending.add(append);
     this.#unacknowledged++;
+
     try {
       log.setAwaitsCommit(true);
       ({ offset } = await producer.append(record, { expect, timeoutMs, signal: stopping }));
@@ -115,6 +117,7 @@ export class StateAppends<Result> {
       if (this.#pending.size === 0) log.setAwaitsCommit(false);
       this.#admission.release();
     }
+
     const result = this.#results.get(offset) as Result;
     if (!this.#results.delete(offset)) throw new NotAppliedError("resultLost", offset);
     return result;

@@ -113,8 +113,10 @@ export class StateApplier<Result> {
   async #restore(): Promise<void> {
     const { calls, embedded, node, progress, stopping } = this.#context;
     const { saver } = this.#parts;
+
     progress.suspend();
     await saver.cancel(new LogError("UNAVAILABLE", `${node.nodeId} must restore its state`));
+
     const snapshot = await this.#restorer.find((error) => {
       embedded.isLost = true;
       this.refuse(error);
@@ -122,6 +124,7 @@ export class StateApplier<Result> {
     const { covered, last, needs, place = placeOf(last, covered) } = snapshot;
     saver.noteSnapshot(snapshot);
     this.#need(needs, last.offset);
+
     // The state is equal to the snapshot if both end with the same record.
     if (place !== this.#place) {
       this.#last = undefined;
@@ -130,6 +133,7 @@ export class StateApplier<Result> {
       await this.#positions.checkRestore(place);
       await this.#digests.restored(covered);
     }
+
     stopping.throwIfAborted();
     this.#last = place;
     this.#next = this.#storedTo = covered;
@@ -144,6 +148,7 @@ export class StateApplier<Result> {
     embedded.pinnedFrom = this.#next;
     const batch = await log.read(this.#next);
     if (batch === undefined) return this.#continueAtLogStart();
+
     this.#parts.saver.noteRead(batch.bytes);
     for (const record of batch.records) {
       if (this.#slice.isOver) {
@@ -151,6 +156,7 @@ export class StateApplier<Result> {
         await this.#slice.next();
       }
       if (stopping.aborted) return;
+
       const pending = this.#take(record);
       if (pending !== undefined) {
         this.#announceSoon();
@@ -158,6 +164,7 @@ export class StateApplier<Result> {
       }
       embedded.appliedTo = this.#next = record.offset + 1;
     }
+
     this.#announce();
     this.#parts.saver.consider();
     if (this.#next >= log.highWatermark) await log.waitFor(this.#next);
@@ -197,11 +204,13 @@ export class StateApplier<Result> {
   async #takePiece(record: LogRecord, { id, piece, pieces }: StatePiece): Promise<void> {
     const { calls, node } = this.#context;
     const { saver } = this.#parts;
+
     const snapshot = this.#snapshots.read(record);
     if (snapshot !== undefined) {
       saver.noteSnapshot(snapshot);
       await this.#digests.compare(snapshot);
     }
+
     // An earlier release writes the count into every piece, and has its snapshot by the first one.
     if (piece > 0 || pieces > 0 || record.offset < this.#storedTo) return;
     saver.noteFirstPiece(id);

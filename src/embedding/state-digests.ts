@@ -40,13 +40,16 @@ export class StateDigests {
     if (this.#own?.offset !== offset) return saved && this.#recall(offset, saved);
     const { digest } = this.#own;
     if (digest === undefined || saved?.version !== calls.version) return;
+
     const isRestored = this.#restoredAt === offset;
     const { nodeId: savedBy, text: savedDigest } = saved;
     embedded.comparison = { offset, digest, savedDigest, savedBy, isRestored };
     await this.#store(digest !== savedDigest);
+
     const isNew = digest !== savedDigest && !this.#hasWarned;
     this.#hasWarned = digest !== savedDigest;
     if (!isNew) return;
+
     const advice = isRestored
       ? "It was just restored, so snapshot() or restore() omits something, or the chunks do not " +
         "come from a frozen view."

@@ -46,11 +46,14 @@ export class StatePositions {
   async find(): Promise<StoredPlace | undefined> {
     const { calls, log, node } = this.#context;
     if (!calls.isStored) return undefined;
+
     this.#clusterId = node.defaultLog.status().clusterId;
     if (this.#clusterId === undefined) throw new Error("the id of the cluster is not known yet");
+
     this.#context.stopping.throwIfAborted();
     this.#atStart ??= await calls.storedPosition();
     if (this.#atStart === undefined) return undefined;
+
     const [, clusterId, place, ...numbers] = POSITION.exec(this.#atStart) ?? [];
     const [next = 0, offset = 0] = numbers.map(Number);
     if (place === undefined) {
@@ -62,10 +65,12 @@ export class StatePositions {
     if (clusterId !== this.#clusterId) {
       throw this.#foreign(`it is from cluster ${clusterId}, and this is ${this.#clusterId}`);
     }
+
     const end = await log.endUnlessStopped(offset < log.highWatermark ? "local" : "linearizable");
     if (offset >= end) {
       throw this.#foreign(`it includes offset ${offset}, and the log ends before offset ${end}`);
     }
+
     const batch = await log.read(offset);
     if (batch === undefined) return { place, next: undefined };
     const [record] = batch.records;

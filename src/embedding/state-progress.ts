@@ -49,10 +49,12 @@ export class StateProgress {
         resolve,
         reject,
       };
+
       const aim = (known: number) => {
         waiter.end = known;
         this.#wakeIfReached(waiter);
       };
+
       if (this.#refusal === undefined) this.#waiters.add(waiter);
       else reject(this.#refusal);
       if (typeof end === "number") return aim(end);

@@ -39,11 +39,13 @@ export class StateRestorer {
       this.#search ??= { from: log.start, next: log.start, snapshots: new StateSnapshotReader() };
       const search = this.#search;
       embedded.pinnedFrom = embedded.isLost ? undefined : search.from;
+
       const batch = await log.read(search.next);
       if (batch === undefined) {
         this.#search = undefined;
         continue;
       }
+
       for (const record of batch.records) {
         search.next = record.offset + 1;
         const found = search.snapshots.read(record);
@@ -53,6 +55,7 @@ export class StateRestorer {
         embedded.pinnedFrom = Math.min(found.covered, found.firstOffset);
         return found;
       }
+
       if (search.next < log.highWatermark) continue;
       // A snapshot is committed before the trim that needs it, but this node may not have it yet.
       search.end ??= await log.endUnlessStopped("linearizable");
@@ -71,6 +74,7 @@ export class StateRestorer {
       if (batch === undefined) {
         throw new LogError("OFFSET_TRIMMED", "the snapshot was deleted while it was restored");
       }
+
       for (const record of batch.records) {
         next = record.offset + 1;
         const found = pieceIn(record);

@@ -107,9 +107,11 @@ export class StateSaver {
       this.#attempt?.ending.abort(progress.refusal ?? notLeader(node.nodeId));
       return;
     }
+
     if (this.#attempt !== undefined || !progress.isReadable) return;
     if (this.#request !== undefined) return this.#begin(true);
     if (this.#cancelPause !== undefined || this.#bytesUntilRetry > 0) return;
+
     const { bytes, offset } = this.#newest;
     // A leader without a state machine may have deleted records that no snapshot covers.
     const isMissing = offset < log.start;
@@ -180,9 +182,11 @@ export class StateSaver {
     const { frozen, id } = attempt;
     const { signal } = attempt.ending;
     const { embedded, observer, scheduler } = this.#context;
+
     const writer = new PieceWriter(this.#context, id, signal);
     await writer.begin();
     attempt.incompleteBytes = RECORD_OVERHEAD;
+
     const { chunks, facts } = await within(signal, frozen.promise);
     const observed: Uint8Array[] = [];
     await this.#forEachChunk(chunks, signal, (chunk) => {
@@ -191,8 +195,10 @@ export class StateSaver {
       return writer.write(chunk);
     });
     observer?.saved?.(this.#observed(facts, observed));
+
     const lastOffset = await writer.end(facts);
     attempt.incompleteBytes = 0;
+
     void sleep(scheduler, CATCH_UP_MS, signal).then(
       () => (embedded.isSaving = false),
       () => undefined,
@@ -208,6 +214,7 @@ export class StateSaver {
     const { scheduler } = this.#context;
     const slice = new TimeSlice(this.#context);
     let awaited: Promise<Uint8Array | undefined> | undefined;
+
     const copy = async () => {
       while (!signal.aborted) {
         awaited = chunks.next();
@@ -218,6 +225,7 @@ export class StateSaver {
         if (slice.isOver) await slice.next();
       }
     };
+
     // One timer watches all chunks, because there may be millions. It ends with the attempt.
     const watch = async () => {
       for (;;) {
@@ -228,6 +236,7 @@ export class StateSaver {
         }
       }
     };
+
     await Promise.race([copy(), watch()]);
   }
 

@@ -56,13 +56,16 @@ export class StateSnapshotReader {
   read(record: LogRecord): StateSnapshot | undefined {
     const found = pieceIn(record);
     if (found === undefined) return undefined;
+
     const { covered, id, piece, pieces } = found;
     if (piece === 0) this.#begun = { id, firstOffset: record.offset, pieces: 0, bytes: 0 };
     const begun = this.#begun;
     if (begun?.id !== id || piece !== begun.pieces) return undefined;
+
     begun.pieces++;
     begun.bytes += record.value?.length ?? 0;
     if (begun.pieces !== pieces || covered > record.offset) return undefined;
+
     return {
       id,
       covered,

@@ -90,6 +90,7 @@ export async function askLeader<T>(
   const leaderId = leaderIn(status);
   const address = leaderId === undefined ? undefined : status.clientAddresses.get(leaderId);
   if (address === undefined) throw new LogError("UNAVAILABLE", `the log ${log.name} has no leader`);
+
   const channel = service.context.network.channel(address, status.clusterId, log.id);
   const ended = new AbortController();
   try {

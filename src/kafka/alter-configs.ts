@@ -76,6 +76,7 @@ async function alterAll(
       ...(refusal ?? (await administer(context, name, logged, call, scope, change))),
     };
   });
+
   return { resources: await Promise.all(answers) };
 }
 
@@ -118,6 +119,7 @@ async function alter(
       const log = await logOfTopic(context, name, "admin", call);
       const changes = changesOf(settings, await committedSettings(log, node), node);
       checkTopicSettings(node, log, changes);
+
       scope.signal.throwIfAborted();
       if (!validateOnly) await changeAtLeader(context, log, changes, scope);
       return;
@@ -126,6 +128,7 @@ async function alter(
       if (code === "INVALID_REQUEST") throw new KafkaError("INVALID_CONFIG", textOf(thrown));
       if (code !== "NOT_LEADER_OR_FOLLOWER") throw thrown;
     }
+
     await scope.wait(sleep(scheduler, RETRY_PAUSE_MS));
   }
 }
@@ -134,6 +137,7 @@ async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSetting
   const replica = log.replica();
   const { reader } = replica;
   await reader.offsets("linearizable");
+
   // The change needs a cluster that has been upgraded far enough, because a leader that runs an
   // older release would silently ignore settings that it does not know.
   if (replica.clusterVersion() < SINCE_VERSION.topicSettings) {
@@ -144,6 +148,7 @@ async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSetting
         "use Balsa's command line, or run `balsa upgrade`, which cannot be undone",
     );
   }
+
   const settings = replica.settings.current();
   if (settings !== undefined) return settings;
   throw new LogError("UNAVAILABLE", `the log ${log.name} has no settings yet`);
@@ -159,6 +164,7 @@ async function changeAtLeader(
   if (leaderId === log.nodeId) {
     return changeTopicSettings(context.service.logs.contextOf(log.id), changes);
   }
+
   try {
     return await askLeader(context, log, scope, (channel, signal) =>
       channel.unary("ChangeSettings", requestOf(changes), signal, true),

@@ -54,6 +54,7 @@ export class Brokers {
     for (const nodeId of this.#known.keys()) {
       if (!clientAddresses.has(nodeId)) this.#known.delete(nodeId);
     }
+
     const asked = [...clientAddresses].flatMap(([nodeId, address]) =>
       nodeId === log.nodeId ? [] : (this.#refresh(nodeId, address, clusterId) ?? []),
     );
@@ -64,6 +65,7 @@ export class Brokers {
       await Promise.race([Promise.all(asked), late.promise]);
       cancel();
     }
+
     const own = { address: kafka.address, isUp: true };
     const brokers = new Map<NodeId, Broker>();
     for (const [nodeId, { address, isUp }] of [[log.nodeId, own] as const, ...this.#known]) {
@@ -100,6 +102,7 @@ export class Brokers {
       asking: undefined,
     };
     this.#known.set(nodeId, known);
+
     if (known.address !== undefined && clock.nowMs() < known.answeredMs + FRESH_MS) {
       return undefined;
     }

@@ -22,6 +22,7 @@ export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context,
   const answers = request.resources.map(async ({ keys, name, type }) => {
     const refusal = refusalIfTooMany(request.resources);
     if (refusal !== undefined) return { type, name, ...refusal, settings: [] };
+
     try {
       const all = await scope.wait(describe(context, type, name, scope.signal, call));
       // Some clients send an empty list of keys instead of null, so both select all settings.
@@ -38,6 +39,7 @@ export const describeConfigs: Handler<typeof DESCRIBE_CONFIGS> = async (context,
       return { type, name, ...outcomeOf(context, thrown, "LEADER_NOT_AVAILABLE"), settings: [] };
     }
   });
+
   return { resources: await Promise.all(answers) };
 };
 
@@ -52,17 +54,20 @@ async function describe(
   if (type !== RESOURCE.topic) {
     throw new KafkaError("INVALID_REQUEST", "only topics and brokers have settings in Balsa");
   }
+
   // This loop waits for a new log to open. Clients often describe a topic right after creating it,
   // and do not retry after an error.
   for (;;) {
     const log = await logOfTopic(context, name, "inspect", call).catch((thrown: unknown) => {
       if (kafkaCodeOf(thrown, context.node.defaultLog) !== "NOT_LEADER_OR_FOLLOWER") throw thrown;
     });
+
     // This linearizable read makes the node catch up first, in case another node has just
     // acknowledged a change of the settings.
     if (log !== undefined) await confirmedLogs([log], context.scheduler);
     const settings = log?.recoveredReplica?.settings.current();
     if (settings !== undefined) return describeLog(context, settings);
+
     await sleep(context.scheduler, OPENING_PAUSE_MS);
     signal.throwIfAborted();
   }

@@ -154,12 +154,14 @@ export class KafkaConnection implements KafkaSession, Holder {
       this.#pending.forget(this.#proceed);
       return this.#countMemory();
     }
+
     if (!this.#allowsSize(input.nextSize ?? 0)) {
       // The request that has the turn may be the one that logs in.
       if (this.#turn !== undefined) return this.#pauseIf(true);
       this.refused(`a request of ${input.nextSize} bytes: it is too large, or of another protocol`);
       return this.#destroy();
     }
+
     // Heartbeats and fetches must go on while appends wait for room.
     const lacksRoom = this.#pending.full && input.nextKey === PRODUCE.key;
     if (lacksRoom) this.#pending.whenRoom(this.#proceed);
@@ -167,6 +169,7 @@ export class KafkaConnection implements KafkaSession, Holder {
       this.#begin(input.take());
       return this.#proceed();
     }
+
     const isAhead = input.bytes > this.#budgets.limits.kafkaReadAheadBytes;
     this.#pauseIf(isAhead && (lacksRoom || input.hasMessage || !this.#hasTime()));
     this.#countMemory();
@@ -227,15 +230,18 @@ export class KafkaConnection implements KafkaSession, Holder {
     this.#turn = request;
     this.#socket.used();
     const ended = this.#window.begin();
+
     const hold = (bytes: number): void => {
       request.bytes += bytes;
       this.#openBytes += bytes;
       this.#countMemory();
     };
+
     const passTurn = (): void => {
       if (this.#turn === request) this.#turn = undefined;
       this.#proceed();
     };
+
     const answered = (answer: Uint8Array | undefined): void => {
       ended();
       request.isAnswered = true;
@@ -244,6 +250,7 @@ export class KafkaConnection implements KafkaSession, Holder {
       this.#sendAnswers();
       passTurn();
     };
+
     hold(message.length);
     this.#serve(message, this, { passTurn, hold }).then(answered, () => this.#destroy());
   }

@@ -32,6 +32,7 @@ async function trim(
   const { log } = await ledPartition(context, topic, index, "admin", call);
   const { maintenance, reader } = log.replica();
   const { highWatermark } = await reader.offsets("linearizable");
+
   const settings = log.replica().settings.current();
   if (settings === undefined || !deletes(settings)) {
     throw new KafkaError("POLICY_VIOLATION", "a topic with cleanup.policy=compact keeps every key");
@@ -42,5 +43,6 @@ async function trim(
       `partition ${index} ends at ${highWatermark}, and has no offset ${offset}`,
     );
   }
+
   return maintenance.trim(Offset(offset === UP_TO_END ? highWatermark : offset));
 }

@@ -70,15 +70,18 @@ export function describeLog({ node }: KafkaContext, settings: LogSettings): Desc
         documentation: settingByName(name).describe,
       };
     }
+
     const inherited = {
       ...describeDefault(defaults, name, BROKER_KEYS.get(name) ?? key),
       isReadOnly: false,
     };
     const isDefault = settings[name] === defaults[name] && isDefaultSetting(settings, name);
     if (isDefault && !ALWAYS_OVERRIDES.has(name)) return { ...inherited, name: key };
+
     const own = { name: key, value: textOf(settings, name), source: SOURCE.topic };
     return { ...inherited, ...own, synonyms: [own, ...inherited.synonyms] };
   });
+
   return [...stored, ...describeFixed(votersOf(node.defaultLog))];
 }
 

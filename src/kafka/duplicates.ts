@@ -32,6 +32,7 @@ export async function checkDuplicate(
     if (error.code === "OFFSET_TRIMMED") return { offset, timestamp: NO_TIME };
     throw copyError(error, { outcome: "unknown" });
   }
+
   throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", "other records have used this number");
 }
 

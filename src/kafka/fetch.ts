@@ -42,11 +42,13 @@ export const fetch: Handler<typeof FETCH> = async (context, request, call) => {
     (asked, topic) => new PartitionFetch(context, call, topic, asked),
   );
   const all = topics.flatMap(({ partitions }) => partitions);
+
   // The partitions that were most often left out of a full response are read first, so that none
   // starves. Clients normally prevent that by reordering their partitions after a full response.
   // But this node's size limit is lower than most clients', so a client cannot tell that a response
   // is full.
   all.sort((one, other) => other.timesLeftOut - one.timesLeftOut);
+
   const room = { maxBytes: Math.min(request.maxBytes, MAX_READ_BYTES), bytes: 0, isFull: false };
   const endMs = clock.nowMs() + Math.min(request.maxWaitMs, MAX_WAIT_MS);
   for (;;) {
@@ -56,10 +58,12 @@ export const fetch: Handler<typeof FETCH> = async (context, request, call) => {
     await Promise.all(changed.map((partition) => budgets.turns.run(() => partition.check())));
     for (const partition of changed) if (partition.isBehind) await partition.read(room);
     if (call.session.signal.aborted) return undefined;
+
     const isEnough = room.bytes >= request.minBytes || all.some(({ isFinished }) => isFinished);
     if (isEnough || clock.nowMs() >= endMs) break;
     if (!(await untilNews(context, all, endMs, call.session.signal))) break;
   }
+
   return { topics: mapPartitions(topics, (partition) => partition.answer()) };
 };
 
@@ -142,6 +146,7 @@ class PartitionFetch {
     const [served, from, before] = [this.#served, this.#next, this.#bytes];
     const ownBytes = Math.max(1, Math.min(this.#asked.maxBytes, DEFAULT_READ_BYTES)) - before;
     if (served === undefined || room.isFull || ownBytes <= 0) return;
+
     const maxBytes = Math.max(1, Math.min(ownBytes, room.maxBytes - room.bytes));
     try {
       await reads.run(async () => {
@@ -152,6 +157,7 @@ class PartitionFetch {
     } catch (thrown) {
       this.#fail(thrown);
     }
+
     // Compaction leaves gaps in the offsets. If this read has found only such a gap, read on. The
     // response would otherwise hold only an empty batch, and the client kafkajs gets stuck on that.
     if (this.#bytes === before && this.#next > from && this.isBehind) await this.read(room);
@@ -186,6 +192,7 @@ class PartitionFetch {
     const { index, offset } = this.#asked;
     // The records that were read before an error are good. The next fetch meets the error.
     const error = this.#bytes > 0 ? "NONE" : this.#error;
+
     const { lastReads } = this.#call.session;
     const timesLeftOut = this.#bytes === 0 && this.isBehind ? this.timesLeftOut + 1 : 0;
     if (error === "OFFSET_OUT_OF_RANGE") lastReads.delete(this.#name);
@@ -197,6 +204,7 @@ class PartitionFetch {
         timesLeftOut,
       });
     }
+
     const records = error === "NONE" ? this.#records() : new Uint8Array(0);
     return {
       index,
@@ -262,6 +270,7 @@ function batchesOf({ run }: ReadAnswer, from: Offset, withCreateTime: boolean): 
       const { baseOffset, recordCount, timestamp } = frame.header;
       const skip = Math.max(0, from - baseOffset);
       if (skip >= recordCount) continue;
+
       batches.push({
         baseOffset: baseOffset + skip,
         nextOffset: baseOffset + recordCount,
@@ -274,5 +283,6 @@ function batchesOf({ run }: ReadAnswer, from: Offset, withCreateTime: boolean): 
       });
     }
   }
+
   return batches;
 }

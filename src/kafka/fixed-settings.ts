@@ -41,6 +41,7 @@ export function fixedSettings(voters: readonly string[]): ReadonlyMap<string, Fi
     (text) => parseInteger(text) <= majority,
     `it is always ${majority} in this cluster, a majority of the voters; leave it out`,
   );
+
   return new Map<string, FixedSetting>([
     ["compression.type", { value: "uncompressed", check: (text) => parseChoice(CODECS, text) }],
     ["compression.gzip.level", ANY_NUMBER],

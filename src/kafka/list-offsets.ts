@@ -64,11 +64,13 @@ class Lookup implements TimedLog {
     // The read is linearizable because a consumer starts at the returned offset. A deposed leader
     // could return an outdated one.
     const { highWatermark, logStartOffset } = await reader.offsets("linearizable");
+
     if (time === LATEST) return { ...NOTHING, offset: highWatermark };
     if (time === EARLIEST) return { ...NOTHING, offset: logStartOffset };
     if (time === MAX_TIMESTAMP) return this.#index().highest(this);
     if (time < 0) throw new KafkaError("UNSUPPORTED_VERSION", `the time ${time} has no meaning`);
     if (this.#usesCreateTime) return this.#index().firstAt(this, time);
+
     let from: number = await this.#context.budgets.reads.run(() => reader.offsetAtTime(time));
     // Compaction may have removed the record at `from`, so look for the next one that exists.
     while (from < highWatermark) {
@@ -99,6 +101,7 @@ class Lookup implements TimedLog {
       for (const frame of iterateFrames(chunk)) {
         const { baseOffset, recordCount, timestamp: entryTime } = frame.header;
         if (recordCount === 0) continue;
+
         const times = this.#usesCreateTime ? createTimesOf(payloadOf(frame), entryTime) : [];
         for (let at = Math.max(0, from - baseOffset); at < recordCount; at++) {
           const timestamp = times[at] ?? entryTime;
@@ -108,6 +111,7 @@ class Lookup implements TimedLog {
         }
       }
     }
+
     return { peaks, next: nextOffset ?? highWatermark, bytes: run.byteLength };
   }
 

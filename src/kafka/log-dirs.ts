@@ -17,6 +17,7 @@ export const describeLogDirs: Handler<typeof DESCRIBE_LOG_DIRS> = (
     const message = "this call needs the right read or inspect to the default log";
     return { error: "CLUSTER_AUTHORIZATION_FAILED", message, directories: [] };
   }
+
   const found = new Map<string, { index: number; bytes: number }[]>();
   for (const { deleted, name, recoveredReplica } of node.logs()) {
     const { partition: index, topic } = partitionOf(name);
@@ -24,9 +25,11 @@ export const describeLogDirs: Handler<typeof DESCRIBE_LOG_DIRS> = (
       asked?.some((one) => one.name === topic && one.partitions.includes(index)) ?? true;
     if (!isAsked || !grants(rights, "inspect", topic)) continue;
     if (recoveredReplica === undefined || deleted.aborted) continue;
+
     const bytes = recoveredReplica.maintenance.diskBytes();
     found.set(topic, [...(found.get(topic) ?? []), { index, bytes }]);
   }
+
   const directory = service.context.configuration.find(({ key }) => key === "node.data-dir");
   const topics = [...found].map(([name, partitions]) => ({ name, partitions }));
   return { error: "NONE", directories: [{ path: settingText(directory?.value ?? "."), topics }] };

@@ -21,6 +21,7 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
   const asksAll = asked === null || (asked.length === 0 && call.version === 0);
   const found = await lookUpTopics(context, asksAll ? null : asked, request.allowsCreation, call);
   if (found === undefined) return undefined;
+
   const brokers = await context.brokers.list();
   const topics = await context.budgets.turns.run(() =>
     [...found].map(
@@ -39,6 +40,7 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
       }),
     ),
   );
+
   // A caller without rights learns only of this node. Without any broker, its client would ignore
   // the answer, and so never report the refusal.
   const isKnown = call.rights.length > 0;
@@ -47,6 +49,7 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
   // Admin clients ask every listed broker, and would wait for one that is down.
   const isListed = ({ id, isUp }: Broker): boolean =>
     isKnown ? isUp || id === controller || leaders.includes(id) : id === brokerIdOf(node.nodeId);
+
   return {
     brokers: [...brokers.values()].filter(isListed),
     clusterId: (isKnown ? node.defaultLog.status().clusterId : undefined) ?? null,
@@ -73,6 +76,7 @@ function describePartition(
   const voters = raft?.configuration.membership.voters ?? [];
   const isUp = (nodeId: NodeId): boolean =>
     (isOpen || nodeId !== node.nodeId) && brokers.get(nodeId)?.isUp === true;
+
   const leader = leaderOf(status, brokers);
   return {
     error: leader === NO_BROKER ? "LEADER_NOT_AVAILABLE" : "NONE",

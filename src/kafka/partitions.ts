@@ -36,6 +36,7 @@ export async function logOfPartition(
   const name = partitionName(topic, index);
   const open = node.named(name);
   if (open !== undefined && !open.deleted.aborted) return open;
+
   const lookUp = async (): Promise<LogApi> => {
     call.session.signal.throwIfAborted();
     // `idOfLog` would search for a similar name, which is slow, and no Kafka client sees hints.
@@ -46,6 +47,7 @@ export async function logOfPartition(
     if (found === undefined) throw unknownLog(name);
     return node.logById(found.id);
   };
+
   return budgets.lookups.run(() => budgets.turns.run(lookUp));
 }
 

@@ -57,6 +57,7 @@ export async function startKafka(options: KafkaPortOptions): Promise<KafkaPort> 
   const { scheduler } = service.context;
   const kafka = new KafkaService({ service, random: systemRandom, decompress, topics });
   const connections = new Connections(limits, scheduler, tls !== undefined, SILENT_MS);
+
   const open = new Set<CallerSocket>();
   const serve = (connection: Connection, socket: Socket): void => {
     const caller = new CallerSocket(connection, socket, { access, connections, scheduler, warn });
@@ -69,6 +70,7 @@ export async function startKafka(options: KafkaPortOptions): Promise<KafkaPort> 
       served.closed();
     });
   };
+
   const timeoutMs = FIRST_CALL_TIMEOUT_MS;
   const secured = tls && new TlsServer({ credentials: tls, protocol: undefined, timeoutMs });
   const port = await Port.open({
@@ -84,6 +86,7 @@ export async function startKafka(options: KafkaPortOptions): Promise<KafkaPort> 
       });
     },
   });
+
   const address = withPort(advertise, portOf(advertise) || portOf(port.address));
   service.context.kafka.address = address;
   return {

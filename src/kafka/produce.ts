@@ -53,6 +53,7 @@ export const produce: Handler<typeof PRODUCE> = async (context, request, call) =
     call.session.end();
     return undefined;
   }
+
   // The next request begins when all these batches have their places, so none can be overtaken.
   let unplaced = request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0);
   const topics = await answerPartitions(request.topics, (partition, topic) => {
@@ -62,6 +63,7 @@ export const produce: Handler<typeof PRODUCE> = async (context, request, call) =
     });
   });
   if (request.acks !== 0) return { topics };
+
   // With `acks=0` the client gets no response and never retries, so any error loses records. The
   // node therefore prints a warning even for routine errors, such as a change of leader.
   for (const { name, partitions } of topics) {
@@ -118,6 +120,7 @@ class PartitionAppend {
     const index = this.#index;
     let served: ServiceContext | undefined;
     let appended: Promise<TimedOffset>;
+
     try {
       this.#checkRequest();
       served = await ledPartition(this.#context, this.#topic, index, "append", this.#call);
@@ -132,7 +135,9 @@ class PartitionAppend {
       this.#refused(thrown, hasProducerId(records));
       appended = Promise.reject(thrown);
     }
+
     placed();
+
     const logStartOffset = served?.log.recoveredReplica?.reader.logStartOffset ?? -1;
     try {
       const { offset: baseOffset, timestamp } = await appended;
@@ -169,9 +174,11 @@ class PartitionAppend {
     if (bytes !== records?.length || recordCount < 1) {
       throw new KafkaError("INVALID_RECORD", "a partition needs exactly one batch with records");
     }
+
     const replica = log.replica();
     checkSize(batch, replica.settings.current()?.maxMessageBytes);
     if (usesCreateTime(replica)) this.#baseTime = batch.baseTime;
+
     if (codec === undefined) return this.#encode(batch, body);
     const { budgets, decompress, service } = this.#context;
     return budgets.decompressions.run(async () => {
@@ -205,6 +212,7 @@ class PartitionAppend {
     const onStamp = (stampMs: number): void => {
       timestamp = stampMs;
     };
+
     if (producer !== undefined) log.replica().proposals.openProducer(producer.id, producer.epoch);
     appendOrRefuse(log, { payload, recordCount, producer, onStamp }, this.#call, (result) => {
       if (result instanceof LogError) this.#refused(result, producer !== undefined);
@@ -276,6 +284,7 @@ async function stampOf(
   const { cursors, reader } = log.replica();
   const name = String(producer.id);
   let known = cursors.find("kafkaProducer", name);
+
   if (known === undefined && producer.sequence !== 0) {
     // A leader that was replaced without noticing it may just not have heard of the producer.
     await reader.offsets("linearizable");
@@ -284,6 +293,7 @@ async function stampOf(
       throw new KafkaError("UNKNOWN_PRODUCER_ID", "the log does not know the producer");
     }
   }
+
   const sequence = kafkaSequence(producer.epoch, producer.sequence);
   const opening = producer.sequence === 0 ? {} : { first: sequence };
   const { id, epoch } =

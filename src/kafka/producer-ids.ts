@@ -49,6 +49,7 @@ export async function mayBeForgotten(
   const date = Math.floor((producerId - FIRST_DATED_ID) / HALF ** 2);
   const isRecent = isDated && date % QUARTERS === quarterOf(clock.wallMs());
   if (!isRecent && log.replica().cursors.isFull("kafkaProducer")) return true;
+
   // A node that lags could miss the deletion of this topic. It could also count fewer deletions
   // than the id does, so that the difference would wrap.
   await node.catalogue.list("linearizable");

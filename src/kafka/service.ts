@@ -154,9 +154,11 @@ export class KafkaService {
     if (session.sasl === "bareToken") {
       return logIn(session, message) === undefined ? framed(() => undefined) : undefined;
     }
+
     const reader = new Reader(message);
     const { key, version, correlationId, clientId } = requestHeader.read(reader, 0);
     session.clientId = clientId ?? "";
+
     const { api, handler } = ROUTE_OF.get(key) ?? reader.fail(`the call ${key} is not served`);
     const [min, max] = api.versions;
     if (version < min || version > max) {
@@ -168,12 +170,15 @@ export class KafkaService {
       } as const;
       return encodeResponse(API_VERSIONS, 0, correlationId, refusal);
     }
+
     const request = readRequest(api, version, reader);
     control.hold(reader.elements * ELEMENT_BYTES);
+
     // The rights are looked up for each request, because the access file may have changed.
     const caller = session.identify(session.token);
     const call = { ...caller, ...control, version, clientId: session.clientId, session };
     const response = await handler(this.#context, request, call);
+
     const refusal = refusalIn(response);
     if (refusal !== undefined) session.refused(`${api.name}: ${refusal}`);
     return response === undefined

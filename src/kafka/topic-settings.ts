@@ -113,6 +113,7 @@ export function changesOf(
 ): Partial<LogSettings> {
   const fixed = fixedSettings(votersOf(node.defaultLog));
   const defaults = { ...topicDefaults(node), ...(compacts(current) && COMPACTED_DEFAULTS) };
+
   const changes: Record<string, unknown> = {};
   for (const setting of given) {
     const { name: key, operation } = setting;
@@ -120,6 +121,7 @@ export function changesOf(
     const isReset = operation === OPERATION.delete;
     // MirrorMaker resets every setting that its source leaves at the default, also unknown ones.
     if (isReset && name === undefined) continue;
+
     try {
       if (name !== undefined) {
         changes[name] = isReset ? defaults[name] : valueOf(name, textAfter(setting, current));
@@ -130,6 +132,7 @@ export function changesOf(
       throw new KafkaError("INVALID_CONFIG", `${key.slice(0, MAX_SHOWN_KEY)}: ${thrown.message}`);
     }
   }
+
   if (changes["cleanupPolicy"] === "") Object.assign(changes, KEEP_ALL);
   return { ...changes, ...impliedBy({ ...current, ...changes }, knownClusterVersion(node)) };
 }
@@ -178,6 +181,7 @@ function valueOf(name: SettingName, text: string): LogSettings[SettingName] | ""
 function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   const { maxCompactionLagMs, minCompactionLagMs, retentionBytes = Infinity } = settings;
   const implied: Changes = {};
+
   // Kafka ignores the limits that do not apply to the topic's cleanup policy.
   if (!deletes(settings)) {
     implied.retentionMs = undefined;
@@ -189,12 +193,14 @@ function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
       implied.segmentBytes = implied.retentionBytes;
     }
   }
+
   // Kafka compares the local limits with the others only if the topic has remote storage.
   if (!settings.remoteStorageEnable) {
     const { localRetentionBytes = 0, localRetentionMs = 0, retentionMs = Infinity } = settings;
     if (localRetentionBytes > retentionBytes) implied.localRetentionBytes = undefined;
     if (localRetentionMs > retentionMs) implied.localRetentionMs = undefined;
   }
+
   if (maxCompactionLagMs === undefined) return implied;
   const leastLagMs = minCompactionLagMs + MIN_PURGE_MS;
   if (!compacts(settings)) implied.maxCompactionLagMs = undefined;

@@ -83,9 +83,11 @@ async function create(
   const { name } = topic;
   const isForwarded = !validateOnly && forwardsToController(context);
   const voters = await currentVoters(context, isForwarded);
+
   const shape = { partitions: partitionsAskedFor(topic, voters) ?? context.topics.partitions };
   const changes = logSettingsOf(topic.settings, node);
   const wanted = { name, changes, ...shape };
+
   const { id, settings } = isForwarded
     ? await createAtController(context, wanted, scope)
     : await createHere(context, wanted, validateOnly, scope);
@@ -116,12 +118,14 @@ async function createHere(
 ): Promise<NewLog> {
   const { node, service } = context;
   const noRoom = refusedAs(context, "POLICY_VIOLATION");
+
   // Both checks fail with the same kind of error. The first check omits the settings, so that its
   // failure means "too many logs", which has a different Kafka code than "invalid settings".
   const [, settings] = await Promise.all([
     node.catalogue.check(name, {}, shape).catch(noRoom),
     node.catalogue.check(name, changes, shape).catch(refusedAs(context, "INVALID_CONFIG")),
   ]);
+
   const id = validateOnly
     ? NO_TOPIC_ID
     : await createNamedLog(service.context, name, changes, signal, shape).then(topicIdOf, noRoom);
@@ -190,12 +194,14 @@ function partitionsAskedFor(
     checkBrokers(assignments, voters);
     return assignments.length;
   }
+
   if (partitions !== ANY && partitions < 1) {
     throw new KafkaError(
       "INVALID_PARTITIONS",
       `a topic has at least 1 partition, not ${partitions}`,
     );
   }
+
   const { length } = voters;
   if (replicationFactor !== ANY && (replicationFactor < 1 || replicationFactor > length)) {
     throw new KafkaError(
@@ -262,12 +268,14 @@ async function extend(
   const isForwarded = !onlyChecks && forwardsToController(context);
   const voters = await currentVoters(context, isForwarded);
   const logs = await confirmedPartitions(context, name);
+
   const added = partitions - logs.length;
   // Some clients send an empty list where they mean null.
   if (added > 0 && assignments?.length && assignments.length !== added) {
     throw badAssignment(`give ${added} lists of brokers, one for each new partition`);
   }
   checkBrokers(assignments ?? [], voters);
+
   const { id } = logs[0];
   try {
     if (isForwarded) {
@@ -305,6 +313,7 @@ async function confirmedPartitions(
 export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, request, call) => {
   const topics = [...request.topics, ...request.names.map((name) => ({ name, id: NO_TOPIC_ID }))];
   using scope = new RequestScope(context, call, request.timeoutMs);
+
   const remove = async (name: string, known?: LogId) => {
     const change = async () => {
       const id = known ?? (await confirmedPartitions(context, name))[0].id;
@@ -316,6 +325,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
     };
     return { name, ...(await administer(context, name, "DeleteLog", call, scope, change)) };
   };
+
   const answer = (topic: DeletedTopic) =>
     topic.name !== null && topic.id === NO_TOPIC_ID
       ? remove(topic.name)
@@ -323,6 +333,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
           ({ id, name }) => remove(name, id),
           (thrown: unknown) => outcomeOf(context, thrown, "NOT_CONTROLLER"),
         );
+
   const answers = topics.map(async (topic) => ({
     ...topic,
     ...(refusalIfTooMany(topics) ?? (await answer(topic))),

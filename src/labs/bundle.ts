@@ -53,6 +53,7 @@ function throughHooks({ file, tasks }: Lab): Plugin {
       (name) => `export const ${name} = (...args) => graderHooks.call("${name}", args);`,
     ),
   ].join("\n");
+
   return {
     name: "lab",
     setup(bundler) {
@@ -73,6 +74,7 @@ const SWITCHED_GUARDS: Plugin = {
     const guards = new Map(
       Object.entries(GUARDS).map(([file, names]) => [packagePath(`dist/${file}`), names]),
     );
+
     bundler.onLoad({ filter: /\.js$/, namespace: "file" }, ({ path }) => {
       const switched = Object.entries(guards.get(path) ?? {}).map(
         ([name, replacement]) => `{

@@ -53,6 +53,7 @@ export async function check(
     compiled === undefined
       ? { stages: [skipped("examples"), skipped("clusters")], notes: [] }
       : await grade(copy, compiled, options);
+
   const all = [stage, ...stages];
   const report = {
     lab: lab.name,
@@ -74,6 +75,7 @@ async function grade(
   if (also !== undefined && !all.includes(also)) all.push(also);
   const runs = run === undefined ? all : [run];
   const order = { compiled, runs, withScene: record !== undefined };
+
   const clusters = new ClusterResults(runs.length);
   let examples: Stage | undefined;
   for await (const message of startGrader(lab, order)) {
@@ -85,6 +87,7 @@ async function grade(
     else examples = stageOf("examples", 0, 1, [{ message: message.reason }]);
     if (clusters.isDecided) break;
   }
+
   const { stage, notes, finding } = clusters;
   if (examples?.status === "failed" && stage.status === "passed") {
     notes.push("These clusters never met the inputs that fail, so there is no run to watch.");

@@ -97,6 +97,7 @@ export class ClusterRun {
     const cluster = new ScriptedCluster(nodes, sizes, (made) => this.#record(made));
     this.#connect(false);
     this.#watch(cluster.simulation);
+
     try {
       scenario.prepare?.(cluster);
       await cluster.begin();
@@ -108,6 +109,7 @@ export class ClusterRun {
       if (thrown instanceof DamageFound) {
         return { ...thrown.focus, timeMs: this.#nowMs, message: thrown.message, story };
       }
+
       // A wrong result may leave the nodes in a state that the script cannot go on from.
       if (this.#wrong === undefined) throw thrown;
       return undefined;
@@ -148,17 +150,21 @@ export class ClusterRun {
       const outcome = this.#code.call(name, () => copyOf(task, args));
       if (outcome.kind === "returned") return outcome.value;
     }
+
     const expected = task.production(...copyOf(task, args));
     if (this.#failedMs !== undefined) return expected;
     this.#listener.called?.([name, task], args, expected);
+
     const { outcome, mistake } = judgeCall(this.#code, [name, task], args, expected);
     const isFatal = outcome.kind !== "returned";
     const result = isFatal ? expected : outcome.value;
+
     if (mistake !== undefined && this.#wrong === undefined) {
       const place = { timeMs: this.#nowMs, node: this.#node, index: task.entry?.(result, ...args) };
       this.#wrong = { ...mistake, ...place, isFatal };
       this.#listener.wrong(this.#wrong);
     }
+
     if (isFatal) this.#failedMs = this.#nowMs;
     return result;
   }

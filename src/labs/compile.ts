@@ -50,9 +50,11 @@ export async function compile(
 ): Promise<Compiled | string[]> {
   const file = basename(path);
   if (text.includes("\0")) return [`${file} is not UTF-8; save it with that encoding`];
+
   // Editors add imports unasked, and tsc would advise to install a package.
   const imports = text.split("\n").findIndex((line) => /^import\b/.test(line));
   if (imports >= 0) return [`${file}:${imports + 1}: a lab imports nothing; delete this line`];
+
   try {
     const compiled = await translate(file, text);
     const errors = (await typeErrors(path, isStrict)).map((error) => advised(error, isStrict));

@@ -24,12 +24,14 @@ interface Judged {
 export function judgeExamples(lab: Lab, compiled: Compiled): JudgedExamples {
   const tasks = Object.entries(lab.tasks);
   const total = tasks.reduce((sum, [, task]) => sum + task.examples.length + 1, 0);
+
   const code = new StudentCode(compiled, true);
   const loaded = code.load();
   const results =
     loaded.kind === "returned"
       ? tasks.map((named) => judgeFunction(code, named))
       : [missing(`the code outside the functions ${loaded.problem}`)];
+
   const failures = results.flatMap((result) => result.failures);
   const stage: Stage = {
     name: "examples",
@@ -50,6 +52,7 @@ function missing(message: string): Judged {
 function judgeFunction(code: StudentCode, named: readonly [string, Task]): Judged {
   const [name, task] = named;
   if (!code.has(name)) return missing(`the file has no \`export function ${name}\``);
+
   const failures: Failure[] = [];
   const printed: string[] = [];
   let passed = 0;
@@ -62,6 +65,7 @@ function judgeFunction(code: StudentCode, named: readonly [string, Task]): Judge
     } else failures.push({ message: `${name}: ${title}`, ...mistake });
     if (outcome.kind === "endless") break;
   }
+
   if (failures.length === 0) failures.push(...together(() => firstWrongCase(code, named)));
   return { passed: passed + (failures.length === 0 ? 1 : 0), failures, printed, isWritten: true };
 }

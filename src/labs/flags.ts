@@ -109,14 +109,17 @@ export function choiceOf(lab: LabInParts, flags: Flags): Choice {
   const all = Object.keys(lab.scenarios);
   const parts = all.filter((name, at) => [undefined, name, `${at + 1}`].includes(part));
   if (parts.length === 0) throw unknown("part", part, all);
+
   const firstSeed = integerOf("first-seed", flags["first-seed"] ?? "1", MAX_SEED);
   const seeds = integerOf("seeds", flags.seeds ?? `${lab.seeds}`, MAX_SEEDS);
   if ((scenario ?? flags.seed) === undefined) return { parts, firstSeed, seeds };
+
   if ((flags.seeds ?? flags["first-seed"]) !== undefined) {
     throw badUsage("--scenario and --seed choose one run", "leave out --seeds and --first-seed");
   }
   const seed = integerOf("seed", flags.seed ?? "1", MAX_SEED + MAX_SEEDS);
   if (scenario === undefined) return { parts, firstSeed, seeds, only: { seed } };
+
   const owners = parts.filter((name) => lab.scenarios[name]?.includes(scenario));
   const names = parts.flatMap((name) => lab.scenarios[name] ?? []);
   if (owners.length === 0) throw unknown("scenario", scenario, names);

@@ -41,10 +41,12 @@ function send(message: GraderMessage): void {
 export async function grade(job: GradingJob): Promise<void> {
   const { lab: name, compiled, runs, withScene } = job;
   watchdog.start(RUN_CPU_MS, ENDLESS_RUN);
+
   const lab = findLab(name) as Lab;
   const examples = judgeExamples(lab, compiled);
   send({ type: "examples", ...examples });
   if (!examples.isComplete) return;
+
   for (const run of runs) {
     watchdog.reset();
     // Loaded again, so that a run is the same alone. A time limit would double the time.
@@ -54,6 +56,7 @@ export async function grade(job: GradingJob): Promise<void> {
       wrong: (wrong) => send({ type: "wrong", run, wrong }),
       record: withScene ? (record) => send({ type: "record", record }) : undefined,
     });
+
     const scenario = lab.scenarios.find((each) => each.name === run);
     const harm = scenario
       ? { damage: await cluster.play(scenario) }

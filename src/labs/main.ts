@@ -92,24 +92,29 @@ async function main(args: string[]): Promise<boolean> {
     console.log(USAGE);
     return true;
   }
+
   if (!VERBS.includes(verb)) throw unknown("command", verb, VERBS);
   refuseForeignFlags(verb, values);
   const extra = positionals[verb === "list" || verb === "run" ? 1 : 2];
   if (extra !== undefined) {
     throw badUsage(`"${extra}" is one word too many`, "flags need the -- after `npm run lab`");
   }
+
   // npm changes to the repository's root, and tells where the user is.
   const folder = values.dir && resolve(process.env["INIT_CWD"] ?? ".", values.dir);
   if (folder === "") throw badUsage("--dir names no folder");
+
   if (verb === "list") {
     list((lab) => new WorkingCopy(lab, folder), values.json);
     return true;
   }
+
   if (verb === "run") {
     const options = clusterOptionsOf(values);
     const { run } = await import("./run/run.ts");
     return run(folder, options);
   }
+
   const whole = WHOLE_LABS.find((each) => each.name === name);
   if (whole !== undefined) return wholeLab(verb, new WorkingCopy(whole, folder), values);
   const lab = findLab(name ?? "");

@@ -37,6 +37,7 @@ export async function searchMutants(
     const verdict: Verdict = { title, example: firstWrongExample(examples, code) };
     return { code, verdict };
   });
+
   const seen = new Set<string>();
   for (const scenario of lab.scenarios) {
     const called: RunListener["called"] = (named, args, expected) => {
@@ -46,16 +47,19 @@ export async function searchMutants(
         if (seen.has(call)) return;
         seen.add(call);
       }
+
       for (const { code, verdict } of judged) {
         if (verdict.run === undefined && judgeCall(code, named, args, expected).mistake) {
           verdict.run = scenario.name;
         }
       }
     };
+
     const cluster = new ClusterRun(lab, loaded(solution), { called, wrong: () => undefined });
     const harm = await cluster.play(scenario);
     if (harm !== undefined) throw new Error(`the right solution fails: ${harm.message}`);
   }
+
   return judged.map(({ verdict }) => verdict);
 }
 

@@ -75,6 +75,7 @@ export class ScenarioClient {
       values.map((value) => ({ key: undefined, value, headers: [] })),
     );
     const request = { batch, recordCount: records, ...NO_PRODUCER };
+
     const acknowledged: Order[] = [];
     withChannel(cluster.simulation, node, (to, signal) => to.unary("Append", request, signal)).then(
       ({ index, offset }) => {
@@ -87,6 +88,7 @@ export class ScenarioClient {
       // Without an acknowledgement, the cluster has promised nothing.
       () => undefined,
     );
+
     await cluster.until(() => acknowledged.length > 0);
     return acknowledged[0];
   }
@@ -116,8 +118,10 @@ export class ScenarioClient {
       const isBehind = this.#isBehind(node, offset);
       const found = await this.#get(node, offset);
       if (typeof found === "object" && found.name === name && found.offset === offset) continue;
+
       const isLeader = this.#cluster.raft(node)?.ready === true;
       if (found === undefined && !isLeader && isBehind) continue;
+
       const end = panel === "find" ? await this.find(node, `${offset}`) : undefined;
       const lookup = end === undefined ? "" : ` The lookup ends at entry ${end}.`;
       const isGone = isLeader && panel !== "find" && typeof found !== "string";
@@ -127,6 +131,7 @@ export class ScenarioClient {
       const reader = `a reader who asks ${isLeader ? "the leader " : ""}${node} for that offset`;
       const kept = typeof found === "object" ? "is misread" : "cannot be read";
       const text = `${damageOf(order, isGone ? "is lost" : kept)}, but ${reader} ${result}.`;
+
       // The page opens at the earlier of the expected and the found entry, where the log first
       // differs.
       const wrong = typeof found === "object" ? Math.min(index, found.index) : index;

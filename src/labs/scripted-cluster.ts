@@ -62,6 +62,7 @@ export class ScriptedCluster {
         return clock.ports;
       },
     });
+
     const { network } = this.simulation;
     network.conditions = { ...network.conditions, ...DELAYS };
     network.drops = ({ from, to, message }) => {
@@ -69,11 +70,13 @@ export class ScriptedCluster {
       const { type, term } = message.message;
       const asksForVote = message.message.type === "RequestVote" && !message.message.preVote;
       if (asksForVote) this.#voteRequests.push({ from, to, message });
+
       if (type === "RequestVote" && !this.candidates.includes(from)) return true;
       if (this.loses({ from, to, term, asksForVote, entries: entriesIn(message) })) return true;
       this.#delivered.push({ from, to, message });
       return false;
     };
+
     const aheadMs = (node: string): number => this.#processes.get(node)?.aheadMs ?? 0;
     this.#observer = new SceneObserver(this.simulation, emit, aheadMs);
   }

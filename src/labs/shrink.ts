@@ -14,6 +14,7 @@ export function shrinkSteps<Step>(
     best = found ?? best;
     return found !== undefined;
   };
+
   for (let before: readonly Step[] | undefined; before !== best; ) {
     before = best;
     for (let count = best.length >> 1; count > 0; count >>= 1) {
@@ -23,5 +24,6 @@ export function shrinkSteps<Step>(
       simpler(best[at] as Step).some((step) => adopts(best.with(at, step)));
     }
   }
+
   return best;
 }

@@ -45,10 +45,12 @@ export async function* runGrader<Message extends { readonly type: string }>(
   });
   const closed = once(child, "close");
   const errors = text(child.stderr as Readable);
+
   const end = (): void => void child.kill("SIGKILL");
   process.once("exit", end);
   // If it cannot take its program, it has ended, and that is reported below.
   child.stdin?.on("error", () => undefined).end(program);
+
   let isGraded = false;
   try {
     for await (const line of readLines(child.stdio[GRADER_CHANNEL] as Readable)) {
@@ -56,6 +58,7 @@ export async function* runGrader<Message extends { readonly type: string }>(
       isGraded ||= message?.type === "wrong";
       if (message !== undefined) yield message;
     }
+
     await closed;
     if (child.exitCode !== 0 && !isGraded) {
       yield { type: "died", reason: reasonOf(await errors, child.signalCode) };

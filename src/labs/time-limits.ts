@@ -33,10 +33,12 @@ export function finishes(
     work();
     return true;
   }
+
   watchdog.reset();
   for (let timeout = 2 * limitMs; ; timeout *= 2) {
     const [beganMs, cpuBefore] = [performance.now(), cpuMs()];
     if (endsWithin(timeout, work)) return true;
+
     // The work before the call cannot have used more CPU time than real time.
     const earlierMs = Math.max(0, (callBeganMs() ?? Infinity) - beganMs);
     if (cpuMs() - cpuBefore - earlierMs >= limitMs) return false;

@@ -42,6 +42,7 @@ export async function watch(
     say(textOf(report));
     return false;
   }
+
   const title = `Lab ${copy.lab.name} with your code, ${nameOf(run)}`;
   const place = finding?.damage ?? finding?.broken ?? finding?.wrong;
   const rule = finding && bannerOf(finding);

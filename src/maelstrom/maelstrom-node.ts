@@ -130,12 +130,14 @@ export class MaelstromNode {
     const isAlone = this.#isAlone;
     const { withinMs = ANSWER_WITHIN_MS } = request;
     const endMs = clock.nowMs() + withinMs;
+
     let isLate = false;
     const cancel = scheduler.after(withinMs, () => {
       if (isAlone) return;
       isLate = true;
       request.tooLate();
     });
+
     if (waits || isAlone) await this.#running?.ready.catch(() => undefined);
     await this.#order.run(lanes, async () => {
       cancel();
@@ -160,6 +162,7 @@ export class MaelstromNode {
       }
       const running = this.#running;
       if (running === undefined) throw unavailable("not initialised: init comes first");
+
       const fields = await kind.answer(running.contextUntil(endMs), message.body);
       this.#reply(message, `${message.type}_ok`, fields);
     } catch (thrown) {
@@ -173,12 +176,15 @@ export class MaelstromNode {
     if (known !== undefined && JSON.stringify(membership) !== JSON.stringify(known)) {
       throw malformed(`this is ${known.nodeId} already, of another init`);
     }
+
     this.#membership = membership;
     this.#ports.named(membership.nodeId);
+
     if (this.#started !== undefined) {
       await this.#started;
       return this.#reply(message, "init_ok", {});
     }
+
     this.#started = this.#start(membership, message);
     this.#initialised = this.#started.then(
       () => undefined,

@@ -32,12 +32,15 @@ export function parseMessage(line: string): WorkbenchMessage | BadLine {
     const shown = line.length > SHOWN_CHARACTERS ? `${line.slice(0, SHOWN_CHARACTERS)}…` : line;
     return { ...nobody, problem: `a line is not a JSON object: ${shown}` };
   }
+
   const { src, dest, body } = parsed;
   if (!isText(src)) return { ...nobody, problem: 'a message without "src": nobody to answer' };
+
   const msgId = isPlainObject(body) && isWhole(body["msg_id"]) ? body["msg_id"] : undefined;
   const bad = (problem: string): BadLine => {
     return { problem, src, dest: isText(dest) ? dest : undefined, msgId };
   };
+
   if (!isText(dest)) return bad('"dest" is missing: the name of a node');
   if (!isPlainObject(body)) return bad('"body" is missing: an object');
   const { type } = body;

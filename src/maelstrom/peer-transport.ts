@@ -69,23 +69,28 @@ export class JsonPeerTransport implements PeerTransport {
   start(handler: PeerHandler): Promise<void> {
     assert(this.#handler === undefined && !this.#closed, "a transport starts once");
     this.#handler = handler;
+
     const { calls } = this.#ports;
     calls.answer("meet", async (from, question) =>
       toJson(await handler.meet(handshakeFromJson(from, question))),
     );
+
     const checkPeer = (from: NodeId, question: Body) => {
       const refusal = handler.checkPeer(identityFromJson(from, question["identity"]), false);
       if (refusal !== undefined) throw new LogError("UNAVAILABLE", refusal);
     };
+
     calls.answer("fetch", async (from, question) => {
       checkPeer(from, question);
       return toJson(await handler.fetch(from, fromJson(fetchRequest, question)));
     });
+
     calls.answer("piece", async (from, question) => {
       checkPeer(from, question);
       const piece = await handler.piece(from, fromJson(pieceRequest, question));
       return toJson({ has: piece !== undefined, ...piece });
     });
+
     return Promise.resolve();
   }
 
@@ -93,15 +98,18 @@ export class JsonPeerTransport implements PeerTransport {
   received(from: NodeId, body: Body): void {
     const handler = this.#handler;
     if (handler === undefined || this.#closed) return;
+
     try {
       // The workbench delivers by name, so the sender's address is correct.
       const refusal = handler.checkPeer(identityFromJson(from, body["identity"]), true);
       if (refusal !== undefined) return;
+
       if (body["type"] === STREAM_CLOSED) {
         if (this.#incoming.delete(from)) handler.streamClosed(from);
         return;
       }
       if (body["type"] === SNAPSHOT) return this.#snapshots.received(from, handler, body);
+
       const message = raftFromJson(from, body);
       if (message.message.type === "AppendEntries" && !this.#incoming.has(from)) {
         this.#incoming.add(from);

@@ -53,6 +53,7 @@ export class RunningNode {
     this.#node = node;
     this.#transport = transport;
     this.#calls = calls;
+
     this.#applier = new CommandApplier(
       node.defaultLog,
       scheduler,
@@ -62,6 +63,7 @@ export class RunningNode {
     this.#leader = new LeaderCalls(node.defaultLog, calls);
     this.#waiter = new StateWaiter(node.defaultLog, clock, scheduler);
     this.#segments = new SegmentListing(node.defaultLog, this.#applier, this.#waiter, clock);
+
     this.ready = this.#waiter.untilHealthy(FORMED_WITHIN_MS);
     this.#applier.start();
   }
@@ -76,11 +78,13 @@ export class RunningNode {
     const session = randomHex(ports.random, 4);
     const calls = new PeerCalls(session, send, scheduler);
     const transport = new JsonPeerTransport(session, { send, calls, scheduler, complain });
+
     let segmentSealed: () => void = () => undefined;
     const trace: AdapterPorts["trace"] = (event) => {
       ports.trace(event);
       if (event.event === "segment.sealed") segmentSealed();
     };
+
     const options = nodeOptions(membership, ports);
     const node = await LogNode.start(options, { ...ports, transport, trace });
     const running = new RunningNode(membership, ports, session, node, transport, calls);

@@ -59,6 +59,7 @@ export class JsonSnapshotStreams {
       },
     });
     if (signal.aborted) return sending.finished;
+
     const arrivals = new InOrder<Body>(({ say, refusal }) => {
       if (!isPlainObject(say)) return sending.broke(new LogError("UNAVAILABLE", String(refusal)));
       guarded(
@@ -66,6 +67,7 @@ export class JsonSnapshotStreams {
         (error) => sending.broke(error),
       );
     });
+
     this.#sending.set(id, { peer, arrivals, stop: (error) => sending.broke(error) });
     send({ begin: true });
     return sending.finished;
@@ -94,6 +96,7 @@ export class JsonSnapshotStreams {
     const earlier = this.#receiving.get(from);
     if (earlier?.id === id) return;
     earlier?.stop(new LogError("ABORTED", "a newer transfer takes its place"));
+
     const send = this.#sender(from, id, "receiver");
     const receiving = new SnapshotReceiving(from, {
       nodeId: handler.identity().nodeId,
@@ -105,6 +108,7 @@ export class JsonSnapshotStreams {
         if (refusal !== undefined) send({ refusal: LogError.from(refusal).message });
       },
     });
+
     const arrivals = new InOrder<Body>(({ say, end }) => {
       if (end === true) return receiving.closed();
       if (!isPlainObject(say)) return;

@@ -89,9 +89,11 @@ export class LineSender {
       // pipe.
       this.#client ??= await within(signal, connect(this.#settings.client, { signal }));
       this.#producer ??= this.#client.log(this.#settings.log).producer();
+
       const { records } = this.#buffer.oldest() as LineBatch;
       isSent = true;
       await this.#producer.appendBatch(records, { signal, timeoutMs: Number.POSITIVE_INFINITY });
+
       this.#buffer.removeOldest();
       this.#failure = undefined;
       return true;

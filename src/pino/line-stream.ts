@@ -178,6 +178,7 @@ export class LineStream extends Writable {
           this.#buffer.drop("tooLarge");
           continue;
         }
+
         const hasRoom = () => this.#buffer.hasRoomFor(line);
         if (!hasRoom()) {
           this.#sender.wake();
@@ -188,6 +189,7 @@ export class LineStream extends Writable {
         if (hasRoom() || !this.#isPast(this.#exitMs)) this.#buffer.add(line);
         else this.#buffer.drop("unsent");
       }
+
       chunk.isRemoved = this.#buffer.allRemoved();
       this.#backlog.shift();
       this.#sender.wake();
@@ -228,6 +230,7 @@ export class LineStream extends Writable {
       // A pino transport that runs before this one may produce lines that are not JSON. Such lines
       // get no key.
     }
+
     if (!this.#hasReportedKey) {
       this.#ports.say(
         `a line gets no key, because its field "${this.#settings.keyField}" is missing or is ` +

@@ -61,6 +61,7 @@ export function settingsOf(given: TransportOptions | undefined): TransportSettin
   const own = Object.entries(given ?? {}).filter(([name]) => !ADDED_BY_PINO.test(name));
   const options = Object.fromEntries(own) as Partial<TransportOptions>;
   rejectUnknownOptions("the transport", options, TRANSPORT_OPTIONS);
+
   const { tls, token, clusterId, log = DEFAULT_LOG_NAME, keyField } = options;
   const { maxBufferedBytes = 32 << 20, flushTimeoutMs = 5000 } = options;
   checkIdentity({ tls, token });
@@ -68,6 +69,7 @@ export function settingsOf(given: TransportOptions | undefined): TransportSettin
   if (keyField !== undefined && (typeof keyField !== "string" || keyField === "")) {
     throw invalid("keyField is not the name of a field", 'give one such as "hostname" or "req.id"');
   }
+
   if (!(typeof maxBufferedBytes === "number" && maxBufferedBytes >= MIN_BUFFERED_BYTES)) {
     throw invalid(
       `maxBufferedBytes is ${kindOf(maxBufferedBytes)}`,
@@ -81,6 +83,7 @@ export function settingsOf(given: TransportOptions | undefined): TransportSettin
       `give a number from 0 to ${MAX_FLUSH_TIMEOUT_MS}; pino does not wait much longer at the exit`,
     );
   }
+
   const client = { endpoints: readEndpoints(options.endpoints), tls, token, clusterId };
   checkLogName(log);
   return { client, log, keyField, maxBufferedBytes, flushTimeoutMs };

@@ -31,10 +31,12 @@ export default async function transport(options: TransportOptions): Promise<Writ
   } catch (thrown) {
     const error = LogError.from(thrown);
     const text = error.hint === undefined ? error.message : `${withoutHint(error)} (${error.hint})`;
+
     // The error is printed as well as thrown, because a program that is already exiting would never
     // see an exception from this worker thread.
     stderr.say(text);
     await stderr.allSaid();
+
     // All details go into the message, because only an error's message reaches the main thread.
     throw copyError(error, { message: `balsa/pino: ${text}`, cause: undefined });
   }

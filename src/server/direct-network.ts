@@ -88,6 +88,7 @@ export class DirectNetwork implements CallNetwork {
       later: name === "AppendStream" ? queueMicrotask : setImmediate,
     };
     const call = new DirectCall(target, listener);
+
     if (this.#ended !== undefined) {
       call.cancel(this.#ended);
       return call;
@@ -132,10 +133,12 @@ async function* responses(
   const offered: { response: object; taken: (() => void) | undefined }[] = [];
   let changed = deferred<void>();
   let end: { readonly error: LogError | undefined } | undefined;
+
   const offer = (response: object, taken?: () => void): void => {
     offered.push({ response, taken });
     changed.resolve();
   };
+
   const call = begin({
     message: offer,
     offer,

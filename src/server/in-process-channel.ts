@@ -125,6 +125,7 @@ class SwitchingStream implements ClientStream<Request> {
         this.#listener.end(error ?? this.#portError);
       },
     });
+
     this.#own.serve(this.#direct);
     this.#direct.send(opening);
   }

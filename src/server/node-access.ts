@@ -90,11 +90,13 @@ export class NodeAccess {
           value: (expiryOf(certificate) - systemClock.wallMs()) / 1000,
         })),
     );
+
     metrics.gauge(
       "balsa_certificate_warning_seconds",
       "How long before that expiry the warnings begin.",
       () => this.#expiries().map(({ of, warnMs }) => ({ labels: { of }, value: warnMs / 1000 })),
     );
+
     metrics.gauge(
       "balsa_file_hash",
       "Hash of the access rules and of the authorities in force, or 0; equal on all nodes.",
@@ -120,17 +122,20 @@ export class NodeAccess {
     node: { readonly hasPeers: boolean },
   ): () => void {
     const renewConnections = async () => transport?.renewConnections();
+
     let reading = false;
     const check = () => {
       cancel = backgroundScheduler.after(REFRESH_MS, check);
       this.tls?.endInvalid();
       for (const port of ports) port.endRefused();
       this.#warnOfExpiry();
+
       // A disk that hangs must not keep expired certificates alive.
       if (reading) return;
       reading = true;
       void this.#readFiles(renewConnections, node.hasPeers).finally(() => (reading = false));
     };
+
     let cancel = backgroundScheduler.after(REFRESH_MS, check);
     return () => cancel();
   }
@@ -144,6 +149,7 @@ export class NodeAccess {
     if (this.#version !== before) return;
     const isKnown = this.#version === this.#versionRead && hasPeers === this.#hadPeers;
     if (isKnown && --this.#checksUntilRetry > 0) return;
+
     if (this.tls !== undefined) this.tls.roles = hasPeers ? ["server", "client"] : ["server"];
     const [refused, accessFile] = await Promise.all([
       problemOf(async () => {
@@ -156,12 +162,14 @@ export class NodeAccess {
       }),
       problemOf(() => this.#readRules()),
     ]);
+
     // Other nodes judge the files as this one does. The clients of a single node may not.
     const certificateFiles = refused ?? (hasPeers ? await this.tls?.fault() : undefined);
     const problems = problemsOf({ certificateFiles, accessFile });
     for (const { what } of problems) {
       if (!this.problems.some((known) => known.what === what)) this.#logger.warn(what);
     }
+
     this.problems = problems;
     this.#versionRead = this.#version;
     this.#hadPeers = hasPeers;
@@ -226,6 +234,7 @@ export class NodeAccess {
   #warnOfExpiry(): void {
     const nowMs = systemClock.wallMs();
     if (nowMs - this.#warnedMs < DAY_MS) return;
+
     const { ca, cert } = this.#config.tls ?? {};
     for (const { certificate, of, warnMs } of this.#expiries()) {
       if (expiryOf(certificate) - nowMs >= warnMs) continue;

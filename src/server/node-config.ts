@@ -21,6 +21,7 @@ export async function loadConfig(
       hint: "give --data-dir DIR for a single node, or --config FILE (cluster/n1.yaml)",
     });
   }
+
   const { resolveConfig } = await import("../runtime/config/config.ts");
   const home = environment["HOME"];
   const file =

@@ -51,9 +51,11 @@ function jsonLogger(nodeId: string, stream: { readonly fd: number }): NodeLogger
     const line = { level: "warn", time: Date.now(), node, dropped, msg: missingLines(dropped) };
     return `${JSON.stringify(line)}\n`;
   });
+
   const open = () =>
     pino({ base: { node }, formatters: { level: (level) => ({ level }) } }, output);
   let logger = open();
+
   return {
     trace: (event) => {
       if (!INFO_EVENTS.has(event.event)) return;

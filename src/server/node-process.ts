@@ -65,9 +65,11 @@ export async function runNode(
 ): Promise<RunningNode> {
   for (const notice of notices.concat(await loopbackWarnings(configured))) logger.warn(notice);
   if (embedded !== undefined) embedded.warn = (aboutState) => logger.warn(aboutState);
+
   using held = await holdIfAnyPort(configured.listenClient);
   const config = held === undefined ? configured : withClientPort(configured, held.port);
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
+
   const access = await NodeAccess.open(config, logger);
   const scheduler = guest ? backgroundScheduler : systemScheduler;
   const peers = guest ? undefined : await peerTransport(config, limits, access);
@@ -75,6 +77,7 @@ export async function runNode(
   const compactionWorkers = new SystemCompactionWorkers(cleaningThreads(config), encryption?.keys);
   const version = packageVersion();
   const metrics = processMetrics(version, access);
+
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
   const ports: Record<string, CountedPort & Pick<GrpcPort, "endRefused">> = {};
   const lostFiles = new LostFiles();
@@ -97,19 +100,23 @@ export async function runNode(
     bringsSettings: guest?.bringsSettings,
     atMoment: failpointHook(ports),
   });
+
   if (embedded !== undefined) {
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
   }
   await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
+
   const open: { close(): Promise<void> | void }[] = [lostFiles, compactionWorkers, node];
   const close = async () => {
     await node.resign();
     for (const part of open.toReversed()) await part.close();
   };
+
   try {
     lostFiles.start(logger);
     held?.release();
+
     const options = {
       node,
       scheduler,
@@ -123,12 +130,14 @@ export async function runNode(
     };
     const listening = guest?.hasClientPort === false ? undefined : await startService(options);
     const service = listening ?? createHandlers(options);
+
     Object.assign(ports, listening && { client: listening.port }, peers && { peer: peers.port });
     const guarded = Object.values(ports);
     open.push(service, { close: access.watch(guarded, peers, node) });
     addPortMetrics(metrics, ports);
     service.log.context.readers.addMetrics(metrics);
     if (listening) logger.say(`serves clients at ${listening.address}`);
+
     for await (const [name, port] of optionalPorts(config, service, access, { limits, logger })) {
       guarded.push(port);
       ports[name] = port;
@@ -200,6 +209,7 @@ async function* optionalPorts(
     yield ["http", port];
     logger.say(`serves metrics at ${tls ? "https" : "http"}://${port.address}/metrics`);
   }
+
   if (kafka !== undefined) {
     const { startKafka } = await import("../kafka/port.ts");
     const warn = limitedWarnings(logger, KAFKA_REFUSALS_PER_MINUTE);

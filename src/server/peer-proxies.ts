@@ -35,18 +35,22 @@ export interface PeerProxy {
 export async function supervisedRoute(self: NodeId): Promise<PeerRoute | undefined> {
   const path = process.env[PROXIES_VARIABLE];
   if (!path) return undefined;
+
   const watchers = new Set<() => void>();
   let own: readonly PeerProxy[] = [];
   const reads = new Sequencer();
+
   const load = (): Promise<void> =>
     reads.run(async () => {
       const all = JSON.parse(await readFile(path, "utf8")) as readonly PeerProxy[];
       own = all.filter(({ from }) => from === self);
       for (const watcher of watchers) watcher();
     });
+
   // If the file cannot be read, keep the previous list. Without it, this node would bypass the
   // proxies, and so use links that were cut on purpose.
   const refresh = (): Promise<void> => load().catch(() => undefined);
+
   followChanges(self, load);
   await refresh();
   return {

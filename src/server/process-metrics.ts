@@ -8,8 +8,10 @@ export function addProcessMetrics(metrics: NodeMetrics): void {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;
   });
+
   const startedAt = Date.now() / 1000 - process.uptime();
   metrics.gauge("process_start_time_seconds", "Start of the process since 1970.", () => startedAt);
+
   metrics.gauge("process_resident_memory_bytes", "Memory in RAM.", () => process.memoryUsage.rss());
   metrics.gauge("process_virtual_memory_bytes", "Size of the address space.", () =>
     ofLinux(() => {
@@ -18,6 +20,7 @@ export function addProcessMetrics(metrics: NodeMetrics): void {
       return Number(stat.slice(stat.lastIndexOf(")") + 2).split(" ")[20]);
     }),
   );
+
   metrics.gauge("process_open_fds", "Open files and connections.", () =>
     ofLinux(() => readdirSync("/proc/self/fd").length),
   );

@@ -106,6 +106,7 @@ export class SystemCompactionWorkers implements CompactionWorkers {
   #carryOut(worker: Worker, job: Job): void {
     const { work, signal } = job;
     const stop = (): void => worker.postMessage({ kind: "stop" } satisfies ToWorker);
+
     const ended = (idle: boolean): void => {
       this.#running.delete(job);
       signal?.removeEventListener("abort", stop);
@@ -115,11 +116,13 @@ export class SystemCompactionWorkers implements CompactionWorkers {
       if (idle) this.#idle.add(worker);
       this.#next();
     };
+
     const lost = (cause: unknown): void => {
       job.reject(new LogError("UNAVAILABLE", "the compaction's thread ended early", { cause }));
       ended(false);
     };
     const died = (): void => lost(undefined);
+
     this.#running.add(job);
     worker.on("message", (answer: FromWorker) => {
       if (answer.kind === "result") job.resolve(answer.result);
@@ -130,6 +133,7 @@ export class SystemCompactionWorkers implements CompactionWorkers {
     });
     worker.on("error", lost);
     worker.on("exit", died);
+
     worker.postMessage(work satisfies ToWorker);
     signal?.addEventListener("abort", stop, { once: true });
     if (signal?.aborted === true) stop();

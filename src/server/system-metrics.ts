@@ -12,6 +12,7 @@ export function addSystemMetrics(metrics: NodeMetrics, version: string): void {
   metrics.gauge("balsa_build_info", "Always 1; the labels have the versions.", () => [
     { labels, value: 1 },
   ]);
+
   let since = performance.eventLoopUtilization();
   let last: number | undefined;
   metrics.gauge(
@@ -31,6 +32,7 @@ export function addSystemMetrics(metrics: NodeMetrics, version: string): void {
 export async function addDiskSize(metrics: NodeMetrics, directory: string): Promise<void> {
   let last: number | undefined;
   let looking: Promise<void> | undefined;
+
   // Nothing waits for this call, because a disk that hangs must not block the metrics.
   const look = () => {
     looking ??= diskSizeOf(directory)
@@ -43,6 +45,7 @@ export async function addDiskSize(metrics: NodeMetrics, directory: string): Prom
       });
     return looking;
   };
+
   await look();
   metrics.gauge("balsa_disk_total_bytes", "Size of the data directory's file system.", () => {
     void look();

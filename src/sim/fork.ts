@@ -20,11 +20,13 @@ export async function recordFork(
   const { defaultLog, trace, witnesses } = simulation;
   workload.stop();
   await simulation.runFor(MEET_MS);
+
   const fork: ForkedNode[] = [];
   for (const host of simulation.running) {
     const { node, nodeId } = host;
     const core = witnesses.coreOf(host, defaultLog);
     if (node === undefined || core === undefined) continue;
+
     const { index, membership } = core.configuration;
     const append = Promise.resolve(node).then(appendTo);
     fork.push({
@@ -35,6 +37,7 @@ export async function recordFork(
       acknowledges: (await outcomeOf(simulation, append)) === "ok",
     });
   }
+
   const disks = { cuts: watch.cuts, unnoticed: witnesses.unnoticed, fork };
   const { history } = workload.operations;
   return { nodes: defaultLog.founders, ...history, logs: [], sealed: [], trace, faults, disks };

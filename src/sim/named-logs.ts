@@ -72,9 +72,11 @@ export class NamedLogs {
     const { log } = operations;
     const { deletedMs, founders, id, name } = log;
     if (isDefaultLog(log)) return [];
+
     const recovery = deletedMs === undefined ? this.#recoveries.get(log) : undefined;
     const { logs = [], unread } = recovery === undefined ? {} : await readLogs(simulation, log);
     const events = simulation.events.filter((event) => "event" in event);
+
     const record = {
       nodes: founders,
       ...operations.history,

@@ -215,6 +215,7 @@ export function drawMaintenance(
 ): SimulationOptions {
   const oneOf = chooser(random);
   if (random.next() >= 0.5 && !always && !compacted) return sizes;
+
   const segmentBytes = oneOf(2048, 4096, 8192);
   const cleanupPolicy = compacted
     ? oneOf("compact", "compact,delete")
@@ -223,6 +224,7 @@ export function drawMaintenance(
   const ms = oneOf(undefined, undefined, 2000, 6000);
   const deletes = cleanupPolicy !== "compact";
   const compacts = cleanupPolicy !== "delete";
+
   const settings = {
     cleanupPolicy,
     retentionBytes: deletes ? bytes : undefined,
@@ -235,6 +237,7 @@ export function drawMaintenance(
     minCompactionLagMs: oneOf(0, 0, 1000),
     compactionStrategy: oneOf("key", "key", "merge", "time-window", "tiered"),
   } as const satisfies Partial<LogSettings>;
+
   return {
     ...sizes,
     maintenance: true,

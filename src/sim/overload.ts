@@ -38,14 +38,17 @@ export async function runOverload(nemesis: Nemesis, workload: Workload): Promise
   const { simulation } = nemesis;
   const { time } = simulation;
   const random = simulation.fork();
+
   workload.stop();
   const work = new SteadyWork(workload);
   const logs = await createLogs(work, workload, pick(random, LOG_COUNTS) ?? 1);
+
   const callsPerSecond = pick(random, CALLS_PER_SECOND) ?? 1;
   const timeoutMs = random.next() < 0.5 ? SERVED_WITHIN_MS : undefined;
   const load = new OpenLoad({ logs, callsPerSecond, timeoutMs });
   work.start(workload, "load", load.steady);
   await simulation.runUntil(() => load.calls.length > 2 * callsPerSecond, LIMIT_MS);
+
   const share = await shareForLoad(simulation, random);
   const limit = new FaultInjection(nemesis, "limited-processor", random);
   for (const host of simulation.members) throttle(limit, host, share);
@@ -57,11 +60,13 @@ export async function runOverload(nemesis: Nemesis, workload: Workload): Promise
   nemesis.injectLast();
   const isOver = (): boolean =>
     nemesis.faults.slice(first).every(({ untilMs }) => untilMs !== undefined);
+
   const { excess, stopped = [] } = nemesis.faults[first] ?? {};
   const calm = new AbortController();
   if (excess !== undefined) work.start(workload, excess, load.excess(excess, calm.signal));
   const calmMs = (await simulation.runUntil(isOver, LIMIT_MS)) ? time.nowMs : undefined;
   calm.abort();
+
   await simulation.runFor(RECOVERY_MS + JUDGED_MS + SERVED_WITHIN_MS);
   const won = Object.values(electionsSince(simulation, triggerMs)).reduce((sum, n) => sum + n, 0);
   const electionsAfterPause = stopped.length === simulation.members.length ? won : undefined;

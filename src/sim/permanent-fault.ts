@@ -39,6 +39,7 @@ export async function runPermanentFault(
   workload.stop();
   // The bootstrap and the last change of a past need all nodes, so the fault waits for them.
   await simulation.runUntil(() => simulation.isReady, START_MS);
+
   const work = new SteadyWork(workload);
   const queue = nemesis.needsBacklog ? await TroubledQueue.prepare(work, workload) : undefined;
   if (queue === undefined) work.startOnNewLogs();
@@ -49,6 +50,7 @@ export async function runPermanentFault(
   const { flooded, graceMs = 0, trouble } = nemesis.faults.at(-1) ?? {};
   if (flooded !== undefined) work.flood(flooded);
   queue?.begin(trouble, nemesis.faults);
+
   await simulation.runUntil(() => {
     if (queue === undefined) work.startOnNewLogs();
     return false;
@@ -59,6 +61,7 @@ export async function runPermanentFault(
   work.stop();
   await simulation.runUntil(() => work.done, END_MS);
   nemesis.stop();
+
   const clients = work.clients.map((client) => ({
     ...client,
     limitMs: Math.min(client.limitMs, maxLimitMs),

@@ -32,7 +32,9 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
   const leads = (host: SimHost) => isLeader(host) && host.node?.defaultLog.healthy === true;
   const led = await simulation.runUntil(() => simulation.running.some(leads), LIMIT_MS);
   const leaderMs = led ? simulation.time.nowMs : undefined;
+
   const acknowledgedMs = await appendUntilAcknowledged(simulation, workload);
+
   workload.stop();
   const isQuiet = () => workload.done && haveEqualCommits(simulation);
   const isInTime = await simulation.runUntil(isQuiet, LIMIT_MS - SPARE_MS);
@@ -41,6 +43,7 @@ export async function recover(simulation: Simulation, workload: Workload): Promi
   const equalMs = simulation.time.nowMs;
   // A client whose nodes were all replaced before it heard of a new one tries until it gives up.
   const equal = isInTime || (isEqual && (await simulation.runUntil(isQuiet, LIMIT_MS)));
+
   return {
     healedMs,
     limitMs: LIMIT_MS,
@@ -106,13 +109,16 @@ export async function measureDelays(
   // A removed node that still runs has no leader to ask.
   const { members } = simulation;
   const anyMember = () => members[randomInteger(random, 0, members.length - 1)];
+
   const measure = async (): Promise<void> => {
     for (const host of Array.from({ length: ROUNDS }, anyMember)) {
       if (host === undefined) return;
       await operations.sleep(random.next() * heartbeatIntervalMs);
+
       const { invokedMs, settledMs = Infinity } = await last.appendOne();
       while (!haveEqualCommits(simulation)) await operations.sleep(1);
       const committedMs = operations.nowMs;
+
       await calls.call(host, "Read", {
         fromOffset: operations.acknowledgedEnd,
         maxBytes: 1,
@@ -126,8 +132,10 @@ export async function measureDelays(
       });
     }
   };
+
   void measure();
   if (!(await simulation.runUntil(() => rounds.length === ROUNDS, LIMIT_MS))) return undefined;
+
   const median = (of: (round: (typeof rounds)[number]) => number): number =>
     rounds.map(of).sort((a, b) => a - b)[ROUNDS >> 1] ?? 0;
   return {

@@ -56,21 +56,26 @@ export async function surviveLosses(
   const { simulation } = nemesis;
   const corrupt = simulation.hosts.filter(hasBackup);
   if (corrupt.length === 0) return [];
+
   await simulation.runFor(NOTICE_MS);
   await scrubAll(simulation, NOTICE_MS);
+
   const goesOn =
     simulation.hasMajority && !simulation.running.some(({ node }) => isStopped(node?.defaultLog));
   const append = goesOn && (await appended()) ? "ok" : UNANSWERED;
+
   const refusals: Refusal[] = [];
   for (const { node, nodeId } of corrupt) {
     if (node === undefined || !simulation.members.some((one) => one.nodeId === nodeId)) continue;
     const read = await outcomeOf(simulation, readLog(node.defaultLog));
+
     // The read or the append may have found more corruption, which retention may then delete.
     let hasLost = false;
     await simulation.runUntil(() => {
       hasLost ||= node.defaultLog.status().corruption?.isLost === true;
       return false;
     }, NOTICE_MS);
+
     const { healthy } = node.defaultLog;
     if (isStopped(node.defaultLog)) {
       const refused = await outcomeOf(simulation, appendTo(node));
@@ -80,6 +85,7 @@ export async function surviveLosses(
       refusals.push({ nodeId, cause, healthy, append, read });
     }
   }
+
   for (const host of corrupt) restore(nemesis, host);
   return refusals;
 }

@@ -123,45 +123,54 @@ export async function runSimulation(
   const cutWatch = new TruncationObserver(simulation);
   copyDisksOfPast(simulation);
   watch(simulation);
+
   for (const host of simulation.members) simulation.start(host);
   const workload = new Workload(simulation);
   const { calls, operations } = workload;
   rareStates.watchClients(operations);
+
   const samples = sampleBounds(simulation);
   const retention = new RetentionObserver(simulation);
   const stamps = new TimestampObserver(simulation);
   simulation.watchers.push(...(maintenance ? [retention] : []), stamps);
+
   const nemesis = await beginFaults(workload, options);
   rareStates.watchFaults(nemesis.faults);
   const endured = await endureFaults(nemesis, workload, stamps, options);
   if (nemesis.faults.some(({ forks }) => forks === true)) {
     return resultOf(options, await recordFork(nemesis, workload, cutWatch), nemesis, rareStates);
   }
+
   const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
   const isEqual = recovered.equalMs !== undefined;
   const namedLogs =
     simulation.options.logs === true ? new NamedLogs(workload, nemesis.faults) : undefined;
   if (mustRecover) await namedLogs?.recover();
+
   const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
   const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
   const hasCorruption = corruptSnapshots || LOG_CORRUPTION.some(happened);
   if (hasCorruption) await scrubAll(simulation);
   const unrepaired = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
+
   // A queue waits for ever at a record that all nodes have lost.
   const isIntact = mustRecover && isEqual && refusals.every(({ cause }) => cause === "none");
   const calm = isIntact ? await finishJobs(workload, nemesis.faults) : undefined;
   if (isIntact) await finishKafkaWork(workload);
+
   const hasGroups = simulation.options.names === true && isEqual;
   const backlog = hasGroups && mustRecover ? await measureBacklog(simulation, workload) : undefined;
   const sizes = maintenance && mustRecover && isEqual ? await retention.settle() : [];
   const apartMs = isEqual && CLOCK_FAULTS.some(happened) ? await stamps.settle() : undefined;
   const delays = mustRecover && isEqual ? await measureDelays(simulation, workload) : undefined;
+
   await simulation.runUntil(() => calls.unanswered.length === 0, ANSWERED_MS);
   // Appends since the first time may have sealed a corrupt segment (seed 9120 of the mix `all`).
   if (hasCorruption) await scrubAll(simulation);
   const unpurged = isIntact ? await searchAfterLag(simulation, operations) : undefined;
   const { logs, unread } = await readLogs(simulation, simulation.defaultLog, operations.backlogMs);
   const pauses = simulation.pauses.finish();
+
   const record: RunRecord = {
     nodes: simulation.defaultLog.founders,
     ...operations.history,
@@ -190,6 +199,7 @@ export async function runSimulation(
     bounds: boundsOf(simulation, samples),
     timing: { electionTimeoutMs: ELECTION_TIMEOUT_MS_MAX, electionsPerFault: ELECTIONS_PER_FAULT },
   };
+
   rareStates.finish(record);
   return resultOf(options, record, nemesis, rareStates);
 }
@@ -265,6 +275,7 @@ async function recoverOrRefuse(
   const appended = async () => (await appendUntilAcknowledged(simulation, workload)) !== undefined;
   const refusals = mayHaveOnlyCopy(simulation) ? [...(await surviveLosses(nemesis, appended))] : [];
   let recovered = await recover(simulation, workload);
+
   if (isStoppedPair(simulation)) {
     refusals.push(...(await surviveLosses(nemesis, appended)));
     recovered = await recover(simulation, workload);
@@ -272,6 +283,7 @@ async function recoverOrRefuse(
   if (recovered.equalMs === undefined && rejoinStranded(nemesis)) {
     recovered = await recover(simulation, workload);
   }
+
   const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
   const mustRecover = !mustRefuse && !simulation.flooded;
   if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));

@@ -42,6 +42,7 @@ export class VirtualTime {
       const due = () => {
         if (!cancelled && process.alive) run();
       };
+
       // `cancelled` is checked before `process.run`, which would charge the process simulated CPU
       // time even for a cancelled timer.
       this.plan(delayMs, () => cancelled || process.run(due, phase));
@@ -49,6 +50,7 @@ export class VirtualTime {
         cancelled = true;
       };
     };
+
     return {
       after: (delayMs, run) => start(delayMs, run, "timer"),
       defer: (run) => void start(0, run, "deferred"),

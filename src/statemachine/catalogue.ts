@@ -120,6 +120,7 @@ export function findLog<Log extends Pick<NamedLog, "id">>(
 export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl): Catalogue {
   if (control.control === "createLog") return withLogs(catalogue, [control.log]);
   if (control.control === "createLogs") return withLogs(catalogue, control.logs);
+
   const { erasing = [], logs } = catalogue;
   if (control.control === "erasedLog") {
     return withErasing(
@@ -127,10 +128,12 @@ export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl):
       erasing.filter((one) => one !== control.id),
     );
   }
+
   const first = findLog(logs, control.id);
   if (first === undefined) return catalogue;
   const deleted = control.control === "deleteTopic" ? partitionsOf(logs, first.name) : [first];
   const ids = new Set(deleted.map(({ id }) => id));
+
   const { erase, nameHash } = control;
   const deletions =
     nameHash === undefined ? catalogue.deletions : withDeletion(nameHash, catalogue.deletions);
@@ -203,10 +206,12 @@ export function catalogueControlOf({
     };
   }
   if (control === "erasedLog" && isLogId(id)) return { control, id };
+
   if (control === "createLogs") {
     const descriptors = descriptorsOf(logs);
     return descriptors && { control, logs: descriptors };
   }
+
   const descriptor = control === "createLog" ? descriptorOf(log) : undefined;
   return descriptor && { control: "createLog", log: descriptor };
 }

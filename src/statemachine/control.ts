@@ -249,6 +249,7 @@ function logControlOf(fields: JsonFields): LogControl | undefined {
     return { control, version: fields["version"] as number };
   }
   if (control === "key" && isKeyId(fields["keyId"])) return { control, keyId: fields["keyId"] };
+
   if (control !== "settings") return undefined;
   const settings = settingsOf(fields);
   return typeof settings === "string" ? undefined : { control, settings };

@@ -256,12 +256,16 @@ export class LogState {
       this.#cursors.appended(frame.header);
       return this.#queues.appended(frame.header);
     }
+
     this.#revision++;
     this.#configuration = configurationIn(frame) ?? this.#configuration;
+
     const control = checkControl(frame);
     if (control === undefined) return;
+
     if (changesCursors(control)) this.#cursors.apply(control, timestamp);
     if (belongsTo(control, "cursors")) return;
+
     if (belongsTo(control, "queues")) this.#queues.apply(control, timestamp);
     else if (belongsTo(control, "holds")) this.#holds = applyHold(this.#holds, control, index);
     else if (belongsTo(control, "catalogue")) {
@@ -416,6 +420,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
   const { catalogue, configuration, keys = [], names, remote } = image;
   const queues = image.queues && queuesImage(image.queues, clusterVersion);
   const named = voters.map(({ nodeId, diskId }) => ({ diskId, nodeId }));
+
   const state = {
     ...(catalogue !== undefined && { catalogue: catalogueFields(catalogue) }),
     ...(configuration !== undefined && {
@@ -441,6 +446,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
     },
     voters: named.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)),
   };
+
   const isFirst = clusterVersion === FIRST_CLUSTER_VERSION;
   const json = encoder.encode(JSON.stringify(isFirst ? state : { clusterVersion, state }));
   const rows = queues?.rows ?? [];
@@ -462,14 +468,17 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
   const outer = fieldsOf(parse(json));
   const { clusterVersion = FIRST_CLUSTER_VERSION } = outer;
   if (!isCount(clusterVersion) || clusterVersion > CLUSTER_VERSION) throw unreadable();
+
   const fields = clusterVersion === FIRST_CLUSTER_VERSION ? outer : fieldsOf(outer["state"]);
   const { configuration, logStartOffset, settings, snapshot, voters } = fields;
   const { keys = [], periods = [], remoteSha256 } = fields;
   const { index, timestamp, period: snapshotPeriod } = fieldsOf(snapshot);
   const read = settings === undefined ? undefined : settingsOf(fieldsOf(settings));
+
   if (!isCount(logStartOffset) || !isCount(index) || !isCount(timestamp)) throw unreadable();
   if (typeof read === "string" || !Array.isArray(voters)) throw unreadable();
   if (!Array.isArray(periods) || !Array.isArray(keys)) throw unreadable();
+
   return {
     clusterVersion,
     settings: read,

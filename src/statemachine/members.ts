@@ -63,9 +63,11 @@ export function membersOfFields(fields: unknown): Membership {
   const { learners, leaving, nodes, outgoing, preferred, promotions, voters } = fields as Readonly<
     Record<string, unknown>
   >;
+
   const lists = [voters, learners ?? [], leaving ?? [], outgoing ?? [], preferred ?? []];
   if (!lists.every(isNames)) throw unreadable();
   if (!isListOf(nodes, isMember) || !isListOf(promotions ?? [], isPromotion)) throw unreadable();
+
   const membership = {
     learners,
     ...(leaving !== undefined && { leaving }),

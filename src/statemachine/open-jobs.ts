@@ -157,11 +157,13 @@ export class OpenJobs {
       this.#heldErrorBytes += storedBytes(job.error);
       return;
     }
+
     this.#deleteHeld(job.offset);
     const row = this.#rows.write(job.offset);
     const error = this.#errors.add(job.error);
     this.#uncount(row);
     if (job.step === "park") this.#parked++;
+
     const { at, view } = row;
     view.setFloat64(at + SINCE, job.sinceMs, true);
     view.setFloat64(at + DELAY, job.delayMs, true);
@@ -212,6 +214,7 @@ export class OpenJobs {
   static ofStoredRows({ errors, rows }: StoredRows): OpenJobs | undefined {
     const jobs = new OpenJobs();
     jobs.#rows = RowPages.fromBytes(JOB_ROW_BYTES, rows);
+
     const view = new DataView(rows.buffer, rows.byteOffset, rows.length);
     const uses = new Uint32Array(errors.length + 1);
     let previous = -1;
@@ -221,10 +224,12 @@ export class OpenJobs {
       const error = errorIn(row);
       if (offset <= previous || error > errors.length) return undefined;
       for (const field of FLOATS) if (!isCount(view.getFloat64(at + field, true))) return undefined;
+
       previous = offset;
       uses[error] = (uses[error] ?? 0) + 1;
       if (stepIn(row) === "park") jobs.#parked++;
     }
+
     const areDistinct = errors.every((text, at) => jobs.#errors.add(text, uses[at + 1]) === at + 1);
     return areDistinct ? jobs : undefined;
   }

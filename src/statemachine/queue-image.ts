@@ -62,12 +62,14 @@ export function queuesOfImage(value: unknown, rows: Uint8Array): QueueTable | un
   if (!isPlainObject(value) || !isCount(value["lastId"]) || !Array.isArray(value["queues"])) {
     return undefined;
   }
+
   const queues: Queue[] = [];
   let end = 0;
   for (const fields of value["queues"] as unknown[]) {
     if (!isPlainObject(fields)) return undefined;
     const { rows: count = 0 } = fields;
     if (!isCount(count)) return undefined;
+
     const start = end;
     end += count * JOB_ROW_BYTES;
     const jobs = end <= rows.length ? jobsOf(fields, rows.subarray(start, end)) : undefined;
@@ -75,6 +77,7 @@ export function queuesOfImage(value: unknown, rows: Uint8Array): QueueTable | un
     if (queue === undefined) return undefined;
     queues.push(queue);
   }
+
   return end === rows.length ? new QueueTable(queues, value["lastId"]) : undefined;
 }
 

@@ -237,6 +237,7 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
     for (const offset of deal.close[closing] ?? []) close(queue, closing, offset);
   }
   for (const letters of deal.letters ?? []) rememberLetters(queue, letters);
+
   for (const release of deal.release) {
     const job = jobs.get(release.offset);
     if (job === undefined) continue;
@@ -244,14 +245,17 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
     const { crashes, delayMs, error = job.error, failures, step } = release;
     jobs.set({ ...job, crashes, delayMs, error, failures, holder: undefined, sinceMs, step });
   }
+
   const from = Math.max(queue.next, deal.lostTo ?? 0);
   totals.lost += from - queue.next;
   if (deal.secret !== undefined) changeSecret(queue, deal.secret);
+
   // The new jobs are not added to `queue.jobs` yet. That table would encode each one as a binary
   // row, which is wasted work for the many jobs that this same entry gives to a worker.
   const opened = new Map(deal.open.map((offset, at) => [offset, newJob(deal, at, sinceMs)]));
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);
+
   for (const { holder, offsets } of deal.give) {
     if (holder.deadLetters !== undefined) {
       rememberLetters(queue, { log: holder.deadLetters, end: 0 });
@@ -265,6 +269,7 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
     }
   }
   for (const job of opened.values()) jobs.set(job);
+
   queue.nextStartMs = deal.nextStartMs ?? queue.nextStartMs;
   if (deal.resume === true) queue.stopped = false;
 }

@@ -47,6 +47,7 @@ export function applyRemote(
     const erased = new Set(control.objects);
     return { ...remote, leaving: remote.leaving.filter((object) => !erased.has(object)) };
   }
+
   if (control.control === "upload") {
     const { object, firstIndex } = control;
     // An object name is never used twice, because abandoning one use would delete the other.
@@ -54,11 +55,14 @@ export function applyRemote(
     if (used.includes(object)) return remote;
     return { ...withoutUpload(remote), upload: { object, firstIndex } };
   }
+
   const { segment } = control;
   if (remote.upload?.object !== segment.object) return remote;
+
   const { upload: _upload, ...rest } = remote;
   const segments = placed(rest.segments, segment, logStartOffset);
   if (segments === undefined || isDeleted(segment, logStartOffset)) return withoutUpload(remote);
+
   const stay = new Set(segments);
   const replaced = rest.segments.filter((one) => !stay.has(one));
   return { ...rest, segments, leaving: [...rest.leaving, ...replaced.map(({ object }) => object)] };

@@ -56,10 +56,12 @@ export class RowPages {
   /** Finds or inserts the row with this id, for writing. A new row has zeros after its id. */
   write(id: number): Row {
     if (this.#pages.length === 0) this.#pages.push(this.#newPage());
+
     const pageAt = this.#pageOf(id);
     let page = this.#ownPage(pageAt);
     let row = this.#rowOf(page, id);
     if (this.#idAt(page, row) === id) return this.#placeOf(page, row);
+
     if (page.rows === PAGE_ROWS) {
       // The page is full, so it is split in half. But a row at the very end of the table starts an
       // empty page instead, so that pages stay full when rows are added in order.
@@ -71,11 +73,13 @@ export class RowPages {
       this.#pages.splice(pageAt + 1, 0, next);
       if (row >= kept) [page, row] = [next, row - kept];
     }
+
     const place = this.#placeOf(page, row);
     const end = place.at + this.#rowBytes;
     if (row < page.rows) page.bytes.copyWithin(end, place.at, page.rows * this.#rowBytes);
     page.bytes.fill(0, place.at, end);
     page.view.setFloat64(place.at, id, true);
+
     page.rows++;
     this.#size++;
     return place;

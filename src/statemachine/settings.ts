@@ -133,6 +133,7 @@ export function badCombination(
 ): { readonly key: SettingName; readonly message: string } | undefined {
   const { cleanupPolicy, segmentBytes, retentionBytes, retentionMs } = settings;
   const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
+
   const unused = retentionBytes !== undefined ? "retentionBytes" : "retentionMs";
   if (cleanupPolicy === "compact" && (retentionBytes ?? retentionMs) !== undefined) {
     return {
@@ -140,6 +141,7 @@ export function badCombination(
       message: "cleanup.policy compact keeps every key; use compact,delete to delete old keys too",
     };
   }
+
   const fitsSegments = clusterVersion >= SINCE_VERSION.fittedSegments;
   const leastBytes = Math.min(segmentBytes, fitsSegments ? MIN_FITTED_SEGMENT_BYTES : segmentBytes);
   if (retentionBytes !== undefined && retentionBytes < leastBytes) {
@@ -148,6 +150,7 @@ export function badCombination(
       message: `retention.bytes ${retentionBytes} is less than one segment.bytes ${segmentBytes}`,
     };
   }
+
   if (remoteStorageEnable && compacts(settings)) {
     return {
       key: "remoteStorageEnable",
@@ -162,6 +165,7 @@ export function badCombination(
         "use cleanup.policy delete, or key.index false",
     };
   }
+
   if ((localRetentionBytes ?? 0) > (retentionBytes ?? Number.POSITIVE_INFINITY)) {
     return {
       key: "localRetentionBytes",
@@ -174,6 +178,7 @@ export function badCombination(
       message: "local.retention.ms is more than retention.ms keeps anywhere",
     };
   }
+
   const message = whyLagIsNotKept(settings);
   return message === undefined ? undefined : { key: "maxCompactionLagMs", message };
 }

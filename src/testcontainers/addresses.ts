@@ -74,6 +74,7 @@ export class Addresses {
     const { grpc, http, kafka } = this.ports(node);
     const list = (address: (member: string) => string): string =>
       this.nodes.map((member) => `${member}=${address(member)}`).join(",");
+
     return {
       BALSA_NODE_ID: node,
       BALSA_DATA_DIR: "/data/log",

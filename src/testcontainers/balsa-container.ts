@@ -56,20 +56,24 @@ class NodeContainer extends library.GenericContainer {
 
   constructor(template: BalsaContainer, node: string, plan: Plan) {
     super(plan.image);
+
     // The template's pull policy is already applied, and no registry has an image built here.
     const { imageName, pullPolicy } = this;
     const { addresses, clients, config, isShared, peers, resources } = plan;
     Object.assign(this, template, { imageName, pullPolicy });
+
     const { name } = this.createOpts;
     this.createOpts = { ...this.createOpts, Image: imageName.string };
     this.hostConfig = { ...this.hostConfig, ...plan.dns };
     if (name !== undefined) this.withName(`${name}-${node}`);
+
     this.withLabels(resources.labels)
       .withNetworkMode(clients)
       .withNetworkAliases(addresses.alias(node), addresses.networkAlias(node))
       .withEnvironment(addresses.environment(node, isShared))
       .withCopyContentToContainer([{ content: JSON.stringify(config), target: CONFIG_FILE }])
       .withCommand([...(this.createOpts.Cmd ?? []), "--config", CONFIG_FILE]);
+
     // The engine would choose other ports at each restart.
     for (const port of Object.values<number>({ ...addresses.ports(node) })) {
       const key = `${port}/tcp`;
@@ -78,6 +82,7 @@ class NodeContainer extends library.GenericContainer {
       this.hostConfig.PortBindings = { ...this.hostConfig.PortBindings, [key]: [binding] };
       this.exposedPorts = [...this.exposedPorts, port];
     }
+
     this.#join = (containerId) => peers.add(node, containerId);
   }
 
@@ -186,6 +191,7 @@ export class BalsaContainer extends library.GenericContainer {
    */
   override async start(): Promise<StartedBalsaContainer> {
     await checkTimers("BalsaContainer");
+
     const fixed = this.exposedPorts.find((port) => typeof port === "object");
     if (fixed?.host && this.#nodes > 1) {
       throw invalid(
@@ -214,10 +220,12 @@ export class BalsaContainer extends library.GenericContainer {
       const plan = await this.#plan(resources, isBehindNat);
       const timeoutMs = this.startupTimeoutMs ?? STARTUP_TIMEOUT_MS;
       const starts = plan.addresses.nodes.map((node) => this.#startNode(node, plan, timeoutMs));
+
       // The cleanup would miss a container that is still being created.
       await Promise.allSettled(starts);
       cluster = new StartedBalsaContainer({ ...plan, nodes: await Promise.all(starts) });
       await cluster.leader({ timeoutMs });
+
       if (this.#settings !== undefined) {
         await using client = await cluster.connect();
         await client.admin.changeSettings(this.#settings);

@@ -101,6 +101,7 @@ export class ContainerNode extends library.AbstractStartedContainer {
     const run = { output: "", isOver: false };
     this.#runs.push(run);
     this.#isEnded = false;
+
     const since = Date.parse(State.StartedAt) / 1000;
     const end = (): void => void (run.isOver = true);
     const output = await this.#engine.container.logs(this.#container, { since });
@@ -204,6 +205,7 @@ export class ContainerNode extends library.AbstractStartedContainer {
       signal,
       agent: false,
     });
+
     const [response] = (await once(
       request.on("error", () => undefined),
       "response",

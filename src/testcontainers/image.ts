@@ -86,6 +86,7 @@ async function build(
       mkdirSync(dirname(copy), { recursive: true });
       copyFileSync(path, copy);
     }
+
     const { dockerode } = engine.container;
     const source = { context, src: ["Dockerfile", "balsa"] };
     const progress = await dockerode.buildImage(source, { t: name, forcerm: true });
@@ -94,6 +95,7 @@ async function build(
         error ? reject(error) : resolve(all),
       ),
     );
+
     const failure = steps.find(({ error }) => error !== undefined)?.error;
     if (failure !== undefined) throw new Error(failure);
   } finally {

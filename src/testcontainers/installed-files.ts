@@ -74,14 +74,17 @@ function dependenciesOf(root: Package): readonly Package[] {
     const { dependencies = {}, peerDependencies } = user.manifest;
     for (const name of Object.keys({ ...dependencies, ...peerDependencies })) {
       if (name === "testcontainers" || name.startsWith("@types/")) continue;
+
       const folder = folderOf(name, user.folder);
       if (folder === undefined && name in dependencies) {
         throw new LogError("UNAVAILABLE", `no node_modules above ${user.folder} has ${name}`, {
           hint: 'install the dependencies, or name an image, as in new BalsaContainer("balsa")',
         });
       }
+
       const visible = visibleFrom(user, name);
       if (folder === undefined || folder === visible) continue;
+
       const parent = visible === undefined ? root : user;
       parent.children.set(name, folder);
       all.push(packageAt(folder, posix.join(parent.place, "node_modules", name), parent));

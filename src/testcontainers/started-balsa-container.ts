@@ -156,6 +156,7 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
   async caughtUp(options?: CaughtUpOptions): Promise<void> {
     const leader = options?.node === "leader" ? await this.leader({ log: options.log }) : undefined;
     await this.#inTurn(() => Promise.resolve());
+
     await untilCaughtUp(
       {
         nodes: this.nodes,

@@ -134,12 +134,14 @@ function eventsOfRandom(random: Fault, nodes: readonly string[]): readonly RunEv
   const { kind, atMs, untilMs, stopped = [] } = random;
   // A crash of the user's program needs no event here, because the simulation reports it already.
   if (kind === "program-crash") return [];
+
   const lastedMs = (untilMs ?? atMs) - atMs;
   const end = `${lastedMs > 0 ? ` for ${(lastedMs / 1000).toFixed(2)} s` : ""} (random fault)`;
   if (stopped.length === 0) {
     const [node, text] = randomText(random, nodes);
     return [{ timeMs: atMs, ...fault(node, text + end) }];
   }
+
   const isPause = kind === "pause" || kind === "stall";
   const how = kind.startsWith("power-loss") ? "is without power" : "is killed and down";
   return stopped.flatMap((node) => {
@@ -209,12 +211,14 @@ function linkEvents(
       for (const period of open) period.untilMs = timeMs;
       open = [];
     }
+
     if (verb !== "cut" && verb !== "partition") continue;
     const cut = verb === "cut" ? [action] : linksBetween(action.groupOf, nodes);
     const period = { kind: verb, atMs: timeMs, cut };
     open.push(period);
     periods.push(period);
   }
+
   const times = new Set(periods.flatMap(({ atMs, untilMs }) => [atMs, untilMs ?? atMs]));
   return [...times].map((timeMs) => {
     const links = periods

@@ -86,6 +86,7 @@ export function groupNumbers(
         hint: "write cluster.partition([await cluster.leader()])",
       });
     }
+
     for (const name of group) {
       const node = named(name);
       checkNode(node, nodes);

@@ -65,14 +65,17 @@ export async function untilCaughtUp(
       hint: `write { node: ${JSON.stringify(options)} }`,
     });
   }
+
   const { log, node, timeoutMs = DEFAULT_TIMEOUT_MS } = { ...withLog(options), log: options?.log };
   rejectUnknownOptions("cluster.caughtUp()", options, OPTIONS);
   checkDuration("timeoutMs", timeoutMs);
+
   const wanted = node === undefined ? cluster.nodes : [cluster.named(node, log)];
   const startMs = cluster.nowMs();
   const endMs = startMs + Number(timeoutMs);
   const done = new Set<string>();
   const lags = new Map<string, string>();
+
   const attempt = async (name: string): Promise<void> => {
     const leftMs = Math.max(MIN_CALL_MS, endMs - cluster.nowMs());
     const call = { timeoutMs: Math.min(Math.max(CALL_MS, cluster.nowMs() - startMs), leftMs) };
@@ -85,12 +88,15 @@ export async function untilCaughtUp(
       lags.set(name, `${name} (${message})`);
     }
   };
+
   const lagging = (): readonly string[] =>
     reachable(cluster, wanted).filter((name) => !done.has(name));
+
   for (;;) {
     await Promise.all(lagging().map(attempt));
     const left = lagging().map((name) => lags.get(name) ?? name);
     if (left.length === 0) return;
+
     if (cluster.nowMs() >= endMs) {
       throw new LogError("TIMEOUT", `not caught up within ${timeoutMs} ms: ${left.join(", ")}`, {
         hint: "end the faults of these nodes; if they need longer, give the option timeoutMs",
@@ -110,6 +116,7 @@ function reachable(cluster: CatchingUpCluster, wanted: readonly string[]): reado
     );
     return 2 * linked.length > members.length;
   };
+
   const found = wanted.filter((node) => present.includes(node) && hasMajority(node));
   if (found.length === 0) {
     const states = wanted.map(
@@ -120,6 +127,7 @@ function reachable(cluster: CatchingUpCluster, wanted: readonly string[]): reado
       hint: "end the fault with cluster.restart(node), cluster.resume(node) or cluster.heal()",
     });
   }
+
   for (const node of found) {
     const why = cluster.whyHalted(node);
     if (why !== undefined) {
@@ -142,6 +150,7 @@ async function confirmLogs(
   const all = await client.logs.list(call);
   const names = all.map(({ name }) => name);
   if (log !== undefined) checkLogExists(log, names);
+
   for (const { corruption, highWatermark, name, notOpen, unconfirmed } of all) {
     if (log !== undefined && !coversLog(log, name)) continue;
     if (corruption !== undefined) {
@@ -149,6 +158,7 @@ async function confirmLogs(
         hint: "the options log and node wait for other logs and nodes",
       });
     }
+
     if (unconfirmed !== true) continue;
     try {
       await client.log(exactName(name)).offsets(call);

@@ -75,6 +75,7 @@ export function failpointRule(
 ): FailpointRule & { readonly timeoutMs: number } {
   checkMoment(moment);
   rejectUnknownOptions("cluster.failAt()", options, OPTIONS);
+
   const { action = "kill", log, node, skip = 0, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   if (!FAILPOINT_ACTIONS.includes(action)) {
     throw invalid(
@@ -87,6 +88,7 @@ export function failpointRule(
   }
   if (log !== undefined) checkLogName(log);
   checkDuration("timeoutMs", timeoutMs);
+
   return { moment, node, log, skip, action, timeoutMs };
 }
 
@@ -160,9 +162,11 @@ export class Failpoints {
     const cluster = this.#cluster;
     const counter = new FailpointCounter(rule);
     const what = `the moment ${placeText(rule)}`;
+
     const result = deferred<Reached<Name>>();
     // This prevents an unhandled rejection if the test never awaits the failpoint's `reached`.
     result.promise.catch(() => undefined);
+
     let cancelTimer: Cancel | undefined;
     const giveUp = (code: LogError["code"], when: string): void => {
       // A node may have reached the failpoint a moment ago. In that case `disarm` runs the callback
@@ -175,6 +179,7 @@ export class Failpoints {
       result.reject(new LogError(code, `${what} was not reached ${when}: ${counter.seen}`));
     };
     this.#pending.add(giveUp);
+
     cluster.armed.arm(counter, (moment) => {
       this.#pending.delete(giveUp);
       cancelTimer?.();
@@ -185,6 +190,7 @@ export class Failpoints {
         result.reject,
       );
     });
+
     const reached = new WatchedPromise(() => {
       if (!this.#pending.has(giveUp)) return result.promise;
       cancelTimer ??= cluster.after(timeoutMs, () => giveUp("TIMEOUT", `within ${timeoutMs} ms`));

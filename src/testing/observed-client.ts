@@ -41,19 +41,23 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
     const isData = typeof value !== "object" || value === null || Array.isArray(value);
     return isData ? value : withTime(time, what, value);
   };
+
   // Only `create` resolves with an object that needs wrapping itself.
   const followHandle = (promise: Promise<unknown>, what: string): Promise<unknown> =>
     what.endsWith(".logs.create()") ? promise.then((log) => follow(log, what)) : promise;
+
   const proxy: T = new Proxy(object, {
     get(_, key) {
       const value: unknown = Reflect.get(object, key);
       const what = typeof key === "string" ? `${path}.${key}` : path;
       if (typeof value !== "function" || key === "constructor") return follow(value, what);
+
       return (...args: unknown[]) => {
         if (time.hasEnded && CLOSING.has(key)) return Promise.resolve({ done: true });
         if (key === "work" && time.wrapHandler !== undefined) {
           args[0] = time.wrapHandler(`the handler of ${what}()`, args[0]);
         }
+
         const call = what === path ? path : `${what}()`;
         const replaced = time.intercept?.({ what: call, object, method: key, args });
         return replaced ?? follow(Reflect.apply(value, object, args), call, args);

@@ -180,10 +180,12 @@ export class TestRecorder {
       const directory = (this.#directory ??= mkdtempSync(join(tmpdir(), "balsa-replay-")));
       const lines = [this.#head(), ...events].map((line) => `${JSON.stringify(line)}\n`);
       writeFileSync(join(directory, TEST_RECORDING_FILE), lines.join(""));
+
       // The full path works in every folder, whichever package manager has installed Balsa.
       const program = `${shellWord(packagePath("bin"))}/balsa`;
       const replay = `Replay it: ${program} view --open ${shellWord(directory)}`;
       if (cluster.output === undefined) return replay;
+
       if (cluster.keptDirectory === undefined) {
         for (const node of cluster.nodes) {
           writeFileSync(join(directory, `${node}.ndjson`), cluster.output(node));

@@ -55,6 +55,7 @@ export function secondsText(ms: number): string {
 /** Returns the lines of a short timeline of a test's run. */
 export function timelineOf(events: readonly RunEvent[]): readonly string[] {
   const shown = events.filter(isShown);
+
   // Similar events of many logs are merged into one line. The logs in which a failpoint has fired
   // are exempt, and always get lines of their own.
   const aimedAt = new Set(shown.filter(({ event }) => event === "test.failpoint").map(logOf));
@@ -62,8 +63,10 @@ export function timelineOf(events: readonly RunEvent[]): readonly string[] {
   const isLong = periods.flat().length > MAX_LINES;
   const lines = isLong ? periods.flatMap(withLessWork) : periods.flat();
   const kept = keptOf(lines);
+
   const ofDefaultLog = shown.some(({ log }) => log !== undefined) ? "Default log: " : "";
   const width = secondsText(shown.at(-1)?.timeMs ?? 0).length + 2;
+
   const texts: string[] = [];
   let next = 0;
   for (const [at, line] of lines.entries()) {
@@ -113,6 +116,7 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
   for (const other of others) {
     logsOfEvent.set(other.event, (logsOfEvent.get(other.event) ?? new Set()).add(logOf(other)));
   }
+
   const lines = new Map<string, Line>();
   let work: Line | undefined;
   for (const event of period) {
@@ -122,6 +126,7 @@ function linesOf(period: readonly RunEvent[], aimedAt: ReadonlySet<string>): rea
       else lines.set(`work ${lines.size}`, (work = [event]));
       continue;
     }
+
     const isOneOfMany =
       !aimedAt.has(logOf(event)) && (logsOfEvent.get(event.event)?.size ?? 0) > MAX_NAMED_LOGS;
     const key = isOneOfMany ? event.event : keyOf(event);
@@ -152,6 +157,7 @@ function textOf(line: Line, ofDefaultLog: string): string {
   const [first] = line;
   const last = line.at(-1) ?? first;
   const { event, log, node } = first;
+
   if (isWork(first) && !line.every((each) => isSameWork(first, each))) {
     return `${line.length} deliveries and calls until ${secondsText(last.timeMs)} are left out`;
   }
@@ -159,14 +165,18 @@ function textOf(line: Line, ofDefaultLog: string): string {
     const times = line.length > 1 ? `${line.length} times until ${secondsText(last.timeMs)}: ` : "";
     return `${times}${node === undefined ? "" : `${node} `}${testEventText(first.facts)}`;
   }
+
   const logs = [...new Set(line.map(logOf))];
   if (logs.length > 1) return `${logs.length} logs ${SHOWN[event]}: ${logs[0]}, ${logs[1]} …`;
+
   const unnamed = /^(node|disk|error)\./.test(event) ? "" : ofDefaultLog;
   const place = log === undefined ? unnamed : `Log ${log}: `;
   if (event === "append.committed") return `${place}${node} commits ${commitsText(line)}`;
   if (event === "job.dealt") return `${place}${node} deals ${jobsText(line)}`;
+
   const text = eventText(event, { term: last.term, ...last.facts }) ?? event;
   if (event !== "snapshot.taken") return `${place}${node}${REPORTS.has(event) ? ":" : ""} ${text}`;
+
   const nodes = [...new Set(line.map((each) => each.node ?? ""))].sort();
   const upTo = Math.max(...line.map(({ facts }) => Number(facts["upTo"])));
   const verb = nodes.length > 1 ? "have" : "has";

@@ -114,6 +114,7 @@ export class Contacts extends Moment {
     );
     const askedMs = this.campaigns(node) ? (asked?.timeMs ?? Infinity) : Infinity;
     const sinceMs = Math.min(this.timeMs - RECENT_MS, askedMs - WAY_MS);
+
     const votes = new Map<string, string | undefined>();
     for (const { event, facts, node: voter = "" } of this.history.eventsBetween(
       sinceMs,

@@ -213,6 +213,7 @@ class WatchedNode {
     this.#reportMissedTransitions();
     this.#seen = undefined;
     this.#wasIsolated = undefined;
+
     while (!signal.aborted) {
       if (this.#known === undefined || this.#known.state === "up") {
         try {
@@ -234,11 +235,13 @@ class WatchedNode {
   look(): void {
     this.#lookedAtMs = systemClock.wallMs();
     this.#reportIsolation();
+
     const known = this.#known;
     const nowMs = this.#nowMs();
     const before = this.#seen;
     // A killed process may take a while to go, and the kill will explain its silence.
     const isSilent = nowMs - this.#waitingSinceMs > TIMEOUT_MS && known?.endedAtMs === undefined;
+
     if (known !== undefined && known.state !== "up") {
       this.#waitingSinceMs = nowMs;
       // Use the time at which the process ended, and not the time of this poll. Otherwise the page
@@ -291,6 +294,7 @@ class WatchedNode {
         const trace = await channel.unary("Trace", { afterSeq: this.#seq }, signal);
         this.#clockZeroUs = trace.clockZeroUs;
       }
+
       for await (const status of channel.serverStream("Watch", { afterSeq: this.#seq }, signal)) {
         // A node that was not watched for long may have restarted, and run for longer than before.
         const unwatchedMs = isFirst ? systemClock.nowMs() - this.#uptimeHeardMs : 0;
@@ -298,6 +302,7 @@ class WatchedNode {
         isFirst = false;
         this.#uptimeMs = status.uptimeMs;
         this.#uptimeHeardMs = systemClock.nowMs();
+
         // A restarted node counts its events from 1 again, so all of them must be requested.
         if (isNewRun && this.#seq > 0) {
           this.#seq = 0;
@@ -316,11 +321,13 @@ class WatchedNode {
   #answered(status: WireNodeStatus): void {
     // This status was sent before the process was paused or killed.
     if ((this.#known?.state ?? "up") !== "up") return;
+
     const { nodeId } = this.node;
     const nowMs = this.#nowMs();
     this.#waitingSinceMs = nowMs;
     const { view } = status;
     const sentMs = nowMs - (view ? this.#delayOf(view) : 0);
+
     const { process } = this.#scene.pictures.pictureOf(nodeId);
     // The process must have resumed before its first new event.
     if (process === "paused" || process === "unreachable") {
@@ -328,8 +335,10 @@ class WatchedNode {
       const wentOnMs = first === undefined ? nowMs : timeOf(first.timeUs, view, sentMs);
       this.#enter("up", undefined, Math.max(wentOnMs, this.#enteredMs));
     }
+
     if (view) this.#tellEvents(view, sentMs);
     this.#enter("up", undefined);
+
     const before = this.#scene.pictures.pictureOf(nodeId);
     const now = pictureOf(status, before, nowMs);
     if (nowMs - this.#answeredMs < MAX_GAP_MS) this.#tellEntries(before, now, nowMs);
@@ -361,13 +370,16 @@ class WatchedNode {
    */
   #tellEntries(before: Partial<NodePicture>, now: PictureChanges, timeMs: number): void {
     if (before.term !== now.term) return;
+
     const { nodeId: leader } = this.node;
     const common = { kind: "message", term: now.term ?? 0, implied: true } as const;
     const way = { sentMs: this.#answeredMs, timeMs };
+
     for (const { node, nextIndex, matchIndex } of now.peers ?? []) {
       const old = before.peers?.find((peer) => peer.node === node);
       // Before it replicates, the leader only looks for the place where the logs agree.
       if (old?.state !== "replicate") continue;
+
       if (nextIndex > old.nextIndex) {
         this.#emit({
           ...common,
@@ -379,6 +391,7 @@ class WatchedNode {
           entries: [old.nextIndex, nextIndex - 1],
         });
       }
+
       if (matchIndex > old.matchIndex) {
         this.#emit({
           ...common,
@@ -403,9 +416,11 @@ class WatchedNode {
     const event = eventOf(this.#seen, process, wasKilled);
     this.#seen = process;
     if (this.#scene.pictures.pictureOf(nodeId).process === process) return;
+
     this.#enteredMs = timeMs;
     const facts = { reason };
     if (event !== undefined) this.#emit({ kind: "event", timeMs, node: nodeId, event, facts });
+
     const isRunning = process === "up" || process === "paused";
     this.#scene.pictures.change(nodeId, timeMs, {
       process,
@@ -448,6 +463,7 @@ function pictureOf(
   const { lastIndex, durableIndex, commitIndex, appliedIndex, snapshotIndex } = status;
   const { logStartOffset, highWatermark } = status;
   const problems = [status.corruption ?? [], status.problems ?? []].flat();
+
   return {
     role: role as NodePicture["role"],
     reason: waiting === "" ? undefined : waiting,

@@ -14,6 +14,7 @@ const JOURNAL = "journal";
 export function recoveryLines(operations: readonly Facts[]): readonly RecoveryLine[] {
   const files = operations.map(({ file }) => String(file)).filter((file) => file !== JOURNAL);
   const active = files.sort().at(-1)?.replace(/\..*/, ".log");
+
   /** The end of each segment before the active one. A start reads that end first. */
   const fileEnds = new Map<string, number>();
   let hasWritten = false;
@@ -25,6 +26,7 @@ export function recoveryLines(operations: readonly Facts[]): readonly RecoveryLi
     const [, position, bytes] = /^(\d+)\+(\d+)$/.exec(String(detail)) ?? [];
     const end = Number(position) + Number(bytes);
     const range = `${operation} ${bytes} bytes of ${file}, from byte ${position}`;
+
     if (file === JOURNAL) {
       const text = "read the journal, for small writes that are not in a segment yet";
       if (lines.at(-1)?.text !== text) tell(text);
@@ -37,6 +39,7 @@ export function recoveryLines(operations: readonly Facts[]): readonly RecoveryLi
     } else if (operation === "write" && !hasWritten && end === fileEnds.get(file)) {
       tell(`${range} (the same footer again, to be sure that it is synced)`);
     } else tell(range);
+
     hasWritten ||= operation === "write";
   }
   return lines;

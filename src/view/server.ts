@@ -207,6 +207,7 @@ export class ViewServer {
             resolve();
           });
         });
+
         // The server emits an error when it cannot accept a connection, as with too many open
         // files.
         this.#server.on("error", () => undefined);
@@ -236,20 +237,24 @@ export class ViewServer {
     const { method = "", headers, url = "/" } = request;
     const foreign = crossSiteRefusal(headers, "http", isThisMachine);
     if (foreign !== undefined) throw new RequestError(foreign.status, foreign.message);
+
     const [path = "/", search] = url.split("?", 2);
     const file = path === "/" ? "index.html" : path.slice(1);
     const bytes = this.#options.files.get(file);
     const isTicket = path.startsWith("/open/");
     const isRead = bytes !== undefined || isTicket || READ.has(path);
+
     if (isRead || POSTED.has(path)) {
       const methods = isRead ? ["GET", "HEAD", "OPTIONS"] : ["POST", "OPTIONS"];
       response.setHeader("allow", methods.join(", "));
       if (!methods.includes(method)) throw new RequestError(405, `${path} takes ${methods[0]}`);
       if (method === "OPTIONS") return void response.writeHead(204).end();
     }
+
     const isHeadOnly = method === "HEAD";
     if (bytes !== undefined) return sendFile(response, file, bytes, isHeadOnly);
     if (isTicket) return this.#open(path.slice(6), response, isHeadOnly);
+
     if (!this.#isToken(headers.authorization)) {
       throw new RequestError(401, "the web UI's address has a token: open it as it was printed");
     }
@@ -265,6 +270,7 @@ export class ViewServer {
     const { source: cluster } = this.#options;
     if (path === "/logs") return this.#work(response, async () => (await cluster.logs?.()) ?? []);
     if (path === "/overview") return sendOverview(cluster, response);
+
     const log = search.get("log") ?? DEFAULT_LOG_NAME;
     if (path === "/queues" || path === "/change-queue") {
       const body = await this.#bodyOf(request);
@@ -273,12 +279,14 @@ export class ViewServer {
     if (path === "/snapshot" || path === "/demo-log") {
       return this.#work(response, () => askSnapshots(cluster, path, log));
     }
+
     const source = (await cluster.ofLog?.(log)) ?? cluster;
     const cursor = search.get("after");
     if (path === "/scene" && cursor !== null && source.sceneAfter !== undefined) {
       return sendScenePart(await source.sceneAfter(cursor), response);
     }
     if (path === "/scene") return this.#sendScene(source, response, request.method === "HEAD");
+
     if (path === "/act") {
       if (source.act === undefined) throw new RequestError(403, "this web UI can only look");
       const action = actionIn(await this.#bodyOf(request));
@@ -287,16 +295,19 @@ export class ViewServer {
         return {};
       });
     }
+
     if (path === "/inspect") {
       if (source.inspect === undefined) throw new RequestError(404, "a recording has no bytes");
       const subject = subjectIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.inspect?.(subject)) ?? []);
     }
+
     if (path === "/table") {
       if (source.table === undefined) throw new RequestError(404, "a recording has no such table");
       const query = queryIn(await this.#bodyOf(request));
       return this.#work(response, async () => (await source.table?.(query)) ?? {});
     }
+
     throw new RequestError(404, `${request.method} ${path} is not served here`);
   }
 
@@ -321,6 +332,7 @@ export class ViewServer {
     isHeadOnly: boolean,
   ): Promise<void> {
     if (this.#scenes >= MAX_SCENES) throw new RequestError(503, "too many pages are open");
+
     this.#scenes++;
     try {
       const scene = await source.scene();
@@ -331,6 +343,7 @@ export class ViewServer {
         "cache-control": "no-store",
       });
       response.flushHeaders();
+
       if (isHeadOnly) {
         scene.destroy();
         return void response.end();
@@ -480,6 +493,7 @@ function queryIn(body: Readonly<Record<string, unknown>>): Query {
   if (table === undefined || typeof node !== "string") {
     throw new RequestError(400, `a query has a node, and a table: ${TABLES.join(", ")}`);
   }
+
   const numbers = {
     "first offset": from,
     '"time"': time,
@@ -495,6 +509,7 @@ function queryIn(body: Readonly<Record<string, unknown>>): Query {
   if ([key, text].some((value) => value !== undefined && typeof value !== "string")) {
     throw new RequestError(400, 'the "key" and the "text" of a query are texts');
   }
+
   return { table, node, from, time, to, toTime, before, key, text } as Query;
 }
 

@@ -62,6 +62,7 @@ export function transfersAt(
   return transfersOf(history).filter(({ from, to, sentMs, endMs, arrives }) => {
     if (nowMs < sentMs) return false;
     if (arrives) return nowMs < Math.max(endMs, sentMs + shortestMs);
+
     // Also check whether the sender or the receiver has gone, because a killed process cannot
     // report the end of its transfer.
     const hasEnded = (node: string): boolean =>
@@ -94,6 +95,7 @@ function transfersIn(events: readonly EventRecord[]): readonly Transfer[] {
   const transfers: Transfer[] = [];
   for (const { event, node = "", timeMs, facts } of events) {
     if (!ENDS.includes(event)) continue;
+
     // The sender's events name the receiver in `to`. An event without `to` is from the receiver
     // itself.
     const to = String(facts["to"] ?? node);
@@ -103,11 +105,13 @@ function transfersIn(events: readonly EventRecord[]): readonly Transfer[] {
       open.endMs = timeMs;
       open.arrives = ARRIVALS.includes(event);
     }
+
     // The sender finishes before the receiver has installed the snapshot. The transfer is extended,
     // so that the page shows it until the installation.
     if (event === "snapshot.installed" && open?.arrives && open.lastIndex === facts["lastIndex"]) {
       open.endMs = timeMs;
     }
+
     if (!isNew) continue;
     const [lastIndex, bytes] = [Number(facts["lastIndex"]), Number(facts["totalBytes"])];
     transfers.push({

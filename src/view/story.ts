@@ -222,6 +222,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
   const ledTerms = new Map<string | undefined, number | undefined>();
   /** The item with the latest thing that was done to each node, such as a kill or a start. */
   const actions = new Map<string | undefined, StoryItem>();
+
   const tell = (item: StoryItem, node: string | undefined, isAction: boolean): StoryItem => {
     const key = `${item.tone}${item.text}`;
     const known = latest.get(key);
@@ -234,11 +235,13 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
       }
       return known;
     }
+
     if (node !== undefined) item.nodes.push({ node, timeMs: item.timeMs });
     items.push(item);
     latest.set(key, item);
     return item;
   };
+
   let fired: EventRecord | undefined;
   for (const event of history.events) {
     const { timeMs, node } = event;
@@ -248,14 +251,17 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
       latest.clear();
       continue;
     }
+
     const text = textOf(event, ledTerms.get(node));
     const isTurn = event.event === "election.won";
     if (isTurn) ledTerms.set(node, event.term);
     if (event.event === "leader.steppedDown") ledTerms.delete(node);
     if (event.event === "world.failpoint") fired = event;
+
     // Skip a kill or pause that a failpoint caused, because the failpoint's own line mentions it.
     const isTold = EFFECTS.has(event.event) && fired?.timeMs === timeMs && fired.node === node;
     if (text === "" || isTold || isOutdatedSnapshot(history, event)) continue;
+
     const isTrouble = TROUBLE.has(event.event) && event.facts["kind"] !== "removed";
     const tone = isTurn ? "turn" : isTrouble ? "trouble" : "plain";
     const term = isTurn ? event.term : undefined;
@@ -264,6 +270,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     const item = tell({ timeMs, nodes: [], text, tone, term, ...effect }, node, isAction);
     if (isAction) actions.set(node, item);
   }
+
   const ofClients = [
     ...unknownOutcomes(history),
     ...resolvedOutcomes(history),
@@ -302,6 +309,7 @@ function unknownOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
     if (last !== undefined && timeMs - last.timeMs < TOGETHER_MS) last.count++;
     else groups.push({ timeMs, count: 1 });
   }
+
   return groups.map(({ timeMs, count }) => ({
     timeMs,
     nodes: [],
@@ -416,6 +424,7 @@ function withoutLeader(moment: Moment): string {
 function withLeader(moment: Moment, leader: string): string {
   const { commitIndex, firstFaulty, ready, term } = moment.viewOf(leader);
   const leads = `${leader} leads term ${term}`;
+
   const cut = moment.history.cutLinksAt(moment.timeMs);
   const reached = moment.running.filter(
     (node) => !cut.has(`${leader}>${node}`) && !cut.has(`${node}>${leader}`),
@@ -425,10 +434,12 @@ function withLeader(moment: Moment, leader: string): string {
       ? `${leads}, but no majority answers.`
       : `${leads}, but reaches no majority: it can commit nothing.`;
   }
+
   if (firstFaulty !== undefined) return `${leads}, but its entry ${firstFaulty} is corrupt.`;
   // A new leader learns what is committed only when it commits an entry of its own.
   if (ready === false) return `${leads}, and accepts no appends yet.`;
   if (commitIndex === undefined) return `${leads}.`;
+
   // Use the highest commit index of any node. In a student's own Raft, a leader may append no entry
   // at the start of its term, so its own commit index can be behind another node's.
   const count = Math.max(...moment.running.map((node) => moment.viewOf(node).commitIndex ?? 0));

@@ -69,15 +69,18 @@ export function sceneOfTest(
     const isUp = each.event === "node.ready" && each.log === undefined;
     return isUp ? [{ ...each, event: UP, term: undefined }] : [];
   });
+
   const failpoints = own.filter(({ event }) => event === "test.failpoint");
   const scene = new TestScene(nodes, originMs === undefined, failpoints);
   for (const event of own) scene.add(event);
+
   const decisive = failpoints.at(-1) ?? own.find(({ event }) => event === "test.fault");
   const title = seed === undefined ? "Test" : `Test, seed ${seed}`;
   const startMs = decisive?.timeMs ?? endMs;
   // `head` omits `originMs` on purpose. The page then shows times since the test's start, as the
   // test's output does.
   const head = { balsaScene: 1, verbs: [], isLive: false, title, startMs } as const;
+
   // Round the end up, because a link to the test's last moment has a time that is rounded up.
   return [head, ...scene.records, { kind: "time", timeMs: Math.ceil(endMs) }];
 }
@@ -188,14 +191,17 @@ class TestScene {
   #infer({ timeMs, event, facts }: RunEvent, node: string): void {
     const isNoop = event === "leader.noopApplied";
     if (!isNoop && !event.startsWith("append.")) return;
+
     const { pictures } = this.#scene;
     const index = Number(facts["noopIndex"] ?? facts["index"]);
     const { leaderId = node, term = 0 } = pictures.pictureOf(node);
     const terms = withRun(pictures.pictureOf(leaderId).terms, index, Number(facts["term"] ?? term));
+
     const isCommit = isNoop || event === "append.committed";
     const isTold = isCommit && !this.#isStoppedAt(node, timeMs);
     if (isTold) this.#toldCommits.set(node, index);
     const followers = isTold ? this.#followersOf(node) : [];
+
     for (const each of [node, ...(isNoop ? followers : [])]) {
       const { lastIndex = 0, durableIndex = 0 } = pictures.pictureOf(each);
       pictures.change(each, timeMs, {
@@ -204,6 +210,7 @@ class TestScene {
         durableIndex: event === "append.stamped" ? durableIndex : Math.max(index, durableIndex),
       });
     }
+
     if (isCommit) pictures.change(node, timeMs, { commitIndex: index });
     const told = this.#toldCommits.get(leaderId) ?? 0;
     for (const each of event === "append.followerSynced" ? [node] : followers) {

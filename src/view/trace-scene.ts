@@ -40,6 +40,7 @@ export class TraceScene {
     const { candidateId, standingFor, preVote = false } = facts;
     const [from, term] = [String(candidateId), Number(standingFor)];
     const voteGranted = facts["reason"] === undefined;
+
     this.#emit({
       kind: "message",
       type: "RequestVote",
@@ -51,6 +52,7 @@ export class TraceScene {
       fields: { candidateId, preVote },
       implied: true,
     });
+
     this.#emit({
       kind: "message",
       type: "RequestVoteResult",
@@ -129,6 +131,7 @@ export function recordsOfFaults(
       ? []
       : [{ timeMs: untilMs - zeroMs, event: "world.fault ended", kind, cut, isBegin: false }]),
   ]);
+
   /** How many faults cut each link. */
   const cuts = new Map<string, number>();
   return edges
@@ -138,6 +141,7 @@ export function recordsOfFaults(
         const link = `${from}>${to}`;
         cuts.set(link, (cuts.get(link) ?? 0) + (isBegin ? 1 : -1));
       }
+
       const cutNow = [...cuts].filter(([, count]) => count > 0).map(([link]) => link);
       return [
         { kind: "event", timeMs, event, facts: { kind } } as const,

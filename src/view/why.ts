@@ -49,6 +49,7 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
   const source = "src/raft/commit.ts (Raft paper, sections 5.3 and 5.4.2)";
   const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
+
   if (view.lastIndex === undefined) return answer(unreported(moment, node));
   if (index < (view.firstIndex ?? 1)) {
     return answer(`It was committed, and a snapshot has replaced it on ${node}.`);
@@ -59,6 +60,7 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
       index <= moment.commitIndex ? ["Another node has committed it."] : [],
     );
   }
+
   const term = termAt(view, index);
   const having = moment.nodes.filter((other) => {
     const { durableIndex = 0, firstIndex = 1, terms } = moment.viewOf(other);
@@ -68,16 +70,19 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
       durableIndex >= index && (terms === undefined || termAt(moment.viewOf(other), index) === term)
     );
   });
+
   const unknown = moment.unheard.filter((other) => !having.includes(other));
   const synced =
     `${joinNames(having) || "No node"} synced it; ${moment.majorityText}.` +
     (unknown.length === 0 ? "" : ` Whether ${joinNames(unknown)} did is not known.`);
+
   const rival = moment.nodes.find((other) => {
     const { commitIndex = 0, firstIndex = 1 } = moment.viewOf(other);
     const otherTerm = termAt(moment.viewOf(other), index);
     const hasCommitted = firstIndex <= index && index <= commitIndex;
     return hasCommitted && term !== undefined && otherTerm !== undefined && otherTerm !== term;
   });
+
   if (index <= (view.commitIndex ?? 0) && rival !== undefined) {
     return answer(
       `${node} takes it for committed, but ${rival} has committed another entry here. ` +
@@ -93,6 +98,7 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
       [synced],
     );
   }
+
   const { reason, facts } = whyPending(moment, { node, index, term, having, synced, rival });
   return answer(reason, facts);
 }
@@ -113,6 +119,7 @@ function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
   const { node, index, term, having, synced, rival } = entry;
   const answer = (reason: string, facts: readonly string[] = [synced]) => ({ reason, facts });
   const { leader } = moment;
+
   const hasCommitted = (other: string) =>
     index <= (moment.viewOf(other).commitIndex ?? 0) && moment.termAt(other, index) === term;
   if (moment.nodes.some(hasCommitted)) {
@@ -122,6 +129,7 @@ function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
         : (moment.trouble(leader, node) ?? `The next message of ${leader} tells it.`),
     ]);
   }
+
   const leaderTerm = leader === undefined ? undefined : moment.termAt(leader, index);
   const isOlder = leader !== undefined && term !== undefined && term < moment.termOf(leader);
   if (isOlder && leaderTerm !== undefined && leaderTerm !== term) {
@@ -133,12 +141,14 @@ function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
   if (rival !== undefined) {
     return answer(`No: ${rival} has committed another entry ${index}. ${node} loses its own.`);
   }
+
   if (leader === undefined) {
     return answer(doubtOf(moment) ?? "No node leads, and only a leader commits.", [
       synced,
       ...withoutLeader(moment),
     ]);
   }
+
   const { firstIndex = 1, lastIndex = 0, term: led } = moment.viewOf(leader);
   if (index < firstIndex) {
     return answer(
@@ -159,6 +169,7 @@ function whyPending(moment: Contacts, entry: Pending): Omit<Answer, "source"> {
         "leader commits earlier terms only together with an entry of its own.",
     );
   }
+
   const reason = moment.isMajority(having)
     ? `A majority has it on disk, but the leader ${leader} has not heard that yet.`
     : `Not enough nodes ${moment.unheard.length > 0 ? "are known to " : ""}have it on disk yet.`;
@@ -192,16 +203,19 @@ function whyLeader(moment: Contacts, node: string): Answer {
   const source = "src/raft/election.ts (Raft paper, sections 5.2 and 5.4.1)";
   const view = moment.viewOf(node);
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
+
   if (!moment.runs(node)) return answer(moment.absence(node));
   if (view.role === "waiting") {
     return answer("It has not joined the cluster yet.", view.reason ? [view.reason] : []);
   }
+
   const { leader } = moment;
   if (view.role === "leader") {
     const voters = votesFor(moment, node, view.term ?? 0);
     const votes =
       voters.length === 0 ? [] : [`${joinNames([node, ...voters].sort())} voted for it.`];
     const isAlone = !moment.isMajority(moment.answering(node));
+
     const twin = moment.running.find(
       (other) =>
         other !== node &&
@@ -218,12 +232,14 @@ function whyLeader(moment: Contacts, node: string): Answer {
         votes,
       );
     }
+
     return answer(
       `A majority voted for it in term ${view.term}.` +
         (isAlone ? " It reaches no majority any more, and steps down soon." : ""),
       [...votes, ...moment.troublesOf(node)],
     );
   }
+
   if (view.role === "learner") return answer("It is a learner: it gets the log, and has no vote.");
   if (view.role === "nonVoter") {
     return answer("Its disk is not the one that the cluster knows, so it may not campaign.");
@@ -234,6 +250,7 @@ function whyLeader(moment: Contacts, node: string): Answer {
   if (moment.membershipOf(node) === undefined) {
     return answer("It is not a member of the cluster any more, or not yet.");
   }
+
   return { ...whyNotElected(moment, node), source };
 }
 
@@ -241,6 +258,7 @@ function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts });
   const { leader } = moment;
   const { leaderId = "", electionDeadline, problems } = moment.viewOf(node);
+
   if (leader !== undefined && moment.follows(node, leader)) {
     const trouble = moment.trouble(leader, node);
     // A follower keeps its leader for an election timeout, which may be long.
@@ -252,6 +270,7 @@ function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
   if (moment.unheard.includes(leaderId)) {
     return answer(`It takes ${leaderId} for the leader.`, [moment.absence(leaderId)]);
   }
+
   const led = leader === undefined ? [] : [`${leader} leads, but ${node} does not hear from it.`];
   const obstacles = moment.known.flatMap((other) => moment.obstacle(node, other) ?? []);
   const reached = moment.reachable(node);
@@ -261,6 +280,7 @@ function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
       ...obstacles,
     ]);
   }
+
   const refusals = moment.refusalsOf(node);
   if (refusals.length > 0) {
     return answer("Others did not vote for it.", [...refusals, ...obstacles]);
@@ -272,6 +292,7 @@ function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
     ]);
   }
   if (problems !== undefined) return answer("It hears from no leader.", [problems]);
+
   const dueMs = electionDeadline?.[1] ?? 0;
   const waits = dueMs > moment.timeMs ? ` in ${Math.round(dueMs - moment.timeMs)} ms` : " soon";
   return answer(`It hears from no leader, and campaigns${waits}.`, obstacles);
@@ -312,6 +333,7 @@ function whySegment(moment: Contacts, node: string, file: string): Answer {
   const source = "src/runtime/replica/maintenance/retention.ts";
   const { segments, snapshotIndex = 0 } = moment.viewOf(node);
   if (segments === undefined) return { reason: unreported(moment, node), facts: [], source };
+
   const segment = segments.find((each) => each.file === file);
   if (segment === undefined) {
     return {
@@ -320,6 +342,7 @@ function whySegment(moment: Contacts, node: string, file: string): Answer {
       source,
     };
   }
+
   const { firstIndex, lastIndex, reason = "" } = segment;
   const facts = [
     `It holds entries ${firstIndex} to ${lastIndex}.`,
@@ -334,6 +357,7 @@ function whyRead(moment: Contacts, node: string): Answer {
   const source = "src/raft/reads.ts (Raft thesis, section 6.4)";
   const answer = (reason: string, facts: readonly string[] = []) => ({ reason, facts, source });
   if (!moment.runs(node)) return answer(moment.absence(node));
+
   const { appliedIndex = 0 } = moment.viewOf(node);
   const { leader } = moment;
   if (leader === undefined) {
@@ -342,6 +366,7 @@ function whyRead(moment: Contacts, node: string): Answer {
       withoutLeader(moment),
     );
   }
+
   const trouble = moment.trouble(leader, node);
   if (trouble !== undefined) {
     return answer(
@@ -349,6 +374,7 @@ function whyRead(moment: Contacts, node: string): Answer {
       [trouble],
     );
   }
+
   const { ready, commitIndex = 0, term } = moment.viewOf(leader);
   if (!moment.isMajority(moment.answering(leader))) {
     return answer(
@@ -365,6 +391,7 @@ function whyRead(moment: Contacts, node: string): Answer {
       `It has applied entries up to ${appliedIndex}; ${leader} committed up to ${commitIndex}.`,
     ]);
   }
+
   return answer(
     "It would not wait: one round of heartbeats confirms the leader, then it is served.",
     ["The nodes would not know yet of a fault that has only just begun."],

@@ -38,16 +38,19 @@ export async function lookUp(host: string, signal: AbortSignal): Promise<LookupA
     lookup = running.get(host);
     if (lookup !== undefined) used.slots.release();
   }
+
   if (lookup === undefined) {
     lookup = used.lookUp(host);
     // Not every host knows the names below localhost.
     if (isTestContainer(host)) lookup = lookup.catch(() => [{ address: "127.0.0.1", family: 4 }]);
     running.set(host, lookup);
+
     const end = (): void => {
       running.delete(host);
       used.slots.release();
     };
     void lookup.then(end, end);
   }
+
   return within(signal, lookup);
 }

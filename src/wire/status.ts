@@ -74,6 +74,7 @@ export function toStatus(thrown: unknown, dialed = ""): CallStatus {
     metadata.set("balsa-outcome", "unknown");
     return { code: grpcStatus.INTERNAL, details: visibleError(thrown).message, metadata };
   }
+
   metadata.set("balsa-code", thrown.code);
   metadata.set("balsa-outcome", thrown.outcome);
   const leader = thrown.leader && addressFor(dialed, thrown.leader);
@@ -87,6 +88,7 @@ export function toStatus(thrown: unknown, dialed = ""): CallStatus {
   const { retryAfterMs } = thrown;
   if (retryAfterMs !== undefined) metadata.set("balsa-retry-after-ms", String(retryAfterMs));
   if (thrown.hint !== undefined) metadata.set("balsa-hint", encodeText(thrown.hint));
+
   const code = STATUS_OF_CODE[thrown.code];
   const message = clean(withoutHint(thrown));
   const { outcome, term, logStartOffset } = thrown;
@@ -240,6 +242,7 @@ function bareStatus(code: unknown, details: string): Bare {
       return { code: "ABORTED", message, reached: true };
     case grpcStatus.DEADLINE_EXCEEDED:
       return { code: "TIMEOUT", message: "the time allowed for the call ran out", reached: true };
+
     case grpcStatus.RESOURCE_EXHAUSTED:
       if (Number(STATUS_WORDING.announcedLength.exec(details)?.[1]) >= MIN_LENGTH_OF_TEXT) {
         return notFromNode("a page of text");
@@ -248,16 +251,19 @@ function bareStatus(code: unknown, details: string): Bare {
         return { code: "RECORD_TOO_LARGE", message, reached: true };
       }
       return { code: "BACKPRESSURE", message, reached: true };
+
     case grpcStatus.INVALID_ARGUMENT:
       return { code: "INVALID_ARGUMENT", message, reached: false };
     case grpcStatus.OUT_OF_RANGE:
       return { code: "OFFSET_BEYOND_END", message, reached: false };
+
     case grpcStatus.UNIMPLEMENTED:
     case grpcStatus.NOT_FOUND: {
       if (!STATUS_WORDING.unknownMethod.test(details)) return notFromNode(details || "no route");
       const hint = "is this the client address of a Balsa node of the same version?";
       return { code: "INVALID_ARGUMENT", message, reached: false, hint };
     }
+
     case grpcStatus.PERMISSION_DENIED:
     case grpcStatus.UNAUTHENTICATED: {
       // A node can end a running call only with an HTTP/2 error code, which grpc-js turns into this
@@ -266,14 +272,17 @@ function bareStatus(code: unknown, details: string): Bare {
       const reason = ended ? "the right to this call ended while it was under way" : message;
       return { code: "PERMISSION_DENIED", message: reason, reached: ended };
     }
+
     case grpcStatus.FAILED_PRECONDITION:
     case grpcStatus.ALREADY_EXISTS:
       return { code: "INVALID_ARGUMENT", message, reached: false };
     case grpcStatus.DATA_LOSS:
       return { code: "CORRUPT", message, reached: true };
+
     case grpcStatus.UNAVAILABLE: {
       const why = STATUS_WORDING.lastError.exec(message)?.[1] ?? message;
       const reached = !STATUS_WORDING.neverSent.test(details);
+
       // grpc-js passes on only the text of the error with which a connection failed.
       if (why.includes(CLOSED_IN_HANDSHAKE)) {
         return { code: "UNAVAILABLE", message: why, reached, reason: "closedInHandshake" };
@@ -284,6 +293,7 @@ function bareStatus(code: unknown, details: string): Bare {
       const hint = "compare the certificates: `balsa certs list`";
       return { code: "UNAVAILABLE", message: why, reached, hint, reason: "noTls" };
     }
+
     default:
       return { code: "UNAVAILABLE", message, reached: true };
   }

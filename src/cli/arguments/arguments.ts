@@ -135,11 +135,13 @@ export function argumentsOf(
   const flags: Flags = { ...command.flags, ...commonFlags };
   const { _: values, "--": afterDashes = [], $0: _program, help: _help, ...given } = parsed.argv;
   requireDashes(command, values.length - path.length, hint);
+
   if (parsed.error !== null) {
     const typed = parsed.error.message.replace(/^.*: /, "");
     const flag = Object.entries(flags).find(([long, { alias }]) => [long, alias].includes(typed));
     throw badUsage(flag?.[1].missing ?? `${dashed(typed)} needs a value`, hint);
   }
+
   const unknown = Object.keys(given).find((flag) => !Object.hasOwn(flags, flag));
   if (unknown === "log") {
     throw badUsage(
@@ -154,6 +156,7 @@ export function argumentsOf(
     const meant = guess === undefined ? "" : `, did you mean --${guess}?`;
     throw badUsage(`unknown flag ${dashed(unknown)}${meant}`, hint);
   }
+
   const args: Record<string, unknown> = {};
   const warnings: string[] = [];
   for (const [long, flag] of Object.entries(flags)) {
@@ -163,17 +166,20 @@ export function argumentsOf(
       args[key] = switchOf(long, flag, words) ?? given[long] === true;
       continue;
     }
+
     const isOff = flag.bare === "true" && hasEmptyValue(long, flag, words);
     const texts = isOff ? ["false"] : textsOf(long, flag, given[long], hint);
     const [last, ...earlier] = texts.toReversed();
     if (last === undefined && flag.required) throw badUsage(`${shown} is missing`, hint);
     if (flag.many) args[key] = texts.map((text) => flagValueOf(flag, shown, text));
     else if (last !== undefined) args[key] = flagValueOf(flag, shown, last);
+
     // The last one counts, as in other programs.
     if (!flag.many && earlier.some((text) => text !== last)) {
       warnings.push(`${shown} is given ${texts.length} times: only the last value counts`);
     }
   }
+
   const left = [...values.slice(path.length), ...afterDashes].map(String);
   for (const [positional, flag] of Object.entries(command.positionals)) {
     const shown = flag.many ? `<${positional}..>` : `<${positional}>`;
@@ -183,6 +189,7 @@ export function argumentsOf(
     args[positional] = flag.many ? values : values[0];
   }
   if (left[0] !== undefined) throw badUsage(`unknown command or value "${left[0]}"`, hint);
+
   const defaulted = (parsed as { readonly defaulted?: object }).defaulted ?? {};
   warnings.push(...ignoredIn(command, args, defaulted), ...takenAsSwitches(command, args, words));
   for (const warning of warnings) warn(warning);
@@ -286,6 +293,7 @@ function takenAsSwitches(
   const switches = Object.entries<Flag>({ ...flags, ...commonFlags })
     .filter(([, { type }]) => type === "boolean")
     .flatMap(([long, flag]) => spellingsOf(long, flag));
+
   return beforeDashes(words).flatMap((word, at) => {
     const flag = words[at - 1] ?? "";
     if (!hasRoom || !switches.includes(flag) || (word !== "true" && word !== "false")) return [];

@@ -19,6 +19,7 @@ export function completionFor(line: {
   return (_word, _argv, completeByYargs, done) => {
     const { words, reached } = line;
     if ("commands" in reached) return completeByYargs();
+
     const [, flag] =
       Object.entries(reached.flags).find(([name, { alias }]) =>
         [`--${name}`, `-${alias}`].includes(words.at(-2) ?? ""),
@@ -26,6 +27,7 @@ export function completionFor(line: {
     if (flag !== undefined && flag.type === undefined) {
       return done([...(flag.complete?.() ?? flag.choices ?? [])]);
     }
+
     const values = Object.values(reached.positionals).flatMap(
       ({ complete, choices = [] }) => complete?.() ?? choices,
     );

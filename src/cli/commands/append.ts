@@ -201,12 +201,14 @@ export const append = defineCommand({
     if (args.sequence !== undefined && args.producer === undefined) {
       throw invalidValue("--sequence", "needs a named producer", "add --producer NAME");
     }
+
     const repeated = header.find(
       ([name], at) => header.findLastIndex(([one]) => one === name) > at,
     );
     if (repeated !== undefined) {
       say(`warning: the header "${repeated[0]}" is given twice: only the last value is stored`);
     }
+
     const run = new AppendRun(args);
     try {
       await run.start();
@@ -256,7 +258,9 @@ class AppendRun {
       await logIdOf(args);
       await withLog(args, use);
     };
+
     if (!args.wait) return attempt((log) => this.#all(log, interruption(0)));
+
     const readsPipe = args.value.length === 0 && process.stdin.isTTY !== true;
     const signal = interruption(readsPipe ? LAST_LINES_MS : 0);
     const whenInputIsEmpty = () =>
@@ -264,6 +268,7 @@ class AppendRun {
         if (!readsPipe) return;
         process.stdin.once("readable", () => process.stdin.readableLength === 0 && resolve());
       });
+
     await startWhenUp(
       (begin) =>
         attempt((log) => {
@@ -280,10 +285,12 @@ class AppendRun {
     const { importRecords } = await import("../../client/producer/import.ts");
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
+
     const { expectLastKeyOffset } = args;
     const input = this.#batches();
     const batches =
       expectLastKeyOffset === undefined ? input : conditionalBatch(input, expectLastKeyOffset);
+
     const result = await importRecords(log, batches, {
       clock: systemClock,
       scheduler: systemScheduler,
@@ -299,6 +306,7 @@ class AppendRun {
       onAcknowledged: (acks, size) => this.#acknowledged(acks, size),
     }).finally(stopProgress);
     this.#result = result;
+
     // An open stdin would keep the process running.
     if (args.value.length === 0) process.stdin.destroy();
     this.#printSummary(result);
@@ -328,6 +336,7 @@ class AppendRun {
     const ignoredFields = this.#json instanceof JsonRecords ? this.#json.ignoredFields : [];
     const warnings = [importWarning(result, this.#args) ?? [], this.#json?.warning ?? []].flat();
     warnings.push(...this.#notes.warnings);
+
     if (this.#asJson) {
       const line = JSON.stringify({
         ...this.#progress.summary(),
@@ -343,6 +352,7 @@ class AppendRun {
       else process.stdout.write(`${line}\n`);
       return;
     }
+
     if (!this.#args.quiet || unacknowledged > 0) {
       const rest = unacknowledged === 0 ? "" : `; ${unacknowledged} sent and not acknowledged`;
       const known = skipped === 0 ? "" : `; ${formatCount(skipped)} were in the log before`;

@@ -72,6 +72,7 @@ export const create = defineCommand({
     if (backup === undefined) {
       throw new Failure(EXIT.error, "INVALID_ARGUMENT", "the log holds no record yet");
     }
+
     const summary = summaryOf(backup);
     const { id, files, bytes, newBytes } = summary;
     const size = `${sizeText(bytes)}, ${sizeText(newBytes)} of it new`;
@@ -86,6 +87,7 @@ export const create = defineCommand({
             ...(backup.missing ?? []).map(({ name }) => `${name}: NOT COPIED`),
           ];
     await printObject(args.writeOut, summary, lines.join("\n  "));
+
     const missing = missingTexts(backup);
     for (const text of missing.slice(1)) say(text);
     if (missing.length > 0) throw corruptionFound("incomplete", missing, MISSING_HINT);
@@ -98,12 +100,14 @@ async function backUp(
 ): Promise<Backup | undefined> {
   const { NodeConnections } = await import("../../wire/grpc/calls.ts");
   const { logsToCopy } = await import("../backup-sources.ts");
+
   const connections = new NodeConnections(await args.connection.access());
   const notes: string[] = [];
   try {
     // The backup must have every log that was created before this time.
     const wallMs = Date.now();
     const listed = await logsToCopy({ client, connections, args, wanted: args.fromNode }, notes);
+
     const nodes = await args.connection.askStatus(
       await resolveEndpoints(args.endpoints),
       args.timeout,
@@ -111,6 +115,7 @@ async function backUp(
     // A corrupt default log has no leader.
     const node = leaderOf(nodes) ?? nodes.find(({ clusterId }) => clusterId === client.clusterId);
     if (node === undefined) throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });
+
     const { clusterId, clusterVersion } = node;
     const place = { fileSystem: nodeFileSystem, folder: args.folder };
     return await createBackup({ ...place, ...listed, clusterId, clusterVersion, wallMs, notes });
@@ -150,6 +155,7 @@ export const list = defineCommand({
   async run({ folder, writeOut }) {
     const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
     const summaries = backups.map(summaryOf);
+
     // JSON has one object for each backup, whereas a table has one row for each log of a backup.
     const isJson = writeOut === "json" || writeOut === "ndjson";
     const rows: readonly Row[] = isJson
@@ -169,6 +175,7 @@ export const list = defineCommand({
       { header: "NEW", align: "right", value: ({ newBytes }) => newBytes },
       { header: "NODE", value: ({ nodeId }) => nodeId },
     ]);
+
     for (const { path, what } of corrupt) say(`${path}: ${what}`);
     for (const text of backups.flatMap(missingTexts)) say(text);
     await warnOfHistories(folder, backups);
@@ -192,12 +199,14 @@ export const verify = defineCommand({
   examples: [["backup verify /mnt/backup/orders", "every week, from cron"]],
   async run({ folder, writeOut }) {
     const { backups, corrupt } = await listBackups(nodeFileSystem, folder);
+
     const place = { fileSystem: nodeFileSystem, folder, verified: new Map() };
     const check = async (id: string) => {
       const backup = backups.find((one) => one.id === id) as Backup;
       const damage = (await faultsOf(place, backup)).join("; ") || undefined;
       return { ...summaryOf(backup), ok: damage === undefined, damage };
     };
+
     const ids = backups.map(({ id }) => id);
     const verdicts = await printVerdicts(
       writeOut,
@@ -207,6 +216,7 @@ export const verify = defineCommand({
         ok ? `${id}: ok: ${pluralize(files, "file")}, ${sizeText(bytes)}\n` : `${id}: ${damage}\n`,
     );
     await warnOfHistories(folder, backups);
+
     const found = verdicts.flatMap(({ damage }) => damage ?? []);
     const all = [...corrupt.map(({ path, what }) => `${path}: ${what}`), ...found];
     const last = verdicts.findLast(({ ok }) => !ok);
@@ -254,16 +264,19 @@ export const prune = defineCommand({
         "see `balsa backup prune --help`",
       );
     }
+
     const sinceMs = keepFor === undefined ? Number.POSITIVE_INFINITY : Date.now() - keepFor;
     const keptOf = (backups: readonly Backup[]) => {
       const newest = backups.slice(-(keep ?? 1));
       return backups.filter((backup) => newest.includes(backup) || backup.madeAt >= sinceMs);
     };
+
     const notes: string[] = [];
     const { backups, files, bytes } = dryRun
       ? await planPruning(nodeFileSystem, folder, keptOf, notes)
       : await pruneBackups(nodeFileSystem, folder, keptOf, notes);
     for (const note of notes) say(note);
+
     const ids = backups.map(({ id }) => id);
     const what = `${pluralize(ids.length, "backup")} and ${pluralize(files, "file")}`;
     const text = `${dryRun ? "would delete" : "deleted"} ${what}, ${sizeText(bytes)}`;

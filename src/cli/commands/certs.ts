@@ -80,14 +80,17 @@ export const create = defineCommand({
     if (subjects.length === 0) {
       throw new Failure(EXIT.badFlags, "INVALID_ARGUMENT", "name a node or a --client");
     }
+
     const files = ["ca", ...subjects.map(({ file }) => file)];
     const twice = files.find((file, at) => files.indexOf(file) !== at);
     if (twice !== undefined) throw invalidValue(dir, `there can be only one ${twice}.crt`);
+
     const known = subjects.find(({ file }) => existsSync(join(dir, `${file}.crt`)));
     if (known !== undefined) {
       const path = join(dir, `${known.file}.crt`);
       throw invalidValue(path, "exists already", "`balsa certs renew` replaces certificates");
     }
+
     mkdirSync(dir, { recursive: true, mode: 0o700 });
     // An existing certificate authority is reused, because a new one would overwrite ca.crt, and
     // the certificates issued earlier would stop being trusted.
@@ -127,17 +130,20 @@ export const renew = defineCommand({
       await newAuthority(dir, older);
       return;
     }
+
     if (onlyAuthority) {
       const [newest = ""] = readText(join(dir, "ca.crt")).split(/(?<=-----END CERTIFICATE-----\n)/);
       warnOfLockedOut(dir, readCertificate(join(dir, "ca.crt")));
       await replaceFile(join(dir, "ca.crt"), newest, 0o644);
       return;
     }
+
     const found = certificatesIn(dir).filter(({ file }) => file !== "ca");
     const unknown = name.find((one) => !found.some(({ file }) => file === one));
     if (unknown !== undefined) {
       throw invalidValue(dir, `has no ${unknown}.crt`, "`balsa certs create` makes new ones");
     }
+
     const chosen = found.filter(({ file }) => name.length === 0 || name.includes(file));
     await issue(await readAuthority(dir), dir, chosen.map(subjectOf), days);
   },
@@ -156,6 +162,7 @@ export const list = defineCommand({
       serial: certificate.serialNumber,
     }));
     rows.sort((a, b) => a.expires.localeCompare(b.expires));
+
     const leftOf = (expires: string) => Date.parse(expires) - Date.now();
     await printRows(writeOut, rows, [
       { header: "FILE", value: ({ file }) => file },
@@ -238,6 +245,7 @@ async function readAuthority(dir: string): Promise<Authority> {
   const path = authorityPath(dir);
   const text = readText(path);
   const certificate = readCertificate(join(dir, "ca.crt"));
+
   const key = signingKeyIn(text);
   if (key === undefined) {
     throw invalidValue(
@@ -249,6 +257,7 @@ async function readAuthority(dir: string): Promise<Authority> {
   if (!certificate.checkPrivateKey(key)) {
     throw invalidValue(path, "does not belong to the first certificate in ca.crt", LOST_KEY);
   }
+
   const pkcs8 = String(key.export({ type: "pkcs8", format: "pem" }));
   return Authority.read({ certificate: certificate.toString(), key: pkcs8 });
 }

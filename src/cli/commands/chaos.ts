@@ -84,23 +84,28 @@ export const run = defineCommand({
     const { seed = Math.floor(Math.random() * MAX_SEED) } = args;
     const { findScenario } = await import("../../chaos/scenario.ts");
     const { reportOf, reportText } = await import("../../chaos/report.ts");
+
     const scenario = findScenario(args.scenario);
     const words = commandIn(args.command, own);
     const durationMs = args.duration ?? (words === undefined ? DURATION_MS : undefined);
+
     const interrupted = new AbortController();
     const stop = (exitCode: number) => {
       interrupted.abort(new Failure(exitCode, "ABORTED", "the run was interrupted: not judged"));
     };
     using _signals = onStopSignal(stop, stop);
     using _hangup = onHangup(() => stop(EXIT.terminated));
+
     const log = (line: string) => say(`${clockTime(Date.now())} ${line}`);
     const options = { scenario, seed, durationMs, signal: interrupted.signal, log };
     const redirectsStdout = writeOut === "json" || writeOut === "ndjson";
     const command = words && { words, timeoutMs, redirectsStdout, signal: interrupted.signal, log };
+
     log(`${scenario.name}, seed ${seed}: ${scenario.summary}`);
     const result = own
       ? await runOnOwnCluster(options, keep, command)
       : await runOnLocalCluster(options, procfile, keep);
+
     const report = reportOf({ ...result, scenario: scenario.name, seed });
     if (report.kept !== null) {
       const json = JSON.stringify(report, undefined, 2);
@@ -108,6 +113,7 @@ export const run = defineCommand({
       writeFileSync(path, `${json}\n`);
       await makeDurable(path);
     }
+
     await printObject(writeOut, report, reportText(report));
     requirePassed(report);
   },
@@ -146,11 +152,13 @@ async function runOnOwnCluster(
   const { ProcessCluster } = await import("../../chaos/process-cluster.ts");
   const { corruptionIn } = await import("../../chaos/report.ts");
   const { runChaos } = await import("../../chaos/run.ts");
+
   const directory = keptDirectory(keep);
   let keeping = keep !== undefined;
   const removeUnlessKept = (): void => {
     if (!keeping) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   };
+
   const cluster = await ProcessCluster.start({
     directory,
     segmentBytes: SEGMENT_BYTES,
@@ -161,6 +169,7 @@ async function runOnOwnCluster(
     removeUnlessKept();
     throw thrown;
   });
+
   try {
     const { dataDirectories } = cluster;
     await using program = toRun && new TestedProgram(toRun, cluster.nodes);
@@ -168,9 +177,11 @@ async function runOnOwnCluster(
       runChaos({ ...options, cluster, dataDirectories, ownsCluster: true, program }),
     );
     await cluster.stop();
+
     const corruption = await corruptionIn(dataDirectories);
     const violations = [...result.verdict.violations, ...corruption];
     const command = await program?.ended;
+
     keeping ||= violations.length > 0 || command?.passed === false;
     if (keeping) await keepHistory(directory, result.record, dataDirectories);
     const verdict = { ...result.verdict, violations };
@@ -190,6 +201,7 @@ async function runOnLocalCluster(
   const { possibleFaults } = await import("../../chaos/nemesis.ts");
   const { runChaos } = await import("../../chaos/run.ts");
   const { SupervisedCluster } = await import("../supervisor/supervised-cluster.ts");
+
   const { scenario, log } = options;
   const cluster = await SupervisedCluster.find(procfile);
   const possible = possibleFaults(cluster, scenario);
@@ -201,11 +213,13 @@ async function runOnLocalCluster(
       `balsa chaos run ${scenario.name} --own`,
     );
   }
+
   const left: string[] = scenario.faults.flatMap((plan) =>
     possible.includes(plan) ? [] : plan.do,
   );
   left.push("named logs", "conditions", "groups", "queues");
   log(`left out without --own: ${[...new Set(left)].join(", ")}`);
+
   const { dataDirectories } = cluster;
   const directory = keptDirectory(keep);
   let keeping = keep !== undefined;
@@ -218,6 +232,7 @@ async function runOnLocalCluster(
     return { ...result, kept: keeping ? directory : undefined };
   } finally {
     if (!keeping) rmSync(directory, { recursive: true, force: true });
+
     // Leave the cluster as it was found, with every node running.
     for (const { nodeId } of cluster.nodes) {
       await cluster.resume(nodeId);
@@ -247,6 +262,7 @@ async function recorded(
       title: `chaos run ${scenario.name}, seed ${seed}`,
     },
   );
+
   let result: ChaosResult | undefined;
   try {
     result = await run();
@@ -280,8 +296,10 @@ function requirePassed(report: ChaosReport): void {
       `the data and the output of the nodes are in ${report.kept}`,
     );
   }
+
   if (report.verdict === "unknown") throw unknownVerdict(report.unchecked);
   if (first === undefined) return;
+
   const more = report.violations.length === 1 ? "" : `, and ${report.violations.length - 1} more`;
   throw new Failure(
     EXIT.invariant,

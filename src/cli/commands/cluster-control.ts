@@ -77,11 +77,13 @@ export const logs = defineCommand({
     if (unknown !== undefined) {
       throw invalidValue("<node>", `there is no node "${unknown}"`, `nodes: ${known.join(", ")}`);
     }
+
     if ((await findSupervisor(procfile)).kind !== "running") {
       await requireNoOtherTool(procfile).catch(({ message }: Error) =>
         say(`warning: ${message}; only that tool has their new messages`),
       );
     }
+
     const inWords = writeOut === "table" || writeOut === "simple";
     const lines = processes
       .filter(({ name }) => wanted.length === 0 || wanted.includes(name))
@@ -91,6 +93,7 @@ export const logs = defineCommand({
       .filter(({ line }) => !inWords || describeLine(line) !== undefined)
       .sort((a, b) => (a.line.time ?? 0) - (b.line.time ?? 0))
       .slice(-count);
+
     if (writeOut === "json") {
       const parsed = lines.map(({ line }) => line);
       return write(`${JSON.stringify(parsed, undefined, 2)}\n`);
@@ -170,19 +173,23 @@ async function harm(
     }
     return control(procfile, writeOut, { ...request, nodes, log });
   }
+
   if (nodes.length > 1 || nodes.includes("all")) {
     throw badUsage("--at takes one node", `${example} takes the first node that gets there`);
   }
   if ((request.signal ?? "SIGKILL") !== "SIGKILL") {
     throw badUsage("--at always sends KILL", "leave out --signal");
   }
+
   const timeoutMs = detach ? undefined : (timeout ?? MOMENT_TIMEOUT_MS);
   const at = { moment, skip: skip ?? 0, timeoutMs };
+
   // Ctrl-C cancels the request instead of ending this process. The supervisor (the process that
   // runs the nodes) disarms the failpoint in both cases, but this way its answer can tell the user
   // whether the failpoint had already fired.
   const interruption = new AbortController();
   onCtrlC(() => interruption.abort());
+
   const answer = await requireAnswer(
     procfile,
     { ...request, nodes, log: log && givenLog({ log }), at },
@@ -323,6 +330,7 @@ export const restart = defineCommand({
 function terminalRequester(): Requester {
   const interruption = new AbortController();
   let hasProgress = false;
+
   onCtrlC(() => {
     if (!hasProgress) {
       say("interrupted; if the supervisor runs an earlier release, it finishes the restart");
@@ -331,6 +339,7 @@ function terminalRequester(): Requester {
     say("stopping; a node that is being restarted is started first");
     interruption.abort();
   });
+
   return {
     signal: interruption.signal,
     progress(text) {

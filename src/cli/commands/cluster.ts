@@ -84,6 +84,7 @@ export const up = defineCommand({
     await requireNoOther(procfile);
     await requireFreePorts(cluster.processes);
     await requireOwnAddresses(cluster);
+
     const remote = currentContext();
     if (remote !== undefined) {
       say(`commands go to ${remote} and not to this cluster: \`balsa context use ${LOCAL}\``);
@@ -96,21 +97,26 @@ export const up = defineCommand({
         say(`${place}: ${doubt}; assuming that ${name} uses ${dataDirectory}`);
       }
     }
+
     const commands = cluster.processes.map(({ command }) => command);
     const notice = envFileNotice(cluster.directory, commands);
     if (notice !== undefined) say(notice);
+
     if (fresh) {
       requireNamedOrKnown(cluster);
       await removeData(cluster);
     }
     await adoptCopiedData(cluster);
+
     const data = join(cluster.directory, "data");
     mkdirSync(data, { recursive: true });
     await hideFromGit(data, SUPERVISOR_FILES);
+
     const flags = Object.entries({ faults, proxies, failpoints }).flatMap(([name, isOn]) =>
       isOn ? `--${name}` : [],
     );
     if (detach) return startDetached(cluster, procfile, flags, writeOut);
+
     const [first] = cluster.processes;
     const connection =
       first?.tls === undefined ? new ClusterConnection() : ClusterConnection.forCommand(first.tls);
@@ -118,12 +124,14 @@ export const up = defineCommand({
       network: faults || proxies ? new LocalNetwork(cluster.directory, proxies) : undefined,
       failpoints: faults || failpoints ? new LocalFailpoints(cluster.directory) : undefined,
     });
+
     const stop = (exitCode: number): void => supervisor.stop(exitCode);
     onStopSignal(stop, stop);
     onHangup(() => stop(EXIT.terminated));
     // Remove the file after an unexpected exit too. The nodes notice the exit when their stdin
     // closes.
     process.on("exit", () => removeClusterFile(clusterFilePath(cluster.directory)));
+
     process.exitCode = await supervisor.run();
   },
 });
@@ -167,6 +175,7 @@ async function startDetached(
   // The log contains the secret address of the page, so it is created again with a private mode.
   rmSync(path, { force: true });
   const log = openSync(path, "w", 0o600);
+
   const flags = ["--procfile", procfile, ...faultFlags];
   const child = spawn(process.execPath, [PROGRAM, "cluster", "up", ...flags], {
     detached: true,
@@ -174,15 +183,18 @@ async function startDetached(
   });
   closeSync(log);
   child.unref();
+
   using _notice = sayWhileWaiting(() => `no node leads yet; see ${path}`);
   onCtrlC(() => {
     say("interrupted; the cluster goes on starting, and `balsa cluster down` stops it");
     process.exit(EXIT.interrupted);
   });
+
   const giveUp = new AbortController();
   const ended = once(child, "exit").then(([code]) => code as number | null);
   const leader = await Promise.race([awaitLeader(directory, giveUp.signal), ended]);
   giveUp.abort();
+
   if (leader instanceof Failure) {
     // The other nodes are stopped, so that the command can simply be repeated.
     child.ref();
@@ -193,10 +205,12 @@ async function startDetached(
   if (typeof leader !== "string") {
     throw new Failure(leader ?? EXIT.error, "IO", reasonIn(readFileSync(path, "utf8")));
   }
+
   const file = readClusterFile(clusterFilePath(directory));
   const endpoints = file?.endpoints ?? [];
   const asked = file && (await askSupervisor(file, { verb: "page", nodes: [] }));
   for (const line of downLines(asked?.nodes ?? [])) say(`balsa: warning: ${line}`);
+
   const page = asked?.page?.address;
   const setup = setupCommands(processes);
   const kafka = processes.flatMap(({ kafkaAddress }) => kafkaAddress ?? []);
@@ -238,6 +252,7 @@ async function awaitLeader(
       // The supervisor waits only briefly for a leader, and nodes start slowly on a busy machine.
       if (performance.now() > endMs) throw thrown;
     }
+
     if (performance.now() > endMs) {
       throw new Failure(
         EXIT.timeout,
@@ -267,6 +282,7 @@ export const down = defineCommand({
         "run this in the directory of `balsa cluster up`, or give --procfile",
       );
     }
+
     const { supervisor } = found.file;
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     else {
@@ -280,6 +296,7 @@ export const down = defineCommand({
         );
       }
     }
+
     await printObject(writeOut, { stopped: true }, "all nodes are down; their data stays");
   },
 });
@@ -305,6 +322,7 @@ export const wipe = defineCommand({
         "`balsa cluster down`",
       );
     }
+
     requireAsLastRun(cluster);
     const directories = cluster.processes.map(({ dataDirectory }) => dataDirectory);
     if (!yes) {
@@ -314,14 +332,17 @@ export const wipe = defineCommand({
         "--yes deletes it without a question",
       );
     }
+
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);
     const removed = await removeData(cluster);
+
     const data = join(cluster.directory, "data");
     rmSync(join(data, "supervisor.log"), { force: true });
     rmSync(lastRunPath(cluster.directory), { force: true });
     // A copy of a project may still have the file of the original's supervisor.
     removeClusterFile(clusterFilePath(cluster.directory));
     await removeGitIgnore(data, SUPERVISOR_FILES);
+
     const text =
       removed.length === 0 ? "there was nothing to delete" : `deleted ${removed.join(", ")}`;
     await printObject(writeOut, { removed }, text);

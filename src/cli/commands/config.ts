@@ -125,6 +125,7 @@ export const set = defineCommand({
       if (!args.yes && process.stdin.isTTY && process.stderr.isTTY) {
         await confirmDeletions(client, log, wanted);
       }
+
       const change = async (sent: Partial<LogSettings>) => ({
         before: current,
         after: await log.admin.changeSettings(sent),
@@ -138,6 +139,7 @@ export const set = defineCommand({
         return change(smaller);
       });
     });
+
     const names = [...SETTING_NAMES.values()].filter((name) => name in changes);
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));
     for (const note of notesOn(given, after)) say(`balsa: ${note}`);
@@ -152,6 +154,7 @@ async function confirmDeletions(
 ): Promise<void> {
   const partitions = await partitionsIn(client, log.name);
   const isOne = partitions.length <= 1;
+
   const deletions = new Set<string>();
   let offsets = 0;
   for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(exactName(name)))) {
@@ -160,10 +163,12 @@ async function confirmDeletions(
     const current = await one.admin.settings();
     const own = deletionsBy(current, { ...current, ...wanted });
     if (own.length === 0) continue;
+
     for (const records of own) deletions.add(records);
     const { highWatermark, logStartOffset } = await one.offsets();
     offsets += highWatermark - logStartOffset;
   }
+
   if (offsets === 0) return;
   const where = isOne ? "" : ` in ${partitions.length} partitions`;
   await confirm(
@@ -196,6 +201,7 @@ async function printSettings(
   if (format === "json" || format === "ndjson") {
     return printObject(format, Object.fromEntries(rows.map(({ key, value }) => [key, value])), "");
   }
+
   const columns: Column<Row>[] = [
     { header: "KEY", value: ({ key }) => key },
     { header: "VALUE", value: ({ value }) => value },

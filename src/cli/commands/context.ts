@@ -49,6 +49,7 @@ export const add = defineCommand({
     }
     // Reject unusable credentials before they are stored.
     args.connection.identity(args);
+
     const given: ReadonlyMap<string, unknown> = new Map(Object.entries(args));
     const context: Record<string, string> = {
       endpoints: (await resolveEndpoints(args.endpoints)).join(),
@@ -59,8 +60,10 @@ export const add = defineCommand({
       readTextFileSync(path, { source: `--${flag}:` });
       context[flag] = resolve(withHome(path));
     }
+
     const { contexts, current } = readContexts();
     await writeContexts({ current, contexts: { ...contexts, [name]: context } });
+
     const next = current === name ? "" : `; \`balsa context use ${name}\` selects it`;
     await printObject(writeOut, { name, ...context }, `stored ${name}${next}`);
   },

@@ -47,22 +47,26 @@ export const bundle = defineCommand({
   async run({ directory, out, writeOut, ...args }) {
     const time = new Date().toISOString().replaceAll(/[-:]|\..*/g, "");
     const files = new BundleFiles(`balsa-debug-${time}`);
+
     const failure = await addCluster(files, args);
     const directories = directory.length > 0 ? directory : await localDirectories(args.endpoints);
     for (const [at, one] of directories.entries()) {
       await files.collect(one, () => addDirectory(files, `directory-${at + 1}`, one));
     }
     if (failure !== undefined && files.isEmpty) throw failure;
+
     files.add("versions.json", {
       balsa: packageVersion(),
       node: process.version,
       platform: `${process.platform} ${process.arch}`,
       time,
     });
+
     const path = out ?? `${files.folder}.tar.gz`;
     const bytes = files.archive(Date.now());
     await writePrivately(path, bytes);
     await makeDurable(path);
+
     const { missing } = files;
     const without = missing.length === 0 ? "" : `\nnot in it: ${missing.join("\nnot in it: ")}`;
     const text = `wrote ${path}, ${bytesText(bytes.length)}, without records and secrets${without}`;
@@ -149,9 +153,11 @@ async function addLog(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
   const { Diagnostics, GetSettings, Members, Segments, Snapshots } = adminService();
+
   // The name of a log may be too long for a path in the archive, so it is stored in `log.json`.
   const folder = isDefaultLog(log) ? "" : `logs/${sequenceOf(log.id)}/`;
   if (!isDefaultLog(log)) files.add(`${folder}log.json`, { id: log.id, name: log.name });
+
   const nodes = await connection.askFullStatus(await resolveEndpoints(endpoints), timeout, log.id);
   files.add(`${folder}status.json`, nodes);
   const access = await connection.access(log.id);
@@ -168,6 +174,7 @@ async function addLog(
   for (const { clientAddress, nodeId } of up) {
     const ask = <Answer>(method: Method<object, Answer>) =>
       callNode(clientAddress, method, {}, timeout, access);
+
     if (isDefaultLog(log)) {
       await files.collect(`metrics and configuration of ${nodeId}`, async () => {
         const { configuration, metrics } = await callNode(
@@ -181,6 +188,7 @@ async function addLog(
         files.add(`${nodeId}/configuration.json`, configuration);
       });
     }
+
     const answers: Readonly<Record<string, () => Promise<object>>> = {
       settings: () => ask(GetSettings),
       members: () => ask(Members),
@@ -193,12 +201,14 @@ async function addLog(
         files.add(`${folder}${nodeId}/${name}.json`, await answer()),
       );
     }
+
     await files.collect(`queues of ${folder}${nodeId}`, async () => {
       const asked = callNode(clientAddress, logService().Queues, { local: true }, timeout, access);
       const queues = await withoutNames(asked);
       if (queues.length > 0) files.add(`${folder}${nodeId}/queues.json`, queues);
     });
   }
+
   const addresses = up.map(({ clientAddress }) => clientAddress);
   files.add(`${folder}trace.ndjson`, traceFile(await askTraces(addresses, timeout, access)));
 }

@@ -75,6 +75,7 @@ export const dump = defineCommand({
   ],
   async run({ path: paths, hexdump, from, to = Number.POSITIVE_INFINITY, writeOut, ...args }) {
     const cipher = args.records ? await cipherIn(args.encryptionKeyFile) : undefined;
+
     const itemsOf = async function* (given: string): AsyncIterable<DumpItem> {
       const path = await pathOfLog(given, args);
       const ofLog = cipher?.forLog(await logIdAt(path));
@@ -83,10 +84,12 @@ export const dump = defineCommand({
       await warnIfIncomplete(path, journals);
       yield* hexdump ? hexdumpOf(path, journals) : itemsIn(path, journals, writeOut, records);
     };
+
     const isWholeLog = from === 0 && to === Number.POSITIVE_INFINITY;
     const output = new BufferedOutput();
     let heading = "";
     let corrupt: string | undefined;
+
     // Print while reading, because a log may be larger than memory.
     for (const path of paths) {
       for await (const item of itemsOf(path)) {
@@ -95,6 +98,7 @@ export const dump = defineCommand({
         if (fault !== undefined) corrupt ??= `${item.place}: ${fault}`;
         // Only intact items are filtered by range. Corrupt items are always shown.
         else if (index === undefined ? !isWholeLog : index < from || index > to) continue;
+
         if (writeOut === "json") {
           output.beginElement();
           output.add(JSON.stringify(item.json()));
@@ -109,8 +113,10 @@ export const dump = defineCommand({
         await output.flushWhenFull();
       }
     }
+
     if (writeOut === "json") output.endArray();
     await output.flush();
+
     if (corrupt !== undefined) {
       throw corruptionFound(
         "corruption",
@@ -138,6 +144,7 @@ async function* itemsIn(
       yield ofFrame(frame, format, recordsOf);
     }
   }
+
   if (isSnapshot) return;
   for await (const frame of dumpFrames(nodeFileSystem, path, 0, journals)) {
     yield ofFrame(frame, format, recordsOf);
@@ -156,6 +163,7 @@ function wholeFile(found: SnapshotFile): DumpItem {
   const contents =
     kind === "manifest" ? { manifest } : { start: checkpoint?.start, state, rowBytes };
   const head = `${file}\n  ${kind}, ${bytes} bytes`;
+
   return {
     place: file,
     index: undefined,

@@ -102,10 +102,12 @@ async function readOne(log: Log, from: Target): Promise<LogRecord> {
       hint: "give an earlier time",
     });
   }
+
   const { offset } = from;
   if (offset < highWatermark) {
     for await (const record of log.tail({ from: { offset }, to: offset + 1 })) return record;
   }
+
   if (offset < highWatermark) {
     throw new LogError("OFFSET_BEYOND_END", `compaction removed the record at offset ${offset}`, {
       hint: `\`balsa tail -o ${offset}\` prints those that follow`,
@@ -125,6 +127,7 @@ function asText(record: LogRecord, location: LocateResponse): string {
   const { offset, term, index, timestamp, createTime, producer } = record;
   const { nodeId, file, position, length, baseOffset, recordCount } = location;
   const { key, value, headers = {} } = recordJson(record);
+
   const rows: (readonly [string, string])[] = [
     ["offset", String(offset)],
     ["term", String(term)],
@@ -144,6 +147,7 @@ function asText(record: LogRecord, location: LocateResponse): string {
     ["bytes", `${position} to ${position + length - 1} (frame of ${length} bytes)`],
     ["batch", `record ${offset - baseOffset + 1} of ${recordCount}, from offset ${baseOffset}`],
   );
+
   const cells = rows.map(([name, text]) => [printable(name), printable(text)] as const);
   const width = cells.reduce((widest, [name]) => Math.max(widest, name.length), 0);
   return cells

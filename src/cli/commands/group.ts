@@ -156,6 +156,7 @@ function descriptionOf(
   const { lost: _, ...found } = joinedPosition(positions);
   const { id, kafka, members = [], nextOffset, source, stopped, unattended, usedTimestamp } = found;
   const isOne = positions.length === 1;
+
   const lines = [
     `group        ${printable(group)}${kafka ? " (Kafka)" : ""}`,
     source !== undefined && `source       ${sourceText(found)}`,
@@ -211,12 +212,14 @@ export const seek = defineCommand({
         "give only one of them",
       );
     }
+
     const kafka = args.kafka || args.topic !== undefined;
     await withLog(kafka ? inOnePartition(args) : args, async (log, client) => {
       // Ask before the seek, so that a failure of these calls cannot hide a successful seek.
       const { group } = args;
       const isOffset = typeof from === "object" && "offset" in from;
       const name = printable(group);
+
       for (const given of kafka ? await partitionsToSeek(client, args, isOffset) : [args.source]) {
         const source = kafka && given !== undefined ? exactName(given) : given;
         const end = isOffset ? await endOfSource(client, log, { group, source }) : Infinity;
@@ -229,6 +232,7 @@ export const seek = defineCommand({
           );
         }
       }
+
       if (!kafka && (await isKafkaGroup(client, group))) {
         say(`warning: a Kafka group is also named ${name}, and only --kafka moves that one`);
       }
@@ -252,6 +256,7 @@ async function partitionsToSeek(
   const name = args.topic ?? single ?? (await onlyTopic(client, args.group));
   const all = (await partitionsIn(client, name)).map((log) => log.name);
   if (all.length <= 1 || name !== topicOf(name)) return [name];
+
   const has = `${name} has ${all.length} partitions`;
   if (single !== undefined) {
     say(`warning: ${has}, and the group moves only in the first; --topic=${name} means all`);

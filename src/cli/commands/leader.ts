@@ -26,23 +26,27 @@ export const show = defineCommand({
     const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const nodes = await args.connection.askStatus(endpoints, args.timeout, await logIdOf(args));
+
     const leader = leaderOf(nodes);
     if (leader === undefined) {
       throwIfLost(nodes);
       throw new Failure(EXIT.noQuorum, "NO_QUORUM", "no node leads", "see `balsa leader history`");
     }
+
     const { nodeId, term, lastIndex, peers } = leader;
     const history = await historyOf(args);
     const now = history.find((leadership) => leadership.term === term);
     const followers = peers.map(({ nodeId: follower, matchIndex }) => {
       return { nodeId: follower, missing: Math.max(0, lastIndex - matchIndex) };
     });
+
     const since = now === undefined ? "" : ` since ${clockTime(now.sinceMs)}: ${now.why}`;
     const lines = followers.map(({ nodeId: follower, missing }) =>
       missing === 0
         ? `  ${follower} is up to date`
         : `  ${follower} lacks ${formatCount(missing)} of ${formatCount(lastIndex)} entries`,
     );
+
     const facts = { leader: nodeId, term, sinceMs: now?.sinceMs, why: now?.why, followers };
     await printObject(
       args.writeOut,
@@ -175,13 +179,16 @@ function reasonOf(
   const of = (name: TraceEvent["event"], node: string) =>
     events.filter((event) => event.event === name && event.node === node);
   const previous = before?.leader;
+
   // After a leadership transfer, the events of the candidate and its voters carry this fact.
   if (events.some((event) => event.facts["transfer"] === true && event.term === term)) {
     return `${previous ?? "the leader before"} handed over`;
   }
+
   if (before === undefined || previous === undefined) return "the first that is remembered";
   const election = of("election.started", leader).find((event) => event.term === term);
   if (election === undefined) return `unknown: ${leader} has restarted since`;
+
   const during = ({ time }: TraceEvent) => time >= before.sinceMs && time <= election.time;
   if (of("disk.stalled", previous).some(during)) return `the disk of ${previous} did not answer`;
   // A leader that steps down without seeing a newer term has lost contact with the majority.
@@ -189,6 +196,7 @@ function reasonOf(
     (event) => during(event) && event.term === before.term,
   );
   if (gaveUp) return `${previous} reached no majority`;
+
   const asked = of("preVote.started", leader).find(during)?.time ?? election.time;
   const closed = of("stream.closed", leader).some(
     ({ facts, time }) => facts["peer"] === previous && time <= asked && asked - time <= EARLY_MS,

@@ -53,6 +53,7 @@ export const lesson = defineCommand({
         { header: "NEEDS", value: ({ onRealNodes }) => (onRealNodes ? "" : "--sandbox") },
       ]);
     }
+
     const chosen = COURSE.find(({ id }) => id === name);
     if (chosen === undefined) {
       const guess = nearest(
@@ -62,6 +63,7 @@ export const lesson = defineCommand({
       const hint = guess === undefined ? "`balsa lesson` lists them" : `did you mean ${guess}?`;
       throw invalidValue("[name]", `there is no lesson "${name}"`, hint);
     }
+
     if (!sandbox && !chosen.onRealNodes) {
       throw invalidValue(
         "[name]",
@@ -69,6 +71,7 @@ export const lesson = defineCommand({
         `balsa lesson ${name} --sandbox`,
       );
     }
+
     const nodes = sandbox ? await simulatedNodes(chosen) : await realNodes(procfile);
     try {
       await teach(chosen, nodes);
@@ -102,19 +105,23 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
   await print(`${title} (${minutes} minutes)`, "", text, "", `Before you begin: ${question.text}`);
   for (const [at, choice] of question.choices.entries()) await print(`  ${at + 1}  ${choice}`);
   const guess = await ask(`Your answer, 1 to ${question.choices.length}: `);
+
   const run = new LessonRun(chosen, nodes.history, nodes.areReal ? nodes.nowMs : undefined);
   const tellStory = storyTeller(nodes);
   const now = (): string => headlineOf(nodes.history, nodes.nowMs);
+
   // A learner who stops halfway needs the command too.
   const reset = nodes.areReal ? chosen.resetCommand : undefined;
   if (reset !== undefined) {
     await print("", "This lesson changes settings. If you stop early, reset them:", `    ${reset}`);
   }
+
   await print("", `Now: ${now()}`);
   for (const [at, step] of steps.entries()) {
     await print("", `Step ${at + 1} of ${steps.length}: ${step.text}`);
     const beginMs = nodes.nowMs;
     if (run.stepsDone === at) await nodes.begin(step, run);
+
     let told: string | undefined;
     while (run.stepsDone === at) {
       await nodes.goOn();
@@ -126,14 +133,17 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
       }
       told = wrongTurn;
     }
+
     await tellStory(nodes.nowMs);
     for (const lookup of nodes.history.lookups.filter(({ timeMs }) => timeMs > beginMs)) {
       for (const { stage, text } of lookup.steps) await print(`    ${stage.padEnd(7)}  ${text}`);
     }
     await print(`  ✓ done. ${now()}`);
   }
+
   await explain(chosen, guess === String(question.answer + 1));
   if (reset !== undefined) await print("", "Now reset the settings:", `    ${reset}`);
+
   const next = COURSE[COURSE.indexOf(chosen) + 1];
   if (next === undefined) return;
   const flag = nodes.areReal && next.onRealNodes ? "" : " --sandbox";
@@ -164,10 +174,12 @@ const REPEATED_MAX = 3;
 function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number) => Promise<void> {
   let toldMs = beganMs;
   const timesTold = new Map<string, number>();
+
   return async (untilMs) => {
     if (untilMs <= toldMs) return;
     const news = storyOf(history).filter(({ timeMs }) => timeMs > toldMs && timeMs <= untilMs);
     toldMs = untilMs;
+
     for (const item of news) {
       const { names, text } = wordsOf(item);
       // Events that differ only in their numbers count as repeats, and only the first few are
@@ -177,6 +189,7 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
       const times = (timesTold.get(kind) ?? 0) + 1;
       timesTold.set(kind, times);
       if (times > REPEATED_MAX) continue;
+
       const seconds = ((item.timeMs - beganMs) / 1000).toFixed(2);
       await print(`  ${seconds.padStart(6)} s  ${`${names} ${text}`.trim()}`);
     }
@@ -189,20 +202,24 @@ async function realNodes(procfile: string): Promise<LessonNodes> {
   if (page === undefined) {
     throw new Failure(EXIT.io, "IO", "the cluster serves no web UI, which a lesson needs");
   }
+
   const { origin, hash } = new URL(page.address);
   const token = new URLSearchParams(hash.slice(1)).get("token") ?? "";
   const headers = { authorization: `Bearer ${token}` };
   const { body } = await fetch(`${origin}/scene`, { headers });
   const input = Readable.fromWeb(body as ReadableStream);
+
   const history = new SceneHistory();
   let hasEnded = false;
   const lines = createInterface({ input });
   for (const end of ["close", "error"]) lines.once(end, () => (hasEnded = true));
+
   let originMs = 0;
   lines.once("line", (head) => {
     originMs = (JSON.parse(head) as SceneHead).originMs ?? 0;
     lines.on("line", (line) => history.add(JSON.parse(line) as SceneRecord));
   });
+
   const nodes: LessonNodes = {
     areReal: true,
     history,
@@ -220,6 +237,7 @@ async function realNodes(procfile: string): Promise<LessonNodes> {
     },
     close: () => void input.destroy(),
   };
+
   // The scene starts with past events. Wait until it has reached the present.
   while (Date.now() - originMs - history.endMs > SHORT_MS) await nodes.goOn();
   await untilLevel(nodes);
@@ -250,6 +268,7 @@ async function simulatedNodes({ scenario, startMs }: Lesson): Promise<LessonNode
   const history = new SceneHistory();
   const sandbox = new Sandbox(scenario, (record) => history.add(record));
   await sandbox.runTo(startMs);
+
   let actAgain: (() => void) | undefined;
   let againMs = 0;
   return {

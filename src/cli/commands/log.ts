@@ -229,6 +229,7 @@ export const describe = defineCommand({
       const { admin } = client.log(args.name, { id: found.id ?? undefined });
       return { log: found, partitions: all, values: await admin.settings() };
     });
+
     const settings = [...SETTING_NAMES].map(([key, one]) => [key, valueText(one, values[one])]);
     const rows = [
       ["log", log.name],
@@ -243,10 +244,12 @@ export const describe = defineCommand({
       ...(noteOn(log) === "" ? [] : [["note", noteOn(log)]]),
       ...settings,
     ];
+
     const width = Math.max(...[...SETTING_NAMES.keys()].map((key) => key.length));
     const text = rows.map(([key, value]) => `${String(key).padEnd(width)}  ${value}`).join("\n");
     const described = { ...log, settings: Object.fromEntries(settings) };
     if (partitions.length <= 1) return printObject(args.writeOut, described, text);
+
     const each = partitions.map((one): Row => [one]);
     const table = asTable(each, columnsFor(each));
     await printObject(args.writeOut, { ...described, partitions }, `${text}\n\n${table}`);
@@ -274,6 +277,7 @@ export const remove = defineCommand({
       const [start, end] = [total(partitions, startOf), total(partitions, endOf)];
       const offsets =
         start === "?" || end === "?" ? "all its records" : pluralize(end - start, "offset");
+
       const ids = partitions.flatMap((log) => log.id ?? []);
       for (const reader of id === null ? [] : await askReaders(ids, args)) {
         say(`warning: ${reader} reads ${args.name}, and cannot continue without it`);
@@ -285,6 +289,7 @@ export const remove = defineCommand({
           "--yes deletes it without a question",
         );
       }
+
       await logs.delete(args.name, { id: id ?? undefined });
       await printObject(args.writeOut, { name: args.name, id }, `deleted ${what}`);
     });

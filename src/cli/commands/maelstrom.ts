@@ -46,8 +46,10 @@ export const maelstrom = defineCommand({
       import("../../storage/node-file-system.ts"),
       import("../../server/node-logger.ts"),
     ]);
+
     const logger = openNodeLogger("maelstrom", logFormat, process.stderr);
     exitOnUnexpected(logger);
+
     const directory = dataDir ?? temporaryDirectory();
     const complain = (problem: string) => logger.say(problem);
     const node = new MaelstromNode({
@@ -65,6 +67,7 @@ export const maelstrom = defineCommand({
       named: (nodeId) => logger.rename(nodeId),
       dataDirectoryOf: (nodeId) => join(directory, nodeId),
     });
+
     const lines = new LineSplitter(MAX_LINE_BYTES, () =>
       complain(`a line of more than ${MAX_LINE_BYTES} bytes was passed over`),
     );
@@ -72,6 +75,7 @@ export const maelstrom = defineCommand({
       for (const line of lines.split(chunk)) node.receive(line.toString());
     });
     node.receive(lines.rest()?.toString() ?? "");
+
     await node.end();
     await new Promise<void>((resolve) => process.stdout.write("", () => resolve()));
     process.exit(exitCode);
@@ -101,10 +105,12 @@ function temporaryDirectory(): string {
     detached: true,
     stdio: ["pipe", "ignore", "ignore"],
   });
+
   // If the shell cannot start, the only loss is that a SIGKILL leaves the directory behind.
   shell.on("error", () => undefined);
   shell.unref();
   (shell.stdin as Socket).on("error", () => undefined).unref();
+
   mkdirSync(directory, { mode: 0o700 });
   process.on("exit", () => {
     try {

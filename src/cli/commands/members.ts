@@ -63,10 +63,12 @@ async function change(
     if (!args.dryRun) onCtrlC(() => leaveChange(nodeId));
     const notice = sayWhileWaiting(() => "`balsa members list` shows how far the change is");
     const done = await make(admin, { dryRun: args.dryRun }).finally(notice[Symbol.dispose]);
+
     for (const warning of done.warnings) say(`warning: ${warning}`);
     const isPromised = promotes && !done.before.voters.includes(nodeId);
     if (!done.changes && !isPromised) say(`nothing to change: ${standingOf(done, nodeId)}`);
     if (args.dryRun) return printObject(args.writeOut, done, effectText(done));
+
     if (promotes) await untilVoter(client, nodeId, args.timeout);
     const members =
       replaces === undefined

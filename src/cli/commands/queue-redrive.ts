@@ -36,9 +36,11 @@ export const redrive = defineCommand({
     await withLog(args, async (log, client) => {
       const queue = await log.admin.describeQueue(name, { maxJobs: 1 });
       const source = queue.source ?? log.name;
+
       let result = await log.admin.redriveQueue(name, { from, dryRun: true });
       const effects = result.redriven === 0 ? [] : await sideEffects(client, log, queue, args);
       for (const effect of effects) say(`warning: ${effect}`);
+
       if (!dryRun && result.redriven > 0) {
         const question = `append ${pluralize(result.redriven, "job")} to the log ${source}?`;
         if (effects.length > 0 && !args.yes) {
@@ -46,12 +48,14 @@ export const redrive = defineCommand({
         }
         result = await log.admin.redriveQueue(name, { from });
       }
+
       const { missingLogs, redriven, skipped } = result;
       const text =
         `${dryRun ? "would send" : "sent"} ${pluralize(redriven, "dead letter")} ` +
         `of ${printable(name)} back to the log ${source}` +
         (skipped === 0 ? "" : `; skipped ${pluralize(skipped, "earlier letter")}`);
       await printObject(args.writeOut, { queue: name, dryRun, ...result }, text);
+
       if (missingLogs > 0) {
         say(`warning: left out ${pluralize(missingLogs, "deleted or hidden log")} of dead letters`);
       }
@@ -75,6 +79,7 @@ async function sideEffects(
 ): Promise<readonly string[]> {
   const source = queue.source ? client.log(queue.source) : log;
   const { cleanupPolicy } = await source.admin.settings();
+
   const effects: string[] = [];
   const others = (await askAllReaders(args, (gap) => effects.push(gap)))
     .filter(({ sourceId }) => sourceId === (source.id ?? DEFAULT_LOG.id))
@@ -84,6 +89,7 @@ async function sideEffects(
   if (others.length > 0) {
     effects.push(`${joinNames(others.map(readerText))} will get these records again`);
   }
+
   if (cleanupPolicy.includes("compact")) {
     effects.push(
       `the log ${source.name} is compacted, so each letter replaces the newest record of its key`,

@@ -200,6 +200,7 @@ export const work = defineCommand({
     requireProgram(program);
     // Working on would finish jobs whose output nobody gets.
     exitWhenReaderLeaves("the worker stops, and jobs may be left in the queue");
+
     const from = args.from === undefined ? undefined : parseFrom("--from", args.from);
     const both = args.giveUpExit?.find((code) => args.retryLaterExit?.includes(code));
     if (both !== undefined) {
@@ -209,6 +210,7 @@ export const work = defineCommand({
         "give each exit code to only one of them",
       );
     }
+
     const timeout = args.timeout ?? parseDurationMs(logFlags.timeout.default);
     const left = await withLog({ ...args, timeout }, (log) => {
       if (args.source === log.name) {
@@ -244,6 +246,7 @@ async function workOn(
     failure ??= error;
     stop.abort();
   };
+
   const leaderLimitMs = Math.min(args.jobTimeout + LEADER_TIMEOUT_MARGIN_MS, MAX_JOB_TIMEOUT_MS);
   await using processes = new JobProcesses({
     command,
@@ -253,6 +256,7 @@ async function workOn(
     cannotStart: fail,
   });
   stopAtSignals(stop, processes);
+
   const input = { queue: name, log: source ?? log.name, asJson: args.jobJson };
   const handle = async (job: Job): Promise<readonly AppendInput[]> => {
     try {
@@ -262,6 +266,7 @@ async function workOn(
       throw thrown instanceof CommandFailure ? errorForExitCode(thrown, job, args) : thrown;
     }
   };
+
   const retryMs =
     Math.max(args.retryDelay, LONGEST_DOUBLED_DELAY_MS) * (1 + (args.retryJitter ?? 0));
   const emptied = args.untilEmpty
@@ -273,6 +278,7 @@ async function workOn(
         .catch(fail)
         .finally(() => stop.abort())
     : undefined;
+
   try {
     await log.queue(name, { source, order, window, from }).work(handle, {
       concurrency: args.concurrency,
@@ -292,6 +298,7 @@ async function workOn(
   } finally {
     stop.abort();
   }
+
   if (failure !== undefined) throw failure;
   return await emptied;
 }

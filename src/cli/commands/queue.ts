@@ -71,6 +71,7 @@ export const describe = defineCommand({
         all || writeOut === "json" || writeOut === "ndjson"
           ? await withAllJobs(log.admin, name, only)
           : await withOldestJobs(log.admin, name);
+
       const { source = log.name } = found;
       const nowMs = Date.now();
       const wanted = all ? found.jobs : await notableJobs(log.admin, name, found, JOBS_SHOWN + 1);
@@ -81,6 +82,7 @@ export const describe = defineCommand({
         const key = sent ?? keys.get(job.offset);
         return { ...job, key: key && bytesJson(key) };
       });
+
       const text = queueText(found, { all, chosen: wanted, keys, log: chosenLog(args), nowMs });
       await printObject(args.writeOut, { ...found, jobs }, text);
     });
@@ -111,6 +113,7 @@ export const retry = defineCommand({
       failed: args.failed,
       delayed: args.delayed,
     });
+
     const count = await withLog(args, async ({ admin }) => {
       // The jobs are counted before the retry, because a retried job may fail again at once and so
       // change the counts.
@@ -122,6 +125,7 @@ export const retry = defineCommand({
         waiting = 0,
       } = (await infoOf(admin, args.queue)) ?? {};
       const retried = await admin.retryJobs(args.queue, jobs);
+
       const tell = (text: string): void => say(withLogFlag(`balsa: ${text}`, chosenLog(args)));
       if (jobs === "parked" && retried < parked) tell(leftParkedText(args.queue, parked - retried));
       if (jobs === "failed" && parked > 0) {
@@ -137,6 +141,7 @@ export const retry = defineCommand({
       if (paused) tell(`the queue is paused; ${pausedAdvice(args.queue)}`);
       return retried;
     });
+
     const text = `${printable(args.queue)} tries ${pluralize(count, "job")} again`;
     await printObject(args.writeOut, { queue: args.queue, retried: count }, text);
   },
@@ -176,13 +181,16 @@ export const drop = defineCommand({
     const name = printable(args.queue);
     const count = await withLog(args, async ({ admin }) => {
       if (args.yes) return admin.dropJobs(args.queue, jobs);
+
       // More jobs may be parked while the question waits, and the answer does not cover those.
       const { jobs: parked } = await withAllJobs(admin, args.queue, "parked");
       const meant = jobs === "parked" ? parked.map((job) => job.offset) : jobs;
       if (meant !== "lost" && meant.length === 0) return 0;
+
       const which = meant === "lost" ? "the lost jobs" : pluralize(meant.length, "job");
       const question = `drop ${which} of the queue ${name}, for good?`;
       await confirm(question, "nothing was dropped", "--yes drops without a question");
+
       if (jobs !== "parked" || meant === "lost") return admin.dropJobs(args.queue, meant);
       let dropped = 0;
       for (let at = 0; at < meant.length; at += MAX_OPEN_JOBS) {
@@ -190,6 +198,7 @@ export const drop = defineCommand({
       }
       return dropped;
     });
+
     const text = `dropped ${pluralize(count, "job")} of ${name}`;
     await printObject(args.writeOut, { queue: args.queue, dropped: count }, text);
   },

@@ -43,6 +43,7 @@ export const repair = defineCommand({
     const all = apply
       ? await repairDataDirectory(nodeFileSystem, dir, { apply, only })
       : await findOnly(dir, only);
+
     const isAlone = all.length > 0 && (await isOnlyMember(dir, new Journals(nodeFileSystem)));
     const findings = isAlone ? all.map((one) => ({ ...one, what: withoutPeers(one.what) })) : all;
     const steps = isAlone ? STEPS_ALONE : STEPS;
@@ -50,6 +51,7 @@ export const repair = defineCommand({
     const remaining = findings.filter(
       ({ kind }) => kind !== "start" && kind !== "unused" && !(apply && kind === "mend"),
     );
+
     if (writeOut === "json") {
       const object = { path: dir, applied: apply, remaining: remaining.length, findings };
       await printObject("json", object, "");
@@ -65,6 +67,7 @@ export const repair = defineCommand({
       }
       if (writeOut === "table") await writeText(`${dir}: ${summaryOf(findings, apply, isAlone)}\n`);
     }
+
     const places = remaining.map((found) => `${placeOf(found)}: ${found.what.split(";")[0]}`);
     if (places.length === 0) return;
     const first = (await logsIn(dir)).findLast(({ path }) => remaining[0]?.file.startsWith(path));
@@ -100,6 +103,7 @@ export async function requireDataDirectory(path: string): Promise<void> {
       "name the data directory, which is two levels above",
     );
   }
+
   if (names === undefined || names.some((name) => OWN_NAMES.test(name))) return;
   throw invalidValue(
     "<dir>",

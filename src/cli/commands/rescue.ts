@@ -51,6 +51,7 @@ export const rescue = defineCommand({
     // Shell completion adds a slash to directory names.
     const paths = [...new Set(dir.map((path) => path.replace(/(?<=.)\/+$/, "")))];
     for (const path of paths) await requireDataDirectory(path);
+
     // Reading the directories takes seconds for each GB.
     if (process.stderr.isTTY) say(`reading ${paths.join(", ")}`);
     const found = await Rescue.open({ fileSystem: nodeFileSystem, random: systemRandom }, paths);
@@ -58,13 +59,16 @@ export const rescue = defineCommand({
       const { clusterId, survivors } = found;
       const isText = writeOut !== "json" && writeOut !== "ndjson";
       if (isText) await writeText(`cluster ${clusterId}\n${tableOf(survivors)}\n`);
+
       const plan = await found.preview();
       for (const { name, survivors: copies } of isText ? plan.logs : []) {
         await writeText(`log ${name}\n${tableOf(copies)}\n`);
       }
       if (isText) await writeText(planText(survivors, plan));
+
       if (!dryRun) await confirmCluster(clusterId, cluster, paths);
       const newClusterId = dryRun ? undefined : await found.run();
+
       const { best, why, log, lost, deleted, firstOffset, isComplete, missing } = plan;
       const logs = plan.logs.map(({ survivors: all, best: own, ...one }) => ({
         ...one,
@@ -136,10 +140,12 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
   const isCut = cut.length > 0;
   const cutNames = cut.map((one) => ("name" in one ? one.name : DEFAULT_LOG_NAME)).join(", ");
   const hasLogs = logs.length + plan.lost.length > 0;
+
   const { log: found, nodeId, path } = best;
   const others = survivors.filter((one) => one !== best).map((one) => one.path);
   const newest = plan.cutRecords > 0 ? undefined : found.newestRecordMs;
   const voters = found.members.voters.join(", ");
+
   const lines = [
     majority === undefined
       ? `The voters are ${voters}. Name the directories of all that can still be read. If a ` +
@@ -217,6 +223,7 @@ function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string):
   const [first] = unreadable;
   const place = ({ file, index, position }: FaultyEntry) =>
     `entry ${index} of ${logText} (${file}, byte ${position}) is corrupt in every directory`;
+
   const lines: string[] = [];
   if (repaired.length > 0) {
     lines.push(

@@ -62,14 +62,17 @@ export const restore = defineCommand({
     const log = given && storedName(given);
     const { backups: all, corrupt } = await listBackups(nodeFileSystem, folder);
     for (const { path, what } of corrupt) say(`${path}: ${what}; this backup is not used`);
+
     const unreadable = corrupt.map(({ path }) => path);
     const wanted = unreadable.filter((path) =>
       id === undefined ? all.length === 0 : path === backupPath(folder, id),
     );
     if (wanted.length > 0) throw corruptionFound("the backup is corrupt", wanted);
     if (all.length === 0) throw noBackup(folder);
+
     const backups = usable(all, id);
     checkLog(backups, to, log);
+
     const directories = nodes.map((nodeId) => ({ nodeId, path: join(dataDir, nodeId) }));
     const restored = await restoreBackup({
       fileSystem: nodeFileSystem,
@@ -83,9 +86,11 @@ export const restore = defineCommand({
       dryRun,
       wallMs: Date.now(),
     });
+
     const { clusterId, leftOut, logs, lostState, notes } = restored;
     const paths = directories.map(({ path }) => path);
     if (!dryRun) for (const path of paths) await hideDataFromGit(path);
+
     const [defaultLog, ...named] = logs.map(summaryOf);
     const used = new Set(logs.flatMap((own) => own.backups.map((one) => one.id)));
     const made = {
@@ -97,6 +102,7 @@ export const restore = defineCommand({
       logs: named,
       leftOut: leftOut.map(({ isCorrupt: _, ...one }) => one),
     };
+
     const outcome = dryRun
       ? ["nothing was written; to do it, leave out --dry-run"]
       : [`new cluster ${clusterId}: ${paths.join(", ")}`];
@@ -104,11 +110,13 @@ export const restore = defineCommand({
     await printObject(writeOut, made, [...planLines(restored), ...outcome].join("\n"));
     for (const note of notes) say(note);
     if (to !== undefined && "offset" in to) warnOfOffset(restored, to.offset, log);
+
     // Backup files are named after their time, so newer ones sort later.
     const newest = backupPath(folder, (all.at(-1) as Backup).id);
     const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
     const isShort = leftOut.length > 0 || logs.some(({ missing }) => missing.length > 0);
     const unread = unreadable.filter((path) => isShort || (wantsNewest && path > newest));
+
     if (lostState !== undefined) say(`warning: ${lostState.what}`);
     reportShortfall(restored, id === undefined ? unread : []);
     if (lostState?.isCertain === true) {
@@ -149,10 +157,12 @@ function checkLog(
     ...new Set([DEFAULT_LOG_NAME, ...namedLogsOf(some).map(({ name }) => name)]),
   ];
   const has = `the logs are ${namesText(namesIn(backups))}`;
+
   if (log === undefined) {
     if (to === undefined || "timestamp" in to || namesIn(backups.slice(-1)).length === 1) return;
     throw invalidValue("--to", "an offset belongs to one log: name it with --log", has);
   }
+
   if (to === undefined) {
     throw invalidValue("--log", "names the log that ends at --to", "all logs are restored");
   }
@@ -224,6 +234,7 @@ function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonl
     `the ${some.length === 1 ? "log" : "logs"} ${some.map(({ name }) => name).join(", ")}`;
   const short = [...logs.filter(({ missing }) => missing.length > 0), ...leftOut];
   if (short.length > 0) say(`records of ${namesOf(short)} may be missing: the plan says which`);
+
   const next =
     clusterId === undefined
       ? undefined
@@ -238,6 +249,7 @@ function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonl
   if (unread.length > 0) {
     throw corruptionFound("another backup is corrupt, and may have more records", unread, next);
   }
+
   const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
   if (later.length > 0) {
     throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);

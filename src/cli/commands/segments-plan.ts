@@ -47,6 +47,7 @@ export const plan = defineCommand({
       nodes: args.nodes,
       entryBytes: args.entryBytes,
     };
+
     const planned = planSegments(input);
     await printObject(
       args.writeOut,
@@ -83,6 +84,7 @@ function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
   const { segmentBytes, retentionBytes, retentionMs, atMost, atLeast, segments } = plan;
   const size = formatSize(segmentBytes);
   const scan = `${UNSEALED_SEGMENTS} x ${size} / ${amount(SCAN_BYTES_PER_SECOND)}/s`;
+
   const rows: readonly (readonly [string, string, string])[] = [
     ["segment.bytes", size, `the power of two at or below ${amount(atMost.bytes)}`],
     ["  at most", amount(atMost.bytes), atMost.because],
@@ -111,11 +113,13 @@ function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
     ["disk on a node", amount(plan.bytesPerNode), "kept, one segment more, indexes and footers"],
     ["disk in all", amount(plan.bytesInAll), `x ${nodes} nodes`],
   ];
+
   const widths = [0, 1].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)));
   const lines = rows.map(
     ([name, value, how]) =>
       `${name.padEnd(widths[0] ?? 0)}  ${value.padStart(widths[1] ?? 0)}   ${how}`,
   );
+
   const retention =
     "ms" in input.retention
       ? `retention.ms=${input.retention.ms}`
@@ -166,6 +170,7 @@ export function planSegments(input: PlanInput) {
   const { writeBytesPerSecond: rate, retention, recoveryMs, nodes, entryBytes } = input;
   const retentionMs = "ms" in retention ? retention.ms : (retention.bytes / rate) * 1000;
   const retentionBytes = "ms" in retention ? (rate * retention.ms) / 1000 : retention.bytes;
+
   const atMost = smallest([
     {
       bytes: ((SCAN_BYTES_PER_SECOND / UNSEALED_SEGMENTS) * recoveryMs) / 1000,
@@ -178,12 +183,14 @@ export function planSegments(input: PlanInput) {
     { bytes: rate * MIN_ROLL_SECONDS, because: `a roll every ${MIN_ROLL_SECONDS} s is enough` },
     { bytes: MIN_SEGMENT_BYTES, because: "the smallest there is" },
   ]);
+
   // A power of two is easy to remember.
   const segmentBytes = 2 ** Math.floor(Math.log2(Math.max(atMost.bytes, MIN_SEGMENT_BYTES)));
   const segments = Math.ceil(retentionBytes / segmentBytes) + 1;
   const held = retentionBytes + segmentBytes;
   const indexBytesPerNode = Math.ceil(held / entryBytes) * INDEX_ENTRY_BYTES;
   const bytesPerNode = held + indexBytesPerNode + segments * FOOTER_BYTES;
+
   const conflicts: string[] = [];
   if (segmentBytes * 2 < atLeast.bytes) {
     conflicts.push(`rolls more often than every ${MIN_ROLL_SECONDS} s: ${atMost.because}`);
@@ -191,6 +198,7 @@ export function planSegments(input: PlanInput) {
   if (atMost.bytes < MIN_SEGMENT_BYTES) {
     conflicts.push(`the smallest segment is larger than asked for: ${atMost.because}`);
   }
+
   return {
     segmentBytes,
     atMost,

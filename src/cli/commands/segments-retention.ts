@@ -52,6 +52,7 @@ export const retention = defineCommand({
         "`balsa config set retention.bytes=…` changes it, and deletes what --dry-run shows",
       );
     }
+
     const { segments } = await findSegments({ ...args, where });
     const current = await withLog(args, ({ admin }) => admin.settings());
     const settings: LogSettings = {
@@ -59,6 +60,7 @@ export const retention = defineCommand({
       retentionBytes: retentionBytes ?? current.retentionBytes,
       retentionMs: retentionMs ?? current.retentionMs,
     };
+
     const rows = dryRun ? expiredNow(withAges(segments, current), settings) : segments.map(rowOf);
     await printRows(writeOut, rows, [
       { header: "BASE", align: "right", value: ({ baseOffset }) => baseOffset },
@@ -69,6 +71,7 @@ export const retention = defineCommand({
       { header: "GOES", value: deletionText },
       { header: "BECAUSE", value: ({ explanation }) => explanation },
     ]);
+
     if (writeOut !== "table") return;
     const waits = settings.retentionKeepUnprocessed ? (["retentionKeepUnprocessed"] as const) : [];
     const names = ["cleanupPolicy", "retentionBytes", "retentionMs", ...waits] as const;
@@ -104,11 +107,13 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
   const compacted = segments.filter(({ state }) => state === "compacted");
   const remote = segments.filter(({ state }) => state === "remote");
   const local = segments.filter((one) => !compacted.includes(one) && !remote.includes(one));
+
   const last = Index(Math.max(0, ...segments.map(({ lastIndex }) => lastIndex)));
   const offset = segments.find(
     ({ unprocessedBytes }) => unprocessedBytes !== undefined,
   )?.baseOffset;
   const sizes = new Map(segments.map(({ file, unprocessedBytes }) => [file, unprocessedBytes]));
+
   const { expired } = decideRetention({
     settings: settingsFrom(({ name }) => settings[name] ?? undefined),
     segments: local as unknown as SegmentStatus[],
@@ -125,6 +130,7 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
     unprocessed: () => (offset === undefined ? undefined : { offset, by: "unknown" }),
     recordBytes: ({ file }) => sizes.get(file),
   });
+
   return expired.map(({ segment, why }) => ({
     ...rowOf(segment),
     reason: "goes next",

@@ -39,6 +39,7 @@ export const list = defineCommand({
         { header: "LOGS", value: ({ logs }) => logs.join(",") },
       ]);
     }
+
     const found = await findSegments(args);
     const isCompressed = found.segments.some(({ storedBytes }) => storedBytes !== undefined);
     const hasKeys = found.segments.some(({ keyIds = [] }) => keyIds.length > 0);
@@ -50,6 +51,7 @@ export const list = defineCommand({
       ...(found.live === undefined ? [] : LIVE_COLUMNS),
       FILE_COLUMN,
     ];
+
     await printRows(args.writeOut, found.segments, columns);
     if (args.writeOut === "table") {
       for (const line of summaryOf(found)) say(withLogFlag(line, chosenLog(args)));
@@ -91,18 +93,22 @@ function summaryOf({ where, segments, live }: FoundSegments): readonly string[] 
   const ends = live && `, ${offsetsText(live.logStartOffset, live.highWatermark)}`;
   const count = ({ length }: readonly unknown[]) => pluralize(length, "segment");
   const lines = [`${where}: ${count(segments)}, ${sizeText(sizeOf(segments))}${ends ?? ""}`];
+
   const compressed = segments.filter(({ storedBytes }) => storedBytes !== undefined);
   if (compressed.length > 0) {
     const bytes = sizeOf(compressed);
     const stored = ratioText(bytes, sizeOf(compressed, "storedBytes"));
     lines.push(`compressed: ${count(compressed)}, ${sizeText(bytes)} in ${stored}`);
   }
+
   const remote = segments.filter(({ state }) => state === "remote");
   if (remote.length > 0) {
     lines.push(`only in the remote storage: ${count(remote)}, ${sizeText(sizeOf(remote))}`);
   }
+
   const deleted = segments.filter(({ reason }) => reason === "goes next");
   if (deleted.length > 0) lines.push(`being deleted: ${count(deleted)}`);
+
   const kept = segments.find(({ reason }) => reason !== "goes next" && reason !== "active");
   if (kept?.reason !== undefined) {
     lines.push(`kept by: ${kept.reason}: ${kept.explanation} (segment ${kept.baseOffset})`);
@@ -154,6 +160,7 @@ export const info = defineCommand({
     const { base } = args;
     const { where, segments, live } = await findSegments(args);
     const found = segments.filter(({ baseOffset }) => baseOffset === base);
+
     // A segment without records shares its base offset with the next one. JSON shows the larger of
     // them.
     const [largest] = found.toSorted((a, b) => entriesIn(b) - entriesIn(a));
@@ -165,6 +172,7 @@ export const info = defineCommand({
       const bases = segments.map(({ baseOffset }) => baseOffset).join(", ");
       throw invalidValue("<base>", `${where} has no segment ${base}`, `it has ${bases}`);
     }
+
     const text = found.map((segment) => describe(where, segment)).join("\n\n");
     await printObject(args.writeOut, largest, text);
   },
@@ -176,6 +184,7 @@ function describe(where: string, segment: SegmentView): string {
   const held =
     records === undefined ? "some are compacted away" : `${formatCount(records)} records`;
   const offsets = nextOffset === baseOffset ? "none" : `${baseOffset} to ${nextOffset - 1}`;
+
   const rows: [string, string][] = [
     ["file", `${file} of ${where}`],
     ["state", state],
@@ -185,6 +194,7 @@ function describe(where: string, segment: SegmentView): string {
     ["first time", timeOf(segment, segment.firstTimestamp)],
     ["last time", timeOf(segment, segment.lastTimestamp)],
   ];
+
   if (segment.object) rows.push(["object", segment.object]);
   if (storedBytes !== undefined) {
     rows.push(["on disk", `${storedBytes} (${ratioText(bytes, storedBytes)})`]);
@@ -196,6 +206,7 @@ function describe(where: string, segment: SegmentView): string {
     const when = deletionText(segment);
     rows.push(["why", `${reason}: ${explanation}`], ["goes", when === "-" ? never : at + when]);
   }
+
   return rows.map(([name, value]) => `${name.padEnd(10)}  ${value}`).join("\n");
 }
 
@@ -220,6 +231,7 @@ export const trim = defineCommand({
       if (beforeOffset > highWatermark) {
         throw invalidValue("--before-offset", `${beforeOffset}: the log ends at ${highWatermark}`);
       }
+
       const of = log.id === undefined ? "" : ` of ${log.name}`;
       if (beforeOffset > start && !yes) {
         const cost = keyHistoryWarning(await log.admin.settings());
@@ -230,6 +242,7 @@ export const trim = defineCommand({
           "--yes deletes them without a question",
         );
       }
+
       const { logStartOffset } = await log.admin.trim(beforeOffset);
       const dropped = Math.max(0, logStartOffset - start);
       const text =

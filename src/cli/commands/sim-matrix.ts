@@ -58,6 +58,7 @@ export const matrix = defineCommand({
     const { every, jobs = availableParallelism(), writeOut } = args;
     const { cellCount, CellRunner } = await import("../../sim/matrix/campaign.ts");
     const only = new Set(checked("--only", () => parseSkip(args.only)));
+
     const runner = new CellRunner();
     const results = new Map<CellKind, BatchResult["results"][number][]>();
     const batches: CellBatch[] = [];
@@ -73,6 +74,7 @@ export const matrix = defineCommand({
       while (numbers.length > 0) batches.push({ kind, numbers: numbers.splice(0, BATCH) });
     }
     if (total === 0) throw invalidValue("--only", "there is no such cell");
+
     const reportProgress = progressReporter();
     let done = 0;
     // An uncaught exception ends its worker, which also ends the command.
@@ -89,6 +91,7 @@ export const matrix = defineCommand({
         }
       },
     );
+
     const { countMatrix } = await import("../../sim/matrix/entry-cell.ts");
     const { countFiles } = await import("../../sim/matrix/file-cell.ts");
     const counts = parts.map(({ kind, flags }) => {
@@ -99,11 +102,13 @@ export const matrix = defineCommand({
         : countMatrix(found as MatrixResult[]);
       return { kind, flags, count };
     });
+
     const [first, ...more] = counts;
     const byKind = Object.fromEntries(counts.map(({ kind, count }) => [kind, count]));
     const object = { ...(more.length === 0 ? first?.count : byKind), cpuSeconds };
     const lines = counts.flatMap(({ kind, count }) => linesOf(kind, count));
     await printResult(writeOut, object, [...lines, `${cpuSeconds.toFixed(1)} s of CPU`].join("\n"));
+
     for (const { flags, count } of counts) {
       if (count.failures[0] !== undefined) {
         throw violated({
@@ -135,6 +140,7 @@ function partsOf(args: {
     ...(args.extents ? (["extent"] as const) : []),
     ...(args.missing ? (["missing"] as const) : []),
   ];
+
   if (faults.length === 0) {
     if (image !== "plain") {
       throw invalidValue("--image", "needs --flips, --cuts, --extents or --missing");
@@ -142,6 +148,7 @@ function partsOf(args: {
     const variants = variant === "all" ? VARIANTS : [variant];
     return variants.map((kind) => ({ kind, flags: `--variant ${kind}` }));
   }
+
   const flagOf = { flip: "--flips", cut: "--cuts", extent: "--extents", missing: "--missing" };
   return (image === "all" ? IMAGES : [image]).flatMap((one) =>
     faults.map((fault) =>
@@ -163,6 +170,7 @@ function linesOf(kind: CellKind, counts: MatrixCounts | FileCounts): readonly st
       ...failures,
     ];
   }
+
   const { recoverable, repaired, unrecoverable, safeHalts } = counts;
   return [
     `${kind}: ${repaired} of ${recoverable} recoverable patterns repaired, ` +

@@ -47,11 +47,13 @@ export const search = defineCommand({
     const options = await runOptions(args, firstSeed);
     const { addUp, EMPTY_SUMMARY, neverReached } = await import("../../sim/campaign/summary.ts");
     const { faultCountTable } = await import("../../sim/campaign/fault-counts.ts");
+
     let endMs = performance.now() + budget;
     onCtrlC(() => {
       endMs = 0;
       process.exitCode = EXIT.interrupted;
     });
+
     const reportProgress = progressReporter();
     const endSeed = firstSeed + seeds;
     let nextSeed = firstSeed;
@@ -71,6 +73,7 @@ export const search = defineCommand({
         }
       },
     );
+
     const { failures, halts, ...counts } = summary;
     const never = neverReached(summary);
     const object = { ...counts, cpuSeconds, neverReached: never, failures, halts };
@@ -79,6 +82,7 @@ export const search = defineCommand({
       object,
       textOf(summary, faultCountTable(summary.strikes), never, cpuSeconds),
     );
+
     const [first] = failures;
     if (first !== undefined) throw violated(first);
     if (summary.unknown === summary.seeds) {

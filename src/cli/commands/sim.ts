@@ -32,15 +32,18 @@ export const run = defineCommand({
     const { runSimulation } = await import("../../sim/run.ts");
     const { summaryOf } = await import("../../sim/campaign/summary.ts");
     const { traceFileOf, writeTrace } = await import("../../sim/campaign/trace-file.ts");
+
     const result = await runSimulation(options);
     if (args.trace !== undefined) {
       await writeFile(args.trace, writeTrace(traceFileOf(result)));
       await makeDurable(args.trace);
     }
+
     const { violations, skipped, stack, unchecked } = result;
     const replay = replayLine(options);
     const object = { ...summaryOf(result), violations, skipped, unchecked, replay, stack };
     await printResult(args.writeOut, object, textOf(result));
+
     if (args.view) {
       const { openSimulation } = await import("../page/recording.ts");
       const { source, shown } = openSimulation(options);
@@ -55,6 +58,7 @@ function textOf(result: RunResult): string {
   const { simulatedMs, skipped } = result;
   const acknowledged = record.appends.filter(({ outcome }) => outcome === "acknowledged").length;
   const injected = Object.entries(faults).filter(([, times]) => times > 0);
+
   const lines = [
     `seed ${options.seed}: ${(simulatedMs / 1000).toFixed(1)} s of ${options.nodes} nodes`,
     `  past        ${result.past.join(", ") || "none"}`,
@@ -91,9 +95,11 @@ export const replay = defineCommand({
     const recorded = await loadSimulation(trace);
     const { runSimulation } = await import("../../sim/run.ts");
     const { firstDifference, traceFileOf } = await import("../../sim/campaign/trace-file.ts");
+
     const result = await runSimulation(recorded.options);
     const difference = firstDifference(recorded.lines, traceFileOf(result).lines);
     const equal = difference === undefined;
+
     const lines = recorded.lines.length;
     const command = replayLine(recorded.options);
     const text = equal
@@ -102,6 +108,7 @@ export const replay = defineCommand({
     const { violations } = result;
     const object = { equal, lines, difference, violations, replay: command };
     await printResult(writeOut, object, text);
+
     if (!equal) {
       throw new Failure(
         EXIT.error,
@@ -130,6 +137,7 @@ export const shrink = defineCommand({
     const { options } = await loadSimulation(trace);
     const campaign = await import("../../sim/campaign/shrink.ts");
     const { traceFileOf, writeTrace } = await import("../../sim/campaign/trace-file.ts");
+
     let runs = 0;
     const smallest = await campaign.shrink(options, {
       maxRuns,
@@ -141,8 +149,10 @@ export const shrink = defineCommand({
     if (smallest === undefined) {
       throw new Failure(EXIT.error, "INTERNAL", "nothing fails in this simulation");
     }
+
     await writeFile(output, writeTrace(traceFileOf(smallest)));
     await makeDurable(output);
+
     const { faultsMs, skip } = smallest.options;
     const strikes =
       smallest.injections - skip.filter((number) => number <= smallest.injections).length;

@@ -91,6 +91,7 @@ function filesOf(member: string | undefined, args: LogCommandArguments): Promise
   return withLog(args, async ({ admin }) => {
     const { nodeId, index, checkpoints, damaged, transfers } = await admin.snapshots({ member });
     const { segments } = await admin.segments({ member: nodeId });
+
     const rows: Row[] = checkpoints.map((checkpoint) => ({ ...checkpoint, kind: "checkpoint" }));
     for (const { file, lastIndex, bytes, state } of segments) {
       if (state === "compacted") {
@@ -98,6 +99,7 @@ function filesOf(member: string | undefined, args: LogCommandArguments): Promise
         rows.push({ kind: "compacted", file, index: lastIndex, bytes, damage });
       }
     }
+
     // A manifest is listed only if it is corrupt, because the node then cannot list its files.
     for (const found of damaged) {
       if (found.file.endsWith(".manifest")) {
@@ -105,6 +107,7 @@ function filesOf(member: string | undefined, args: LogCommandArguments): Promise
         rows.push({ kind: "manifest", file: found.file, index: null, bytes: 0, damage });
       }
     }
+
     const at = index === 0 ? "no snapshot yet" : `the snapshot covers entries 1 to ${index}`;
     const replaced = replacedUpTo(index, segments);
     const kept = replaced < index ? [stillKeptText(nodeId, index, replaced)] : [];
@@ -141,6 +144,7 @@ export const info = defineCommand({
     const files = await snapshotFiles(nodeFileSystem, path);
     const isFile = /\.(?:checkpoint|manifest)$/.test(path);
     const found = isFile ? files[0] : files.findLast(({ kind }) => kind === "checkpoint");
+
     if (found === undefined) {
       throw new Failure(
         EXIT.error,
@@ -152,6 +156,7 @@ export const info = defineCommand({
     if (found.damage !== undefined) {
       throw new Failure(EXIT.corruption, "CORRUPT", `${found.path}: ${found.damage}`);
     }
+
     const { checkpoint, manifest } = found;
     const contents =
       checkpoint !== undefined
@@ -183,6 +188,7 @@ function ofCheckpoint({ start, state }: Checkpoint): Contents {
     ["snapshot", image.snapshot.index === 0 ? "none yet" : `entry ${image.snapshot.index}`],
     ["voters", image.voters.map(({ nodeId }) => nodeId).join(", ")],
   ];
+
   const shown: Record<string, unknown> = { ...settings };
   for (const [key, name] of SETTING_NAMES) {
     // An unlimited setting is null, as in `config get`: JSON would leave out `undefined`.
@@ -205,6 +211,7 @@ function ofManifest(manifest: Manifest): Contents {
       `${formatCount(records)} of ${formatCount(nextOffset)} offsets, ${sizeText(bytesOf(files))}`,
     ],
   ];
+
   for (const file of files) {
     const offsets = `offsets ${file.baseOffset} to ${file.nextOffset - 1}`;
     const held = `${formatCount(file.records)} records, ${sizeText(file.bytes)}`;

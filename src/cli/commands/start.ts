@@ -30,12 +30,15 @@ export const start = defineCommand({
     // The limit is checked first, because loading the node's modules opens files too.
     const { portLimits } = await import("../../wire/ports/port-limits.ts");
     const limits = portLimits(openFileLimit());
+
     const { runNode } = await import("../../server/node-process.ts");
     const { openNodeLogger } = await import("../../server/node-logger.ts");
+
     const resolved = await loadConfig(configFlagsIn(args));
     const logger = openNodeLogger(resolved.config.node.nodeId, args.logFormat);
     exitOnUnexpected(logger);
     saveCompileCache();
+
     const running = await runNode(resolved, { limits, logger, halt: exitBecause });
     const { node } = running;
     fitHeap(
@@ -43,6 +46,7 @@ export const start = defineCommand({
       () => node.logs().some((log) => log.recoveredReplica?.queues.hasWorkers),
     );
     node.onManyStarting(pauseOptimizer);
+
     process.exitCode = await stopRequests();
     await running.close();
     // Sockets that peers keep half open would delay the exit by seconds.

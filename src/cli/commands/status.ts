@@ -49,12 +49,14 @@ export const status = defineCommand({
   async run({ watch, writeOut, ...args }) {
     const asJson = writeOut === "json" || writeOut === "ndjson";
     if (watch !== undefined) return watchStatus(args, watch, asJson);
+
     const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
     const { log, nodes } = await askStatusOfLog(args);
     if (writeOut === "table") await write(statusText(nodes, log) + (await otherLogs(args, nodes)));
     else if (writeOut === "json") await printObject("json", { ...statusSummary(nodes), log }, "");
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
+
     const leader = leaderOf(nodes);
     throwIfLost(leader === undefined ? nodes : [leader]);
     if (leader === undefined) {
@@ -125,6 +127,7 @@ async function watchStatus(
   const screen = new Screen(process.stdout);
   exitWhenReaderLeaves();
   onCtrlC(() => process.exit(EXIT.interrupted));
+
   for (;;) {
     let text: string;
     let json: object;
@@ -139,6 +142,7 @@ async function watchStatus(
       text = `no answer from ${endpoints.join(", ")}\n${message}\n`;
       json = { error: { code, message } };
     }
+
     if (asJson) await write(`${JSON.stringify({ time: Date.now(), ...json })}\n`);
     else await screen.draw(text);
     await sleep(intervalMs);
@@ -159,11 +163,13 @@ export function statusText(nodes: Nodes, log?: string): string {
     `UP ${up.length}/${nodes.length}`,
     `END OFFSET ${Math.max(...nodes.map(({ highWatermark }) => highWatermark))}`,
   ];
+
   const version = Math.max(...up.map(({ clusterVersion }) => clusterVersion));
   const supported = Math.min(...up.map(({ supportedVersion }) => supportedVersion));
   if (up.length > 0 && supported > version) {
     parts.push(`VERSION ${version} (\`balsa upgrade\` raises it to ${supported} for good)`);
   }
+
   const table = asTable(nodes, columnsFor(leaderOf(nodes)));
   return `${wrapped(parts)}${table}${withLogFlag(snapshotNote(leaderOf(nodes)), log)}`;
 }
@@ -194,6 +200,7 @@ function columnsFor(leader: WireNodeStatus | undefined): readonly Column<WireNod
     node.role === "down" ? "-" : value(node);
   const progress = (nodeId: string) => leader?.peers.find((peer) => peer.nodeId === nodeId);
   const right = "right" as const;
+
   return [
     { header: "NODE", value: ({ nodeId }) => nodeId },
     { header: "ROLE", value: ({ role }) => `${SYMBOLS[role] ?? "◌"} ${role}` },

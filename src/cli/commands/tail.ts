@@ -91,11 +91,13 @@ export const tail = defineCommand({
     if (args.format !== undefined && (args.writeOut === "json" || args.writeOut === "ndjson")) {
       say(`warning: --format decides how a record is printed, not -w ${args.writeOut}`);
     }
+
     const startsAtEnd = (args.key ?? args.keyPrefix ?? args.group) === undefined;
     const from = parseFrom("-o", args.offset ?? (startsAtEnd ? "-10" : "start"));
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);
     if (args.key !== undefined && args.group === undefined) suggestLast(from);
     if (until !== undefined) explainRange(from, until, startsAtEnd && args.offset === undefined);
+
     const output = new BufferedOutput();
     const isArray = args.writeOut === "json";
     const printValue = printerFor(args, output);
@@ -103,6 +105,7 @@ export const tail = defineCommand({
       if (isArray) output.beginElement();
       printValue(record);
     };
+
     try {
       const { fromNode, count } = args;
       const endpoints =
@@ -129,6 +132,7 @@ export const tail = defineCommand({
       await output.flush();
       throw thrown;
     }
+
     if (isArray) output.endArray();
     await output.flush();
   },
@@ -195,6 +199,7 @@ async function printAsMember(
     stop.abort();
     setTimeout(() => abandon.abort(), LAST_WRITE_MS).unref();
   });
+
   // Ignore the error event, because the failing write reports the same error.
   process.stdout.on("error", () => {}).off("error", onOutputError);
   let isWriting = false;
@@ -204,6 +209,7 @@ async function printAsMember(
     await output.flushThrough();
     isWriting = false;
   };
+
   const { printGroup } = await import("../../client/groups/print-group.ts");
   const reading = { from, count, key, keyPrefix, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
@@ -215,6 +221,7 @@ async function printAsMember(
     if (isWriting) process.exit(printFailure(thrown, process.argv, commandLogOf(args)));
     throw thrown;
   }
+
   if (isWriting) process.exit();
   process.stdout.on("error", onOutputError);
 }
@@ -240,6 +247,7 @@ async function* recordsFrom(
   });
   const reported =
     typeof from === "object" && "offset" in from ? reportIfBeyond(log, from.offset) : undefined;
+
   let left = count;
   for await (const batch of records.batches()) {
     yield left < batch.length ? batch.slice(0, left) : batch;

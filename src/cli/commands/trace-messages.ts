@@ -45,15 +45,19 @@ export async function watchMessages(watch: MessageWatch): Promise<never> {
   const nodes = watch.nodes.map((node) => new WatchedNode(node, watch, printer));
   const askAll = () => Promise.all(nodes.map((node) => node.ask()));
   const askBriefly = () => Promise.race([askAll(), sleep(WAIT_FOR_NODE_MS)]);
+
   let exitCode: number | undefined;
   exitWhenReaderLeaves();
   neverWaitForTerminal();
+
   await askAll();
   const watched = nodes.filter(({ failure }) => failure === undefined).map(({ name }) => name);
   if (watched.length === 0) throw LogError.from(nodes[0]?.failure);
+
   onStopSignal((code) => (exitCode = code));
   say(`watching the messages that ${watched.join(", ")} send; Ctrl-C ends it`);
   void addNewMembers(nodes, watch, printer);
+
   for (;;) {
     await sleep(ASK_EVERY_MS);
     const stopWith = exitCode;
@@ -62,6 +66,7 @@ export async function watchMessages(watch: MessageWatch): Promise<never> {
     await askBriefly();
     printer.print(stopWith === undefined ? completeUpTo : Infinity);
     if (stopWith === undefined) continue;
+
     await printer.finish();
     process.exit(stopWith);
   }
@@ -138,15 +143,18 @@ class WatchedNode {
         hint: "upgrade the nodes, or leave out --messages to see their events",
       });
     }
+
     if (recordingId === this.#recordingId) {
       this.#printer.dropped += lastSeq - this.#afterSeq - events.length;
       if (this.failure !== undefined) say(`watching ${this.name} again`);
     } else if (this.failure !== undefined || this.#recordingId !== undefined) {
       say(`watching ${this.name} from now on; what it has sent meanwhile is missing`);
     }
+
     this.failure = undefined;
     this.#recordingId = recordingId;
     this.#afterSeq = lastSeq;
+
     for (const { event, facts, term, timeUs } of events) {
       const { from, to, ...fields } = JSON.parse(facts) as Pick<Line, "from" | "to">;
       const time = (clockZeroUs + timeUs) / 1000;

@@ -85,7 +85,9 @@ export const trace = defineCommand({
     if (source !== undefined && args.out !== undefined) {
       say(`warning: ${isOfFile ? "--out has no effect with a file" : "--out records all nodes"}`);
     }
+
     if (isOfFile) return printFile(source, args);
+
     if (from !== undefined || to !== undefined) {
       throw invalidValue(
         "--from, --to",
@@ -129,6 +131,7 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
   await requireReachable(endpoints);
   const { SceneRecorder } = await import("../page/recording.ts");
   const nodes = await findNodes(args.connection, endpoints, args.timeout);
+
   const recorder = new SceneRecorder(
     file,
     nodes,
@@ -141,6 +144,7 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
     },
     await logAccess(args),
   );
+
   if (args.follow) {
     say("Ctrl-C ends the recording");
     await Promise.race([recorder.written, new Promise<number>(onCtrlC)]);
@@ -149,6 +153,7 @@ async function record(file: string, { last = BEFORE_MS, ...args }: Arguments): P
       await Promise.race([recorder.written, sleep(LOOK_EVERY_MS)]);
     }
   }
+
   await recorder.end();
   say(`recorded; see it: balsa view ${shellWord(file)}`);
 }
@@ -160,6 +165,7 @@ async function printMessages(args: Arguments): Promise<void> {
   const access = await logAccess(args);
   const find = () => findNodes(connection, endpoints, timeoutMs);
   const nodes = await find();
+
   const names = nodes.map(({ nodeId }) => nodeId);
   const nameOfNode = (given: string): string => {
     const found = nodes.find(({ nodeId, address }) => given === nodeId || given === address);
@@ -169,6 +175,7 @@ async function printMessages(args: Arguments): Promise<void> {
   };
   const chosen = [source ?? [], node?.split(",") ?? []].flat().map(nameOfNode);
   const involving = chosen.length === 0 ? undefined : chosen;
+
   const { watchMessages } = await import("./trace-messages.ts");
   await watchMessages({ nodes, findNodes: find, involving, heartbeats, access, timeoutMs, format });
 }
@@ -176,13 +183,16 @@ async function printMessages(args: Arguments): Promise<void> {
 async function printLive(args: Arguments): Promise<void> {
   const { source, timeout, writeOut, last } = args;
   for (const name of args.event?.split(",") ?? []) requireEvent(name);
+
   const all = await resolveEndpoints(args.endpoints);
   await requireReachable(all);
   const endpoints = source === undefined ? all : [await addressOfNode("[source]", source, args)];
   const access = await logAccess(args);
+
   const { originMs, events: merged } = await askTraces(endpoints, timeout, access, chosenLog(args));
   const sinceMs = last === undefined ? 0 : Date.now() - last - originMs;
   const events = merged.filter(wantedBy(args, sinceMs));
+
   if (writeOut === "ndjson") return write(traceFile({ originMs, events }));
   await printRows(writeOut, events, [
     { header: "TIME", value: ({ time }) => clockText(originMs + time) },
@@ -206,6 +216,7 @@ export async function askTraces(
 ): Promise<MergedTrace> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
+
   const answers: TraceResponse[] = [];
   let failure: LogError | undefined;
   const ask = (one: string) =>
@@ -218,6 +229,7 @@ export async function askTraces(
       say(withLogFlag(`balsa: no trace from ${endpoints[at]}: ${failure.message}`, logName));
     }
   }
+
   if (answers.length === 0 && failure !== undefined) throw failure;
   return mergeTraces(answers);
 }

@@ -57,6 +57,7 @@ export const verify = defineCommand({
   async run({ path: paths, remoteStorageLocation: location, log, writeOut }) {
     const store = location === undefined ? undefined : await openRemoteStore(location);
     const remote = store && new RemoteScan(withDeadlines(store, systemScheduler));
+
     const checks = new Map<string, () => Promise<Verdict>>();
     const journals = new Journals(nodeFileSystem);
     for (const path of paths) {
@@ -64,6 +65,7 @@ export const verify = defineCommand({
         checks.set(one.path, () => verifyLog(one, path, journals, remote));
       }
     }
+
     const check = (path: string) => checks.get(path)?.() as Promise<Verdict>;
     const all = await printVerdicts(
       writeOut,
@@ -71,6 +73,7 @@ export const verify = defineCommand({
       check,
       (verdict) => textOf(verdict) + remoteText(verdict, remote !== undefined),
     );
+
     const corrupt = all.flatMap(({ findings }) => findings).filter(isCorruption);
     const next = corrupt[0]?.next;
     const first = all.find(({ findings }) => findings.some(isCorruption));
@@ -114,6 +117,7 @@ async function verifyLog(
   const isGone = async () =>
     path !== dataDirectory && (await isDeletedSince(nodeFileSystem, dataDirectory, path));
   const log = path === dataDirectory ? {} : { log: name };
+
   try {
     const verdict = await verdictOn(path, journals, scan);
     if (verdict.ok) return { ...verdict, ...log };
@@ -124,6 +128,7 @@ async function verifyLog(
   } catch (thrown) {
     if (!(await isGone())) throw thrown;
   }
+
   return {
     path,
     ...log,
@@ -143,12 +148,15 @@ async function verdictOn(
   for await (const finding of verifyPath(nodeFileSystem, path, counts, journals)) {
     findings.push(finding);
   }
+
   // A corrupt log may refer to remote objects that later entries have released.
   const found = findings.some(isCorruption) ? undefined : await remoteReferences(path, journals);
   if (found === undefined) return { path, ok: !findings.some(isCorruption), counts, findings };
+
   findings.push(...findGap(path, found));
   if (scan !== undefined) findings.push(...(await readObjects(path, found, scan)));
   counts.findings = findings.length;
+
   const segments = onlyRemote(found);
   const remote = {
     segments: segments.length,
@@ -167,6 +175,7 @@ async function remoteReferences(
   journals: Journals,
 ): Promise<RemoteReferences | undefined> {
   if (!(await holdsSnapshots(nodeFileSystem, path))) return undefined;
+
   // List the segments before reading the state. A running node deletes a segment only after it
   // knows that the segment is in remote storage.
   const [first] = await summarizeSegments(nodeFileSystem, path);
@@ -177,6 +186,7 @@ async function remoteReferences(
     return undefined;
   });
   if (state?.remote === undefined) return undefined;
+
   const { logStartOffset, remote, snapshotMark } = state;
   const local = first && startOf(first);
   return { segments: remote.segments, logStartOffset, snapshotIndex: snapshotMark.index, local };
@@ -198,6 +208,7 @@ async function readObjects(
 function textOf({ path, log, ok, counts, findings }: Verdict): string {
   const { segments, sealedSegments, frames, records, bytes } = counts;
   const { checkpoints, compactedFiles, compactedRecords, journaledFrames } = counts;
+
   const seen = [
     `${pluralize(segments, "segment")} (${sealedSegments} sealed)`,
     pluralize(frames, "frame"),
@@ -209,6 +220,7 @@ function textOf({ path, log, ok, counts, findings }: Verdict): string {
     const files = pluralize(compactedFiles, "compacted file");
     seen.push(`${files} with ${pluralize(compactedRecords, "record")}`);
   }
+
   const lines = findings.flatMap((finding) => [
     `${placeOf(finding)}: ${finding.kind}: ${finding.what}`,
     `  ${finding.means}`,

@@ -57,6 +57,7 @@ export const wait = defineCommand({
     using _notice = sayWhileWaiting(() =>
       withLogFlag(missing ?? "no node has answered", chosenLog(args)),
     );
+
     do {
       const leftMs = Math.max(1, deadlineMs - Date.now());
       // Resolve the endpoints each time, because a starting cluster writes them to
@@ -71,10 +72,12 @@ export const wait = defineCommand({
         const end = name.startsWith("offset") ? `, high watermark ${highWatermark}` : "";
         return printObject(writeOut, seen, `${name}: ${leader} leads term ${term}${end}`);
       }
+
       // The deadline may have cut off the last answer, so the one before it is more useful.
       if (missing === undefined || Date.now() < deadlineMs) missing = seen;
       await sleep(Math.min(POLL_MS, leftMs));
     } while (Date.now() < deadlineMs);
+
     throw new Failure(EXIT.timeout, "TIMEOUT", `not ${name} in time: ${missing}`);
   },
 });
@@ -133,11 +136,13 @@ async function look(
     const leader = leaderOf(nodes);
     const unmet = whyUnmet(condition, catchUp, { id: id ?? DEFAULT_LOG.id, nodes });
     if (leader === undefined || unmet !== undefined) return unmet ?? NO_LEADER;
+
     const named =
       typeof condition === "string"
         ? await whyUnmetInOtherLogs(condition, catchUp, nodes, args)
         : undefined;
     if (named !== undefined) return named;
+
     const { connect } = await import("../../client/index.ts");
     const retry = { maxElapsedMs: timeoutMs };
     await clientWarnings();
@@ -147,6 +152,7 @@ async function look(
       ...args.connection.identity(),
     });
     const log = client.log(givenLog(own) ?? DEFAULT_LOG_NAME, { id });
+
     // This is a linearizable read, which only a ready leader with a majority can answer.
     const { highWatermark } = await log.offsets().catch((thrown: unknown) => {
       // A health check needs no right to read, and every node is known to follow this leader.
@@ -155,6 +161,7 @@ async function look(
       }
       throw thrown;
     });
+
     if (
       typeof condition === "object" &&
       "offset" in condition &&
@@ -167,6 +174,7 @@ async function look(
         ? whyNot(condition, await log.admin.members(), nodes)
         : undefined;
     if (unlike !== undefined) return unlike;
+
     return { leader: leader.nodeId, term: leader.term, highWatermark };
   } catch (thrown) {
     // While a cluster starts, no node accepts connections.
@@ -230,10 +238,12 @@ async function whyUnmetInOtherLogs(
       ? condition === "leader"
       : topic === DEFAULT_LOG_NAME || namesOnePartition(topic);
   if (isAlone) return undefined;
+
   const { failure, logs } = await askLogsOnNodes(args.connection, ofFirst, args.timeout);
   if (failure !== undefined && (needsAllNodes(condition) || logs.length === 0)) {
     return `the logs are not known: ${failure}`;
   }
+
   const others = topic === undefined ? logs : partitionsOf(logs, topic).slice(1);
   // All logs are judged, so that each gets its goal in the same round.
   return others.flatMap((log) => {

@@ -88,12 +88,14 @@ async function historyOf(
     undefined,
     access,
   );
+
   const isKnown = (node: string) => history.at(node, history.endMs)?.process !== undefined;
   cluster.start();
   const endMs = performance.now() + timeoutMs;
   while (!nodes.every(({ nodeId }) => isKnown(nodeId)) && performance.now() < endMs) {
     await sleep(LOOK_EVERY_MS);
   }
+
   const beginMs = history.endMs;
   await sleep(LISTENS_MS);
   const first = new Contacts(history, history.endMs);
@@ -134,6 +136,7 @@ function questionOf(
   if (kind === undefined) {
     throw invalidValue("<question>", `"${question}" is none of ${QUESTIONS.join(", ")}`);
   }
+
   if (isAboutNode(kind)) return { kind, node: nodeNamed(what ?? node, history) };
   if (what === undefined) {
     throw invalidValue("[what]", `"why ${kind}" needs this argument`, `balsa why ${kind} --help`);
@@ -142,6 +145,7 @@ function questionOf(
     const asked = nodeNamed(node, history);
     return { kind, node: asked, file: segmentNamed(what, asked, history) };
   }
+
   // The web UI writes an index as #120.
   const index = Number(what.replace(/^#/, ""));
   if (!Number.isSafeInteger(index) || index < 1) {

@@ -27,15 +27,18 @@ export async function bestAnswer(
     calls,
     (one) => one.status === "fulfilled" && one.value.nodes.some(leads),
   );
+
   const first = outcomes.findLast((one) => one.status === "fulfilled")?.value;
   if (first === undefined) {
     throw LogError.from(outcomes.findLast((one) => one.status === "rejected")?.reason);
   }
   if (!knowsFewerMembers(first.nodes.find(leads), endpoints)) return first;
+
   const answers = await answersInTime(calls);
   const all = answers.flatMap(({ nodes }) => nodes);
   const copy = all.find((node) => leads(node) && all.some((other) => isSuperseded(node, other)));
   if (copy === undefined) return first;
+
   const later = answers.find(({ nodes }) => nodes.some((one) => isSuperseded(copy, one))) ?? first;
   // The copy is shown even if the cluster has removed its node, or has another address for it.
   const nodes = [copy, ...later.nodes.filter(({ nodeId }) => nodeId !== copy.nodeId)];

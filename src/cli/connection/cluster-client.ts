@@ -69,6 +69,7 @@ export async function withClient<T>(
   const { connection } = args;
   const { connect, connectFixed } = await import("../../client/client.ts");
   await clientWarnings();
+
   try {
     const retry = { maxElapsedMs: args.timeout };
     await using client = await (args.hasFixedEndpoints ? connectFixed : connect)(
@@ -94,9 +95,11 @@ async function explained(
 ): Promise<unknown> {
   if (!(thrown instanceof LogError) || thrown.outcome === "unknown") return thrown;
   if (thrown.code !== "UNAVAILABLE" && thrown.code !== "TIMEOUT") return thrown;
+
   try {
     const nodes = await connection.askStatus(endpoints, DIAGNOSIS_TIMEOUT_MS, logId);
     if (nodes.some(({ role }) => role === "leader")) return thrown;
+
     const up = nodes.filter(({ role }) => role !== "down").map(({ nodeId }) => nodeId);
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
     const voters = nodes.filter(({ role }) => role !== "learner").length;

@@ -163,6 +163,7 @@ export class ClusterConnection {
     const { callNode } = await import("../../wire/grpc/calls.ts");
     const { logService } = await import("../../wire/protos.ts");
     const { explain: _, clusterId: __, ...caller } = await this.access(logId);
+
     const calls = endpoints.map(async (endpoint) => {
       try {
         const { nodes } = await callNode(endpoint, logService().Status, request, timeoutMs, caller);
@@ -173,6 +174,7 @@ export class ClusterConnection {
       }
     });
     const answer = await bestAnswer(endpoints, calls);
+
     this.#clusterId = answer.nodes.find(({ clusterId }) => clusterId !== "")?.clusterId;
     this.#advertisers = new Map(
       answer.nodes

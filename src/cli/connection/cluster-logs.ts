@@ -152,6 +152,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
 ): Promise<{ readonly answer: Response; readonly isLocal: boolean }> {
   const endpoints = await resolveEndpoints(flag);
   await requireReachable(endpoints);
+
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const access = await connection.access();
   const { logService } = await import("../../wire/protos.ts");
@@ -166,6 +167,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
       ({ nodes }) => nodes[0],
       () => undefined,
     );
+
   // An old copy of a data directory may be a majority by itself, which only other nodes reveal.
   const compared = wanted === "local" || endpoints.length === 1 ? [] : endpoints;
   const askAll = async (consistency: WireConsistency, timeoutMs: number) => {
@@ -181,6 +183,7 @@ async function askCatalogue<Request extends { readonly consistency: WireConsiste
     });
     return { answer: await firstOf(calls), isLocal: consistency === "CONSISTENCY_LOCAL" };
   };
+
   if (wanted === "local") return askAll("CONSISTENCY_LOCAL", timeout);
   if (wanted === "linearizable") return askAll("CONSISTENCY_LINEARIZABLE", timeout);
   try {
@@ -212,11 +215,13 @@ async function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<R
     calls,
     (one) => one.status === "fulfilled" || isFinal(one.reason),
   );
+
   const errors: LogError[] = [];
   for (const outcome of outcomes) {
     if (outcome.status === "fulfilled") return outcome.value;
     errors.push(LogError.from(outcome.reason));
   }
+
   throw LogError.from(
     errors.find(isFinal) ??
       errors.findLast(isOfOldNode) ??

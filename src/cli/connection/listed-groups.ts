@@ -43,17 +43,20 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
   const given = givenLog(args) ?? DEFAULT_LOG_NAME;
   const isMeant = ({ name }: { readonly name?: string | undefined }) =>
     only === undefined || name === only;
+
   return withLog(inOnePartition(args), async (log, client) => {
     const groups = (await listGroups(log, client, given)).filter(isMeant);
     const isDefault = log.name === DEFAULT_LOG_NAME;
     if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka))) {
       return { groups, notes: [] };
     }
+
     const gaps: string[] = [];
     const logs = await client.logs.list({ timeoutMs: TIMEOUT_MS }).catch((thrown: unknown) => {
       gaps.push(`further partitions may be left out: ${LogError.from(thrown).message}`);
       return [];
     });
+
     const further = new Set(
       partitionsOf(logs, given)
         .slice(1)
@@ -66,6 +69,7 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
     const elsewhere = [...new Set(keepers)].map(
       (name) => `${name} stores groups of its own: ${withLogFlag("`balsa group list`", name)}`,
     );
+
     return { groups, notes: [...missingPositions(groups, logs), ...elsewhere, ...gaps] };
   });
 }
@@ -81,10 +85,12 @@ function missingPositions(
   return groupByKey(groups, topicKeyOf).flatMap((positions) => {
     const [{ kafka, name, source }] = positions;
     if (!kafka || name === undefined || !source) return [];
+
     const missing = partitionsOf(logs, topicOf(source))
       .filter((log) => positions.every((one) => one.source !== log.name))
       .map((log) => exactName(log.name));
     if (missing.length === 0) return [];
+
     const names =
       missing.length > 3
         ? `${missing.length} partitions of ${topicOf(source)}`
@@ -122,6 +128,7 @@ export function topicKeyOf(group: ListedGroup): unknown {
 export function joinedPosition(all: NonEmptyArray<ListedGroup>): ListedGroup {
   const [first] = all;
   if (all.length === 1) return first;
+
   const sum = (of: "lag" | "lost" | "nextOffset") => all.reduce((s, one) => s + (one[of] ?? 0), 0);
   const lagMs = largest(all.map((one) => (one.lag > 0 ? one.lagMs : undefined)));
   return {

@@ -60,6 +60,7 @@ export async function mentionOtherLogs(
     .filter((log) => log !== here)
     .sort();
   if (logs.length === 0) return;
+
   const more = logs.length > LOGS_SHOWN ? [`${logs.length - LOGS_SHOWN} more`] : [];
   const names = joinNames([...logs.slice(0, LOGS_SHOWN), ...more]);
   const others = logs.length === 1 ? `the log ${names} has` : `the logs ${names} have`;
@@ -81,6 +82,7 @@ export async function askAllReaders(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const { ListLogs, Names, Queues } = logService();
+
   const timeoutMs = Math.min(timeout, TIMEOUT_MS);
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
   const lists = (await resolveEndpoints(endpoints)).map(async (address) => {
@@ -94,6 +96,7 @@ export async function askAllReaders(
     return { address, logs };
   });
   const { address, logs } = await Promise.any(lists).catch(() => ({ address: "", logs: [] }));
+
   let failure = address === "" ? "no node lists the logs" : undefined;
   const readersIn = async (log: Reader["log"]): Promise<readonly Reader[]> => {
     const access = await connection.access(log.id);
@@ -104,6 +107,7 @@ export async function askAllReaders(
         failure ??= `the log ${log.name} does not list them: ${message}`;
       }
     };
+
     const [names, queues] = await Promise.all([
       callNode(address, Names, { local: true }, timeoutMs, access).catch(failed),
       callNode(address, Queues, { local: true }, timeoutMs, access).catch(failed),
@@ -119,6 +123,7 @@ export async function askAllReaders(
       sourceId: source ? source.id : log.id,
     }));
   };
+
   const turns = new Semaphore(LOGS_AT_ONCE);
   const found = await connection.sharing(() =>
     Promise.all(logs.map((log) => turns.run(() => readersIn(log)))),

@@ -31,6 +31,7 @@ export async function askLogsOnNodes(
   const { logService } = await import("../../wire/protos.ts");
   const access = await connection.access();
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
+
   let hidden: string | undefined;
   let failure: string | undefined;
   const answers = await Promise.all(
@@ -53,6 +54,7 @@ export async function askLogsOnNodes(
       }
     }),
   );
+
   const names = new Map(answers.flat().map(({ id, name }) => [id, name]));
   const inOrder = [...names].sort(([a], [b]) => sequenceOf(a) - sequenceOf(b));
   const logs = inOrder.map(([id, name]) => ({

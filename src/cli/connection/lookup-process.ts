@@ -65,6 +65,7 @@ export class LookupProcess implements NameService, Disposable {
       this.#isGone = true;
       for (const settle of this.#waiting.values()) settle();
     };
+
     const env = {
       ...process.env,
       // The user's options could start a debugger or load an agent in the child.

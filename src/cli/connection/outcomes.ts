@@ -12,6 +12,7 @@ export function outcomesUntil<T>(
       outcomes.push(outcome);
       if (isDecisive(outcome) || outcomes.length === calls.length) resolve([...outcomes]);
     };
+
     for (const call of calls) {
       call.then(
         (value) => add({ status: "fulfilled", value }),

@@ -42,12 +42,14 @@ function projectIn(directory: string, mustOwn: boolean): Project | undefined {
       return false;
     }
   };
+
   const [running, procfilePath] = [clusterFilePath(directory), join(directory, "Procfile")];
   const file = has(running) ? readClusterFile(running) : undefined;
   // Another program may have a file of this name.
   if (file?.supervisor !== undefined) {
     return { directory, file: { ...file, endpoints: file.endpoints.map(localAddress) } };
   }
+
   const procfile = has(procfilePath) ? readFileSync(procfilePath, "utf8") : "";
   if (procfile.split("\n").some(mentionsNode)) return { directory, procfile };
   return has(lastRunPath(directory)) ? { directory } : undefined;

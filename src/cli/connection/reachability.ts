@@ -27,6 +27,7 @@ export async function requireReachable(endpoints: readonly string[]): Promise<vo
     const place = proxy === undefined ? endpoint : `${endpoint} through the proxy ${proxy}`;
     if (reason !== undefined) throw new Error(`${place}: ${reason}`);
   });
+
   try {
     await Promise.any(attempts);
     // An attempt that hangs would delay the exit.
@@ -76,6 +77,7 @@ export function connectError(endpoint: string, signal?: AbortSignal): Promise<st
       lookup: lookupUntil(ended.signal),
       autoSelectFamily: true,
     });
+
     const settle = (reason: string | undefined) => {
       socket.destroy();
       ended.abort();
@@ -112,6 +114,7 @@ export async function connectErrorText(
   if (isFailure(message, "refused")) {
     return new LogError("UNAVAILABLE", `${endpoint}: ${REFUSED}`, { cause });
   }
+
   const closed = isFailure(message, "closed", "reset") || reasonOf(error) === "closedInHandshake";
   if (closed && !withTls && (await usesTls(endpoint))) {
     return new LogError("UNAVAILABLE", `${endpoint} uses TLS`, {
@@ -131,6 +134,7 @@ export async function connectErrorText(
       cause,
     });
   }
+
   if (!isFailure(message, "otherProtocol")) return namingAddress(endpoint, error);
   return new LogError("UNAVAILABLE", `${endpoint} is not the client port of a Balsa node`, {
     hint: "the client ports of a local cluster are 7101 to 7103: `balsa cluster status`",

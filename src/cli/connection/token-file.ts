@@ -37,12 +37,14 @@ export class TokenFiles {
 export function parseToken(path: string, text: string): string {
   const refusal = (place: string, reason: string) =>
     invalidValue("--token-file", `${place}: ${reason}`, HINT);
+
   // A token that a user chose may begin with #, so a file with a single word has no comments.
   const isAlone = !/\s/.test(text.trim());
   let token: string | undefined;
   for (const [at, line] of text.split("\n").entries()) {
     const found = (isAlone ? line : line.replace(/(^|\s)#.*/s, "")).trim();
     if (found === "") continue;
+
     const place = `${path}:${at + 1}`;
     if (token !== undefined) throw refusal(place, "a second line that is not a comment");
     if (/[^ -~]/.test(found)) throw refusal(place, "a token has only printable ASCII characters");
@@ -51,6 +53,7 @@ export function parseToken(path: string, text: string): string {
     }
     token = found.replace(/^Bearer +/i, "");
   }
+
   if (token === undefined) throw refusal(path, "there is no token in it");
   return token;
 }

@@ -56,11 +56,13 @@ async function readState(
   const hasCheckpoints = await holdsSnapshots(nodeFileSystem, path);
   const files = hasCheckpoints ? await describedFiles(nodeFileSystem, path) : [];
   const checkpoint = files.findLast((file) => file.checkpoint !== undefined)?.checkpoint;
+
   let state: LogState | undefined;
   if (checkpoint !== undefined) {
     const { last, nextOffset } = checkpoint.start;
     state = LogState.restore(decodeStateImage(checkpoint.state), { index: last.index, nextOffset });
   }
+
   const after = state?.appliedIndex ?? LogIndex(0);
   for await (const frame of nonDataFrames(nodeFileSystem, path, after, journals, leftOut)) {
     // A leader's first entry is never a data entry, so this loop sees entry 1 if the log has it.

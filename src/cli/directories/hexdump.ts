@@ -61,6 +61,7 @@ function* linesOf({ kind, position, index, fields, payload, fault }: Structure):
   const name = kind === "row" ? "index entry" : kind;
   yield `${name} at ${position}, ${length} bytes${entry}${bad}`;
   for (const field of fields) yield fieldLine(field);
+
   const end = fields.at(-1);
   if (payload.length > 0 && end !== undefined) {
     yield* byteLines(payload.subarray(0, MAX_PAYLOAD_BYTES), end.position + end.bytes.length);

@@ -42,12 +42,14 @@ async function allIn(directory: string): Promise<KeysOfLogs> {
   const journals = new Journals(nodeFileSystem);
   const lost = (await storedLogs(nodeFileSystem, directory)).findings.find(isCorruption);
   if (lost !== undefined) throw unreadable(`the log in ${lost.file}`);
+
   for (const { name, path } of await logsIn(directory)) {
     const log = `the log ${name} in ${path}`;
     if ((await journals.check(path))?.some(losesEntries)) throw unreadable(`the end of ${log}`);
     const unread: number[] = [];
     const state = await stateIn(path, journals, (index) => unread.push(index));
     if (unread.length > 0) throw unreadable(`entry ${unread[0]} of ${log}`);
+
     const segments = await segmentsIn(path, journals);
     // A log that the cluster has lost may have the name of another one.
     const known = all.get(name) ?? [];
@@ -57,6 +59,7 @@ async function allIn(directory: string): Promise<KeysOfLogs> {
       throw unreadable(`the state of ${log}`);
     }
   }
+
   return all;
 }
 

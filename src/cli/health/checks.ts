@@ -48,6 +48,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     if (stoppingCorruptions(nodes).some(({ isLost }) => isLost)) {
       return [critical("no node takes appends: the log is corrupt", SEE_CORRUPTION)];
     }
+
     if (leader === undefined) {
       const down = nodes.filter(isDown).map(({ nodeId }) => nodeId);
       const voters = members.filter(({ role }) => role === "voter").map(({ nodeId }) => nodeId);
@@ -56,10 +57,12 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       );
       const start = down.length > 0 ? `start ${joinNames(down)}: ` : "";
       const fix = `${start}a majority of the voters must be up and reach each other`;
+
       // So many voters have lost their disks that the others can never elect a leader.
       const isLost = forgot.length > 0 && voters.length - forgot.length < majorityOf(voters);
       return [critical("no node leads", isLost ? RESCUE : fix)];
     }
+
     const leads = `${leader.nodeId} leads term ${leader.term}`;
     if (unconfirmed === undefined) return `${leads}, and a majority follows it`;
     const { code, message } = unconfirmed;
@@ -133,6 +136,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     const without = rights.get(0);
     const found: Finding[] = [];
     rights.delete(0);
+
     if (without !== undefined && hasAccessFile(cluster, without)) {
       found.push(
         critical(
@@ -143,12 +147,14 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     }
     if (rights.size > 1) found.push(differing("access files", [...rights.values()]));
     if (authorities.length > 1) found.push(differing("authorities in `tls.ca`", authorities));
+
     return found.length > 0 || rights.size === 0 ? found : "the nodes enforce the same rights";
   },
 
   state(cluster) {
     const isEmbedded = (page: MetricsPage) => page.has("balsa_embedded_state_lost");
     if (!pagesOf(cluster).some(([, page]) => isEmbedded(page))) return [];
+
     return ofMetrics(cluster, "no node has lost the state of its program", (nodeId, page) => {
       if (!isEmbedded(page)) {
         return [
@@ -158,6 +164,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
           ),
         ];
       }
+
       if (valueIn(page, "balsa_embedded_state_lost") === 1) {
         return [critical(`${nodeId} cannot rebuild its state from the log`, LOST_STATE)];
       }
@@ -171,10 +178,12 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     return ofMetrics(cluster, "no certificate expires soon", (nodeId, page) => {
       const expiries = page.get("balsa_certificate_expiry_seconds") ?? [];
       const periods = page.get("balsa_certificate_warning_seconds") ?? [];
+
       return expiries.flatMap(({ labels: { of }, value }) => {
         const period = periods.find(({ labels }) => labels["of"] === of)?.value;
         const share = value / (period ?? EXPIRES_SOON_DAYS * DAY_SECONDS);
         if (share > 1) return [];
+
         const when = value > 0 ? `expires in ${ageText(value * 1000)}` : "has expired";
         const level = share > EXPIRES_NOW_SHARE ? warning : critical;
         if (of === "authority") {

@@ -8,9 +8,11 @@ export const checkKafkaPorts: Check = ({ nodes }) => {
   for (const { kafkaAddress = "", nodeId } of nodes.filter((node) => !isDown(node))) {
     byAddress.set(kafkaAddress, [...(byAddress.get(kafkaAddress) ?? []), nodeId]);
   }
+
   const closed = byAddress.get("");
   byAddress.delete("");
   if (byAddress.size === 0) return [];
+
   const found = [...byAddress]
     .filter(([, names]) => names.length > 1)
     .map(([address, names]) =>
@@ -28,5 +30,6 @@ export const checkKafkaPorts: Check = ({ nodes }) => {
       ),
     );
   }
+
   return found.length > 0 ? found : "every node that answers has its own Kafka port";
 };

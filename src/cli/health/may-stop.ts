@@ -17,6 +17,7 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
   if (member === undefined && name !== undefined && members.length > 0) {
     return `${nodeId} is not a member`;
   }
+
   const leader = leaderOf(nodes)?.nodeId;
   if (leader === undefined) {
     return [critical("the log has stopped already: no node leads", "`balsa check` says more")];
@@ -28,11 +29,13 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
     return [critical("the members are changing", "ask again when `balsa members list` is quiet")];
   }
   if (member.role === "learner") return `${nodeId} does not vote: no append waits for it`;
+
   const voters = members.filter(({ role }) => role === "voter").map((one) => one.nodeId);
   const others = voters.filter((one) => one !== nodeId);
   const lags = lagsOf(cluster);
   const needsSnapshot = (other: string) =>
     leaderOf(nodes)?.peers.some((peer) => peer.nodeId === other && peer.state === "snapshot");
+
   const problems = new Map<string, string>();
   for (const other of others) {
     const status = nodes.find((one) => one.nodeId === other);
@@ -54,6 +57,7 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
       if (problem !== undefined) problems.set(other, problem);
     }
   }
+
   const ready = others.filter((one) => !problems.has(one));
   const needed = majorityOf(voters);
   const unseen = ready.filter((one) => metrics.get(one) instanceof LogError);
@@ -65,6 +69,7 @@ export function mayStop(cluster: ClusterObservation, nodeId: string): string | r
     const more = spare === 0 ? "no other voter may fail meanwhile" : `${spare} more may fail`;
     return `${joinNames(ready)} go on without ${nodeId}; ${more}`;
   }
+
   const why = [...problems].map(([other, problem]) => `${other} ${problem}`).join(", ");
   if (why === "") return [critical(`without ${nodeId} there is no majority`, moreVoters(members))];
   const stops = critical(`the log would stop without ${nodeId}: ${why}`, "repair that first");

@@ -16,9 +16,11 @@ export async function asNagiosPlugin(
     const order = Object.keys(PLUGIN_CODES);
     const sorted = found.toSorted((a, b) => order.indexOf(b.level) - order.indexOf(a.level));
     const worst = sorted[0]?.level ?? "unknown";
+
     const up = cluster.nodes.filter((node) => !isDown(node)).length;
     const lag = Math.max(0, ...lagsOf(cluster).values());
     const data = `up=${up};;;0;${cluster.nodes.length} lag=${lag};${MAX_LAG_ENTRIES};;0`;
+
     const [first = "", ...others] = sorted.map((one) =>
       pluginLine(`${one.name}: ${findingText(one)}`),
     );

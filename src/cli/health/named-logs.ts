@@ -17,6 +17,7 @@ export function inEveryLog(check: Check): Check {
   return (cluster: ClusterObservation) => {
     const { named = [] } = cluster;
     const ofDefault = check(cluster);
+
     const byCause = new Map<string, [LogFinding, ...LogFinding[]]>();
     for (const log of [cluster, ...named]) {
       const result = log === cluster ? ofDefault : check(log);
@@ -28,6 +29,7 @@ export function inEveryLog(check: Check): Check {
         else same.push(one);
       }
     }
+
     if (byCause.size > 0 || typeof ofDefault !== "string") {
       return [...byCause.values()].map((all) => merged(all, named.length > 0));
     }
@@ -47,6 +49,7 @@ function merged(all: readonly [LogFinding, ...LogFinding[]], hasNamedLogs: boole
     logsText(some.map((one) => one.log ?? DEFAULT_LOG_NAME));
   const same = all.filter((one) => one.what === what);
   const others = all.filter((one) => one.what !== what);
+
   // A finding that the default log has too, such as a node that is down, concerns no log in
   // particular.
   const prefix = log === undefined ? "" : `${logsOf(same)}: `;

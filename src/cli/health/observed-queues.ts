@@ -75,6 +75,7 @@ export async function askQueueFacts(
   const queues = queuesIn(log);
   const address = leaderOf(log.nodes)?.clientAddress;
   if (queues.length === 0 || address === undefined) return undefined;
+
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
   const access = await connection.access(logId);
@@ -86,11 +87,13 @@ export async function askQueueFacts(
       timeout,
       access,
     );
+
   const detailsOf = async ({ id, name }: QueueMetrics): Promise<QueueDetails | undefined> => {
     const answer = await ask(name ?? (await ask()).queues.find((one) => one.id === id)?.name);
     const queue = answer.queues.find((one) => one.id === id);
     return queue && queueDetailsOf(queue, answer);
   };
+
   const details = new Map<number, QueueDetails | LogError | undefined>();
   for (const queue of queues) {
     if (queue.samples.some(({ name, value }) => NEED_DETAILS.includes(name) && value > 0)) {
@@ -100,6 +103,7 @@ export async function askQueueFacts(
       );
     }
   }
+
   // The check `leader` reports a leader that does not answer.
   const answer = await callNode(address, adminService().GetSettings, {}, timeout, access).catch(
     () => undefined,

@@ -106,6 +106,7 @@ async function observeLogs(
     askLeader(nodes, undefined, args),
     askLogsOnNodes(args.connection, nodes, args.timeout),
   ]);
+
   const named: ObservedLog[] = [];
   const observeLog = async ({ id, name, nodes: ofLog }: LogOnNodes): Promise<ObservedLog[]> => {
     const log = { name, nodes: withLogNames(ofLog, logs), metrics };
@@ -119,9 +120,11 @@ async function observeLogs(
       return [{ ...log, members: ofDefault.members, unconfirmed }];
     }
   };
+
   for (let at = 0; at < logs.length; at += LOGS_AT_ONCE) {
     named.push(...(await Promise.all(logs.slice(at, at + LOGS_AT_ONCE).map(observeLog))).flat());
   }
+
   const queueFacts = await askQueueFacts({ nodes, metrics }, undefined, args);
   const held = await withBlockingConsumer(withLogNames(nodes, logs), undefined, args);
   return { nodes: withOddStates(held, metrics), ...ofDefault, metrics, queueFacts, named, unseen };
@@ -158,14 +161,17 @@ async function withBlockingConsumer(
   const leader = leaderOf(nodes);
   const held = leader?.problems?.find(({ kind }) => kind === "retentionHeld");
   if (leader === undefined || held === undefined) return nodes;
+
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const access = await connection.access(logId);
+
   const oldest = { fromIndex: 0, maxSegments: OLDEST_SEGMENTS };
   const asking = callNode(leader.clientAddress, adminService().Segments, oldest, timeoutMs, access);
   const answer = await asking.catch(() => undefined);
   const segment = answer?.segments.find(({ reason }) => reason === "unprocessed");
   if (segment === undefined) return nodes;
+
   const what = `${held.what}: ${segment.explanation}`;
   const problems = (leader.problems ?? []).map((one) => (one === held ? { ...one, what } : one));
   return nodes.map((node) => (node === leader ? { ...node, problems } : node));
@@ -178,6 +184,7 @@ async function askMetrics(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
   const access = await connection.access();
+
   const up = nodes.filter((node) => !isDown(node));
   const pages = up.map(async ({ clientAddress, nodeId }) => {
     const method = adminService().Diagnostics;
@@ -205,11 +212,13 @@ async function askLeader(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService, logService } = await import("../../wire/protos.ts");
   const access = await connection.access(logId);
+
   const leader = leaderOf(nodes);
   const knowing = leader ?? nodes.find((node) => !isDown(node) && node.role !== "waiting");
   // The check `members` says what the nodes wait for.
   if (knowing === undefined) return { members: [] };
   const asked = knowing.clientAddress;
+
   // Only a leader that a majority follows answers a linearizable read.
   const read = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
   const confirmed = leader && callNode(asked, logService().Offsets, read, timeoutMs, access);
@@ -217,6 +226,7 @@ async function askLeader(
     () => undefined,
     (thrown: unknown) => LogError.from(thrown),
   );
+
   const { members } = await callNode(asked, adminService().Members, {}, timeoutMs, access);
   return { members, unconfirmed: await unconfirmed };
 }

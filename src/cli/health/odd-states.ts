@@ -19,16 +19,19 @@ export function withOddStates(
     const digest = valueIn(page, "balsa_embedded_state_digest");
     return offset < 0 ? [] : { nodeId, offset, digest };
   });
+
   const majority = states
     .map((one) =>
       states.filter(({ digest, offset }) => offset === one.offset && digest === one.digest),
     )
     .find(({ length }) => length > nodes.length / 2);
   if (majority?.[0] === undefined) return nodes;
+
   const { digest, offset } = majority[0];
   const compared = states.filter((one) => one.offset === offset);
   // The odd node may be down. The reports must stay then, because its snapshot is in the log.
   if (compared.length === majority.length) return nodes;
+
   const names = joinNames(majority.map(({ nodeId }) => nodeId).toSorted());
   const stateDiverged = `the state of its program differs at offset ${offset}; ${names} agree`;
   return nodes.map((node) => {

@@ -40,6 +40,7 @@ export function overviewOf(
   const problems = judge(cluster).found.filter(({ level }) => level !== "ok");
   const pages = [...cluster.metrics.values()];
   const errors = pages.filter((page) => page instanceof LogError);
+
   return {
     problems: problems.toSorted(byLevel),
     nodes: nodeRows(cluster),
@@ -91,6 +92,7 @@ function verdictOf(found: readonly Verdict[]): Verdict {
 function nodeRows(cluster: ClusterObservation): readonly NodeRow[] {
   const leaders = logsOf(cluster).map(workingLeaderOf);
   const lags = logsOf(cluster).map(lagsOf);
+
   return cluster.nodes.map((node) => {
     const { nodeId, clientAddress } = node;
     const page = cluster.metrics.get(nodeId);
@@ -118,6 +120,7 @@ function logRows(
   // A node that is down is a finding in every log, and must not hide the finding of a single log.
   const isCommon = ({ what }: Pick<Finding, "what">) =>
     found.every((ofLog) => ofLog.some((one) => one.what === what));
+
   const rows = logs.map((log, at) => {
     const name = nameOf(log);
     const readers = [...groups, ...queues].filter((reader) => reader.log === name);
@@ -127,6 +130,7 @@ function logRows(
     const row = { name, ...verdictOf([...own, ...all]), ...numbersOf(log, earlier), lag };
     return { row, own: verdictOf(own) };
   });
+
   return rows
     .toSorted((a, b) => byLevel(a.row, b.row) || byLevel(a.own, b.own) || byAttention(a.row, b.row))
     .map(({ row }) => row);
@@ -139,12 +143,14 @@ function numbersOf(
   const page = pageOfQueues(log);
   const bytes = page && valueIn(page, "balsa_log_size_bytes", log.name);
   const common = { leader: workingLeaderOf(log), bytes, isUnconfirmed: isUnconfirmed(log) };
+
   const [newest] = log.nodes
     .filter((node) => !isDown(node) && node.role !== "waiting")
     .toSorted((a, b) => b.highWatermark - a.highWatermark);
   // After a start, a node knows of no commit until a leader has made one. Its 0 is not a count.
   if (newest === undefined || newest.commitIndex === 0) return common;
   if (stoppingCorruptions(log.nodes).length > 0) return common;
+
   const end = leaderOf(log.nodes)?.highWatermark ?? 0;
   const before = common.isUnconfirmed ? undefined : earlier?.ends.get(nameOf(log));
   // A log that was deleted and created again may end earlier than it did.
@@ -160,12 +166,14 @@ function numbersOf(
 function groupRows(keeper: ClusterObservation): readonly GroupRow[] {
   const page = pageOfQueues(keeper);
   if (page === undefined) return [];
+
   const ofGroups = [...page].filter(([metric]) => metric.startsWith("balsa_group_"));
   const byId = new Map<string | undefined, [GroupSample, ...GroupSample[]]>();
   for (const sample of ofGroups.flatMap(([, samples]) => samples)) {
     const { id, log } = sample.labels;
     if (log === keeper.name) byId.set(id, [groupSampleOf(sample, page), ...(byId.get(id) ?? [])]);
   }
+
   return [...byId].map(([id, samples]) => {
     const { name: group, log, isOfKafka } = samples[0].group;
     const valueOf = (metric: string) => samples.find(({ name }) => name === metric)?.value;

@@ -66,12 +66,14 @@ export function findingsOnQueue(queue: QueueMetrics, log: ClusterObservation): r
     details: answer instanceof LogError ? undefined : answer,
     error: answer instanceof LogError ? answer : undefined,
   };
+
   const stop = samples.find((one) => one.name === "balsa_queue_stopped" && one.value === 1);
   const rules = [parkedJobs, fullWindow, overBudget, failingWorkers, expiringJobs, pause, noWorker];
   const found =
     stop === undefined
       ? rules.flatMap((rule) => rule(facts) ?? [])
       : [stopped(facts, stop.labels["reason"] as QueueStop)];
+
   if (nameInCommand(name) === name) return found;
   return found.map((one) => ({
     ...one,
@@ -121,6 +123,7 @@ function windowAdvice(name: string | undefined, details: QueueDetails): readonly
   const wider = isOld
     ? "the window can grow once the cluster is upgraded"
     : largerWindowAdvice(name, window);
+
   const steps = [wider ?? "the window cannot grow, so spread the jobs over several logs"];
   if (parked > 0) steps.push(`\`balsa queue retry ${queue} --parked\` runs the parked jobs again`);
   if (

@@ -30,6 +30,7 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
   let address = "its peer address";
   let logsLeft = Number.POSITIVE_INFINITY;
   let failure: LogError | undefined;
+
   // A failure does not end the wait, because the next leader continues the change.
   const memberNow = async (admin: Admin): Promise<ClusterMember | undefined> => {
     failure = undefined;
@@ -49,6 +50,7 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
       break;
     }
     address = found?.peerAddress || address;
+
     // The node becomes a voter in the default log first, and then copies the other logs.
     const [log, ...more] = found?.awaitedBy ?? [];
     const copying = log === undefined ? found : await memberNow(client.log(exactName(log)).admin);
@@ -56,9 +58,11 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
     const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
     if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;
     if (found !== undefined) isSilent = catchUp ? !catchUp.connected : false;
+
     if (log !== undefined && more.length < logsLeft) progressMs = Date.now();
     if (log !== undefined) logsLeft = more.length;
     if (catchUp?.connected && catchUp.bytesPerSecond > 0) progressMs = Date.now();
+
     if (isTerminal) process.stderr.write(`\r\u001B[K${printable(`${nodeId}: ${last}`)}`);
     else if (Date.now() - saidMs >= SAY_EVERY_MS) {
       saidMs = Date.now();
@@ -66,8 +70,10 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
     }
     await sleep(LOOK_EVERY_MS);
   }
+
   if (isTerminal) process.stderr.write("\r\u001B[K");
   if (Date.now() - progressMs < timeoutMs) return;
+
   if (failure !== undefined) {
     const { message, hint } = unobserved(failure);
     throw new Failure(EXIT.timeout, "TIMEOUT", message, hint);
@@ -100,10 +106,12 @@ export async function untilLeft(
     const members = await membersAfterChange(admin, { timeoutMs });
     const found = members.find((one) => one.nodeId === nodeId);
     if (found?.role !== "is being removed") return members;
+
     const { awaitedBy } = found;
     if (awaitedBy.length < logsLeft) progressMs = Date.now();
     logsLeft = awaitedBy.length;
     if (Date.now() - progressMs < timeoutMs) continue;
+
     const place = logsLeft > 0 ? logsText(awaitedBy) : "the cluster";
     throw new Failure(
       EXIT.timeout,

@@ -84,6 +84,7 @@ export function asTable<Row>(
       .filter((one, row) => row === 0 || mayBeLong !== true || one <= maxWidth / 3)
       .reduce((widest, one) => Math.max(widest, one)),
   );
+
   const tables: number[][] = [[]];
   let used = -2;
   for (const [at, { align }] of columns.entries()) {
@@ -97,6 +98,7 @@ export function asTable<Row>(
     tables.at(-1)?.push(at);
     used += needed;
   }
+
   const hasContent = (at: number): boolean => at > 0 && cells.some((line) => line[at] !== "");
   return tables
     .filter((chosen, nth) => nth === 0 || chosen.some(hasContent))

@@ -22,6 +22,7 @@ export class Screen {
   async draw(page: string): Promise<void> {
     const text = printableLines(page);
     if (this.#stream.isTTY !== true) return write(`${this.#lines++ === 0 ? "" : "\n"}${text}`);
+
     // A terminal of unknown size reports 0.
     const columns = this.#stream.columns || 80;
     const rows = this.#stream.rows || 24;
@@ -31,12 +32,14 @@ export class Screen {
       .split("\n")
       .slice(0, Math.max(1, rows - 1))
       .map((line) => cut(line, columns));
+
     const size = `${columns}x${rows}`;
     // A terminal of another size may have wrapped the old lines, so their number is unknown.
     let begin = this.#lines === 0 ? "" : `\u001B[${this.#lines}A\r`;
     if (this.#lines > 0 && size !== this.#size) begin = CLEAR_ALL;
     this.#size = size;
     this.#lines = lines.length;
+
     // Each line is cleared before it is drawn. After a full line, clearing would delete the last
     // character.
     const drawn = lines.map((line) => `${CLEAR_LINE_END}${line}\n`).join("");

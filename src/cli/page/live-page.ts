@@ -142,6 +142,7 @@ export class LiveSource implements ViewSource {
     if (!/^[\w-]+\.(log|compacted)$/.test(file)) {
       throw new RequestError(400, `"${file}" is not a segment`);
     }
+
     const { inspectSubject } = await import("../../storage/hexdump/structures.ts");
     const { nodeFileSystem } = await import("../../storage/node-file-system.ts");
     try {
@@ -300,6 +301,7 @@ export async function findNodes(
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { logService } = await import("../../wire/protos.ts");
   const access = await connection.access();
+
   const given = new Map<string, string>();
   await Promise.allSettled(
     endpoints.map(async (address) => {
@@ -308,6 +310,7 @@ export async function findNodes(
       if (nodes[0] !== undefined) given.set(nodes[0].nodeId, address);
     }),
   );
+
   const members = await connection.askStatus(endpoints, timeoutMs);
   return members.map(({ nodeId, clientAddress }) => {
     return { nodeId, address: given.get(nodeId) ?? clientAddress };

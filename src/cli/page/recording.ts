@@ -42,6 +42,7 @@ export function openSimulation(options: RunOptions): OpenedRecording {
 /** @throws Failure if the path is neither a recording nor a directory that contains one */
 export async function openRecording(file: string): Promise<OpenedRecording> {
   if ((await stat(file).catch(() => undefined))?.isDirectory() === true) return openDirectory(file);
+
   const head = parseObject(await firstLineOf(file)) ?? {};
   const { balsaScene, balsaTest, balsaTrace, options, origin } = head;
   if (balsaTest === 1 && Array.isArray(head["nodes"])) {
@@ -51,6 +52,7 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
     );
   }
   if (options !== undefined) return openSimulation(options as RunOptions);
+
   const shown = "recording";
   if (balsaScene !== undefined) {
     return { source: { scene: async () => createReadStream(file) }, shown };
@@ -59,6 +61,7 @@ export async function openRecording(file: string): Promise<OpenedRecording> {
     const events = await linesOf<TraceEvent>(file, ({ event }) => event !== undefined);
     return { source: sceneSource(sceneOfTrace(events, Date.parse(String(origin)))), shown };
   }
+
   throw invalidValue(
     file,
     "is not a recording",
@@ -71,6 +74,7 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
   const names = await readdir(directory);
   const recording = [TEST_RECORDING_FILE, "scene.ndjson"].find((name) => names.includes(name));
   if (recording !== undefined) return openRecording(join(directory, recording));
+
   // The directory has no recording, which happens if a test is killed before it closes its cluster.
   // The events are then read from the nodes' output files.
   const nodes = names.flatMap((name) => /^(n\d+)\.ndjson$/.exec(name)?.[1] ?? []);
@@ -81,6 +85,7 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
   }
   const moments = parseMomentLog(readMomentLog(join(directory, MOMENTS_FILE)));
   const events = [...trace.events.map(runEventOf), ...moments].sort((a, b) => a.timeMs - b.timeMs);
+
   const [first, last] = [events[0], events.at(-1)];
   if (first === undefined || last === undefined) {
     throw invalidValue(
@@ -91,6 +96,7 @@ async function openDirectory(directory: string): Promise<OpenedRecording> {
         "`balsa view` alone shows the running cluster",
     );
   }
+
   const originMs = performance.timeOrigin + first.timeMs;
   return openTest(
     { nodes, originMs, endMs: last.timeMs - first.timeMs },
@@ -149,6 +155,7 @@ export class SceneRecorder {
     this.written = finished(this.#output).then(() => makeDurable(file));
     this.written.catch(() => undefined);
     this.#put({ balsaScene: 1, ...head });
+
     const put = (record: SceneRecord): void => {
       if (record.kind === "node") this.#told.add(record.node);
       this.#put(record);

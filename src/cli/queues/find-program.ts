@@ -16,12 +16,14 @@ const FIRST_LINE_BYTES = 256;
 export function requireProgram(name: string, path = process.env["PATH"] ?? DEFAULT_PATH): void {
   const refuse = (why: string, hint: string) =>
     invalidValue("<command>", `"${printable(name)}" ${why}`, hint);
+
   const files = placesOf(name, path).filter(isFile);
   const file = files.find(isExecutable);
   if (file === undefined && files.length > 0) {
     throw refuse("is not executable", "allow that with chmod +x, or name its interpreter first");
   }
   if (file === undefined) throw refuse("is not a program on this machine", adviceOnMissing(name));
+
   const isMissing = (one: string): boolean => !placesOf(one, path).some(isProgram);
   const missing = interpretersOf(file).find(isMissing);
   if (missing !== undefined) {

@@ -29,6 +29,7 @@ export function jobInputOf(
     JOB_HEADERS: JSON.stringify(Object.fromEntries(headers)),
   });
   const omitted = texts.filter(([, text]) => !fits(text)).map(([name]) => name);
+
   // An undefined value removes the variable that a surrounding worker may have set.
   const env = {
     ...inherited,
@@ -40,6 +41,7 @@ export function jobInputOf(
     JOB_TIMESTAMP: String(timestamp),
     JOB_TOMBSTONE: value === null ? "1" : undefined,
   };
+
   if (!asJson) return { env, stdin: value ?? new Uint8Array(0) };
   return { env, stdin: Buffer.from(`${JSON.stringify(recordJson(job))}\n`) };
 }

@@ -93,16 +93,20 @@ export class JobProcesses implements AsyncDisposable {
     await Promise.allSettled(earlier.map(({ ended }) => ended));
     taken.throwIfAborted();
     if (this.#ended !== undefined) throw this.#ended;
+
     const end = new AbortController();
     const onTaken = (): void => end.abort(taken.reason);
     taken.addEventListener("abort", onTaken);
+
     const id = randomUUID();
     this.#guard.tell(`starting ${id}`);
     const run = this.#run(id, input, end);
     this.#runs.set(end, { lane, ended: run });
+
     const { timeoutMs } = this.#options;
     const expire = (): void => end.abort(new Error(`it did not end within ${timeoutMs} ms`));
     const timer = setTimeout(expire, timeoutMs);
+
     try {
       return await run;
     } finally {
@@ -129,6 +133,7 @@ export class JobProcesses implements AsyncDisposable {
     const { cannotStart, command, keepsStdout } = this.#options;
     const [program, ...args] = command;
     const env = { ...given, [RUN_VARIABLE]: id };
+
     let child: ChildProcessWithoutNullStreams;
     try {
       child = spawn(program, args, { env, detached: true });
@@ -138,10 +143,12 @@ export class JobProcesses implements AsyncDisposable {
       cannotStart(failure);
       throw failure;
     }
+
     const group = child.pid as number;
     this.#guard.tell(`started ${id} ${group}`);
     // A command need not read its input.
     child.stdin.on("error", () => {}).end(stdin);
+
     try {
       const ended = once(end.signal, "abort").then(() => Promise.reject(end.signal.reason));
       return await Promise.race([outputOf(child, keepsStdout, end), ended]);
@@ -167,10 +174,12 @@ async function outputOf(
   // If the command wrote to the worker's stdout itself, a closed pipe would fail every job.
   if (!keepsStdout) forward(stdout, process.stdout);
   forward(stderr, process.stderr);
+
   let lastBytes = Buffer.alloc(0);
   stderr.on("data", (chunk: Buffer) => {
     lastBytes = Buffer.concat([lastBytes, chunk]).subarray(-STDERR_BYTES);
   });
+
   const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
   await Promise.all([lastOutputOf(stdout), lastOutputOf(stderr)]);
   if (code === 0) return results;

@@ -55,6 +55,7 @@ export async function notableJobs(
     later("running", MAX_DETAILED_JOBS),
   ]);
   const byOffset = new Map([jobs, ...pages].flat().map((job) => [job.offset, job]));
+
   const nowMs = Date.now();
   const isNotable = ({ lastError, sinceTimestamp, state }: OpenJob): boolean =>
     state === "parked" ||

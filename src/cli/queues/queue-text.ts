@@ -119,6 +119,7 @@ export function queueColumns(queues: readonly QueueInfo[]): readonly Column<Queu
     return { header, align: "right", value: (queue) => formatCount(of(queue)) };
   };
   const hasSources = queues.some(({ source }) => source !== undefined);
+
   return [
     { header: "QUEUE", value: ({ name }) => name ?? "(encrypted)" },
     { header: "LAG", align: "right", value: lagText },
@@ -152,9 +153,11 @@ export function windowContentsText(jobs: readonly OpenJob[], isAll = true): stri
     if (same === undefined) byKey.set(key, { first: job, count: 1 });
     else same.count++;
   }
+
   const jobText = ({ dueTimestamp, offset, state }: OpenJob): string =>
     `job ${offset} is ${dueTimestamp === undefined ? state : "delayed"}`;
   if (byKey.size === 0) return joinNames(jobs.slice(0, KEYS_SHOWN).map(jobText));
+
   const atLeast = isAll ? "" : "at least ";
   const largest = [...byKey].sort(([, a], [, b]) => b.count - a.count).slice(0, KEYS_SHOWN);
   return joinNames(
@@ -201,6 +204,7 @@ function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [str
     waiting,
     workers,
   } = queue;
+
   const open = [
     `${formatCount(running)} running`,
     `${formatCount(waiting)} waiting${delayed === 0 ? "" : ` (${formatCount(delayed)} delayed)`}`,
@@ -217,6 +221,7 @@ function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [str
     oldestDueTimestamp === undefined
       ? undefined
       : `for ${elapsedText(Math.max(0, nowMs - oldestDueTimestamp))}`;
+
   const rows: (readonly [string, string | undefined])[] = [
     ["queue", queue.name ?? "(encrypted)"],
     ["source", queue.source === undefined ? undefined : sourceText(queue)],
@@ -250,6 +255,7 @@ function jobsText(
   { all, chosen, keys, nowMs }: Showing,
 ): string {
   if (chosen.length === 0) return "";
+
   const shown = all ? chosen : chosen.slice(0, JOBS_SHOWN);
   const names = new Map(workers.map(({ id, name }) => [id, name]));
   const table = asTable(shown, [
@@ -261,6 +267,7 @@ function jobsText(
     { header: "WORKER", value: ({ workerId: id }) => (id && (names.get(id) || id)) ?? "-" },
     { header: "LAST ERROR", value: ({ lastError }) => lastError ?? "-" },
   ]);
+
   const more = chosen.length - shown.length;
   const count = moreJobsFrom === undefined ? formatCount(more) : `at least ${formatCount(more)}`;
   return more === 0 ? table : `${table}and ${count} more; --all shows all open jobs\n`;

@@ -14,10 +14,12 @@ import {
  */
 export function parseRate(text: string): QueueRate | "off" {
   if (text === "off") return text;
+
   const [, count, period] = /^(\d+)\/(.+)$/.exec(text.trim()) ?? [];
   if (count === undefined || period === undefined) {
     throw new InvalidValue(`${quoted(text)} is not a rate such as 10/s, 1/2s or 500/15m, nor off`);
   }
+
   const jobs = Number(count);
   if (jobs === 0) {
     throw new InvalidValue(
@@ -27,6 +29,7 @@ export function parseRate(text: string): QueueRate | "off" {
   if (jobs > MAX_RATE_JOBS) {
     throw new InvalidValue(`${quoted(text)} has more than ${MAX_RATE_JOBS} jobs`);
   }
+
   const perMs = parseDurationMs(/^[a-z]/i.test(period) ? `1${period}` : period);
   if (perMs < 1 || perMs > MAX_RATE_PERIOD_MS) {
     throw new InvalidValue(

@@ -51,6 +51,7 @@ export async function untilEmpty(
     await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
     if (signal.aborted) return undefined;
     if (isBusy()) continue;
+
     try {
       const startMs = performance.now();
       const queue = await queueIfIdle(admin, name, watch);
@@ -98,12 +99,14 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
     window,
     workers = [],
   } = queue;
+
   // A worker that has not joined, or whose queue is stopped, is about to report its own error.
   if (unconfirmed === true || stopped !== undefined || workers.length === 0) return false;
   if (running > 0) return false;
   if (paused) return true;
   const open = queue.waiting + queue.parked;
   if (lag > open && open < window && !overBudget) return false;
+
   // `waitsFor` names the earlier job that blocks a job, but a node of an older release omits it. A
   // job then counts as blocked if an earlier job with the same key is parked (waits for an
   // operator).

@@ -117,6 +117,7 @@ export async function* batchesOfLines(
   delimiter: number | "none",
 ): AsyncGenerator<Batch> {
   const gather = new Gatherer(options);
+
   // The delimiter of the key is not stored.
   const maxTextBytes = MAX_RECORD_BYTES + Buffer.byteLength(options.keyDelimiter ?? "");
   // In JSON one byte takes up to six characters, as in \u0000.
@@ -126,6 +127,7 @@ export async function* batchesOfLines(
   };
   const objects = options.json instanceof JsonObjects ? new ObjectSplitter() : undefined;
   const splitter = objects ?? new LineSplitter(maxBytes, refuse, delimiter);
+
   const marks = options.json === undefined ? options.notes?.marks : undefined;
   let lines = 0;
   const add = (line: Buffer): Generator<Batch> => {
@@ -135,6 +137,7 @@ export async function* batchesOfLines(
     }
     return gather.add(line, objects?.place ?? `line ${++lines}`);
   };
+
   try {
     for await (const chunk of options.json === undefined ? stream : asUtf8(stream)) {
       for (const line of splitter.split(chunk as Buffer)) yield* add(line);
@@ -174,6 +177,7 @@ export async function* conditionalBatch(
       );
     }
   }
+
   if (all.length === 0) return;
   checkKeyCondition(all, lastKeyOffset);
   yield all;

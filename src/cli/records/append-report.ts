@@ -22,12 +22,14 @@ export function importFailure(
   const report = reportOf(thrown);
   const { unknown, firstSequence } = result;
   const written = result.skipped + result.acknowledged;
+
   const next = nextStep(report.code, result, numbering, lastOffset);
   // The library's hint for an unknown outcome is about one append.
   const own =
     report.outcome === "unknown" && !LOG_CHANGED.has(report.code) ? undefined : report.hint;
   const isUnknown = unknown > 0 && result.end === "failed";
   const isRepeatable = numbering.sequence !== undefined || written + unknown === 0;
+
   return new ReportedFailure(
     {
       ...report,
@@ -55,9 +57,11 @@ function nextStep(
 ): string {
   const written = skipped + acknowledged;
   if (written + unknown === 0) return "nothing was appended";
+
   const verb = code === "CLUSTER_MISMATCH" ? "had" : "has";
   const perhaps = unknown === 0 ? "" : `, and perhaps some of the next ${formatCount(unknown)}`;
   const state = `the log ${verb} the first ${pluralize(written, "record")} of the input${perhaps}`;
+
   // After a sequence conflict the producer's name may be deleted, and a repetition would write
   // everything again.
   if (producer !== undefined && code !== "SEQUENCE_CONFLICT") {

@@ -56,6 +56,7 @@ export async function startWhenUp(
 ): Promise<void> {
   let state: "starting" | "begun" | "left" = "starting";
   const left = deferred<void>();
+
   const leave = (settle: () => void): void => {
     if (state !== "starting") return;
     state = "left";
@@ -63,10 +64,12 @@ export async function startWhenUp(
     setTimeout(() => process.exit(), LINGER_MS).unref();
   };
   signal.addEventListener("abort", () => leave(() => left.reject(signal.reason)));
+
   const begin = (): void => {
     if (state === "left") throw new Error("the command has ended");
     state = "begun";
   };
+
   const repeat = async (): Promise<void> => {
     for (let isFirst = true; ; isFirst = false) {
       try {
@@ -79,5 +82,6 @@ export async function startWhenUp(
       await sleep(systemScheduler, RETRY_MS, signal);
     }
   };
+
   await Promise.race([left.promise, repeat()]);
 }

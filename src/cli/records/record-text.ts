@@ -53,6 +53,7 @@ export function parseTemplate(text: string): readonly Part[] {
     if (literal.length > 0) parts.push(Buffer.from(literal));
     literal = [];
   };
+
   for (let at = 0; at < text.length; at++) {
     const next = text[at + 1] ?? "";
     const field = FIELDS[next];
@@ -75,6 +76,7 @@ export function parseTemplate(text: string): readonly Part[] {
       at += character.length - 1;
     }
   }
+
   flush();
   if (!parts.some((part) => typeof part === "function")) {
     throw badTemplate(`"${text}" prints nothing of a record`);

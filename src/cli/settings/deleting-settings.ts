@@ -17,10 +17,12 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
       (applies(settings) ? settings[name] : null) ?? Number.POSITIVE_INFINITY;
     return limitIn(after) < limitIn(before) && records(valueText(name, after[name]));
   };
+
   const cost = keyHistoryWarning(after);
   const hasLimit = (after.retentionMs ?? after.retentionBytes) !== null;
   const turnedOff = (name: DeletingSetting, records: string) =>
     before[name] === true && after[name] === false && records;
+
   const found: Record<DeletingSetting, string | false> = {
     retentionMs: lowered(
       "retentionMs",

@@ -113,14 +113,17 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
     socket.on("data", () => {
       if (socket.bytesRead > MAX_REQUEST_BYTES) socket.destroy();
     });
+
     const interruption = new AbortController();
     let hasRequest = false;
     onLine(socket, (line) => {
       if (hasRequest) return interruption.abort();
       hasRequest = true;
       socket.setTimeout(0);
+
       const request = parseRequest(line, token);
       if (request === undefined) return void socket.destroy();
+
       socket.once("close", () => interruption.abort());
       const progress = (text: string): void => {
         if (request.wantsProgress === true && socket.writable) {
@@ -132,11 +135,13 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
       );
     });
   });
+
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject).listen(0, "127.0.0.1", resolve);
   });
   // Raised when a connection cannot be accepted, for example with too many open files.
   server.on("error", () => {});
+
   return {
     port: (server.address() as AddressInfo).port,
     close() {
@@ -160,14 +165,17 @@ export async function askSupervisor(
     const socket = connect(file.control.port, "127.0.0.1");
     const sent = { ...request, wantsProgress: requester !== undefined, token: file.control.token };
     socket.write(`${JSON.stringify(sent)}\n`);
+
     const interrupt = (): void => void socket.write("interrupt\n");
     if (requester?.signal.aborted) interrupt();
     else requester?.signal.addEventListener("abort", interrupt);
+
     let last: Reply | undefined;
     onLine(socket, (line) => {
       last = parseReply(line);
       if (last !== undefined && "progress" in last) requester?.progress(last.progress);
     });
+
     // The port of a supervisor that is gone may belong to a program that never answers.
     socket.setTimeout(SILENCE_MS, () => {
       void verdictOn(file.supervisor).then((verdict) => verdict === "gone" && socket.destroy());
@@ -176,6 +184,7 @@ export async function askSupervisor(
     socket.on("error", () => undefined);
     socket.on("close", () => resolve(last));
   });
+
   if (reply === undefined || "progress" in reply) return undefined;
   if ("answer" in reply) return reply.answer;
   const { exitCode, code, message, hint } = reply.failure;
@@ -242,6 +251,7 @@ export async function requireAnswer(
   requester?: Requester,
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
+
   // Check that the supervisor (the process that runs the nodes) has failpoints enabled. A
   // supervisor of an older release would ignore `at`, and kill the node at once.
   const lacksFailpoints = request.at !== undefined && file?.failpoints !== true;
@@ -253,6 +263,7 @@ export async function requireAnswer(
       "stop the cluster, and start it that way or with `npm start`; the data stays",
     );
   }
+
   // A supervisor (the process that runs the nodes) of an older release lacks `isolate` and `heal`.
   // It would also ignore `log`, and so act on the leader of the wrong log.
   const isNew = request.log !== undefined || request.verb === "isolate" || request.verb === "heal";
@@ -264,8 +275,10 @@ export async function requireAnswer(
       "run `balsa cluster down`, and then `balsa cluster up --faults`",
     );
   }
+
   const answer = file && (await askSupervisor(file, request, requester));
   if (answer !== undefined) return answer;
+
   await requireNoOtherTool(procfile);
   const above = projectAbove();
   throw new Failure(

@@ -24,17 +24,20 @@ export async function requireEnoughNodes(nodes: readonly ManagedNode[]): Promise
   const failed = members.filter((node) => node.failed);
   const [first] = failed;
   if (first === undefined) return;
+
   const mayRun = (voter: string): boolean => !failed.some(({ spec }) => spec.nodeId === voter);
   for (const { dataDirectory } of members.map(({ spec }) => spec)) {
     // The node itself reports a directory that cannot be read.
     const identity = await storedIdentity(nodeFileSystem, dataDirectory).catch(() => undefined);
     if (identity?.cluster === undefined) continue;
     if (failed.length < members.length / 2) return;
+
     // The Procfile may name former members, as after a rescue, and voters may run elsewhere.
     const state = await stateIn(dataDirectory, new Journals(nodeFileSystem)).catch(() => undefined);
     const founders = { voters: identity.cluster.voters.map(({ nodeId }) => nodeId) };
     if (hasMajority(state?.configuration?.membership ?? founders, mayRun)) return;
   }
+
   const reasons = downLines(failed.map((node) => node.report()));
   throw new Failure(first.exitCode ?? EXIT.error, "IO", reasons.join("\n"));
 }

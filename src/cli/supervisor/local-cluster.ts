@@ -91,6 +91,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
   const hint = "run this where the Procfile is, or name it with --procfile";
   const text =
     isDefault && !existsSync(path) ? undefined : readTextFileSync(path, { shown: procfile, hint });
+
   // This is loaded late, because many commands import this module only for its flag.
   const { readNodeStart, startsNode } = await import("./shell-line.ts");
   const isForeign = text !== undefined && !commandsIn(text).some(startsNode);
@@ -101,6 +102,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
     text === undefined || isForeign
       ? BUILT_IN
       : parseProcfile(text, procfile).filter(({ command }) => startsNode(command));
+
   const processes: NodeProcess[] = [];
   for (const line of lines) {
     const node = await readNodeStart(line.command, directory)
@@ -109,6 +111,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
         const { message, hint: next } = reportOf(thrown);
         throw misread(`${line.place}: ${message}`, next);
       });
+
     const other = processes.find(({ dataDirectory }) => dataDirectory === node.dataDirectory);
     if (other !== undefined) {
       throw misread(
@@ -118,6 +121,7 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
     }
     processes.push(node);
   }
+
   return { directory, processes, isProcfileForeign: isForeign, isBuiltIn: lines === BUILT_IN };
 }
 
@@ -134,6 +138,7 @@ interface KnownAddresses {
 /** @throws the error of the first node if the files tell no address */
 export async function clientAddressesIn(text: string, directory: string): Promise<KnownAddresses> {
   const { literalNodeStart, startsNode } = await import("./shell-line.ts");
+
   const nodeOf = async (command: string) => {
     const { words, directory: folder, environment } = literalNodeStart(command, directory);
     const flags = flagsIn(words);
@@ -142,16 +147,19 @@ export async function clientAddressesIn(text: string, directory: string): Promis
     if (/^\/dev\/(stdin$|fd\/)/.test(path) || (await isPipe(path))) {
       throw misread(`only the node can read ${path}`);
     }
+
     const { listenClient, node } = (await loadConfig(flags, folder, environment)).config;
     const advertised = node.clientAddresses?.get(node.nodeId) ?? listenClient;
     // A node in a container is reached at the port that is forwarded to it.
     const isForwarded = isWildcardAddress(listenClient) && isLoopback(advertised);
     return { ...node, address: isForwarded ? advertised : localAddress(listenClient) };
   };
+
   const nodes = commandsIn(text).filter(startsNode).map(nodeOf);
   const results = await Promise.allSettled(nodes);
   const known = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   if (known.length === 0) await Promise.all(nodes);
+
   // Other lines may start programs that embed the other voters.
   const others = known
     .flatMap(({ clientAddresses }) => [...clientAddresses])
@@ -212,6 +220,7 @@ async function nodeProcess(
   const inherits = Object.keys(process.env).some((name) =>
     /^BALSA_(CONFIG|.*DATA_DIR)$/.test(name),
   );
+
   return {
     ...line,
     command,
@@ -273,6 +282,7 @@ export async function requireFreePorts(
       if (givenUp.includes(portOf(address))) continue;
       const code = await bindError(address);
       if (code === undefined) continue;
+
       const reason = code === "EADDRINUSE" ? "another process listens there" : code;
       const port = portOf(address);
       const tool = process.platform === "linux" ? `ss -ltnp sport = :${port}` : `lsof -i :${port}`;

@@ -72,6 +72,7 @@ export class LocalFailpoints {
       fire(moment).then(result.resolve, result.reject);
     });
     if (wait === undefined) return result.promise;
+
     const giveUp = (exitCode: number, code: Failure["code"], when: string): void => {
       this.#journal.disarm(counter);
       const message = `${placeText(rule)} was not reached ${when}: ${counter.seen}`;
@@ -79,6 +80,7 @@ export class LocalFailpoints {
         result.reject(new Failure(exitCode, code, message, "the failpoint is disarmed"));
       }
     };
+
     const done = new AbortController();
     const onAbort = (signal: AbortSignal, run: () => void): void => {
       if (signal.aborted) run();
@@ -89,6 +91,7 @@ export class LocalFailpoints {
     const cancel = systemScheduler.after(wait.timeoutMs, () =>
       giveUp(EXIT.timeout, "TIMEOUT", `within ${formatDuration(wait.timeoutMs)}`),
     );
+
     try {
       return await result.promise;
     } finally {

@@ -84,9 +84,11 @@ export class LocalNetwork {
       if (needsProxies) {
         for (const [nodeId, peer] of this.#peers) await this.#links.add({ nodeId, peer });
       }
+
       const { proxies } = this.#links;
       const isCut = ({ from, to }: PeerProxy) => this.isIsolated(from) || this.isIsolated(to);
       for (const proxy of proxies) this.#links.setCut(proxy.from, proxy.to, isCut(proxy));
+
       await this.#write(this.#isPermanent ? proxies : proxies.filter(isCut)).catch(
         (thrown: unknown) => {
           // A full disk must not keep a cluster without proxies from starting.

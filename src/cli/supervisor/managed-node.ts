@@ -119,6 +119,7 @@ export class ManagedNode {
     });
     this.#child = child;
     this.identified = this.#identify(child);
+
     this.#starts++;
     this.#expected = false;
     this.#reason = undefined;
@@ -126,8 +127,10 @@ export class ManagedNode {
     this.#endedAtMs = undefined;
     this.#firstError = "";
     this.exitCode = undefined;
+
     this.#enter("running");
     this.#recordTransition();
+
     child.stdin?.on("error", () => {});
     this.#read(child.stdout);
     this.#read(child.stderr, (line) => (this.#firstError ||= isNoticeOfNode(line) ? "" : line));
@@ -251,16 +254,19 @@ export class ManagedNode {
       this.#ending = "exited";
     });
     this.#endedAtMs ??= Date.now();
+
     // Somebody may delete the data directory now. The next start makes a new file.
     await this.#log.close();
     // A failpoint may have killed the process. In that case, `update` calls this node's `kill`
     // method, which records the failpoint as the reason for the exit.
     this.#tools.failpoints?.update();
+
     const { exitCode, signalCode } = child;
     this.exitCode = exitCode ?? undefined;
     this.#child = undefined;
     this.#identity = undefined;
     this.#role = "unknown";
+
     if (this.#state === "stopping") {
       this.#reason = "stopped";
       this.#ending = "stopped";
@@ -270,6 +276,7 @@ export class ManagedNode {
     // SIGKILL comes from outside, so whatever the node has printed is not the cause of its end.
     const error = signalCode === "SIGKILL" ? "" : this.#firstError.replace(/^balsa: /, "");
     this.#reason ??= error === "" ? how : `${how}: ${error}`;
+
     this.#enter("down");
     this.#recordTransition();
     this.#observer.ended(this);

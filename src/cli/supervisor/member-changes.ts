@@ -15,6 +15,7 @@ export async function whyMembersChange(
 ): Promise<string | undefined> {
   const { callNode } = await import("../../wire/grpc/calls.ts");
   const { adminService } = await import("../../wire/protos.ts");
+
   try {
     const leader = leaderOf(await connection.askStatus(endpoints, timeoutMs));
     if (leader === undefined) return "no node leads";

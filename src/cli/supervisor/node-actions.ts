@@ -146,6 +146,7 @@ export class NodeActions {
     if (failpoints === undefined || this.#supervisor.isStopping()) {
       throw refusal("the cluster takes no failpoints now");
     }
+
     const named = log === undefined || log === DEFAULT_LOG_NAME ? undefined : storedName(log);
     // Check that the log exists, but ignore any other error. The lookup fails if the cluster has no
     // majority, and a user may want to arm a failpoint just then, for the next election.
@@ -154,11 +155,13 @@ export class NodeActions {
         if (reportOf(thrown).code === "LOG_NOT_FOUND") throw thrown;
       });
     }
+
     const [chosen] = nodes.includes("any") ? [] : await this.select(nodes, named);
     const action = verb === "pause" ? "pause" : "kill";
     const rule: FailpointRule = { moment, node: chosen?.spec.nodeId, log, skip, action };
     const wait = timeoutMs === undefined ? undefined : { timeoutMs, signal };
     const done = failpoints.arm(rule, (reached) => this.#fire(action, reached), wait);
+
     this.#narrator.say(armedText(rule));
     if (wait === undefined) return armedText(rule);
     progress(`${armedText(rule)}; Ctrl-C disarms it`);
@@ -193,6 +196,7 @@ export class NodeActions {
       );
     }
     if (this.#nodes.length === 1) throw refusal("a single node has no links to cut");
+
     const chosen = await this.select(selectors);
     const fixed = serving.find(({ nodeId }) => network.hasSwitched(nodeId) === undefined);
     if (fixed !== undefined) {
@@ -202,6 +206,7 @@ export class NodeActions {
           "`balsa cluster down`, and then `balsa cluster up --proxies`",
       );
     }
+
     const changed = chosen.filter(({ isIsolated }) => !isIsolated);
     const nodeIds = changed.map(({ spec }) => spec.nodeId);
     try {
@@ -211,6 +216,7 @@ export class NodeActions {
       await network.heal(nodeIds);
       throw thrown;
     }
+
     return chosen.map((node) => {
       const { name } = node;
       if (!changed.includes(node)) return `${name} is isolated already`;
@@ -291,6 +297,7 @@ export class NodeActions {
         "the cluster's output says what it waits for",
       );
     }
+
     this.#isRolling = true;
     try {
       return await this.#roll(selectors, renewed, requester);
@@ -309,6 +316,7 @@ export class NodeActions {
     const others = [...chosen].filter((node) => node !== leader);
     const inOrder = [...others.filter((node) => !isRunning(node)), ...others.filter(isRunning)];
     if (leader !== undefined && chosen.has(leader)) inOrder.push(leader);
+
     const lines: string[] = [];
     const { progress, signal } = requester;
     progress(`restarting ${inOrder.map(({ name }) => name).join(", then ")}`);
@@ -316,6 +324,7 @@ export class NodeActions {
       for (const old of inOrder) {
         if (isRunning(old)) await this.#untilItMayStop(old, requester);
         signal.throwIfAborted();
+
         const step = `[${lines.length + 1}/${inOrder.length}] ${old.name}`;
         progress(`${step} ${old.isUp ? "stops and starts again" : "starts"}`);
         const node = await renewed(old);
@@ -330,6 +339,7 @@ export class NodeActions {
       this.#narrator.say(`the rolling restart was ${failure.message}`);
       throw failure;
     }
+
     return lines;
   }
 
@@ -342,6 +352,7 @@ export class NodeActions {
     const catchUp = new CatchUp();
     const hasCaughtUp = (log: Pick<LogOnNodes, "id" | "nodes">): boolean =>
       catchUp.whyBehind(spec.nodeId, log) === undefined;
+
     let where = "";
     while (isRunning(awaited) && Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();
@@ -351,6 +362,7 @@ export class NodeActions {
           "run `balsa cluster heal` first",
         );
       }
+
       remind(`waiting for ${name} to catch up${where}`);
       const nodes = await this.#askStatus();
       if (hasCaughtUp({ id: DEFAULT_LOG.id, nodes })) {
@@ -361,6 +373,7 @@ export class NodeActions {
       }
       await sleep(POLL_MS);
     }
+
     throw refusal(`${name} has not caught up${where}; the other nodes were not restarted`);
   }
 
@@ -369,12 +382,14 @@ export class NodeActions {
     const { connection } = this.#supervisor;
     const remind = reminderFor(requester);
     const deadline = Date.now() + CATCH_UP_TIMEOUT_MS;
+
     let why: string | undefined;
     while (Date.now() < deadline && !this.#supervisor.isStopping()) {
       requester.signal.throwIfAborted();
       for (const other of this.#nodes) {
         if (other !== next) await this.#untilCaughtUp(other, requester);
       }
+
       const now = await whyMembersChange(connection, this.#supervisor.endpoints(), POLL_TIMEOUT_MS);
       if (now === undefined) return;
       if (why === undefined) this.#narrator.sayOf(next.name, `is restarted later: ${now}`);
@@ -382,6 +397,7 @@ export class NodeActions {
       remind(`${next.name} is restarted later: ${now}`);
       await sleep(CHANGE_POLL_MS);
     }
+
     throw refusal(
       `${next.name} and the nodes after it were not restarted: ${why ?? "the cluster stops"}`,
       "`balsa members list` shows how far a change is",
@@ -476,6 +492,7 @@ export class NodeActions {
       await checkWait?.();
       await sleep(POLL_MS);
     }
+
     const isolated = this.#isolated().map(({ name }) => name);
     throw new Failure(
       EXIT.noQuorum,

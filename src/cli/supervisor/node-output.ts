@@ -63,6 +63,7 @@ export class NodeLog {
     // A node refuses a foreign directory and promises that nothing there was changed, so no file is
     // made.
     if (this.#file === undefined && (await isForeign(this.#directory))) return;
+
     let file = this.#file ?? (await this.#open());
     if (this.#bytes > 0 && this.#bytes + bytes > this.#maxBytes) {
       this.#file = undefined;
@@ -70,6 +71,7 @@ export class NodeLog {
       await this.#roll();
       file = await this.#open();
     }
+
     try {
       await file.appendFile(text);
       this.#bytes += bytes;

@@ -16,16 +16,19 @@ export async function requireNoOtherTool(
 ): Promise<void> {
   const cluster = await readLocalCluster(procfile).catch(() => undefined);
   if (cluster === undefined) return;
+
   // If an earlier `balsa cluster up` was killed, its nodes may still be running. They do not count
   // as run by another tool.
   const former = readClusterFile(clusterFilePath(cluster.directory))?.nodes ?? [];
   if ((await liveProcesses(former.flatMap(({ process }) => process ?? []))).length > 0) return;
+
   const running: string[] = [];
   for (const { name, dataDirectory } of cluster.processes) {
     const pid = await runningHolderOf(dataDirectory);
     if (pid !== undefined) running.push(`${name} is process ${pid}`);
   }
   if (running.length === 0) return;
+
   throw new Failure(
     exitCode,
     exitCode === EXIT.io ? "IO" : "UNAVAILABLE",

@@ -89,6 +89,7 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
   for (const directory of present) {
     if (await hasCopiedLock(directory)) rmSync(join(directory, LOCK_FILE));
   }
+
   const locks = [];
   try {
     for (const directory of present) locks.push(await nodeFileSystem.lock(directory));
@@ -96,6 +97,7 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
   } finally {
     for (const lock of locks) await lock.release();
   }
+
   for (const directory of present) {
     try {
       rmdirSync(directory);

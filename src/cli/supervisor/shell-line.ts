@@ -69,6 +69,7 @@ export async function readNodeStart(command: string, directory: string): Promise
   const source = ({ pos, end }: SyntaxNode) => command.slice(pos, end);
   const { before, conditional, node, isLast } = splitAtNode(command);
   await checkSyntax(command, partsOf(parse(command)));
+
   const at = programIn(node);
   const wrappers = wordsOf(node).slice(0, at);
   const words = wordsOf(node).slice(at + 2);
@@ -76,6 +77,7 @@ export async function readNodeStart(command: string, directory: string): Promise
   if (open !== undefined) {
     throw new InvalidValue(`\`${source(open)}\` has no value until the line runs`);
   }
+
   const steps = before.filter((part) => changesShell(part) && !conditional.has(part));
   const ofShell = node.prefix.filter((part) => part.type === "Assignment" && isRepeatable(part));
   const ofEnv = wrappers.filter((word) => ASSIGNMENT.test(word.text) && isRepeatable(word));
@@ -83,11 +85,13 @@ export async function readNodeStart(command: string, directory: string): Promise
   const unknown = [...before, ...node.prefix, ...wrappers].find(
     (part) => !known.has(part) && !isHarmless(part),
   );
+
   const start = await dryRun(directory, {
     steps: steps.map(source),
     variables: [...ofShell.map(source), "/usr/bin/env", ...ofEnv.map(source)],
     words: words.map(source),
   });
+
   // The shell must not end before the node: the next start would find the directory in use.
   const { pos = 0, value = "" } = node.name ?? {};
   const needsExec = isLast && !["exec", "command", "eval"].includes(value);
@@ -111,12 +115,14 @@ export function literalNodeStart(command: string, directory: string): NodeInput 
   const folders = steps.flatMap((step) =>
     step.type === "Command" && step.name?.value === "cd" ? wordsOf(step).slice(-1) : [],
   );
+
   const setters = [...steps, ...node.prefix, ...wordsOf(node).slice(0, at)];
   for (const { type, pos, end } of setters.flatMap((part) => partsOf(part))) {
     if (type !== "Word" && type !== "Assignment") continue;
     const [, name, , value] = /^(BALSA_\w+)=(["']?)(.*)\2$/.exec(command.slice(pos, end)) ?? [];
     if (name !== undefined) environment[name] = value ?? "";
   }
+
   return {
     directory: resolve(directory, ...folders.map(({ value }) => value)),
     environment,
@@ -140,6 +146,7 @@ function splitAtNode(command: string): SplitLine {
   const [error] = script.errors ?? [];
   if (error !== undefined) throw new InvalidValue(`the shell cannot read it: ${error.message}`);
   if (partsOf(script).filter(isNode).length > 1) throw new InvalidValue("it starts two nodes");
+
   const conditional = new Set<SyntaxNode>();
   const chain = script.commands.flatMap((statement): readonly SyntaxNode[] => {
     const { command: list, background } = statement;
@@ -149,6 +156,7 @@ function splitAtNode(command: string): SplitLine {
     if (or >= 0) for (const part of list.commands.slice(or + 1)) conditional.add(part);
     return list.commands;
   });
+
   for (const [at, part] of chain.entries()) {
     const node = part.type === "Pipeline" ? part.commands[0] : part;
     if (node?.type === "Command" && isNode(node) && !conditional.has(part)) {
@@ -224,6 +232,7 @@ async function dryRun(
   // The report begins with an empty field, which absorbs whatever `cd` prints.
   const report = `printf '%s\\0' '' "$(pwd -P)" ${values} "$@"`;
   const last = [...variables, "/bin/sh -c", shellWord(report), "sh", ...words].join(" ");
+
   const run = (option: string) =>
     promisify(execFile)("/bin/sh", [option, "-c", [...steps, last].join(" && ")], { cwd, env });
   let doubt: string | undefined;
@@ -236,6 +245,7 @@ async function dryRun(
     .catch((error: unknown) => {
       throw new InvalidValue(shellErrorIn(error));
     });
+
   const [, directory = cwd, ...rest] = stdout.split("\0").slice(0, -1);
   const environment = Object.fromEntries(
     names.flatMap((name, at) => (rest[at] ? [[name, rest[at]]] : [])),

@@ -79,9 +79,11 @@ export class Supervisor {
     this.#connection = connection;
     this.#readAgain = readAgain;
     this.#file = clusterFilePath(cluster.directory);
+
     this.#narrator = new StatePrinter(cluster.processes.map(({ name }) => name));
     this.#fileWatch = new WriteErrorReporter(this.#file, (text) => this.#narrator.say(text));
     this.#nodes = cluster.processes.map((spec) => this.#manage(spec));
+
     this.#actions = new NodeActions(this.#nodes, this.#narrator, {
       connection,
       ...tools,
@@ -205,11 +207,13 @@ export class Supervisor {
     if (verb === "ping") return this.#answer([]);
     if (verb === "status") return this.#answer(this.#tools.failpoints?.armedTexts ?? []);
     if (verb === "page") return { ...this.#answer([]), page: this.#page?.addresses() };
+
     if (verb === "down") {
       const gone = this.#nodes.filter(({ isUp }) => isUp).map(({ name }) => name);
       if (!this.#stopping) this.stop(EXIT.ok);
       return this.#answer([`stopping ${gone.join(", ")}`]);
     }
+
     if (verb === "awaitLeader") {
       const checkWait = () => requireEnoughNodes(this.#nodes);
       const { name, node, term } = await this.#actions.leader(undefined, checkWait);
@@ -217,10 +221,12 @@ export class Supervisor {
       if (node !== undefined) await this.#actions.untilItServes(node);
       return this.#answer([`${name} leads term ${term}`]);
     }
+
     if (request.at !== undefined) {
       return this.#answer([await this.#actions.atMoment(request, request.at, requester)]);
     }
     if (log === undefined) return this.#act(request, requester);
+
     const { partitions = 1 } = await this.#actions.resolve(log);
     const which = partitions > 1 ? `${exactName(log)}, one of ${partitions} partitions` : log;
     const leader = (await this.#actions.select(["leader"], log)).map(({ name }) => name);
@@ -237,11 +243,13 @@ export class Supervisor {
       await this.#publish();
       return this.#answer(done);
     }
+
     const specs = verb === "restart" ? await this.#readProcfile(request) : [];
     const renewed = (node: ManagedNode) => this.#renewed(node, specs);
     if (verb === "restart" && request.rolling === true) {
       return this.#answer(await this.#actions.restartRolling(request.nodes, renewed, requester));
     }
+
     const lines: string[] = [];
     // `restart` without names restarts all nodes that are down.
     const chosen =
@@ -249,6 +257,7 @@ export class Supervisor {
         ? this.#nodes.filter(({ isUp }) => !isUp)
         : await this.#actions.select(request.nodes);
     if (chosen.length === 0) lines.push("no node is down");
+
     for (const node of chosen) {
       // The command was interrupted, and nobody reads this answer.
       if (verb === "restart" && requester.signal.aborted) break;
@@ -258,6 +267,7 @@ export class Supervisor {
       if (verb === "restart") lines.push(await this.#actions.restart(await renewed(node)));
       await this.#publish();
     }
+
     return this.#answer(lines);
   }
 
@@ -282,6 +292,7 @@ export class Supervisor {
     }
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
+
     // The user may click "reconnect" (`heal`) on a node that was not isolated itself. If such a
     // node has cut links, the cause must be that other nodes are isolated. So all nodes are
     // reconnected.
@@ -357,6 +368,7 @@ export class Supervisor {
   async #writeFile(): Promise<void> {
     if (this.#stopping || this.#control === undefined) return;
     await Promise.all(this.#nodes.map(({ identified }) => identified));
+
     try {
       await writeClusterFile(this.#file, {
         version: 1,

@@ -37,6 +37,7 @@ export async function withWorkers<Q, A>(
       worker.end();
     }
   };
+
   const seconds = await Promise.all(Array.from({ length: workers }, withOne));
   const { user, system } = process.cpuUsage(before);
   return seconds.reduce((sum, one) => sum + one, (user + system) / 1e6);
@@ -84,6 +85,7 @@ class WorkerProcess<Q, A> {
     signal.throwIfAborted();
     const messages = on(this.#process, "message", { signal }) as AsyncIterable<[Answered<A>]>;
     this.#process.send(question as object);
+
     try {
       for await (const [message] of messages) {
         // In watch mode, Node sends messages of its own.

@@ -91,6 +91,7 @@ export const listGroups: Handler<typeof LIST_GROUPS> = async (context, request, 
   if (context.coordination.running === undefined && log.healthy) {
     return { error: "NONE", groups: [] };
   }
+
   const [hasState, hasType] = [filterOf(request.states), filterOf(request.types)];
   try {
     const groups = [...(await knownGroups(context, call))]
@@ -168,6 +169,7 @@ export const deleteGroups: Handler<typeof DELETE_GROUPS> = async (context, reque
     if (coordinator.groups.has(group)) {
       throw new KafkaError("NON_EMPTY_GROUP", "the group has members");
     }
+
     const failure = await coordinator.positions.forget(group).catch((why) => LogError.from(why));
     call.session.administered("ForgetName", failure?.code ?? "OK");
     // Another caller has just deleted the group.
@@ -186,6 +188,7 @@ async function answerEach<Fields extends object>(
 ): Promise<({ group: string; error: KafkaCode } & Partial<Fields>)[]> {
   const known = await knownGroups(context, call).catch((thrown) => groupCodeOf(thrown, context));
   const none: Partial<Fields> = {};
+
   const answers = [...new Set(names)].map(async (group) => {
     try {
       if (typeof known === "string") return { ...none, group, error: known };

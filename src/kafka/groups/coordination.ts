@@ -194,13 +194,16 @@ export class RunningCoordinator implements KafkaMemberships {
       this.#waiting.delete(answer.ticket);
     }
     if (this.#hasEnded) return;
+
     // The changed groups are stored in the background. A failure can be ignored here, because any
     // response that depends on a change first calls `store` again and waits for it.
     for (const group of this.#core.takeChanged()) {
       this.store(group).catch(this.#ports.node.defaultLog.unexpected);
     }
+
     const atMs = this.#core.wakeMs;
     if (atMs >= (this.#timer?.atMs ?? Infinity)) return;
+
     this.#timer?.cancel();
     const cancel = scheduler.after(Math.max(1, Math.ceil(atMs - nowMs)), () => {
       this.#timer = undefined;

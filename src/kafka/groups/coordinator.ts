@@ -109,9 +109,11 @@ export class Coordinator {
     const notBeforeMs = this.#startedMs + (this.#hasPredecessor ? TAKEOVER_MS : 0);
     const group =
       this.#groups.get(name) ?? new Group((answer) => this.#answers.push(answer), notBeforeMs);
+
     // During the change, the totals are those of the other groups.
     this.#members -= group.members.size;
     this.#bytes -= group.bytes;
+
     change(group);
     group.advance(nowMs);
     if (group.hasChanged) {
@@ -119,8 +121,10 @@ export class Coordinator {
       group.revision = `${this.#name}-${++this.#revisions}`;
       this.#changed.add(name);
     }
+
     this.#members += group.members.size;
     this.#bytes += group.bytes;
+
     if (group.members.size === 0) return void this.#groups.delete(name);
     this.#groups.set(name, group);
     this.#wakeMs = Math.min(this.#wakeMs, group.wakeMs(nowMs));

@@ -113,16 +113,19 @@ export class Group implements GroupView {
   ): void {
     const former = this.members.get(formerId) as Member;
     this.#release(nowMs, former, { verdict: "FENCED_INSTANCE_ID" });
+
     const member = { ...former, id, profile, bytes: bytesOf(profile), delayedAnswers: 0 };
     const members = [...this.members.values()].map((one) => (one === former ? member : one));
     this.members.clear();
     for (const one of members) this.members.set(one.id, one);
     this.hasChanged = true;
+
     const [leader = member] = members;
     const isSame =
       hasSameSubscription(former.profile, profile) &&
       commonProtocol(leader.profile, members) === this.protocol;
     if (this.phase !== "Stable" || !isSame) return this.join(nowMs, ticket, id, profile);
+
     this.#wait(nowMs, member, ticket);
     const joined = { ...this.#joined(member, leader), formerId };
     this.#release(nowMs, member, { verdict: "NONE", joined });

@@ -61,6 +61,7 @@ async function coordinatorFor(
   const refusal = (error: KafkaCode, message: string) => {
     return { error, message, id: NO_BROKER, host: "", port: -1 };
   };
+
   // Clients retry for ever after most other codes.
   if (keyType !== GROUP_KEY) {
     return refusal("TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "Balsa has no transactions");
@@ -68,6 +69,7 @@ async function coordinatorFor(
   if (call.rights.length === 0) {
     return refusal("GROUP_AUTHORIZATION_FAILED", call.fault ?? "the caller has no rights");
   }
+
   const brokers = await context.brokers.list();
   const leaderId = context.node.defaultLog.status().raft?.leaderId;
   if (leaderId === undefined) return refusal("COORDINATOR_NOT_AVAILABLE", DURING_ELECTION);
@@ -83,25 +85,30 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
   const { group, memberId, protocolType } = request;
   const none = { generation: -1, protocol: "", leader: "", memberId, members: [] };
   const usual = { error: "NONE", protocolType, skipsAssignment: false } as const;
+
   try {
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, group, call);
     if (knownClusterVersion(context.node) < SINCE_VERSION.kafka) {
       throw new KafkaError("UNSUPPORTED_VERSION", "groups need `balsa upgrade`, which is final");
     }
+
     const known = checkedMember(coordinator, request, topics, call);
     const profile = profileOf(request, known, topics, call);
     // Any member may become the leader, and then assigns the topics of all.
     const others = known === undefined ? subscribedTopics(coordinator.groups.get(group)) : [];
     if (!mayUse(call, "read", [...profile.topics.keys(), ...others])) throw deniedGroup();
+
     const join = { type: "join", group, memberId, profile } as const;
     const { verdict, joined } = await coordinator.ask(join, call.session.signal);
     requireAccepted(verdict);
     const answer = { ...usual, ...none, ...joined };
+
     // A member with a `group.instance.id` gets a new member id when it restarts. The new id is
     // stored before it is sent. Otherwise the next coordinator would know only the old id, and
     // would reject the member.
     if (profile.instanceId !== null) await coordinator.storeBeforeAnswer(group, answer.memberId);
+
     if (joined?.formerId === undefined || joined.leader !== joined.memberId) return answer;
     // The member that leads the group has restarted without a rebalance, so it must not compute new
     // assignments. Old JoinGroup versions have no field for that, so the answer to an old client
@@ -123,6 +130,7 @@ function profileOf(
   // A member may keep its position in a deleted log, so that log is not forgotten.
   const logOf = (name: string) => topics.get(name) ?? known?.profile.topics.get(name);
   const own = new Map(topicsOf(request).map((name) => [name, logOf(name)]));
+
   return {
     instanceId: request.instanceId || null,
     clientId,
@@ -161,12 +169,14 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
     if (isCurrent && (differs("protocolType") || differs("protocol"))) {
       requireAccepted("INCONSISTENT_GROUP_PROTOCOL");
     }
+
     const assignments = request.assignments.map(({ memberId, assignment }) => {
       return { memberId, assignment: new Uint8Array(assignment) };
     });
     const sync = { type: "sync", ...request, assignments, logs } as const;
     const { verdict, assignment = NO_BYTES } = await coordinator.ask(sync, call.session.signal);
     requireAccepted(verdict);
+
     // The assignments are stored before the member learns them. Otherwise, after a failover, the
     // next coordinator could accept offset commits from a partition's former owner.
     await coordinator.storeBeforeAnswer(request.group, request.memberId);
@@ -185,16 +195,19 @@ export const leaveGroup: Handler<typeof LEAVE_GROUP> = async (context, request, 
   const { group } = request;
   const hasList = call.version >= MANY_MEMBERS_VERSION;
   const named = hasList ? request.members : [{ memberId: request.memberId, instanceId: null }];
+
   try {
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, group, call);
     const view = coordinator.groups.get(group);
+
     // An admin tool may identify a static member by its instance id alone.
     const idOf = ({ instanceId, memberId }: (typeof named)[number]): string =>
       memberId || (staticMember(view, instanceId)?.id ?? "");
     for (const memberId of new Set(named.map(idOf))) {
       checkedMember(coordinator, { group, memberId }, topics, call);
     }
+
     const members = named.map((one) => ({
       ...one,
       error: coordinator.decide({ type: "leave", group, ...one, memberId: idOf(one) }),

@@ -90,6 +90,7 @@ async function commit(
   const isMember = checkedMember(coordinator, request, topics, call) !== undefined;
   const confirm = (): void => requireAccepted(coordinator.decide({ type: "commit", ...request }));
   confirm();
+
   const offsets = new Map<LogId, number | undefined>();
   const metadata = new Map<LogId, string>();
   const checked = mapPartitions(request.topics, (partition, topic): Checked => {
@@ -99,15 +100,18 @@ async function commit(
     if (log.id === undefined) return log;
     if (offset > MAX_RECEIVED_NUMBER) return { index, error: "OFFSET_OUT_OF_RANGE" };
     if (text.length > MAX_COMMIT_METADATA) return { index, error: "OFFSET_METADATA_TOO_LARGE" };
+
     if (isMember || !refersToDeletedTopic(call, topics, topic)) rememberTopic(call, topics, topic);
     // The client is committing for a deleted topic that had the same name. Refuse the offset,
     // because it could skip records of the new topic. Offset 0 skips none, so it is accepted.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
+
     // Some clients reset a group by committing a negative offset.
     offsets.set(log.id, offset < 0 ? undefined : offset);
     metadata.set(log.id, text);
     return log;
   });
+
   const refusals = await coordinator.positions.commit(request.group, offsets, {
     confirm,
     metadata,
@@ -134,11 +138,13 @@ export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, reque
     const found = await coordinatorOf(context, group, call).positions.positions(group);
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, group, call);
+
     const view = coordinator.groups.get(group);
     if (view === undefined && found.length === 0) throw unknownGroup();
     if (protocolTypeOf(view) !== CONSUMER) {
       throw new KafkaError("NON_EMPTY_GROUP", "the group has members that are not consumers");
     }
+
     const subscribed = new Set(subscribedTopics(view));
     const offsets = new Map<LogId, undefined>();
     const checked = mapPartitions(request.topics, (index, topic): Checked => {
@@ -148,6 +154,7 @@ export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, reque
       offsets.set(log.id, undefined);
       return log;
     });
+
     const result = await coordinator.positions
       .commit(group, offsets)
       .catch((why) => LogError.from(why));
@@ -177,7 +184,9 @@ export const offsetFetch: Handler<typeof OFFSET_FETCH> = async (context, request
       const topics = mapPartitions(named, (index) => ({ index, ...NO_POSITION, ...failure }));
       return { group: asked.group, ...failure, topics };
     });
+
   if (call.version < MANY_GROUPS_VERSION) return { ...(await answer(request)), groups: [] };
+
   // If the request asks several times for all offsets of one group, that group is answered once.
   const distinct = new Map(request.groups.map((one) => [one.topics ?? one.group, one]));
   const waiting = [...distinct.values()];
@@ -198,6 +207,7 @@ async function fetchOffsets(
   const positions = new Map((await stored.positions(group)).map((one) => [one.source, one]));
   const topics = await knownTopics(context);
   if (asked === null) forgetDeletedTopics(call, topics);
+
   const fits = stored.roomFor(group);
   const wanted = asked ?? visiblePartitions(topics, positions, call);
   const answers = mapPartitions(wanted, (index, topic) => {
@@ -206,6 +216,7 @@ async function fetchOffsets(
     // Kafka, too, answers that a group has no position in a topic that does not exist.
     if (id === undefined) return error === "UNKNOWN_TOPIC_OR_PARTITION" ? none : { ...none, error };
     if (asked !== null) rememberTopic(call, topics, topic);
+
     const position = positions.get(id);
     // If the group has no offset for this partition, and there is no room to store one, fail this
     // OffsetFetch. Failing the later commits would not be enough: clients hide the errors of
@@ -215,6 +226,7 @@ async function fetchOffsets(
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };
   });
+
   return { group, error: "NONE", topics: answers };
 }
 

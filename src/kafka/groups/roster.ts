@@ -55,6 +55,7 @@ export function encodeRoster(group: string, view: GroupView): string {
     topics: [...profile.topics].map(([name, log = null]) => ({ name, log })),
     assignment: isStable ? assignment : NO_BYTES,
   }));
+
   const writer = new Writer();
   ROSTER.write(writer, { name: group, generation, isStable, protocol, members }, 0);
   return writer.bytes.toString("base64", 0, writer.at);

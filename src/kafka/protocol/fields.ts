@@ -333,6 +333,7 @@ export function byTopic<T extends number | { readonly index: number }>(
   return {
     read(reader, version) {
       const read = topics.read(reader, version);
+
       const seen = new Map<string, Set<number>>();
       for (const { name, partitions } of read) {
         const indexes = seen.get(name) ?? new Set<number>();
@@ -343,6 +344,7 @@ export function byTopic<T extends number | { readonly index: number }>(
           indexes.add(index);
         }
       }
+
       return read;
     },
     write: (writer, value, version) => topics.write(writer, value, version),

@@ -178,6 +178,7 @@ export function openBatch(records: Uint8Array): SealedBatch {
   if (bytes.length > MAGIC_AT && bytes[MAGIC_AT] !== MAGIC) {
     throw new KafkaError("UNSUPPORTED_VERSION", "the records have a format of Kafka before 0.11");
   }
+
   const size = bytes.length < HEADER_BYTES ? 0 : bytes.readInt32BE(8) + AFTER_LENGTH;
   if (size < HEADER_BYTES || size > bytes.length) {
     throw new KafkaError("CORRUPT_MESSAGE", "the batch is cut off");
@@ -185,6 +186,7 @@ export function openBatch(records: Uint8Array): SealedBatch {
   if (bytes.readUInt32BE(CRC_AT) !== crc32c(viewOf(bytes), ATTRIBUTES_AT, size - ATTRIBUTES_AT)) {
     throw new KafkaError("CORRUPT_MESSAGE", "the checksum of the batch is wrong");
   }
+
   const attributes = bytes.readInt16BE(ATTRIBUTES_AT);
   if ((attributes & TRANSACTION_BITS) !== 0) {
     throw new KafkaError("INVALID_RECORD", "the batch is part of a transaction");
@@ -193,6 +195,7 @@ export function openBatch(records: Uint8Array): SealedBatch {
   if (codec === undefined) {
     throw new KafkaError("UNSUPPORTED_COMPRESSION_TYPE", "the batch has an unknown codec");
   }
+
   const baseOffset = readInt64(bytes, 0);
   return {
     baseOffset,

@@ -21,6 +21,7 @@ export function* decodeLz4(bytes: Uint8Array, maxBytes: number): Decoding {
   const { flags, contentSize } = readHeader(input);
   const output = new BoundedOutput(maxBytes);
   output.reserve(contentSize ?? 0);
+
   for (let length = input.number(4); length !== 0; length = input.number(4)) {
     const block = input.take(length % STORED);
     if (flags & BLOCK_CHECKSUMS && input.number(4) !== xxhash32(block)) {
@@ -30,6 +31,7 @@ export function* decodeLz4(bytes: Uint8Array, maxBytes: number): Decoding {
     else decodeBlock(new Input(block), output, flags & INDEPENDENT_BLOCKS ? output.length : 0);
     yield;
   }
+
   if (flags & CONTENT_CHECKSUM && input.number(4) !== xxhash32(output.written())) {
     throw corrupt("the checksum of the content is wrong");
   }

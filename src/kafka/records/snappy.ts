@@ -16,6 +16,7 @@ export function* decodeSnappy(input: Uint8Array, maxBytes: number): Decoding {
     if (length > maxBytes) throw tooLarge(maxBytes);
     return decodeBlock(input, length);
   }
+
   const view = new DataView(input.buffer, input.byteOffset, input.length);
   const output = new BoundedOutput(maxBytes);
   let end = JAVA_HEADER_BYTES;
@@ -23,12 +24,14 @@ export function* decodeSnappy(input: Uint8Array, maxBytes: number): Decoding {
     const start = end + 4;
     end = start > input.length ? start : start + view.getUint32(end);
     if (end > input.length) throw undecodable("snappy", "it ends within a block");
+
     const block = input.subarray(start, end);
     const length = announcedLength(block);
     output.reserve(length);
     output.append(decodeBlock(block, length), 0, length);
     yield;
   }
+
   return output.written();
 }
 

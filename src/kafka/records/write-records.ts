@@ -58,6 +58,7 @@ class Pair {
     this.firstLength = absentFirst;
     this.secondLength = NULL;
     this.createTime = Number.NaN;
+
     while (reader.at < end) {
       const tag = reader.tag();
       if (tag === FIRST_FIELD) {
@@ -76,6 +77,7 @@ class Pair {
         reader.skip(tag);
       }
     }
+
     if (reader.at !== end) reader.fail("a field runs over its record's end");
     return headers;
   }
@@ -147,9 +149,11 @@ export class RecordsWriter {
     const headers = this.#record.read(this.#reader, end, NULL);
     const timeDelta = this.#time.usesCreateTime ? this.#takeTime() : 0;
     const offsetDelta = zigzagLength(this.#count++);
+
     let size = ATTRIBUTE_BYTES + varintSize(timeDelta) + varintSize(offsetDelta);
     size += this.#record.size + varintSize(2 * headers);
     if (headers > 0) this.#forHeaders(from, end, (header) => (size += header.size));
+
     const target = this.#target;
     const at = writeVarint(target, this.at, zigzagLength(size));
     target[at] = 0;
@@ -158,6 +162,7 @@ export class RecordsWriter {
       writeVarint(target, at + ATTRIBUTE_BYTES, timeDelta),
       offsetDelta,
     );
+
     this.#writePair(this.#record);
     this.at = writeVarint(target, this.at, zigzagLength(headers));
     if (headers > 0) this.#forHeaders(from, end, (header) => this.#writePair(header));

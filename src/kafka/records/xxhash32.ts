@@ -10,6 +10,7 @@ export function xxhash32(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, length);
   let at = 0;
   let hash = PRIME_5;
+
   if (length >= 16) {
     let a = (PRIME_1 + PRIME_2) | 0;
     let b = PRIME_2 | 0;
@@ -23,6 +24,7 @@ export function xxhash32(bytes: Uint8Array): number {
     }
     hash = rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18);
   }
+
   hash = (hash + length) | 0;
   for (; at + 4 <= length; at += 4) {
     hash = Math.imul(rotate(hash + Math.imul(view.getInt32(at, true), PRIME_3), 17), PRIME_4);
@@ -30,6 +32,7 @@ export function xxhash32(bytes: Uint8Array): number {
   for (; at < length; at++) {
     hash = Math.imul(rotate(hash + Math.imul(view.getUint8(at), PRIME_5), 11), PRIME_1);
   }
+
   hash = Math.imul(hash ^ (hash >>> 15), PRIME_2);
   hash = Math.imul(hash ^ (hash >>> 13), PRIME_3);
   return (hash ^ (hash >>> 16)) >>> 0;

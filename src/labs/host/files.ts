@@ -9,6 +9,7 @@ export function openDisk(directory: string): Disk {
   makeDirectory(directory);
   const pathOf = (name: string): string => join(directory, name);
   const size = (name: string): number => fs.statSync(pathOf(name)).size;
+
   return {
     list: () => fs.readdirSync(directory).sort(),
     size,

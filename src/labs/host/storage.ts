@@ -151,12 +151,14 @@ function readParts(log: Log, disk: Disk): Parts {
   if (pointer && snapshot === null) {
     throw new Error(`the log's snapshot names the file "${pointer.state}", which is missing`);
   }
+
   const entries: Entry[] = [];
   for (let offset = pointer?.offset ?? 0; offset < log.nextOffset(); offset++) {
     const value = log.read(offset)?.value;
     if (!value) throw new Error(`the log's read(${offset}) finds no record, below nextOffset()`);
     entries.push(JSON.parse(value) as Entry);
   }
+
   return {
     termAndVote: readJson(disk, "vote.json"),
     snapshot,

@@ -55,11 +55,14 @@ function keptLeftover(steps: Steps, crashAt: number, harms: readonly Harm[]): Bl
   const endAt = steps.findIndex((step, at) => at > crashAt && endsCall(step));
   const nextAt = steps.findIndex((step, at) => at > crashAt && isWriteOf(file, step));
   if (range === undefined || steps[endAt]?.kind !== "answer" || nextAt < endAt) return undefined;
+
   const size = sizeBefore(steps, crashAt + 1, file);
   if (size <= range[0] || sizeBefore(steps, nextAt, file) !== size) return undefined;
+
   // After a kill, the bytes may be whole records. The start then answers with a later end.
   const hasGrown = steps[endAt].text !== before.findLast(({ kind }) => kind === "answer")?.text;
   if (hasGrown && !harms.some((harm) => harm.crashAt === crashAt)) return undefined;
+
   return {
     step: steps[crashAt + 1],
     guilt:

@@ -120,6 +120,7 @@ export class LabDisk {
       throw new Misuse(`disk.write needs a Uint8Array, but got ${shown(bytes).slice(0, 40)}`);
     }
     checkNumber("write", "end (position + length)", position + bytes.length, MAX_FILE_BYTES);
+
     const label = `write("${name}", ${position}, ${bytes.length} bytes)`;
     if (this.directory.get(name) === undefined) {
       const operation = { number: ++this.changes, label: `the creation of "${name}"` };
@@ -129,6 +130,7 @@ export class LabDisk {
         added: { name, node: new SimInode() },
       });
     }
+
     const operation = { number: ++this.changes, label };
     // The student may use the buffer again.
     if (bytes.length > 0) {

@@ -30,6 +30,7 @@ export function explore(
     ofCalls = calls.map((call) => incarnation.take(call));
     moments = [...opening, ...ofCalls.flat()];
   });
+
   for (const [at, moment] of moments.entries()) {
     found ??= runner.attempt(() => {
       const random = seededRandom(seed * 7919 + at);
@@ -43,6 +44,7 @@ export function explore(
       for (const outcome of outcomes) recover(runner, moment, outcome, random, 1);
     });
   }
+
   for (const [at, call] of calls.entries()) {
     const later = calls.slice(at + 1).filter(({ type }) => type === "compact");
     if (call.type !== "compact" || later.length < 2) continue;
@@ -50,6 +52,7 @@ export function explore(
       found ??= runner.attempt(() => compactAgain(runner, moment, later));
     }
   }
+
   return found;
 }
 
@@ -82,6 +85,7 @@ function recover(
     crashes,
   );
   const moments = [...opening, ...calls.flatMap((call) => incarnation.take(call))];
+
   const again = (moment: CrashPoint, chosen: number): void =>
     recover(runner, moment, chosen, random, crashes + 1);
   if (crashes === 1) {
@@ -89,6 +93,7 @@ function recover(
     if (shown.outcomes.all.length > 1) again(shown, ALL_LOST);
     again(moments.at(-1) as CrashPoint, ALL_LOST);
   }
+
   const more =
     crashes === 1 ? SECOND_CRASHES : Number(crashes < MAX_CRASHES && random.next() < 0.15);
   // A moment at which all is synced has only one outcome, and little to find.

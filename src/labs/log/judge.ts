@@ -38,18 +38,21 @@ export function judge(
   const program = new StudentProgram(compiled, ADVICE);
   const runs = runsOf(scenariosOf(part), 1, selection);
   const recorder = new Recorder();
+
   let first: RunResult | undefined;
   for (const [passed, run] of runs.entries()) {
     const measurement = MEASUREMENTS[part][run.scenario ?? ""];
     const played = measurement ? measure(program, part, measurement) : crash(program, part, run);
     first ??= played;
     if (played.broken === undefined) continue;
+
     const broken = played.record(recorder);
     const sentence = broken && `${broken.rule}: ${broken.message}\n${RULES[broken.rule]}`;
     const recording = recorder.recording(sentence);
     const failures = [failureOf(run, broken, recording, recorder.story())];
     return { stage: stageOf(part, passed, runs.length, failures), records: [recording] };
   }
+
   first?.record(recorder);
   return { stage: stageOf(part, runs.length, runs.length, []), records: [recorder.recording()] };
 }
@@ -79,8 +82,10 @@ function measure(
     const runner = new Runner({ program, part, segmentBytes, recorder, isLarge: true });
     return runner.attempt(() => run(new LargeLog(runner, begins)))?.broken;
   };
+
   let lastCall = 0;
   const broken = play((call) => (lastCall = call));
+
   // Only the last call is recorded, because there are hundreds.
   const record = (recorder: Recorder): Violation | undefined =>
     play((call, { promised, disk, steps }) => {
@@ -103,6 +108,7 @@ function failureOf(
       "A run has failed, but does not repeat: does the code change a built-in object?";
     return { message, ...run };
   }
+
   const { rule, message } = broken;
   const { guilt } = recording.broken ?? {};
   return {

@@ -48,6 +48,7 @@ export function promisesOf(call: Call, old: LogModel): readonly [LogModel, LogMo
     const during = { ...old, records: [...old.records, ...call.records] };
     return [during, endingAt(during, during.records.length)];
   }
+
   const { offset } = call;
   if (call.type === "truncateFrom") {
     return [{ ...old, minEnd: offset }, endingAt(old, offset, "truncateFrom")];
@@ -56,6 +57,7 @@ export function promisesOf(call: Call, old: LogModel): readonly [LogModel, LogMo
     const compacted = { ...old, before: offset };
     return [compacted, compacted];
   }
+
   const snapshot = { offset, state: call.state };
   const saved = { ...old, snapshots: [snapshot] };
   const during = { ...old, snapshots: [...old.snapshots, snapshot] };
@@ -96,11 +98,13 @@ export function inspect(ask: Ask, promised: LogModel, hasSnapshots: boolean): Lo
       `firstOffset() is ${first}, above nextOffset(), which is ${end}.`,
     );
   }
+
   const now = endingAt({ ...promised, snapshots: [snapshot] }, end);
   const newest = new Map<string, number>();
   for (const [offset, record] of now.records.slice(0, now.before).entries()) {
     if (record !== undefined) newest.set(record.key, offset);
   }
+
   /** For each key, the offset of the last record that the log has shown, if that has a value. */
   const values = new Map<string, number | undefined>();
   for (let offset = 0; offset <= end + 1; offset++) {
@@ -115,6 +119,7 @@ export function inspect(ask: Ask, promised: LogModel, hasSnapshots: boolean): Lo
       checkMissing(record, offset, first, values.get(record.key), now);
     }
   }
+
   return now;
 }
 
@@ -199,11 +204,13 @@ function checkRecord(
   const { key, value } = (answer ?? {}) as Partial<LogRecord>;
   const isRight = record !== undefined && record.key === key && record.value === value;
   if (isRight && offset >= first) return record;
+
   const returns = `read(${offset}) returns ${answerText(answer)}`;
   if (isRight) throw new Violation("Interface", `${returns}, although firstOffset() is ${first}.`);
   if (typeof key !== "string" || (typeof value !== "string" && value !== null)) {
     throw new Violation("Interface", `${returns}, which is neither { key, value } nor undefined.`);
   }
+
   const truth = record ? `${recordText(record)} was appended there` : "there is no such record";
   const looksRight = record && recordText(record) === answerText(answer);
   const detail = looksRight ? differenceOf({ key, value }, record) : "";
@@ -230,6 +237,7 @@ function checkMissing(
 ): void {
   const isCovered = offset < (snapshot?.offset ?? 0);
   if (isCovered && offset < first) return;
+
   const gone = goneText(record, offset);
   if (offset >= before && isCovered) {
     throw new Violation("No Gap", `The record ${gone}, although firstOffset() is ${first}.`);
@@ -238,6 +246,7 @@ function checkMissing(
     const why = offset < first ? "no snapshot covers it" : "the log has promised it";
     throw new Violation("Durability", `The record ${gone}, although ${why}.`);
   }
+
   if (record.value !== null) {
     throw new Violation(
       "Newest Stays",

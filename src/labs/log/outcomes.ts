@@ -51,6 +51,7 @@ export function damageOf(directory: SimDirectory, outcome: Outcome): DiskDamage[
     .pendingEntries()
     .filter((operation) => outcome.entry(operation) === "lost")
     .map((operation) => ({ operation, text: `${operation.label} is lost`, isName: true }));
+
   const changes = pending.pendingChanges().flatMap((operation) => {
     const { position = 0, length = 0 } = operation;
     const fate =
@@ -60,6 +61,7 @@ export function damageOf(directory: SimDirectory, outcome: Outcome): DiskDamage[
     const text = fateText(operation, fate);
     return text === undefined ? [] : [{ operation, text, isName: false }];
   });
+
   return [...names, ...changes].sort((a, b) => a.operation.number - b.operation.number);
 }
 

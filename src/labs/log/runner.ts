@@ -41,6 +41,7 @@ export class Runner {
       this.options.recorder?.rewind(0);
       work();
     };
+
     const limitMs = CALL_CPU_MS * (this.options.isLarge ? 4 : 1);
     try {
       if (finishes(fromStart, () => this.#incarnation?.running?.beganMs, limitMs)) return undefined;
@@ -58,19 +59,23 @@ export class Runner {
     const { recorder } = this.options;
     let incarnation = this.boot(emptyDisk());
     let moments = incarnation.open();
+
     for (const step of steps) {
       if (step.type !== "crash") {
         moments = incarnation.take(step);
         continue;
       }
+
       const moment = moments[Math.max(0, moments.length - 1 - step.moment)] as CrashPoint;
       const boot = moment.crashed(step.outcome);
       const outcome = moment.outcomes.all[step.outcome] ?? "kill";
       recorder?.rewind(moment.recorded);
       recorder?.crashed(outcome, damageOf(moment.directory, outcome), boot.directory);
+
       incarnation = this.boot(boot);
       moments = incarnation.open();
     }
+
     return moments;
   }
 }

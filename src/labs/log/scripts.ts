@@ -102,16 +102,19 @@ export function randomScript(part: Part, seed: number): Call[] {
   const draw = (min: number, max: number): number => randomInteger(random, min, max);
   const isVaried = seed % 2 === 0;
   let [end, count] = [0, 0];
+
   const recordOf = (): LogRecord => {
     const value = valueOf(`v${count++}`, isVaried ? draw(3, 110) : VALUE_BYTES);
     return { key: KEYS[draw(0, KEYS.length - 1)] as string, value: draw(0, 4) > 0 ? value : null };
   };
+
   return Array.from({ length: includes(part, "truncation") ? 9 : 5 }, (_, at) => {
     const kind =
       at < 3 || !includes(part, "truncation") ? 0 : draw(0, part === "compaction" ? 7 : 4);
     if (kind >= 5) return compact(end - draw(0, 5));
     if (kind === 4) return snapshot(draw(end >> 2, end + 1), draw(4, 40));
     if (kind === 3) return cut((end = draw(end >> 2, end)));
+
     const records = Array.from({ length: draw(1, 5) }, recordOf);
     end += records.length;
     return append(records);
@@ -130,10 +133,12 @@ export function afterRecovery(
   crashes: number,
 ): Call[] {
   const draw = (min: number, max: number): number => randomInteger(random, min, max);
+
   const mark = "wxyzu"[crashes - 1] as string;
   const { key, value } = beforeCrash.records[end] ?? { key: "a", value: valueOf("") };
   const same = append([{ key, value: value && mark + value.slice(1) }]);
   if (crashes > 1 || draw(0, 2) > 0) return [same];
+
   // These reuse the names of files that the crash has left half done, with shorter contents.
   const keys = KEYS.slice(draw(0, 1));
   const batch = append(keys.map((one, at) => ({ key: one, value: valueOf(`${mark}${at}`, 60) })));

@@ -12,6 +12,7 @@ const TEARS = 12;
 export function shrink(runner: Runner, { broken, steps: found }: Counterexample): readonly Step[] {
   // An endless loop costs seconds of real time in each run.
   if (broken.rule === "Termination") return found;
+
   let lastLife = runner.lives + MAX_LIVES;
   let hasHung = false;
   const attempt = (work: () => void): Counterexample | undefined => {
@@ -19,19 +20,23 @@ export function shrink(runner: Runner, { broken, steps: found }: Counterexample)
     hasHung ||= result?.broken.rule === "Termination";
     return result;
   };
+
   const asItIs = (steps: readonly Step[]): readonly Step[] | undefined => {
     const result = attempt(() => runner.replay(steps));
     return result?.broken.rule === broken.rule ? result.steps : undefined;
   };
+
   const withOtherCrash = (steps: readonly Step[], at: number): readonly Step[] | undefined => {
     if (steps[at]?.type !== "crash") return undefined;
     let moments: readonly CrashPoint[] = [];
     attempt(() => (moments = runner.replay(steps.slice(0, at))));
     return firstOf(mildestFirst(moments), (crash) => asItIs(steps.with(at, crash)));
   };
+
   // Without a step, the same fault often needs a crash at another moment.
   const somehow = (steps: readonly Step[]): readonly Step[] | undefined =>
     asItIs(steps) ?? firstOf([...steps.keys()], (at) => withOtherCrash(steps, at));
+
   // A lower offset may be illegal, and then the run moves it back.
   const seen = new Set<string>();
   const ifNew = (failing: typeof asItIs) => (steps: readonly Step[]) => {
@@ -41,12 +46,14 @@ export function shrink(runner: Runner, { broken, steps: found }: Counterexample)
     seen.add(text);
     return result;
   };
+
   let best = shrinkSteps(found, ifNew(asItIs), smaller);
   for (let at = best.length - 1; at > 0; at--) {
     const fewer = joined(best, at);
     best = (fewer && asItIs(fewer)) ?? best;
   }
   best = shrinkSteps(best, ifNew(somehow), smaller);
+
   lastLife = runner.lives + MAX_LIVES;
   for (let at = 0; at < best.length; at++) best = withOtherCrash(best, at) ?? best;
   return best;

@@ -29,8 +29,10 @@ export function storyOf(steps: readonly DiskStep[], blame: Blame | undefined): s
     if (last === undefined || step.kind === "call" || isCrash(step)) scenes.push([step]);
     else last.push(step);
   }
+
   const lines = scenes.flatMap(([head, ...body], at) => {
     if (isCrash(head)) return crashLines(head);
+
     const next = scenes[at + 1]?.[0];
     const isRoutine = at === 0 || head.text.startsWith("append(");
     // Only a call after which all answers were right has this answer.
@@ -38,9 +40,11 @@ export function storyOf(steps: readonly DiskStep[], blame: Blame | undefined): s
     if (isRoutine && hasPassed && !body.some((step) => step === blame?.step)) {
       return foldedLines(head, body);
     }
+
     const shown = next === undefined ? body : body.filter((step) => !isLook(step));
     return [textOf(head, blame), ...bodyLines(shown, blame).map((line) => `  ${line}`)];
   });
+
   const more = lines.length - STORY_LINES;
   return more <= 1 ? lines : [`(the web UI has ${more} earlier lines)`, ...lines.slice(more)];
 }

@@ -23,6 +23,7 @@ export class Arrivals {
     const newest = this.#newest.get(`${from}>${to}`) ?? 0;
     this.#firstMs.set(packet, firstMs ?? nowMs);
     this.#newest.set(`${from}>${to}`, Math.max(newest, number));
+
     const sent = `it was sent at ${secondsOf(sentMs)}`;
     const marks = firstMs === undefined ? {} : { repeated: `it came at ${secondsOf(firstMs)} too` };
     if ((JSON.parse(json) as Message).term < term) {
@@ -31,12 +32,14 @@ export class Arrivals {
     if (number < newest) {
       return { ...marks, late: `${sent}, and a newer message from ${from} has overtaken it` };
     }
+
     const asked = request && (JSON.parse(request.json) as Message);
     const upTo = asked?.type === "InstallSnapshot" ? asked.snapshot?.lastIncludedIndex : Infinity;
     if (upTo < snapshotIndex) {
       const newer = `${to} has one up to entry ${snapshotIndex} by now`;
       return { ...marks, late: `it answers the snapshot up to entry ${upTo}, and ${newer}` };
     }
+
     if (nowMs - sentMs > MAX_DELAY_MS) return { ...marks, late: sent };
     if (request === undefined || nowMs - request.sentMs <= 2 * MAX_DELAY_MS) return marks;
     return { ...marks, late: `it answers a request that was sent at ${secondsOf(request.sentMs)}` };

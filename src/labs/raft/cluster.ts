@@ -69,6 +69,7 @@ export class Cluster {
   constructor(program: Program, { part, seed, size, snapshotEvery }: Plan, isRecorded: boolean) {
     const random = seededRandom(~seed);
     const nextSeed = (): number => randomInteger(random, 0, 2 ** 31);
+
     this.#program = program;
     this.#snapshotEvery = snapshotEvery ?? Infinity;
     this.hasLog = includes(part, "replication");
@@ -191,13 +192,16 @@ export class Cluster {
     } catch (thrown) {
       throw this.#found ?? this.#violationOf(thrown, this.call);
     }
+
     if (machine.isUp) {
       this.recorder?.changed(id, before, machine.state);
       this.recorder?.applied(id, this.stateMachines.lastApplied(id));
       this.safety.changed(id, machine.state);
     }
+
     if (this.#found !== undefined) throw this.#found;
     this.stateMachines.compare(id, machine.state);
+
     this.call = undefined;
     this.recorder?.returned();
     this.#snapshotIfDue(machine);
@@ -282,8 +286,10 @@ export class Cluster {
       throw new Misuse(`A message needs a type and a term, but host.send got ${shown(message)}`);
     }
     checkJson("send", message);
+
     const packet = this.network.send(id, to, message);
     this.recorder?.sent(packet);
+
     if (message.type === "AppendEntriesResult" && message.success) {
       this.safety.followed(id, message.term);
       this.recorder?.followed(id);
@@ -292,6 +298,7 @@ export class Cluster {
       this.recorder?.voted(id, message.term, to, message.voteGranted);
       if (message.voteGranted) this.#note(() => this.safety.voted(id, message.term, to));
     }
+
     if (message.type !== machine.crashAfter) return;
     this.crash(machine, ` in the middle of a call, just after it has sent ${message.type}`);
     this.time.plan(QUICK_RESTART_MS, () => this.start(machine));

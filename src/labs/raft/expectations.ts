@@ -39,6 +39,7 @@ function awaitAgreement(cluster: Cluster, machines: readonly Machine[]): void {
   const entries = Math.max(...machines.map(({ state }) => state.log.length));
   const limitMs = PROGRESS_MS + entries * PROGRESS_MS_PER_ENTRY;
   const ledBefore = cluster.safety.ledTerm;
+
   let proposed = { term: 0, command: "" };
   const lacksCommand = ({ id }: Machine): boolean =>
     !cluster.stateMachines.hasApplied(id, proposed.command);
@@ -46,18 +47,21 @@ function awaitAgreement(cluster: Cluster, machines: readonly Machine[]): void {
     const leader = machines.find(leads);
     if (leader === undefined || !machines.every((one) => accepts(one, leader))) return false;
     if (!cluster.hasLog) return true;
+
     const { term } = leader.state;
     // A command may be lost with its leader, so each new leader gets one.
     if (term !== proposed.term) proposed = { term, command: cluster.propose(leader) };
     return !machines.some(lacksCommand);
   };
   if (cluster.runUntil(limitMs, isDone)) return;
+
   const fail = (lack: string, machine: Machine | undefined): Violation => {
     const time = `${Math.floor(limitMs / 1000)} s without a fault among ${namesOf(machines)}`;
     const idle = machines.filter(({ timer }) => timer === undefined);
     const timers = idle.length === 0 ? "" : `, and no timer is set on ${namesOf(idle)}`;
     return new Violation("Progress", `After ${time}, ${lack}${timers}.`, machine?.id);
   };
+
   const leader = machines.find(leads);
   const behind = machines.filter(lacksCommand);
   if (leader === undefined) {
@@ -65,12 +69,14 @@ function awaitAgreement(cluster: Cluster, machines: readonly Machine[]): void {
     const unstable = `no leader has stayed until a command was applied on ${namesOf(behind)}`;
     throw fail(hasLed ? unstable : "none of them leads", behind[0]);
   }
+
   const leading = `${leader.id} leads term ${leader.state.term}`;
   const other = machines.find((one) => !accepts(one, leader));
   if (other !== undefined) {
     const { role, term } = other.state;
     throw fail(`${leading}, but ${other.id} is a ${role} in term ${term}`, other);
   }
+
   const log = `has committed ${leader.state.commitIndex} of ${lastIndexOf(leader.state)} entries`;
   const lack = `"${proposed.command}" is not applied on ${namesOf(behind)}`;
   throw fail(`${leading} and ${log}, but ${lack}`, behind[0]);

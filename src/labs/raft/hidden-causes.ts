@@ -24,6 +24,7 @@ export function hiddenCauses(
   const silent = incarnation.invocations.filter(
     ({ packet, hasSteps }) => packet !== undefined && !hasSteps,
   );
+
   const original = new Map<Invocation, string>();
   let calls = 0;
   const isSameWithout = (skipped: ReadonlySet<Invocation>): boolean => {
@@ -42,6 +43,7 @@ export function hiddenCauses(
     if (!hasEnded) calls = Infinity;
     return isSame;
   };
+
   let needless = new Set<Invocation>();
   let undecided: readonly Invocation[] = [];
   const neededOf = (invocations: readonly Invocation[]): Invocation[] => {
@@ -49,16 +51,19 @@ export function hiddenCauses(
       undecided = [...invocations, ...undecided];
       return [];
     }
+
     const skipped = new Set([...needless, ...invocations]);
     if (isSameWithout(skipped)) {
       needless = skipped;
       return [];
     }
     if (invocations.length === 1) return [...invocations];
+
     // The later half goes first, so of several messages with the same effect the first one stays.
     const later = neededOf(invocations.slice(invocations.length >> 1));
     return [...neededOf(invocations.slice(0, invocations.length >> 1)), ...later];
   };
+
   if (silent.length === 0) return [];
   isSameWithout(needless);
   const needed = neededOf(silent);
@@ -83,11 +88,13 @@ function* replay(
     random: () => randoms.shift() ?? 0.5,
   };
   const start = { id, peers: [...peers], saved: JSON.parse(disk) as Saved | null, host };
+
   let node: RaftNode | undefined;
   for (const invocation of invocations) {
     if (skipped.has(invocation)) continue;
     acts = "";
     randoms = [...invocation.randoms];
+
     try {
       node ??= program.createNode(start, () => undefined);
       invocation.invoke(node);

@@ -42,6 +42,7 @@ function failureOf(run: Run, { violation, call, endMs, records }: RunResult): Fa
       "A run has failed, but does not repeat: does the code change a built-in object?";
     return { message, ...run };
   }
+
   const { property, message, node, index } = violation;
   const sentence = PROPERTIES[property];
   return {

@@ -61,19 +61,23 @@ export function stateOf(
 ): NodeState {
   const wrong = (name: string, value: unknown, right: string): Violation =>
     new Violation("Interface", `In status(), ${name} is ${shown(value)}, not ${right}.`, node);
+
   if (!status) throw wrong("the result", status, "an object");
   const { role, term, log, commitIndex, snapshotIndex = 0 } = status;
   if (!ROLES.includes(role)) throw wrong("role", role, "follower, candidate or leader");
   if (!isCount(term)) throw wrong("term", term, "a whole number");
   if (!hasLog) return { ...INITIAL_STATE, role, term };
+
   if (!Array.isArray(log)) throw wrong("log", log, "the array of entries that part 2 needs");
   if (!isCount(commitIndex)) throw wrong("commitIndex", commitIndex, "0 or an index");
   if (!isCount(snapshotIndex)) throw wrong("snapshotIndex", snapshotIndex, "0 or an index");
+
   const isUnchanged =
     snapshotIndex === before.snapshotIndex &&
     log.length === before.log.length &&
     before.log.every((entry, at) => isSameEntry(entry, log[at]));
   if (isUnchanged) return { role, term, log: before.log, commitIndex, snapshotIndex };
+
   const copy = Array.from(log, (entry: Entry | undefined, at): Entry => {
     const known = entryAt(before, snapshotIndex + 1 + at);
     if (known !== undefined && isSameEntry(known, entry)) return known;

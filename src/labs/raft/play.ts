@@ -32,6 +32,7 @@ export function play(program: Program, plan: Plan, isRecorded = false): RunResul
     for (const machine of cluster.machines) cluster.start(machine);
     for (const step of plan.steps) take(cluster, step);
   };
+
   try {
     if (!finishes(run, () => cluster?.call?.beganMs)) {
       const { node, name } = cluster?.call ?? {};
@@ -42,6 +43,7 @@ export function play(program: Program, plan: Plan, isRecorded = false): RunResul
     if (!(thrown instanceof Violation)) throw thrown;
     violation = thrown;
   }
+
   const { call, time, recorder, network } = cluster as Cluster;
   for (const { packet, dueMs } of network.underWay) recorder?.lost(packet, "ended", dueMs);
   const records = recorder?.finish(violation?.property !== "Termination") ?? [];

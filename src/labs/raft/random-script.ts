@@ -36,6 +36,7 @@ export function randomScript(part: Part, seed: number): Script {
   const random = seededRandom(seed);
   const size = pick(random, SIZES);
   const nodes = nodeNames(size);
+
   const steps: Step[] = random.next() < 0.5 ? [{ type: "unreliable" }] : [];
   steps.push(elect("n1"));
   for (let left = randomInteger(random, 8, 24); left > 0; left--) {
@@ -44,6 +45,7 @@ export function randomScript(part: Part, seed: number): Script {
     steps.push(wait(pick(random, WAITS_MS)));
   }
   steps.push(progressOf(...shuffled(random, nodes).slice(0, majorityOf(nodes))), PROGRESS);
+
   return {
     size,
     snapshotEvery: part === "snapshots" ? randomInteger(random, 1, 6) : undefined,
@@ -72,6 +74,7 @@ function movesOf(part: Part, random: Random, nodes: readonly string[]): readonly
       propose(node),
     ],
   ];
+
   if (!includes(part, "persistence")) return moves;
   return [
     ...moves,

@@ -43,12 +43,14 @@ export class Recorder {
    */
   finish(canRepeat: boolean): SceneRecord[] {
     if (this.#invocation !== undefined) this.#invocation.hasSteps = true;
+
     const isMarked = ({ packet, at }: Invocation): boolean => {
       const record = this.#records[at - 1];
       return (
         packet !== undefined && record?.kind === "message" && !!(record.late ?? record.repeated)
       );
     };
+
     const told = this.#incarnations.flatMap((incarnation) => [
       ...incarnation.invocations.filter(({ hasSteps }) => hasSteps),
       ...(canRepeat
@@ -56,10 +58,12 @@ export class Recorder {
         : incarnation.invocations.filter(isMarked)),
     ]);
     const requests = told.flatMap(({ packet }) => (packet && this.#requests.get(packet)) ?? []);
+
     const causes = new Map<number, EventRecord[]>();
     for (const invocation of new Set([...told, ...requests])) {
       causes.set(invocation.at, [...(causes.get(invocation.at) ?? []), ...causeOf(invocation)]);
     }
+
     return [
       ...this.#records.flatMap((record, at) => [...(causes.get(at) ?? []), record]),
       ...(causes.get(this.#records.length) ?? []),
@@ -149,6 +153,7 @@ export class Recorder {
     const { role, term, log, commitIndex, snapshotIndex } = now;
     this.#printed = [];
     if (this.#pictures.pictureOf(node).process === "up") this.#tellChanges(node, before, now);
+
     const firstIndex = snapshotIndex + 1;
     this.#pictures.change(node, this.#time.nowMs, {
       process: "up",
@@ -196,6 +201,7 @@ export class Recorder {
       name,
       typeof value === "object" ? JSON.stringify(value) : value,
     ]);
+
     this.#records.push({
       kind: "message",
       timeMs,
@@ -221,6 +227,7 @@ export class Recorder {
         this.tell(node, `is a ${role} in term ${term}`);
       }
     }
+
     const removed = firstRemoved(before, now);
     if (removed !== undefined) {
       this.fault(node, `deletes ${spanText(removed, lastIndexOf(before))}`);
@@ -230,6 +237,7 @@ export class Recorder {
     }
     const added = Math.max(removed ?? lastIndexOf(before) + 1, snapshotIndex + 1);
     if (added <= lastIndexOf(now)) this.tell(node, `appends ${spanText(added, lastIndexOf(now))}`);
+
     if (commitIndex > before.commitIndex) {
       this.tell(node, `commits ${spanText(before.commitIndex + 1, commitIndex)}`);
     }

@@ -75,6 +75,7 @@ export class Safety {
     const hasStarted = !this.#states.has(node);
     const before = this.#states.get(node) ?? INITIAL_STATE;
     this.#states.set(node, now);
+
     const leastTerm = hasStarted ? (this.#followed.get(node) ?? 0) : before.term;
     if (now.term < leastTerm) {
       const message = hasStarted
@@ -82,6 +83,7 @@ export class Safety {
         : `${node} goes back from term ${leastTerm} to term ${now.term}.`;
       throw new Violation("Rising Terms", message, node);
     }
+
     const removed = firstRemoved(before, now);
     if (now.role === "leader") {
       if (before.role !== "leader" || before.term !== now.term) this.#checkElection(node, now);
@@ -90,8 +92,10 @@ export class Safety {
         throw new Violation("Leader Append-Only", message, node, removed);
       }
     }
+
     if (now.log !== before.log) this.#checkMatching(node, before, now);
     if (hasStarted || removed !== undefined) this.#checkLoss(node, now, hasStarted);
+
     const checked = Math.max(before.commitIndex, now.snapshotIndex);
     for (let index = checked + 1; index <= now.commitIndex; index++) {
       this.#checkCommit(node, now, index);
@@ -105,14 +109,17 @@ export class Safety {
     if (rival !== node) {
       throw new Violation("Election Safety", `${wins}, which ${rival} has won already.`, node);
     }
+
     this.#leaders.set(term, node);
     this.ledTerm = Math.max(this.ledTerm, term);
+
     this.voted(node, term, node);
     const voters = this.#nodes.filter((voter) => this.#votes.get(`${voter} ${term}`) === node);
     if (voters.length < majorityOf(this.#nodes)) {
       const message = `${wins}, but only ${joinNames(voters)} voted for it in that term.`;
       throw new Violation("Majority Vote", message, node);
     }
+
     for (const [index, { entry, inTerm, node: first }] of this.#committed) {
       if (inTerm >= term || holds(now, index, entry)) continue;
       const lacks = `entry ${index} (${entryText(entry)})`;

@@ -20,11 +20,13 @@ export function shrink(program: Program, failing: Plan, played: RunResult): Plan
   const property = played.violation?.property;
   // An endless loop costs seconds of real time in each run.
   if (property === "Termination") return failing;
+
   let best = failing;
   let spent = 0;
   let attempts = 0;
   // Different cuts often leave the same plan.
   const messagesOfRejected = new Map<string, number>();
+
   const adopts = (steps: readonly Step[]): boolean => {
     for (let more = 0; more < SEEDS_PER_PLAN; more++) {
       if (spent > MAX_MESSAGES || ++attempts > MAX_ATTEMPTS) return false;
@@ -32,6 +34,7 @@ export function shrink(program: Program, failing: Plan, played: RunResult): Plan
       const key = JSON.stringify(plan);
       spent += messagesOfRejected.get(key) ?? 0;
       if (messagesOfRejected.has(key)) continue;
+
       const { violation, endMs, sentMessages } = play(program, plan);
       spent += violation?.property === "Termination" ? Infinity : sentMessages;
       if (violation?.property === property && endMs <= played.endMs) {
@@ -42,6 +45,7 @@ export function shrink(program: Program, failing: Plan, played: RunResult): Plan
     }
     return false;
   };
+
   shrinkSteps(failing.steps, (steps) => (adopts(steps) ? steps : undefined), halved);
   return best;
 }

@@ -36,11 +36,13 @@ export async function choose(copy: Copy, isUnchecked: boolean, folder: string): 
     if (copy.read() === undefined) return ours(name, "you have not started this lab.");
     return ours(name, `yours does not compile:\n  ${error}`);
   }
+
   const part = isUnchecked ? undefined : await failingPart(copy, compiled, folder);
   if (part === undefined) {
     console.log(`${name}: YOUR solution runs${isUnchecked ? ", unchecked" : ""}: ${copy.path}`);
     return compiled;
   }
+
   const lines = [
     `yours does not pass the part ${part} yet.`,
     `To see why: ${copy.command("check", "--part", part)}`,

@@ -159,6 +159,7 @@ export async function createCluster(folder: string, say: (text: string) => void)
   const all = NAMES.map((name, at) => `${name}=${addresses[at]}`).join(" ");
   const procfile = NAMES.map((name) => `${name}: exec node ${program} ${name} ${all}\n`).join("");
   writeFileSync(join(folder, "Procfile"), procfile);
+
   const observer = {
     logged({ name }: ManagedNode, { event, msg }: LogLine): void {
       if (event === "host") say(`${name} | ${msg}`);
@@ -167,6 +168,7 @@ export async function createCluster(folder: string, say: (text: string) => void)
       if (node.failed) say(`${node.name} | is down, ${node.report().reason}`);
     },
   };
+
   const members = parseProcfile(procfile, "Procfile").map((line, at) => {
     const address = addresses[at] as string;
     const spec = {
@@ -186,5 +188,6 @@ export async function createCluster(folder: string, say: (text: string) => void)
     };
     return new Member(new ManagedNode(spec, folder, observer, say));
   });
+
   return new Cluster(folder, members);
 }

@@ -11,6 +11,7 @@ export function install(folder: string, solutions: Solutions, isFresh: boolean):
   const asideOf = (code: Solutions): string =>
     `${data}-of-${authorsOf(code).toLowerCase().replaceAll(" ", "-")}`;
   const notes: string[] = [];
+
   // A solution need not read the files of another author, so each pair has data of its own.
   if (old !== undefined && authorsOf(old) !== authorsOf(solutions) && existsSync(data)) {
     renameSync(data, asideOf(old));
@@ -18,10 +19,13 @@ export function install(folder: string, solutions: Solutions, isFresh: boolean):
   }
   writeFileSync(file, JSON.stringify(solutions));
   if (!existsSync(data) && existsSync(asideOf(solutions))) renameSync(asideOf(solutions), data);
+
   if (isFresh) rmSync(data, { recursive: true, force: true });
   if (!existsSync(data)) return notes;
+
   notes.push("The nodes start with the data of the last run.");
   if (LABS.every((lab) => old?.[lab].code === solutions[lab].code)) return notes;
+
   // Code with another format might take the files for torn, and cut them.
   let number = 1;
   while (existsSync(`${data}-copy-${number}`)) number++;

@@ -24,23 +24,28 @@ export async function killUnderLoad(
       await sleep(PAUSE_MS);
     }
   });
+
   let problems: string[] = [];
   try {
     for (let round = 1; round <= kills && problems.length === 0; round++) {
       const goal = acknowledged.length + COMMANDS_BETWEEN_KILLS;
       await whileAllRun(cluster, "acknowledgements", async () => acknowledged.length >= goal);
+
       const [who, victims] = await victimsOf(cluster, round);
       console.log(`kill ${round} of ${kills}: ${who}, with ${acknowledged.length} acknowledged`);
       await Promise.all(victims.map((member) => member.kill()));
       await Promise.all(victims.map((member) => member.start()));
+
       // A cluster that has lost entries may soon be too broken to ask.
       problems = await checkLeader(cluster, [...acknowledged], `after kill ${round}`);
     }
   } finally {
     isLoaded = false;
   }
+
   await Promise.all(clients);
   if (problems.length === 0) problems = problemsOf(acknowledged, await finalLists(cluster));
+
   const survived = `All ${acknowledged.length} acknowledged commands survived on all three nodes`;
   for (const problem of problems) console.log(problem);
   console.log(`${problems.length === 0 ? survived : "The run has failed"}, with ${authors}.`);

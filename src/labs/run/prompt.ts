@@ -61,10 +61,12 @@ export async function prompt(cluster: Cluster): Promise<boolean> {
   let isTyping = lines.terminal;
   lines.on("SIGINT", () => process.kill(process.pid, "SIGINT"));
   lines.on("close", () => (isTyping = false));
+
   const ask = (): void => {
     waiting = isTyping ? lines : undefined;
     waiting?.prompt();
   };
+
   let hasFailed = false;
   say(`Type a command: ${[...COMMANDS.keys()].join(", ")} or quit.`);
   ask();
@@ -75,6 +77,7 @@ export async function prompt(cluster: Cluster): Promise<boolean> {
     if (!(await execute(cluster, line))) hasFailed = true;
     ask();
   }
+
   waiting = undefined;
   lines.close();
   input.destroy();

@@ -24,21 +24,25 @@ export async function run(labs: string | undefined, options: ClusterOptions): Pr
   if (labs !== undefined && !(existsSync(labs) && statSync(labs).isDirectory())) {
     throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", `--dir: there is no folder ${labs}`);
   }
+
   const home = join(labs ?? packagePath("labs"), "own-cluster");
   // Kills begin without data, and leave alone what the student has appended.
   const folder = kills === undefined ? home : join(home, "kills");
   mkdirSync(folder, { recursive: true });
   await hideFromGit(home, ["*"]);
   const lock = await lockDirectory(folder);
+
   try {
     const codeOf = (lab: LabInParts): Promise<Compiled> =>
       choose(new WorkingCopy(lab, labs), unchecked.includes(lab.name), home);
     const solutions = { raft: await codeOf(WHOLE_RAFT), log: await codeOf(WHOLE_LOG) };
     if (kills !== undefined) rmSync(join(folder, "data"), { recursive: true, force: true });
     for (const note of install(folder, solutions, isFresh)) say(note);
+
     if (kills === undefined) return await runNodes(folder, prompt);
     const authors = authorsOf(solutions);
     const hasSurvived = await runNodes(folder, (cluster) => killUnderLoad(cluster, kills, authors));
+
     const untried = LABS.filter((lab) => isOurs(solutions[lab]));
     for (const lab of untried) {
       say(`Your ${lab} did NOT run, so this result says nothing about it.`);

@@ -51,20 +51,25 @@ const FIGURE_8: Scenario = {
   async play(cluster, client) {
     await client.store("n1");
     await cluster.wait();
+
     cluster.isolate("n1");
     await client.append("n1");
+
     cluster.loses = ({ term, entries }) => entries.some((entry) => entry.term === term);
     await cluster.elect("n3");
     cluster.kill("n3");
+
     cluster.reconnect();
     await cluster.wait();
     await cluster.elect("n1");
     await cluster.wait();
     await client.readNext("n1");
+
     cluster.kill("n1");
     cluster.loses = () => false;
     await cluster.start("n3");
     await cluster.elect("n3");
+
     await client.append("n3");
     await client.read("n3");
   },

@@ -28,15 +28,18 @@ const BY_TIME: Scenario = {
     // This order does not fit into the first segment, so it begins the second.
     const order = await client.store("n1", { bytes: 600 });
     await client.store("n1");
+
     const { offset, index } = order;
     const { timestamp } = await cluster.call("n1", (to, signal) =>
       to.unary("Locate", { offset }, signal),
     );
+
     // Only this lookup is graded. `client.find` repeats it to fill the page's panel Find.
     const request = { offset: 0, atTimestamp: timestamp, explain: true };
     await cluster
       .call("n1", (to, signal) => to.unary("Locate", request, signal))
       .catch(() => undefined);
+
     const found = await client.find("n1", `@${new Date(timestamp).toISOString()}`);
     if (found === index) return;
     const result = found === undefined ? "fails" : `ends at entry ${found}`;

@@ -86,17 +86,21 @@ const FLIPPED_BITS: Scenario = {
     await client.store("n1", LARGE);
     await client.store("n1", LARGE);
     await cluster.wait();
+
     cluster.isolate("n3");
     const order = await client.store("n1", LARGE);
     cluster.kill("n1");
     await cluster.wait(1500);
+
     cluster.kill("n2");
     flipFrame(cluster, "n2", order);
     flipSlot(cluster, "n2", 2);
+
     cluster.reconnect();
     await cluster.start("n2");
     await cluster.elect("n2");
     if (cluster.raft("n2")?.ready !== true) return;
+
     await client.append("n2");
     await client.read("n2", "recovery");
   },

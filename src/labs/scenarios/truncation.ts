@@ -95,6 +95,7 @@ const NOT_APPLIED: Scenario = {
     await fill(client, 9);
     const { index: snapshotIndex } = await client.store("n1");
     await cluster.wait();
+
     cluster.kill("n1");
     const { disk } = cluster.host("n1");
     // Without its newest checkpoint, the node must read a sealed segment again, on a slow disk.
@@ -104,6 +105,7 @@ const NOT_APPLIED: Scenario = {
     // n1 applies nothing until it wins its election, which the slow sync of its vote delays.
     disk.fault({ ...slow, operation: "sync", path: /hard-state/ });
     await cluster.start("n1");
+
     const applied = cluster.raft("n1")?.appliedIndex ?? 0;
     const order = client.orders.find(({ index }) => index > applied);
     const why = `n1 has applied only ${applied} entries, and must still read this one`;

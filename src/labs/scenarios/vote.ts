@@ -37,6 +37,7 @@ const LATE_CANDIDATE: Scenario = {
   async play(cluster, client) {
     await client.store("n1");
     await cluster.wait();
+
     // n3 passes the pre-vote while its log is complete, so only the real vote can stop it.
     const { process } = cluster.host("n3");
     cluster.simulation.watchers.push({
@@ -46,12 +47,15 @@ const LATE_CANDIDATE: Scenario = {
     cluster.loses = ({ from, to }) => from === "n1" || to === "n1";
     cluster.timeOut("n2", "n3");
     await cluster.until(() => process.paused);
+
     cluster.loses = ({ from, to }) => from === "n1" && to === "n3";
     await client.store("n1");
     cluster.kill("n1");
     await cluster.wait(50);
+
     process.resume();
     await cluster.wait(500);
+
     await client.append("n3");
     await client.read("n3");
   },
@@ -74,6 +78,7 @@ const TWO_CANDIDATES: Scenario = {
     await client.store("n1");
     await cluster.wait();
     await cluster.restart("n1");
+
     // n1 follows only one leader until it starts again, so the two take turns.
     cluster.loses = ({ from, to }) =>
       (from !== "n1" && to !== "n1") || (from === "n2" && cluster.raft("n2")?.role === "leader");
@@ -82,10 +87,12 @@ const TWO_CANDIDATES: Scenario = {
     await cluster.wait(150);
     cluster.candidates = [];
     await client.append("n3");
+
     cluster.kill("n3", "n1");
     await cluster.start("n1");
     cluster.loses = () => false;
     await cluster.wait();
+
     await client.append("n2");
     await client.read("n2");
   },
@@ -125,6 +132,7 @@ const OLD_REQUEST: Scenario = {
     await client.store("n1");
     await cluster.wait();
     await cluster.restart("n1");
+
     await cluster.campaignUnheard("n2", 2);
     // The vote of term 2 is split, because n2 has voted for itself.
     cluster.loses = ({ from }) => from === "n2";
@@ -132,12 +140,14 @@ const OLD_REQUEST: Scenario = {
     cluster.loses = () => false;
     await cluster.deliverVoteRequest("n3", "n2");
     await cluster.deliverVoteRequest("n2", "n3");
+
     await cluster.campaignUnheard("n3", 3);
     // n3 refuses the pre-vote of n1. From that answer n1 learns of term 3 without voting in it.
     cluster.candidates = ["n1"];
     cluster.timeOut("n1");
     await cluster.wait(ROUND_TRIP_MS);
     cluster.candidates = [];
+
     await cluster.deliverVoteRequest("n2", "n1");
     await cluster.deliverVoteRequest("n3", "n1");
     await expectWinner(client, "n3", "n1");

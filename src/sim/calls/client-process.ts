@@ -68,6 +68,7 @@ export class ClientProcess {
       network: this.openNetwork(),
       mistakes,
     };
+
     const client = await openClient(
       ports,
       endpoints ?? hosts.map(({ nodeId }) => nodeId),

@@ -149,6 +149,7 @@ class SimCaller implements CallNetwork {
     if (observer === undefined) return this.#start(address, headers, listener, request);
     const { name } = headers;
     if (request !== undefined) observer.sent?.(name, address, request);
+
     const observed: ClientListener<object> = {
       message(response) {
         observer.received?.(name, address, response);
@@ -160,6 +161,7 @@ class SimCaller implements CallNetwork {
         listener.end(error);
       },
     };
+
     const call = this.#start(address, headers, observed, request);
     return {
       write(message) {
@@ -223,6 +225,7 @@ class SimChannel implements Channel {
   ): Promise<ResponseOf<Name>> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(LogError.from(signal.reason));
+
       const listener: ClientListener<object> = {
         message: (response) => resolve(response as ResponseOf<Name>),
         end(error) {
@@ -232,6 +235,7 @@ class SimChannel implements Channel {
       };
       const headers = { name, ...this.#target, mayHaveEffect };
       const call = this.#caller.start(this.#address, headers, listener, request);
+
       const stop = (): void => {
         call.cancel();
         reject(LogError.from(signal.reason));
@@ -246,6 +250,7 @@ class SimChannel implements Channel {
     signal: AbortSignal,
   ): AsyncGenerator<ResponseOf<Name>, void, void> {
     if (signal.aborted) throw LogError.from(signal.reason);
+
     const messages: object[] = [];
     let end: { readonly error: LogError | undefined } | undefined;
     let news: Deferred<void> | undefined;
@@ -259,6 +264,7 @@ class SimChannel implements Channel {
         news?.resolve();
       },
     };
+
     const headers = { name, ...this.#target, mayHaveEffect: false };
     const call = this.#caller.start(this.#address, headers, listener, request);
     const stop = (): void => {
@@ -266,6 +272,7 @@ class SimChannel implements Channel {
       news?.resolve();
     };
     signal.addEventListener("abort", stop, { once: true });
+
     try {
       while (!signal.aborted && (messages.length > 0 || end === undefined)) {
         if (messages.length > 0) yield messages.shift() as ResponseOf<Name>;

@@ -27,6 +27,7 @@ export async function shrink(
   let best = await run(options);
   const check = best.violations[0]?.check;
   if (check === undefined) return undefined;
+
   let left = maxRuns;
   const attempt = async (change: Partial<RunOptions>, tried: string): Promise<boolean> => {
     if (left-- <= 0) return false;
@@ -36,6 +37,7 @@ export async function shrink(
     if (kept) best = result;
     return kept;
   };
+
   await leaveOutPast(() => best, attempt);
   await endSooner(() => best, attempt);
   await leaveOutFaults(() => best, attempt);

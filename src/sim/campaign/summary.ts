@@ -67,6 +67,7 @@ export function summaryOf(result: RunResult): Summary {
   const { seed } = options;
   const [first] = violations;
   const unknown = outcomeOf(result) === "unknown";
+
   return {
     seeds: 1,
     violations: first === undefined ? 0 : 1,

@@ -36,6 +36,7 @@ export const lost = defineCheck({
 function check(record: RunRecord, found: Findings): void {
   const log = finalLog(record);
   if (log === undefined) return;
+
   const { firstOf } = appendedValues(record);
   const trimmedTo = record.trace.length === 0 ? Infinity : trimmedOffset(record);
   for (const [position, operation] of record.appends.entries()) {
@@ -45,6 +46,7 @@ function check(record: RunRecord, found: Findings): void {
       found.add(`${values[0]} was acknowledged without an offset`, { operations: [operation] });
       continue;
     }
+
     const first = firstOf[position] ?? 0;
     for (let i = 0; i < values.length; i++) {
       const at = offset + i - log.start;
@@ -166,6 +168,7 @@ export const duplicate = defineCheck({
   check(record, found) {
     const log = finalLog(record);
     if (log === undefined) return;
+
     const { appendOf } = appendedValues(record);
     const seenAt = new Float64Array(appendOf.length).fill(Number.NaN);
     for (let at = 0; at < log.numbers.length; at++) {
@@ -209,6 +212,7 @@ function checkLog(log: ReadLog, found: Findings): void {
   const entries = denseEntries(log);
   const [first] = entries;
   if (first === undefined) return;
+
   const end = Math.max(snapshotEnd, compactedTo);
   if (first.baseOffset > end) {
     found.add(`${nodeId} begins at ${first.baseOffset}; its snapshot ends before ${end}`, {
@@ -216,6 +220,7 @@ function checkLog(log: ReadLog, found: Findings): void {
       nodes: [nodeId],
     });
   }
+
   let next = { index: first.index, offset: first.baseOffset };
   for (const { index, baseOffset, values } of entries) {
     if (index !== next.index) {

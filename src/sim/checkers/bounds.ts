@@ -74,12 +74,14 @@ function checkHalts({ faults, trace }: RunRecord, found: Findings): void {
     const { kind, reason, index } = facts;
     // The check `members` decides whether the node was really removed.
     if (kind === "removed") continue;
+
     const exemptions: readonly Exemption[] =
       event === "node.halted" ? exemptionsForHalt(kind, reason) : ["corruption"];
     const exempt =
       faults === undefined ||
       exemptions.some((exemption) => isExempt(faults, exemption, node, time));
     if (kind !== "invariant" && exempt) continue;
+
     const corrupt = event === "entry.damaged" ? `entry ${index}` : `${facts["file"]}`;
     const what =
       event === "node.halted"
@@ -114,6 +116,7 @@ function checkLowDisks({ appends, trace }: RunRecord, found: Findings): void {
       .slice(at)
       .find((later) => later.node === node && LOW_DISK_ENDS.has(later.event));
     const endMs = ends?.time ?? Infinity;
+
     for (const append of appends) {
       const { invokedMs, settledMs = Infinity, outcome } = append;
       if (outcome !== "acknowledged" || invokedMs <= lowMs || settledMs >= endMs) continue;
@@ -175,6 +178,7 @@ export const unprocessedKept = defineCheck({
         timeMs,
       });
     }
+
     for (const trim of watched.trims) {
       const { logStartOffset, nodeId, timeMs, unprocessed: offset = logStartOffset } = trim;
       if (offset >= logStartOffset || wasRequested(trim, watched)) continue;
@@ -206,6 +210,7 @@ function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
     (newestGone === undefined || newestGone + retentionMs <= wallMs);
   const isTrulyOld = retentionMs !== undefined && committedMs + retentionMs <= timeMs;
   if (wasRequested(trim, watched) || enough || aged || isTrulyOld) return;
+
   found.add(
     `${nodeId} trims to ${logStartOffset} without a reason: ${bytesKept} bytes are left, ` +
       `retention.bytes is ${retentionBytes ?? "absent"}, retention.ms ${retentionMs ?? "absent"}`,

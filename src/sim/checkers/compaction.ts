@@ -115,10 +115,12 @@ function checkStretch(stretch: Stretch, { keyed, stay, keepsLast, found }: Known
     if (record === undefined || record.offset >= to) break;
     const { key, offset, value, deletes } = record;
     if (values.has(offset)) continue;
+
     const newest = key === undefined ? record : keyed.newestBelow(key, compactedTo);
     if (newest !== undefined && newest.offset > offset) continue;
     // The newer record may have been compacted away before the end of the run.
     if (key !== undefined && atMs !== undefined && keyed.mayBeWritten(key, atMs)) continue;
+
     const mustStay = stay || (keepsLast && offset === compactedTo - 1);
     const deleted = !mustStay && (deletes || (key !== undefined && keyed.mayBeDeleted(key)));
     if (!deleted) {
@@ -238,6 +240,7 @@ class KeyedRecords {
       }
     }
     this.acknowledged = [...found.values()].sort(byOffset);
+
     const seen = (value: string, offset: number): void => {
       const record = this.#of.get(value) ?? { key: undefined, deletes: false };
       if (!found.has(offset)) found.set(offset, { value, offset, ...record });
@@ -248,6 +251,7 @@ class KeyedRecords {
       }
     }
     for (const read of reads) forEachValue(read, seen);
+
     for (const { key, ...record } of [...found.values()].sort(byOffset)) {
       if (key === undefined) continue;
       const known = this.#byKey.get(key);

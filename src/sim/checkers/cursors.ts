@@ -41,6 +41,7 @@ export const names = defineCheck({
     const { names: tables = [] } = record;
     const [first, ...others] = tables;
     if (log === undefined || first === undefined) return;
+
     for (const table of others) {
       if (table.appliedIndex === first.appliedIndex && textOf(table) !== textOf(first)) {
         found.add(`${first.nodeId} knows ${textOf(first)}, and ${table.nodeId} ${textOf(table)}`, {
@@ -48,6 +49,7 @@ export const names = defineCheck({
         });
       }
     }
+
     for (const { kind, name, next } of first.names) {
       if (kind === "producer") checkInputs(record, log, name, next, found);
       else if (kind === "group" && name === GROUP_NAME) checkResults(record, log, next, found);
@@ -89,6 +91,7 @@ function checkInputs(
     // deleted it.
     else if (before !== undefined && before.offset >= log.compactedTo) missing.push(append);
   }
+
   for (const append of missing) {
     found.add(`${name} has passed ${append.values[0]}, which is not in the log`, {
       operations: [append],
@@ -118,12 +121,14 @@ function checkSourced(
   const log = finalLog(record);
   const group = groupOf(record, SOURCED_GROUP_NAME);
   if (log === undefined || group === undefined) return;
+
   const isGroup = (client: string) => client.endsWith(`.${SOURCED_GROUP_NAME}`);
   const results = resultsIn(record, log, isGroup);
   const intact = firstIntact(record, log);
   const kept = [...results].filter(([, offset]) => offset >= intact).map(([input]) => input);
   const sent = new Set(record.appends.flatMap((one) => (isGroup(one.client) ? one.sequence : [])));
   const mayBeGone = (input: number) => intact > 0 && sent.has(input) && input < Math.min(...kept);
+
   const add = (what: string) => found.add(`the group of ${titleOf(named)} ${what}`);
   for (const offset of inputsOf(source, firstIntact(ofSource, source), group.next)) {
     if (!results.has(offset) && !mayBeGone(offset)) add(passed(source, offset));

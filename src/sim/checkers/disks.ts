@@ -39,6 +39,7 @@ export const oldCopies = defineCheck({
         { timeMs, nodes: [nodeId, witness] },
       );
     }
+
     if (disks?.fork === undefined) return;
     const logs = new ClusterLogs();
     for (const event of trace) logs.follow(event);
@@ -63,6 +64,7 @@ function checkVoter(
   if (voter.acknowledges) {
     found.add(`${nodeId} acknowledges appends beside its leader ${leader.nodeId}`, { nodes });
   }
+
   const ofLeader = logs.forNode(leader.nodeId);
   const terms = [logs.forNode(nodeId).termAt(index), ofLeader.termAt(index)];
   const differs = !terms.includes(undefined) && terms[0] !== terms[1];

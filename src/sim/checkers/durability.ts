@@ -34,6 +34,7 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
   // Data that a disk lost before a named log was created does not concern that log.
   const beganMs = trace.find(({ event }) => event === "log.created")?.time ?? -Infinity;
   const disks = new Disks(faults.filter(({ atMs }) => atMs >= beganMs));
+
   for (const event of trace) {
     logs.follow(event);
     members.follow(event);
@@ -44,15 +45,18 @@ function checkTrace({ nodes, trace, faults = [] }: RunRecord, found: Findings): 
     if (SYNCING.has(event.event) && !disks.isWiped(node, event.time)) {
       followSyncs(event, synced.get(node), logs.forNode(node), faults, found);
     }
+
     if (event.event !== "append.acknowledged") continue;
     const index = factOf(event, "upTo");
     if (index === undefined) continue;
     const term = factOf(event, "ofTerm") ?? logs.forNode(node).termAt(index);
     if (term === undefined) continue;
+
     const counts = (peer: NodeId) => forgetful.size === 0 || !forgetful.has(inItsTerm(event, peer));
     const holds = (peer: NodeId) => counts(peer) && synced.get(peer)?.has(index, term) === true;
     // The entry needs a majority of any one configuration that was in effect since it was appended.
     if (members.since(node, index).some((seen) => isMajority(seen, holds))) continue;
+
     const holders = [...synced.keys()].filter(holds);
     found.add(
       `${node} acknowledges up to entry ${index} of term ${term}, which is synced on ` +
@@ -77,6 +81,7 @@ function followSyncs(
   const { node, time } = event;
   const { upTo: before = 0, termUpTo = 0, lastTerm = 0 } = synced ?? {};
   synced?.follow(event, log);
+
   if (event.event !== "log.opened") return;
   const term = log.termAt(before) ?? termUpTo;
   if (log.lastIndex >= before && term >= termUpTo) return;
@@ -84,6 +89,7 @@ function followSyncs(
   if (typeof event.facts["terms"] !== "string" || isExempt(faults, "lost entries", node, time)) {
     return;
   }
+
   const what =
     log.lastIndex < before
       ? `entries up to ${log.lastIndex}, and had synced up to ${before}`
@@ -202,17 +208,20 @@ class SyncedEntries {
       this.#count(log, log.lastIndex);
       return;
     }
+
     const from = event.event === "log.truncated" ? factOf(event, "from") : undefined;
     if (from !== undefined) {
       this.#cutFrom = Math.min(this.#cutFrom, from);
       this.#counted = Math.min(this.#counted, from - 1);
       this.#countedTerm = log.termAt(this.#counted) ?? 0;
     }
+
     if (event.event !== "disk.synced") return;
     const index = factOf(event, "index");
     const term = factOf(event, "ofTerm");
     if (index === undefined || term === undefined) return;
     if (log.termAt(index) === term) return this.#count(log, index);
+
     // The entry was truncated during the sync: the entries before the cut are on the disk.
     this.#note(term, index);
     this.#count(log, Math.min(index, this.#cutFrom - 1));

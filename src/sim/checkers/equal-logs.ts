@@ -135,12 +135,14 @@ export const chain = defineCheck({
         );
       }
     });
+
     const written = new Map<string, { readonly node: string; readonly chain: number }>();
     for (const event of trace) {
       if (event.event !== "entry.appended") continue;
       const [index, term] = [factOf(event, "last"), factOf(event, "ofTerm")];
       const ofEntry = factOf(event, "chain");
       if (ofEntry === undefined || index === undefined || term === undefined) continue;
+
       const entry = `${index}@${term}`;
       const twin = written.get(entry);
       if (twin === undefined) written.set(entry, { node: event.node, chain: ofEntry });

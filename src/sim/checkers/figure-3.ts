@@ -46,6 +46,7 @@ export const leaderAppendOnly = defineCheck({
     // Before it appends its first entry, a leader may cut off corrupt entries that a majority never
     // had.
     const repairing = new Set<NodeId>();
+
     for (const event of trace) {
       const { node, term, time } = event;
       const led = leading.get(node);
@@ -53,10 +54,12 @@ export const leaderAppendOnly = defineCheck({
       const { lastIndex } = logs.forNode(node);
       const overwrites =
         event.event === "entry.appended" && first !== undefined && first <= lastIndex;
+
       if (event.event === "leader.repairing") repairing.add(node);
       if (event.event === "entry.appended" || LEADERSHIP_ENDS.has(event.event)) {
         repairing.delete(node);
       }
+
       const deletes = event.event === "log.truncated" && !repairing.has(node);
       if (event.event === "election.won") leading.set(node, term);
       else if (LEADERSHIP_ENDS.has(event.event)) leading.delete(node);
@@ -67,6 +70,7 @@ export const leaderAppendOnly = defineCheck({
           { term: led, timeMs: time, nodes: [node] },
         );
       }
+
       logs.follow(event);
     }
   },
@@ -106,6 +110,7 @@ export const leaderCompleteness = defineCheck({
   check(record, found) {
     const { elected, committed } = historyOf(record);
     const terms = [...committed.keys()].sort((a, b) => a - b);
+
     let highest: Committed | undefined;
     let next = 0;
     for (const leader of elected.sort((a, b) => a.term - b.term)) {
@@ -114,6 +119,7 @@ export const leaderCompleteness = defineCheck({
         if (inTerm !== undefined && inTerm.index > (highest?.index ?? 0)) highest = inTerm;
       }
       if (highest === undefined) continue;
+
       const { index, ofTerm } = highest;
       const holds = leader.log.termAt(index);
       if (holds === ofTerm || (holds === undefined && leader.log.lastIndex >= index)) continue;
@@ -133,12 +139,14 @@ function historyOf({ trace }: RunRecord): {
   const logs = new ClusterLogs();
   const elected: Elected[] = [];
   const committed = new Map<number, Committed>();
+
   for (const event of trace) {
     logs.follow(event);
     const { node, term, time } = event;
     if (event.event === "election.won") {
       elected.push({ node, term, timeMs: time, log: logs.forNode(node).copy() });
     }
+
     if (event.event !== "entry.committed") continue;
     const [index, ofTerm] = [factOf(event, "index"), factOf(event, "ofTerm")];
     if (index === undefined || ofTerm === undefined) continue;
@@ -286,6 +294,7 @@ function agree(
       { index, term: own, timeMs: time, nodes: [agreed.by, node] },
     );
   }
+
   if (here.index <= lastIndex) return;
   for (const { term, first, last } of here.log.runs(lastIndex + 1, here.index)) {
     agreed.log.append(first, last, term);

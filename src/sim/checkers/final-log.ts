@@ -44,9 +44,11 @@ export class FinalLog {
     const first = entries[0]?.baseOffset ?? snapshotEnd;
     this.start = compactedTo > 0 ? Math.min(first, snapshotEnd) : first;
     this.compactedTo = compactedTo;
+
     let records = Math.max(0, compactedTo - this.start);
     for (const entry of entries) records += entry.values.length;
     const limit = records + MAX_GAP;
+
     const values: (string | undefined)[] = [];
     this.begins = new Uint8Array(limit + 1);
     for (const entry of entries) {
@@ -56,10 +58,12 @@ export class FinalLog {
       for (let i = 0; i < entry.values.length; i++) values[at + i] = entry.values[i];
       this.begins[at] = 1;
     }
+
     while (values.length < compactedTo - this.start) values.push(undefined);
     this.begins[values.length] = 1;
     this.values = values;
     this.end = this.start + values.length;
+
     this.numbers = new Int32Array(values.length).fill(NOBODY);
     this.#placeAcknowledged(appends);
     for (let at = 0; at < values.length; at++) {

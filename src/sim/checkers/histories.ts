@@ -70,6 +70,7 @@ function checkAppend(
 ): void {
   const lastKeyOffset = read.records.at(-1)?.offset ?? null;
   checkCondition({ ...append, lastKeyOffset }, changes, logStart, found);
+
   if (read.conflict !== true) return;
   const mayBeTrimmed = lastKeyOffset !== null && lastKeyOffset < logStart;
   const mayHaveChanged = changes.some(

@@ -66,10 +66,12 @@ function checkWaits(
     const { places, used } = placesAt(queue, healthy, timeMs);
     const usable = hasSuspects(queue, timeMs) ? places / 2 : places;
     if (used >= usable || isHeldBack(queue, timeMs)) idleSinceMs = timeMs;
+
     const sinceMs = timeMs - WAIT_LIMIT_MS;
     if (idleSinceMs > sinceMs) continue;
     const { offset } = waits.find((wait) => wait.fromMs <= sinceMs && wait.untilMs > timeMs) ?? {};
     if (offset === undefined) continue;
+
     const use = `healthy workers use ${used} of their ${places} places`;
     const message = `job ${offset} could have run for ${WAIT_LIMIT_MS} ms, and ${use}`;
     return found.add(message, { offset, timeMs });
@@ -85,9 +87,11 @@ function waitsIn(
   return source.flatMap(({ committedMs, name, offset, runAt = 0 }) => {
     const { closed, releases = [], turns = [] } = jobs.get(offset) ?? {};
     const closedMs = closed?.entry.timeMs ?? Infinity;
+
     const key = byKey ? keyOf(name) : undefined;
     const keyFreeMs = freeMs.get(key) ?? 0;
     if (key !== undefined) freeMs.set(key, Math.max(keyFreeMs, closedMs));
+
     const waitAfter = (index: number, fromMs: number): Wait => ({
       offset,
       fromMs: Math.max(fromMs, keyFreeMs),

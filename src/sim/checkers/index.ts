@@ -182,6 +182,7 @@ export function judge(record: RunRecord, checks: readonly Check[] = ALL_CHECKS):
       return { ...violation, logId: log.id, message: `${titleOf(log)}: ${violation.message}` };
     }),
   );
+
   const applies = (check: Check) => record.disks?.fork === undefined || FORK_CHECKS.has(check);
   const skipsOf = (check: Check) =>
     applies(check) ? check.skips(record) : ["a restored disk may have forked the history"];

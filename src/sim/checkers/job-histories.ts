@@ -83,6 +83,7 @@ function replay({ logs }: QueuesRecord, logId: LogId): readonly QueueHistory[] {
     const hasResults = producer !== undefined && producer.id > QUEUE_ID_BASE;
     const id = hasResults ? producer.id - QUEUE_ID_BASE : control && "id" in control && control.id;
     const queue = queues.find((one) => one.id === id);
+
     if (control?.control === "createQueue") {
       const { byKey, hash, source: sourceId = logId, window } = control.queue;
       if (named.has(hash) && named.get(hash)?.deleted === undefined) continue;
@@ -118,16 +119,19 @@ function replayDeal(queue: QueueHistory, deal: Deal, entry: CommittedEntry): voi
     misfits.push(`entry ${entry.index} ${verb} job ${offset}, which is not open`);
     return [];
   };
+
   for (const [how, offsets] of Object.entries(deal.close) as [CloseReason, readonly number[]][]) {
     for (const job of offsets.flatMap((offset) => openJob(offset, "closes"))) {
       close(job, how, entry);
     }
   }
+
   for (const release of deal.release) {
     for (const job of openJob(release.offset, "releases")) {
       job.releases.push({ ...release, entry, turn: endTurn(job, entry) });
     }
   }
+
   replayOpening(queue, deal, entry);
   for (const { holder, offsets } of deal.give) {
     for (const job of offsets.flatMap((offset) => openJob(offset, "deals"))) {
@@ -143,16 +147,19 @@ function replayOpening(queue: QueueHistory, deal: Deal, entry: CommittedEntry): 
       `entry ${entry.index} opens job ${offset}, although the queue is at ${queue.next}`,
     );
   }
+
   for (; queue.next < Math.max(deal.next, deal.lostTo ?? 0); queue.next++) {
     const job = { offset: queue.next, turns: [], releases: [] };
     jobs.set(job.offset, job);
     if (job.offset < (deal.lostTo ?? 0)) close(job, "lost", entry);
     else if (!deal.open.includes(job.offset)) close(job, "compacted", entry);
   }
+
   const parked = { step: "park", delayMs: 0, failures: 0, crashes: 0, isOpening: true } as const;
   for (const offset of deal.open.filter((_, at) => typeof deal.runAt?.[at] === "string")) {
     jobs.get(offset)?.releases.push({ ...parked, offset, entry, turn: undefined });
   }
+
   const { window = 0 } = settings.at(-1) ?? {};
   if (deal.open.length === 0 || jobs.size <= window) return;
   if ([...jobs.values()].filter(({ closed }) => closed === undefined).length > window) {

@@ -56,6 +56,7 @@ function checkDelays(judged: CheckedQueue, { offset, releases, turns }: JobHisto
       add(`job ${offset} is put off for ${delayMs} ms instead of ${askedMs}`, offset);
     }
   }
+
   for (const { given } of turns) {
     const release = releases.findLast(({ entry }) => entry.index <= given.index);
     if (release !== undefined && isSooner(judged, release.entry, given, release.delayMs)) {
@@ -69,10 +70,12 @@ function checkPace(judged: CheckedQueue): void {
   const turns = [...queue.jobs.values()].flatMap((job) => job.turns);
   const starts = turns.filter(({ buries }) => !buries).map(({ given }) => given);
   starts.sort((one, other) => one.index - other.index);
+
   for (const [at, { entry, paused, rate }] of queue.settings.entries()) {
     const end = queue.settings[at + 1]?.entry.index ?? Infinity;
     const own = starts.filter(({ index }) => index > entry.index && index < end);
     if (paused && own[0] !== undefined) add(`entry ${own[0].index} starts a job during a pause`);
+
     if (rate === undefined) continue;
     const excess = own
       .slice(rate.jobs)

@@ -31,6 +31,7 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
     const message = `${client} received ${position}, which is not the latest commit of its group`;
     found.add(message, { timeMs: settledMs });
   }
+
   for (const { acknowledgedMs, invokedMs, position, turn } of commits) {
     const later = commits.find(
       (other) =>
@@ -41,6 +42,7 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
       timeMs: acknowledgedMs,
     });
   }
+
   // A Kafka group coordinator with a full disk cannot store a group's members, so the next
   // coordinator may not know them. An early loss of membership is therefore a finding only if no
   // disk ran low before it.
@@ -50,6 +52,7 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
       found.add(`${client} lost its membership before its session was over`, { timeMs });
     }
   }
+
   if (unfinished !== undefined) found.add(`after the faults, ${unfinished}`);
 }
 

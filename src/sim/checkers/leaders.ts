@@ -67,6 +67,7 @@ function checkProgress(
       timeMs: time,
       nodes: [node],
     });
+
   if (event === "node.started" || before === undefined) {
     const incarnation = factOf(traced, "incarnation") ?? before?.incarnation;
     const earlier = before?.incarnation;
@@ -78,8 +79,10 @@ function checkProgress(
     processes.set(node, { incarnation, term, committed: 0, applied: 0 });
     return;
   }
+
   if (term < before.term) reportFall("term", before.term, term);
   before.term = term;
+
   const index = factOf(traced, "index") ?? 0;
   if (event === "entry.committed") {
     if (index <= before.committed) reportFall("commit index", before.committed, index);

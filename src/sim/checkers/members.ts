@@ -59,6 +59,7 @@ function membersIn({ facts }: TraceEvent): SeenMembers {
     const text = facts[fact];
     return typeof text === "string" && text !== "" ? text.split(", ") : [];
   };
+
   const outgoing = listOf("outgoing");
   return {
     index: Number(facts["index"]),
@@ -110,10 +111,12 @@ export const members = defineCheck({
   skips: ({ trace }) => (tellsCommits(trace) ? [] : ["no trace says what is committed"]),
   check({ faults = [], nodes, trace }, found) {
     if (!tellsCommits(trace)) return;
+
     const logs = new MemberLogs(nodes);
     const leading = new Set<NodeId>();
     const committed = new Map<NodeId, number>();
     const removals = new Removals(nodes, faults);
+
     for (const event of trace) {
       const { node, time, facts } = event;
       if (event.event === "election.won") {
@@ -121,6 +124,7 @@ export const members = defineCheck({
         checkWinner(logs.forNode(node), committed.get(node) ?? 0, event, found);
       } else if (LEADERSHIP_ENDS.has(event.event)) leading.delete(node);
       if (event.event === "node.started") committed.delete(node);
+
       if (
         event.event === "node.halted" &&
         facts["kind"] === "removed" &&
@@ -131,15 +135,18 @@ export const members = defineCheck({
           nodes: [node],
         });
       }
+
       if (event.event === "entry.committed") {
         committed.set(node, factOf(event, "index") ?? 0);
         removals.committed(logs.forNode(node), event);
       }
+
       const before = logs.forNode(node);
       logs.follow(event);
       if (event.event !== "members.changed") continue;
       const after = logs.forNode(node);
       removals.named(after);
+
       if (!leading.has(node)) continue;
       if (after.index <= before.index) continue;
       if (before.index > (committed.get(node) ?? 0)) {
@@ -236,6 +243,7 @@ function compare(
       facts,
     );
   }
+
   const stay = new Set(before.electorates.flat());
   for (const voter of new Set(after.electorates.flat())) {
     const [old, disk] = [before.disks.get(voter), after.disks.get(voter)];

@@ -77,6 +77,7 @@ function checkRequests({ changes, logs }: NamedLogsRecord, found: Findings): voi
     // A request that is repeated after its first log was deleted creates a second one.
     const isAsked = possible.some(({ kind, name }) => kind === "create" && name === log.name);
     if (!isAsked) found.add(`${titleOf(log)} exists, and no request can have created it`);
+
     if (deletedMs === undefined) continue;
     const mayGo = possible.some(
       ({ kind, id, invokedMs }) => kind === "delete" && id === log.id && invokedMs <= deletedMs,
@@ -94,12 +95,14 @@ function checkHeld(held: HeldLogs, { changes, logs }: NamedLogsRecord, found: Fi
   const add = (what: string) => found.add(`${nodeId} ${what}`, { nodes: [nodeId] });
   const hasDeletion = (id: LogId, outcomes: readonly string[]) =>
     changes.some((one) => one.kind === "delete" && one.id === id && outcomes.includes(one.outcome));
+
   const created = changes.flatMap(({ kind, id }) => (kind === "create" && id) || []);
   for (const id of new Set([...created, ...logs.map((log) => log.id)])) {
     if (!listed.includes(id) && !hasDeletion(id, ["acknowledged", "unknown"])) {
       add(`does not list the log ${id}, which nobody has deleted`);
     }
   }
+
   for (const id of listed) {
     if (hasDeletion(id, ["acknowledged"])) add(`lists the deleted log ${id}`);
     else if (!open.some((log) => log.id === id)) add(`has no replica of the log ${id}`);
@@ -160,6 +163,7 @@ function checkLeaving(record: RunRecord, log: NamedLogRecord, found: Findings): 
   const deletion = changes.find(
     ({ kind, id, outcome }) => kind === "delete" && id === log.id && outcome !== "failed",
   );
+
   const needed = new Set<NodeId>();
   for (const { electorates, fromMs, index, learners } of committedMembers(record)) {
     if (fromMs < createdMs || fromMs >= (deletion?.invokedMs ?? Infinity)) continue;
@@ -189,6 +193,7 @@ function committedMembers({
   const committed: (SeenMembers & { readonly fromMs: number })[] = [];
   for (const event of trace) {
     logs.follow(event);
+
     if (event.event !== "entry.committed") continue;
     const index = factOf(event, "index") ?? 0;
     const [seen] = logs.since(event.node, index);

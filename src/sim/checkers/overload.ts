@@ -34,12 +34,15 @@ export const overload = defineCheck({
         timeMs: fromMs,
       });
     };
+
     checkPeriod("before the trigger", limitedMs, triggerMs - SERVED_WITHIN_MS);
     if (calmMs === undefined) {
       return found.add("the nodes never open their logs", { timeMs: triggerMs });
     }
+
     const recoveredMs = calmMs + RECOVERY_MS;
     checkPeriod(`${RECOVERY_MS} ms after the trigger`, recoveredMs, recoveredMs + JUDGED_MS);
+
     if (electionsAfterPause > DEPOSED_SHARE * logs) {
       found.add(`a pause of all nodes causes ${electionsAfterPause} new leaders in ${logs} logs`, {
         timeMs: triggerMs,

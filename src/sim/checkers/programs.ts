@@ -47,12 +47,14 @@ function checkDelivery(
     if (missed !== undefined) {
       return found.add(`${client} never got ${log.valueAt(missed)}`, { offset: missed });
     }
+
     const inLog = log.valueAt(offset);
     if (offset >= log.start && !log.isHole(offset) && inLog !== value) {
       return found.add(`${client} got ${value} at ${offset}, where ${inLog} is`, { offset });
     }
     next = offset + 1;
   }
+
   const missing = next - from - records.length;
   if (skipped !== undefined && skipped !== missing) {
     found.add(`${client} missed ${missing} records, and its tail reports ${skipped}`);

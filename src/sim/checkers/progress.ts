@@ -33,6 +33,7 @@ function checkClient(
   if (error !== undefined) {
     return found.add(`${client} ends with ${error.text}`, { timeMs: error.timeMs });
   }
+
   let lastMs = Math.max(fromMs, startedMs);
   for (const stepMs of [...stepsMs.filter((timeMs) => timeMs < untilMs), untilMs]) {
     const waitedMs = Math.round(stepMs - lastMs);

@@ -88,6 +88,7 @@ export const oneResult = defineQueueCheck(
         add(`${what}, which was taken from its worker`, offset);
       }
     }
+
     for (const { closed, offset, turns } of queue.jobs.values()) {
       const returned = runOf(judged, offset, turns.at(-1))?.results.join(", ");
       if (closed?.how !== "finished" || returned === undefined) continue;
@@ -178,12 +179,14 @@ function checkReleases(judged: CheckedQueue, { offset, releases }: JobHistory): 
     ) {
       judged.add(`entry ${entry.index} retries job ${offset} without a request`, offset);
     }
+
     if (isRetry && wasDead) tries = { turns: 0, failed: 0, counted: 0 };
     if (turn !== undefined && !turn.buries) {
       const { how } = runOf(judged, offset, turn)?.end ?? {};
       tries.turns++;
       if (how === "threw" || how === "gave up" || isOverdue(judged, release)) tries.failed++;
     }
+
     const mistake = mistakeIn(judged, release, tries, wasDead || isOpening);
     if (mistake !== undefined) judged.add(mistake, offset);
     tries.counted = failures;
@@ -203,11 +206,13 @@ function mistakeIn(
   if (failures > failed) {
     return `entry ${entry.index} counts ${failures} failures of job ${offset}, not ${failed}`;
   }
+
   if (isDead(release)) {
     if (wasDead || gaveUp || failed >= maxAttempts) return undefined;
     if (turns >= maxAttempts && ranAlone(judged, turn, entry)) return undefined;
     return `job ${offset} is dead after ${failed} failures in ${turns} attempts`;
   }
+
   if (gaveUp && !isOverdue(judged, release)) {
     return `job ${offset} gets another attempt after its handler gave up`;
   }
@@ -266,10 +271,12 @@ export const noLostJob = defineQueueCheck(
         add(`entry ${closed.entry.index} closes job ${offset} as ${lacking}`, offset);
       }
     }
+
     const { deleted } = queue;
     if (deleted !== undefined && ordersOf(judged, "delete", deleted.timeMs).length === 0) {
       add("it was deleted without a request");
     }
+
     if (record.calm?.logId !== queue.logId || deleted !== undefined) return;
     const { errors, sourceEnd } = record.calm;
     const open = [...queue.jobs.values()].find(({ closed }) => closed === undefined);

@@ -67,6 +67,7 @@ const NONE = -1;
 function check(record: RunRecord, found: Findings): void {
   const places = placedOperations(record);
   const order = places.inOrder();
+
   /** The operation that began last among those with smaller keys. */
   let latest = NONE;
   for (let begin = 0, end = 0; begin < order.length; begin = end) {
@@ -96,6 +97,7 @@ function placedOperations(record: RunRecord): Places {
     const settledMs = acknowledged ? operation.settledMs : undefined;
     places.add(operation, (offset + operation.values.length) * 2, settledMs);
   }
+
   for (const operation of record.reads) {
     if (operation.answer !== undefined && operation.consistency === "linearizable") {
       places.add(operation, operation.answer.highWatermark * 2 + 1, operation.settledMs);
@@ -167,6 +169,7 @@ export function changesByKey(record: RunRecord): ReadonlyMap<string, KeyChange[]
     if (operation.outcome === "failed") continue;
     const found = inLog?.[at] ?? Number.NaN;
     const first = operation.offset ?? (Number.isNaN(found) ? Infinity : found);
+
     for (const [i, key] of (operation.keys ?? []).entries()) {
       if (key === undefined) continue;
       const offset = first + i;
@@ -195,6 +198,7 @@ export function checkCondition(
   const others = changes.filter(({ offset }) => offset > expected && offset < place);
   const last = others.toSorted((a, b) => a.offset - b.offset).at(-1);
   if (last === undefined) return;
+
   // A key that is deleted or trimmed counts as missing.
   const mayBeGone =
     last.deletes ||
@@ -204,6 +208,7 @@ export function checkCondition(
         deletes && offset === Infinity && operation.invokedMs <= settledMs,
     );
   if (lastKeyOffset === null && mayBeGone) return;
+
   found.add(`${values[0]} at ${place} did not expect the change of its key at ${last.offset}`, {
     offset: place,
   });
@@ -220,6 +225,7 @@ function checkKeyRead(
   if (answer && keyOf(answer.value) !== key) {
     found.add(`${read} returned ${answer.value}`, { ...facts, offset: answer.offset });
   }
+
   const before = changes.filter(
     ({ operation: { outcome, settledMs: answeredMs = Infinity } }) =>
       outcome === "acknowledged" && answeredMs < invokedMs,
@@ -233,6 +239,7 @@ function checkKeyRead(
         deletes && offset >= newest && operation.invokedMs <= settledMs,
     );
   if (answer ? answer.offset >= newest : mayBeGone) return;
+
   const returned = answer ? `the record at ${answer.offset}` : "none";
   found.add(`${read} returned ${returned}; ${newest} was acknowledged before`, {
     ...facts,

@@ -27,12 +27,14 @@ function checkBatches(record: RunRecord, log: FinalLog, found: Findings): void {
   for (let at = 0; at < log.numbers.length; at++) {
     const number = log.numbers[at] ?? NOBODY;
     if (number === NOBODY) continue;
+
     const position = appendOf[number] ?? NOBODY;
     const isFirst = number === firstOf[position];
     const isLast = number + 1 === firstOf[position + 1];
     const followsOn = isFirst || log.numbers[at - 1] === number - 1 || isGone(log, at - 1);
     const goesOn = isLast || log.numbers[at + 1] === number + 1 || isGone(log, at + 1);
     if (followsOn && goesOn) continue;
+
     const append = record.appends[position];
     found.add(`${log.values[at]} at ${log.start + at} is not beside the rest of its batch`, {
       operations: append === undefined ? [] : [append],
@@ -53,6 +55,7 @@ function checkSessions(record: RunRecord, log: FinalLog, found: Findings): void 
     (position) =>
       record.appends[position]?.sequence !== undefined && !Number.isNaN(offsets[position]),
   );
+
   const latest = new Map<string, number>();
   for (const position of inOrder(written, (at) => offsets[at] ?? 0)) {
     const append = record.appends[position];
@@ -150,6 +153,7 @@ function byProcess(
     if (begun === undefined) continue;
     const process = processAt(begun, read.invokedMs);
     if (process !== processAt(begun, read.settledMs ?? Infinity)) continue;
+
     const ofNode = processes.get(read.nodeId) ?? new Map<number, ReadOperation[]>();
     processes.set(read.nodeId, ofNode);
     const known = ofNode.get(process);
@@ -195,6 +199,7 @@ function compareWithAppends(
     position: ({ offset, values }: AppendOperation) => (offset ?? 0) + values.length,
   };
   const asked = { items: reads, atMs: ({ invokedMs }: ReadOperation) => invokedMs };
+
   highestKnown(known, asked, (append, read) => {
     const highWatermark = read.answer?.highWatermark ?? Infinity;
     if (highWatermark >= known.position(append)) return;
@@ -242,6 +247,7 @@ function highestKnown<K, A>(
   let next = 0;
   let highest: K | undefined;
   let position = -Infinity;
+
   for (const question of inOrder(asked.items, asked.atMs)) {
     const askedMs = asked.atMs(question);
     for (; next < learned.length; next++) {

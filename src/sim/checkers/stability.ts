@@ -54,23 +54,28 @@ export const stability = defineCheck({
 function checkStepDowns(record: RunRecord, found: Findings): void {
   const { faults, timing, trace } = record;
   if (faults === undefined || timing === undefined) return;
+
   const usualMs = STEP_DOWN_TIMEOUTS * timing.electionTimeoutMs;
   const voters = new VotersByTime(record);
   const time = stretches(faults, endOfRun(record), voters.changedMs);
+
   for (const { node, term, fromMs, untilMs } of leaderships(trace)) {
     let alone: number | undefined;
     for (const stretch of time) {
       if (stretch.untilMs <= fromMs) continue;
       if (stretch.fromMs >= untilMs) break;
+
       const lacksQuorum = !voters.hearEachOther(node, stretch);
       // A paused process cannot step down, and late answers count when they arrive.
       const exempt = isStopped(node, stretch) || stretch.faults.some(({ hinders }) => hinders);
       alone = !lacksQuorum || exempt ? undefined : alone;
       if (!lacksQuorum || exempt) continue;
+
       alone ??= Math.max(fromMs, stretch.fromMs);
       const aloneMs = Math.min(untilMs, stretch.untilMs) - alone;
       const dueMs = wasDelayed(node, faults, alone) ? AFTER_DELAY.factor * usualMs : usualMs;
       if (aloneMs <= dueMs) continue;
+
       found.add(`${node} leads term ${term} for more than ${dueMs} ms without reaching a quorum`, {
         term,
         timeMs: alone,
@@ -116,6 +121,7 @@ function checkProgress(record: RunRecord, found: Findings): void {
         outcome === "acknowledged" && (answeredMs ?? Infinity) <= untilMs,
     );
     if (tried.length === 0 || through) continue;
+
     const what = faults.some(isOneWay) ? "a one-way cut" : "a lasting fault";
     found.add(
       `${what} from ${fromMs} to ${untilMs} ms stops everything: none of ${tried.length} ` +
@@ -129,17 +135,20 @@ function checkProgress(record: RunRecord, found: Findings): void {
 function checkNeedless(record: RunRecord, found: Findings): void {
   const { faults, timing, trace } = record;
   if (faults === undefined || timing === undefined) return;
+
   const settleMs = HEARD_TIMEOUTS * timing.electionTimeoutMs;
   const others = faults.filter(({ cut }) => cut === undefined);
   const voters = new VotersByTime(record);
   const time = stretches(faults, endOfRun(record));
   const reigns = leaderships(trace);
+
   for (const { event, node, term, time: atMs } of trace) {
     if (event !== "election.started") continue;
     const leader = reigns.find(
       (reign) => reign.node !== node && reign.fromMs <= atMs - settleMs && reign.untilMs >= atMs,
     );
     if (leader === undefined || term === undefined || term <= leader.term) continue;
+
     const sinceMs = Math.max(leader.fromMs, heardSince(leader.node, voters, time, atMs));
     const shaken =
       voters.changedMs.some((changedMs) => changedMs <= atMs && changedMs >= atMs - settleMs) ||
@@ -147,6 +156,7 @@ function checkNeedless(record: RunRecord, found: Findings): void {
         ({ atMs: fromMs, untilMs = Infinity, mayHalt }) =>
           fromMs <= atMs && (untilMs >= atMs - settleMs || mayHalt !== undefined),
       );
+
     // A leader that has judged itself unfit to lead, for example because its disk is slow, may hand
     // over its leadership long after the fault has ended. So its successor's election is exempt.
     const wasUnfit = trace.some(
@@ -157,6 +167,7 @@ function checkNeedless(record: RunRecord, found: Findings): void {
         one.facts["to"] === node,
     );
     if (wasUnfit || shaken || atMs - sinceMs <= settleMs) continue;
+
     found.add(
       `${node} stands for term ${term} at ${atMs} ms, though a majority has heard ${leader.node} ` +
         `since ${sinceMs} ms and links are all that is broken`,
@@ -247,6 +258,7 @@ export const liveness = defineCheck({
     recovery === undefined ? ["the run did not record how the cluster recovered"] : [],
   check({ faults = [], recovery, timing, trace }, found) {
     if (recovery === undefined) return;
+
     const { healedMs, limitMs } = recovery;
     // Late heartbeats of the last leader keep its followers from voting.
     const lateMs = faults.map(({ untilMs = healedMs, lingersMs }) =>
@@ -257,6 +269,7 @@ export const liveness = defineCheck({
       timing === undefined
         ? limitMs
         : Math.min(limitMs, Math.max(0, ...lateMs) + timeouts * timing.electionTimeoutMs);
+
     for (const [what, cameMs, dueMs] of [
       ["node leads", recovery.leaderMs, leaderDueMs],
       ["append is acknowledged", recovery.acknowledgedMs, limitMs],
@@ -268,6 +281,7 @@ export const liveness = defineCheck({
         timeMs: healedMs + dueMs,
       });
     }
+
     for (const request of recovery.unanswered ?? []) found.add(`${request} is never answered`, {});
     for (const { call, fromMs, nodeId, untilMs } of recovery.pauses ?? []) {
       if (untilMs - Math.max(fromMs, healedMs) > LONGEST_PAUSE_MS) {
@@ -426,6 +440,7 @@ function stretches(
   const edges = new Set<number>([0, endMs, ...others]);
   for (const fault of faults) edges.add(fault.atMs).add(Math.min(endOf(fault), endMs));
   const times = [...edges].sort((a, b) => a - b);
+
   const begins = faults.toSorted((a, b) => a.atMs - b.atMs);
   let next = 0;
   let open: Fault[] = [];
@@ -479,6 +494,7 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
   const exemptions = stretches(faults, endMs);
   const led = leaderships(trace);
   const voters = new VotersByTime(record);
+
   for (const { node, fromMs, untilMs } of stallsOf(trace, endMs)) {
     const exempt = exemptions.some(
       (stretch) =>
@@ -487,6 +503,7 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
         (isStopped(node, stretch) || stretch.faults.some(({ hinders }) => hinders === true)),
     );
     if (exempt) continue;
+
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);
@@ -494,6 +511,7 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
       const limitMs = isReplaceable ? usualMs : IRREPLACEABLE_MS;
       const dueMs = wasDelayed(node, faults, sinceMs) ? AFTER_DELAY.factor * limitMs : limitMs;
       if (Math.min(untilMs, leadership.untilMs) - sinceMs <= dueMs) continue;
+
       const { term } = leadership;
       found.add(
         `${node} leads term ${term} for more than ${dueMs} ms while its disk answers nothing`,

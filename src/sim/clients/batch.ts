@@ -39,6 +39,7 @@ export function drawBatch(
   const keyed = keys === undefined ? undefined : names.map(() => drawKey(random, keys));
   const padding = random.next() < 0.2 ? randomInteger(random, 0, 600) : 0;
   const inputs = names.map((name, at) => inputOf(name, keyed?.[at], padding, headers));
+
   return {
     values: inputs.map((input) => nameOfRecord(toBatchRecord(input, plainValues))),
     keys: keyed?.map(({ key }) => key),

@@ -71,9 +71,11 @@ export class Importer extends Command {
       signal,
       onAcknowledged: ([first]) => offsets.push((first as AppendAck).offset),
     });
+
     this.#believe(result, file, offsets);
     operations.report(`import.${result.end}`);
     if (result.skipped > 0) operations.report("program.importContinued");
+
     if (result.end === "complete") this.#file = undefined;
     if (result.end === "failed") throw result.error;
     await this.think(run);
@@ -136,6 +138,7 @@ export class Printer extends Command {
         return written;
       },
     };
+
     await printGroup(client, PRINTING_GROUP, pipe, { onTrimmed: "skip-to-start", signal });
     operations.report("program.printed");
   }

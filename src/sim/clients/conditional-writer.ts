@@ -109,6 +109,7 @@ export class ConditionalWriter extends Writer {
     const sequence = session.sequence++;
     const operation = operations.beginAppend(session.name, drawn, sequence, expect?.nextOffset);
     operation.lastKeyOffset = expect?.lastKeyOffset;
+
     session.unanswered++;
     try {
       const options = { ...this.drawTimeout(), expect };
@@ -135,12 +136,14 @@ export class ConditionalWriter extends Writer {
     if (code === "UNAVAILABLE" && outcome === "failed" && sequence < session.acknowledged) {
       operations.report("program.conditionPassed");
     }
+
     if (code !== "EXPECTATION_FAILED") return;
     operations.report("program.conditionFailed");
     const key = keys?.[0];
     if (lastKeyOffset !== undefined && key !== undefined) {
       this.#newest.set(key, actualOffset ?? null);
     }
+
     const expected = expectedOffset ?? lastKeyOffset;
     if (expected === undefined || expected === actualOffset) {
       operations.programs.surprises.push({

@@ -85,6 +85,7 @@ export class Processor extends Program {
       onTrimmed: "skip-to-start",
       signal: operations.stopSignal,
     });
+
     const received = watchMembership(this.name, run.host, operations);
     let generation = 0;
     const maxRecords = this.oneOf(undefined, 3, 50);
@@ -93,6 +94,7 @@ export class Processor extends Program {
       run.host.handle();
       if (generation !== group.generation) operations.report("program.joined");
       generation = group.generation;
+
       const inputs = [got].flat().filter((one) => nameOfRead(one).startsWith(`${GROUP_SOURCE}-`));
       // A loop over batches also commits the batches that have no results.
       if (inputs.length === 0 && maxRecords === undefined) continue;
@@ -117,6 +119,7 @@ export class Processor extends Program {
     const { operations } = this;
     const results = inputs.map(({ offset }) => this.#results.resultAt(offset));
     const limit = results.length > 0 ? limitOf(++this.#appends) : undefined;
+
     try {
       const acks = await group.append(
         results.flatMap(({ drawn }) => drawn.inputs),
@@ -156,6 +159,7 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
   const handled: number[] = [];
   const stop = new AbortController();
   simulation.time.plan(1.5 * BACKLOG_WORK_MS, () => stop.abort());
+
   const member = async (): Promise<void> => {
     const host = new ClientProcess(simulation, simulation.fork());
     try {
@@ -165,6 +169,7 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
         RECORD_WORK_MS_MAX,
         BACKLOG_WORK_MS / (highWatermark - logStartOffset),
       );
+
       const options = { onTrimmed: "skip-to-start", signal: stop.signal } as const;
       for await (const { offset } of client.group("backlog", options)) {
         // Stopping hands the group over, and the other member must not count the records that it
@@ -177,6 +182,7 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
       host.process.end();
     }
   };
+
   const ends = await Promise.allSettled([member(), member()]);
   // A member that meets a lost record fails without a commit, and the other one repeats its work.
   if (

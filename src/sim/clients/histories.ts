@@ -46,6 +46,7 @@ export class HistoryClient extends Writer {
     const { nowMs: invokedMs } = operations;
     const read: HistoryRead = { client: this.name, key, invokedMs, from: from ?? 0, records: [] };
     (operations.programs.histories ??= []).push(read);
+
     const tail = log.tail({
       key,
       from: from === undefined ? undefined : { offset: from },
@@ -61,6 +62,7 @@ export class HistoryClient extends Writer {
       if (code !== "OFFSET_TRIMMED" || logStartOffset === undefined) throw thrown;
       return this.#read(log, key, logStartOffset);
     }
+
     read.end = tail.position;
     return read;
   }

@@ -96,6 +96,7 @@ export async function noteChange(
   const kind = id === undefined ? "create" : "delete";
   const change: CatalogueChange = { kind, name, id, invokedMs: time.nowMs, outcome: "unknown" };
   catalogueChanges.push(change);
+
   try {
     const created = await request();
     change.id ??= created?.id;

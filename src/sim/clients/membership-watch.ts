@@ -16,6 +16,7 @@ export function watchMembership(
   const { observer } = link;
   let leader: string | undefined;
   let absence: Absence | undefined;
+
   link.observer = {
     sent: (...event) => observer?.sent?.(...event),
     received(name, address, response) {
@@ -31,6 +32,7 @@ export function watchMembership(
       }
     },
   };
+
   return () => {
     if (absence !== undefined && ++absence.iterations === 1) {
       (operations.programs.absences ??= []).push(absence);

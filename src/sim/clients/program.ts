@@ -73,15 +73,18 @@ export abstract class Program extends RestartedProgram {
   protected async runOnce(host: ClientProcess): Promise<void> {
     const { simulation } = this.operations;
     host.link.observer = new ProducerStates((event) => this.operations.report(event));
+
     const members = simulation.members.map(({ nodeId }) => nodeId);
     const first = randomInteger(this.random, 0, members.length - 1);
     // With one endpoint, the client has to learn the others.
     const endpoints = this.random.next() < 0.3 ? members.slice(first, first + 1) : members;
     const retry = { maxElapsedMs: this.oneOf(...TIMEOUT_MS) };
+
     try {
       const client = await host.connect({ endpoints, retry });
       // A program that starts while another cluster answers is right to use that one.
       if (client.clusterId !== (simulation.clusterId ?? client.clusterId)) return;
+
       const log = await this.#open(client);
       if (log !== undefined) {
         await this.main({ client, log, host }).catch((thrown: unknown) => this.note(thrown));

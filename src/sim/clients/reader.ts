@@ -69,6 +69,7 @@ export class Reader {
     const host = at ?? (linearizable || session ? this.#calls.anyHost(this.#random) : this.#home);
     const from = this.#from();
     const minHighWatermark = session ? this.#session.seenEnd : undefined;
+
     const operation: ReadOperation = {
       client: this.#name,
       nodeId: host.nodeId,
@@ -80,6 +81,7 @@ export class Reader {
       answer: undefined,
     };
     operations.reads.push(operation);
+
     const led = operations.log.isLedBy(host);
     const known = operations.acknowledgedEnd;
     const answer = await this.#calls.call(host, "Read", {
@@ -91,6 +93,7 @@ export class Reader {
     });
     operation.settledMs = operations.nowMs;
     if (answer instanceof LogError) return this.#reportRefusal(answer, session);
+
     const stale = answer.highWatermark < known;
     if (linearizable) operations.report(`read.linearizable.${led ? "onLeader" : "onFollower"}`);
     else if (session) operations.report(stale ? "read.session.stale" : "read.session");

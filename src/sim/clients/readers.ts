@@ -30,6 +30,7 @@ export class Follower extends Program {
       maxBytes: MAX_BYTES,
       signal: operations.stopSignal,
     });
+
     const { keyIndex, keys } = operations.simulation.options;
     const delivery: Delivery = {
       client: this.name,
@@ -38,6 +39,7 @@ export class Follower extends Program {
       skipped: keys === undefined || keyIndex !== undefined ? 0 : undefined,
     };
     operations.programs.deliveries.push(delivery);
+
     for await (const record of tail) {
       host.handle();
       delivery.records.push({ offset: record.offset, value: nameOfRead(record) });
@@ -45,6 +47,7 @@ export class Follower extends Program {
       if (record.offset > this.#next) operations.report("tail.skipped");
       this.#next = record.offset + 1;
       operations.report("tail.delivered");
+
       if (this.random.next() >= SLOW_SHARE) continue;
       operations.report("tail.slow");
       await host.sleep(randomInteger(this.random, 500, 3000));
@@ -64,6 +67,7 @@ export class SessionClient extends Writer {
     const producer = run.client.producer();
     // Each run has a new client, and therefore a new session.
     const session = `${this.name}#${++this.#runs}`;
+
     let from = 0;
     while (!operations.stopped) {
       await this.think(run);
@@ -75,6 +79,7 @@ export class SessionClient extends Writer {
       });
       const { offset } = acks[0] as AppendAck;
       operations.acknowledge(operation, offset);
+
       if (this.random.next() < 0.5) {
         from = await this.#read(run, session, Math.max(from, offset - 5));
       }
@@ -95,6 +100,7 @@ export class SessionClient extends Writer {
       answer: undefined,
     };
     operations.reads.push(operation);
+
     const options = { consistency, session: true, onTrimmed: "skip-to-start" } as const;
     const tail = client.tail({ ...options, from: { offset: from }, to: "end" });
     operation.answer = await answerOf(tail, operations);
@@ -116,6 +122,7 @@ async function answerOf(tail: Tail, operations: Operations): Promise<ReadOperati
     offsets.push(record.offset);
   }
   if (tail.skipped > 0) return undefined;
+
   const highWatermark = tail.position ?? 0;
   // A tail does not report the log start or the end of the compacted log, so gaps are checked only
   // for `Follower`. Compaction may have passed the tail's end meanwhile, but not the end of the
@@ -162,9 +169,11 @@ export class KeyClient extends Writer {
       answer: undefined,
     };
     operations.keyReads.push(operation);
+
     const entry = await view.entry(key);
     operation.settledMs = operations.nowMs;
     operations.report(entry === undefined ? "read.key.none" : "read.key");
+
     if (entry === undefined) return (operation.answer = null);
     const value = nameOfRecord({ key: Buffer.from(key), value: entry.value, headers: [] });
     operation.answer = { offset: entry.offset, value };

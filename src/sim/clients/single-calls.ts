@@ -56,6 +56,7 @@ export class SingleCalls {
     const isRead = name !== "Append";
     const waiting = { what: `a call of ${name} at ${nodeId} since ${time.nowMs} ms`, process };
     if (isRead) this.#waiting.add(waiting);
+
     return new Promise((resolve) => {
       let isAnswered = false;
       const answer = (result: ResponseOf<N> | LogError): void => {
@@ -63,6 +64,7 @@ export class SingleCalls {
         this.#waiting.delete(waiting);
         resolve(result);
       };
+
       const channel = this.#network.channel(nodeId, clusterId, this.#logId);
       channel.unary(name, request, new AbortController().signal, !isRead).then(answer, answer);
       time.plan(TIMEOUT_MS, () => {

@@ -121,6 +121,7 @@ export const consume: SteadyProgram = async ({ log, name, operations, signal, st
   for await (const batch of group.batches()) {
     const input = batch.findLast((record) => nameOfRead(record).includes(STEADY_WRITER));
     if (input === undefined) continue;
+
     const { drawn, operation } = results.resultAt(input.offset);
     try {
       const [first] = await group.append(drawn.inputs, { commit: batch });
@@ -148,6 +149,7 @@ export function workOn(queue: QueueWork): SteadyProgram {
         await unblock(queue, operations, log.admin, found).catch(unlessDeleted);
       }
     };
+
     const work = () => runHealthyWorker(queue, operations, run, signal, async () => step());
     // A simulated operator may have asked to delete the queue during the random faults, and the
     // request may take effect only now. That ends this worker, so the worker is started again.
@@ -156,6 +158,7 @@ export function workOn(queue: QueueWork): SteadyProgram {
       if (!isDeleted || !mayBeDeleted()) throw thrown;
       return work();
     };
+
     await Promise.all([
       work().catch(afterDeletion),
       repeat({ ...run, step: () => undefined }, attend),

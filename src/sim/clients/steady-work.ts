@@ -81,6 +81,7 @@ export class SteadyWork {
     this.#start(workload, "steady-tail", programs.follow);
     this.#start(workload, "steady-reader", programs.readToEnd);
     this.#start(workload, "steady-group", programs.consume);
+
     if (keys !== undefined && keyIndex !== "switched") {
       this.#start(workload, "steady-keys", programs.changeKeys);
     }
@@ -90,6 +91,7 @@ export class SteadyWork {
     if (logs === true && isDefaultLog(operations.log)) {
       this.#start(workload, "steady-operator", programs.operate);
     }
+
     const ofKafka = kafka?.createSteadyPrograms(programs.STEADY_PAUSE_MS_MAX, this.#stop.signal);
     for (const { name, program, stepsMs } of ofKafka ?? []) {
       this.#watch(workload, program.run(), {
@@ -116,6 +118,7 @@ export class SteadyWork {
     const host = new ClientProcess(simulation, random);
     const stepsMs: number[] = [];
     const step = (): void => void stepsMs.push(operations.nowMs);
+
     const main = async (): Promise<void> => {
       const nodes = simulation.members.map(({ nodeId }) => nodeId);
       const last = nodes.splice(0, randomInteger(random, 0, nodes.length - 1));
@@ -125,6 +128,7 @@ export class SteadyWork {
       await program({ client, log, host, name, operations, random, signal, step });
       await client.close();
     };
+
     const killed = new Promise<void>((resolve) => host.process.onEnd.add(resolve));
     const ended = Promise.race([main(), killed]).finally(() => host.process.end());
     this.#watch(workload, ended, { client: name, limitMs, startedMs: operations.nowMs, stepsMs });

@@ -171,6 +171,7 @@ export class TroubledQueue {
     const calls = new WorkerCalls(this.#workload.queue as QueueWork, operations, host);
     const { runs } = calls;
     this.#workers.set(host, { places: PLACES, isBroken, runs, fromMs: operations.nowMs });
+
     const handler = calls.handler(async ({ key, offset }: Job) => {
       if (isBroken) throw new Error("this worker is broken");
       const { nowMs } = host.process;
@@ -178,6 +179,7 @@ export class TroubledQueue {
       await host.sleep(FAILURE_TICK_MS - (nowMs % FAILURE_TICK_MS));
       throw new Error(`job ${offset} has failed`);
     });
+
     const queue = log.queue(QUEUE_NAME, this.#options);
     return queue.work(handler, {
       concurrency: PLACES,

@@ -37,11 +37,13 @@ export class WorkerCalls implements CallObserver {
       const run: JobRun = { ...ids, name: nameOfRead(job), beganMs: home.nowMs, results: [] };
       work.runs.push(run);
       this.runs.push(run);
+
       await behave(job).catch((thrown: unknown) => {
         run.end = endBy(thrown, home.nowMs);
         throw thrown;
       });
       run.end = { how: "returned", timeMs: home.nowMs };
+
       if (work.options.source === undefined || !run.name.startsWith(`${GROUP_SOURCE}-`)) return [];
       const { inputs, values } = work.drawResults(home);
       run.results = values;

@@ -66,11 +66,13 @@ export class JobWorker extends QueueProgram {
     const stop = new AbortController();
     host.process.scheduler.after(this.random.next() * SIGNAL_WITHIN_MS, () => stop.abort());
     this.crashWithin(run, CRASH_WITHIN_MS);
+
     const leaseMs = this.oneOf(600, 2000);
     const onTrimmed = this.oneOf("error", "error", "skip-to-start");
     if (onTrimmed !== "error") work.order(operations, "accept loss");
     // A queue that follows a deleted one leaves out the old records, which saves much time.
     const from = work.runs.length === 0 ? "start" : "end";
+
     const handler = new WorkerCalls(work, operations, host).handler((job) =>
       this.#behave(run, job, leaseMs),
     );
@@ -169,6 +171,7 @@ export class QueueOperator extends QueueProgram {
     const { operations, random, work } = this;
     const queue = await admin.describeQueue(QUEUE_NAME);
     await this.#changeSettings(admin, queue);
+
     const { jobs, trimmed } = queue;
     const parked = jobs.filter(({ state }) => state === "parked").map(({ offset }) => offset);
     const some = jobs.slice(0, 2).map(({ offset }) => offset);
@@ -191,6 +194,7 @@ export class QueueOperator extends QueueProgram {
       work.order(operations, "drop", offsets);
       if ((await admin.dropJobs(QUEUE_NAME, offsets ?? "parked")) > 0) work.report("queue.dropped");
     }
+
     if (random.next() < 0.5) await this.#hasten(admin, queue);
   }
 

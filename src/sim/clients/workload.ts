@@ -62,6 +62,7 @@ export class Workload {
     const operations = (this.operations = new Operations(simulation, log));
     const calls = (this.calls = new SingleCalls(simulation, log.id));
     this.prefix = isDefault ? "" : `${partitionOf(log.name).topic}${sequenceOf(log.id)}.`;
+
     const pace = new ClientPacing(simulation.fork(), simulation.time);
     const clients = this.#createClients(pace);
     this.queue =
@@ -71,12 +72,14 @@ export class Workload {
       this.kafka = new KafkaWork(this.prefix, operations, parent?.kafka);
     }
     const ofKafka = this.kafka?.createPrograms(() => pace.maxPauseMs) ?? [];
+
     for (const client of [...clients, ...others, ...ofKafka]) {
       this.#working++;
       this.#afterPast(() => void client.run().then(() => this.#working--));
     }
     this.last = new Appender(`${this.prefix}last`, operations, calls, () => pace.maxPauseMs);
     this.#afterPast(() => readAtElections(`${this.prefix}w`, operations, calls));
+
     if (!isDefault) return;
     this.#afterPast(() => (simulation.calls.stuckShare = STUCK_SHARE));
     simulation.watchers.push({ logCreated: (created) => this.#begin(created) });
@@ -163,6 +166,7 @@ export class Workload {
       new SessionClient("s1", operations, slower),
       new Follower("t1", operations, slower),
     ];
+
     if (maintenance === true) programs.push(new Operator("operator", operations, slower));
     const hasViews = keys !== undefined && settings?.cleanupPolicy?.includes("compact") === true;
     if (hasViews) programs.push(new KeyClient("k1", operations, slower));
@@ -170,6 +174,7 @@ export class Workload {
       programs.push(new LogAdminClient("keeper", operations, slower));
     }
     if (conditions === true) programs.push(new ConditionalWriter("e1", operations, slower));
+
     if (names !== true) return programs;
     const results = new GroupResults(GROUP_NAME, operations);
     return [
@@ -235,12 +240,14 @@ function readAtElections(name: string, operations: Operations, calls: SingleCall
   const pause = () => 0;
   const appender = new Appender(name, operations, calls, pause);
   const reader = new Reader(name, "linearizable", operations, calls, pause);
+
   const compare = async (newer: SimHost, older: SimHost): Promise<void> => {
     const { outcome } = await appender.appendOne(newer);
     // If the read began at the same instant as the acknowledgement, either answer would be right.
     await operations.sleep(1);
     if (outcome === "acknowledged" && log.isLedBy(older)) await reader.readOne(older);
   };
+
   log.watchers.push({
     traced: ({ event }, host) => {
       if (event === "election.won" && !operations.stopped) void reader.readOne(host);

@@ -50,6 +50,7 @@ export class PlainWriter extends Writer {
     const waiting = new Set<Promise<void>>();
     let sequence = 0;
     let isOver = false;
+
     const append = (): void => {
       const drawn = this.draw();
       const operation = this.operations.beginAppend(session, drawn, sequence++);
@@ -59,6 +60,7 @@ export class PlainWriter extends Writer {
       });
       waiting.add(settled);
     };
+
     while (!this.operations.stopped && !isOver) {
       const burst = this.random.next() < BURST_SHARE ? randomInteger(this.random, 5, 30) : 1;
       if (waiting.size < WINDOW) for (let i = 0; i < burst; i++) append();
@@ -133,6 +135,7 @@ export class NamedWriter extends Writer {
     const producer = run.client.producer({ ...this.drawLimits(), name: this.name });
     const next = ((await producer.lastSequence) ?? -1) + 1;
     if (next > 0) operations.report("program.continued");
+
     let sequence = this.#begin(next);
     let appendsLeft = Infinity;
     while (!operations.stopped && appendsLeft-- > 0) {
@@ -154,6 +157,7 @@ export class NamedWriter extends Writer {
     const { drawn, operation } = input;
     const { expectedOffset: nextOffset } = operation;
     const expect = nextOffset === undefined ? undefined : { nextOffset };
+
     try {
       const options = { ...this.drawTimeout(), sequence, expect };
       const [first] = await producer.appendBatch(drawn.inputs, options);

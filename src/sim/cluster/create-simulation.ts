@@ -64,6 +64,7 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
   const has = (feature: Feature): boolean => chosen.includes(feature);
   const mayDivide = !has("logs") && !("logs" in planted);
   const partitions = mayDivide && seededRandom(seed ^ 0x9a_2717).next() < partitionsShare;
+
   const sizes = drawSimulationOptions(seededRandom(seed ^ 0x0512_e5), nodes);
   const random = seededRandom(seed ^ 0x11fe_5eed);
   const drawn = has("remote storage")
@@ -72,9 +73,11 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
         always: kinds[0]?.maintenance === true,
         compacted: has("compaction"),
       });
+
   // The index comes with keys and settings, which must not mix with those that a test has chosen.
   const isIndexed = has("key index") && !("keyIndex" in planted || "settings" in planted);
   const log = isIndexed ? drawKeyIndex(random, drawn) : drawn;
+
   const mayKeep = log.maintenance === true && (has("names") || has("queues") || has("kafka"));
   const keeps = mayKeep && random.next() < KEEP_UNPROCESSED_SHARE;
   const kept = {
@@ -82,6 +85,7 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
     ...(keeps && { settings: { ...log.settings, retentionKeepUnprocessed: true } }),
   };
   const lagged = drawMaxLag(random, kept);
+
   const isKafkaTopic = (planted.kafka ?? has("kafka")) && random.next() < KAFKA_TOPIC_SHARE;
   const mayHaveBacklog = has("queues") && kinds.some(({ backlog }) => backlog === true);
   return new Simulation(seed, {

@@ -18,6 +18,7 @@ export function indexEntriesIn(disk: SimDisk, path: string): readonly StoredEntr
   const bytes = disk.readFile(path);
   const start = decodeIndexHeader(bytes);
   if (typeof start === "string") return [];
+
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const seed = indexEntrySeed(start);
   const entries: StoredEntry[] = [];

@@ -59,6 +59,7 @@ export class SimRemoteStore {
       if (!process.alive) await new Promise(() => undefined);
       return answered;
     };
+
     return {
       place: "simulated",
       put: async (name, content) => {
@@ -72,6 +73,7 @@ export class SimRemoteStore {
         const given = fault === "gives an old object" ? oldest : name;
         const read = () => this.objects.get(given)?.subarray(position, position + length);
         const answered = await call("get", read, fault);
+
         const found = answered && Uint8Array.from(answered);
         if (fault === "gives corrupt bytes" && found !== undefined && found.length > 0) {
           const at = randomInteger(this.#random, 0, found.length - 1);
@@ -123,9 +125,11 @@ export class SimRemoteStore {
     if (fault === "slow") await Promise.race([this.#pass(SLOW_MS), cleared]);
     else await this.#pass(randomInteger(this.#random, 1, 50));
     if (fault === "fails") throw new Error("503 Slow Down");
+
     await this.#boundary(process, label, "before");
     const answer = run();
     await this.#boundary(process, label, "after");
+
     await this.#pass(randomInteger(this.#random, 1, 50));
     if (fault === "never answers") await cleared;
     if (fault === "loses the answer" || fault === "never answers") {

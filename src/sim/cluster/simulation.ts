@@ -115,6 +115,7 @@ export class Simulation {
     this.encryption =
       options.encryption === true ? new SimulatedEncryption(options.past) : undefined;
     this.random = seededRandom(seed);
+
     this.network = new SimNetwork(this.time, this.fork(), options.network);
     this.witnesses = new DiskMarkModel(this);
     const delays = seededRandom(seed ^ 0x0ca1_15);
@@ -127,6 +128,7 @@ export class Simulation {
     if (options.remoteStorage === true) {
       this.remoteStore = new SimRemoteStore(this.time, this.fork());
     }
+
     const names = options.nodeIds ?? Array.from({ length: options.nodes }, (_, i) => `n${i + 1}`);
     const founders = names.slice(
       0,
@@ -252,8 +254,10 @@ export class Simulation {
     host.process = process;
     host.halted = undefined;
     host.retired = false;
+
     this.record("process started", host);
     for (const watcher of this.watchers) watcher.started?.(host);
+
     const halt = (error: FatalError) => {
       if (process.alive) this.halt(host, error);
     };
@@ -267,6 +271,7 @@ export class Simulation {
       host.startsAlone === true ? undefined : join,
       this.options,
     );
+
     LogNode.start(options, this.#portsOf(host, halt)).then(
       (node) => {
         if (!process.alive) return;
@@ -477,6 +482,7 @@ export class Simulation {
     const mount = disk.mount();
     const clock = this.time.clock(() => host.wallSkewMs);
     const { atMoment } = this;
+
     const ports: NodePorts = {
       clock,
       scheduler: process.scheduler,
@@ -505,6 +511,7 @@ export class Simulation {
         atMoment && ((moment) => process.whenThawed(() => process.alive && atMoment(host, moment))),
       halt,
     };
+
     return this.options.ports?.(nodeId, ports) ?? ports;
   }
 }

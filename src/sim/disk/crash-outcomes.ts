@@ -75,12 +75,14 @@ export function* powerLosses(
   const changes = disk.pendingChanges();
   const entries = disk.pendingEntries();
   if (changes.length === 0 && entries.length === 0) return;
+
   for (const names of subsets(entries, bounds.maxSubsetOf)) {
     for (const kept of subsets(changes, bounds.maxSubsetOf)) {
       const keptNumbers = new Set([...names, ...kept].map((operation) => operation.number));
       yield { label: describeKept([...names, ...kept]), policy: keepOnly(keptNumbers) };
     }
   }
+
   if (changes.length > 1) yield* allTorn(bounds.grainBytes);
   for (const change of changes) {
     for (const rest of changes.length > 1 ? [ALL_KEPT, ALL_LOST] : [ALL_KEPT]) {
@@ -121,6 +123,7 @@ function* tears(
 ): Iterable<NamedPolicy> {
   const { position, length, number, label } = change;
   if (position === undefined || length === undefined) return;
+
   const others = rest === ALL_KEPT ? "the rest kept" : "other writes lost, names kept";
   for (const piece of cuts(position, length, bounds)) {
     const at = Math.max(0, piece * bounds.grainBytes - position);
@@ -184,10 +187,12 @@ export async function* everyBoundary<T>(
 ): AsyncIterable<StoppedRun<T>> {
   const whole = from.fork();
   await run(whole.mount(), notes());
+
   for (const operation of whole.operations) {
     for (const side of ["before", "after"] as const) {
       const label = `${side} ${operation.number}: ${operation.label}`;
       if (!isTried(label)) continue;
+
       const disk = from.fork();
       const stopped = disk.stopAtBoundary(operation.number, side);
       const noted = notes();

@@ -183,9 +183,11 @@ export class Operations {
   async change<T>(by: Incarnation, operation: Operation<T>): Promise<T> {
     while (this.#holds.size > 0) await Promise.all(this.#holds);
     if (!by.alive || this.#frozen) return never();
+
     const record = this.#record(operation);
     this.#unfinished.add(operation);
     if (this.#stopsHere(record, "before")) return never();
+
     const fault = this.faults.take(operation.kind, operation.path);
     if (fault?.effect === "fail") operation.fail?.(record);
     else if (fault?.effect === "short" && operation.half !== undefined) {
@@ -194,11 +196,13 @@ export class Operations {
       if (!by.alive || this.#frozen) return never();
       operation.begin?.(record);
     } else operation.begin?.(record);
+
     if (this.#stops(record, "after")) {
       if (fault?.effect !== "fail") operation.finish();
       this.#freeze(record);
       return never();
     }
+
     await this.#delay(operation.kind, fault);
     if (!by.alive || this.#frozen || fault?.effect === "hang") return never();
     if (fault?.effect === "fail") throw failure(operation, fault);

@@ -75,6 +75,7 @@ export class SimMount implements FileSystem {
         finish: () => directoryAt(this.#disk.root(), at) === undefined,
       });
       if (!missing) continue;
+
       await this.#disk.operations.change(this.#owner, {
         kind: "makeDirectory",
         path: at,
@@ -251,6 +252,7 @@ class SimFile implements File {
     const apply = (length: number, record: OperationRecord) =>
       this.#inode.write(record, bytes.subarray(0, length), position);
     const half = (record: OperationRecord) => apply(bytes.length >>> 1, record);
+
     return this.#alone({
       kind: "write",
       path: this.path,

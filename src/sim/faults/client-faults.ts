@@ -146,11 +146,13 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
     const found = other.listenerAt(host.nodeId);
     return found && { ...found, served };
   };
+
   const undos: (() => void)[] = [];
   const end = injection.begin({ clientsOnly: true }, () => {
     for (const undo of undos) undo();
     if (host.process.alive) other.kill(host);
   });
+
   other.start(host);
   injection.after(START_MS, () => {
     // A client that knows no cluster yet would be right to take this one.
@@ -158,6 +160,7 @@ function answerInstead(injection: FaultInjection, other: Simulation, addresses: 
     if (simulation.clusterId === undefined || other.clusterId === undefined || !isKnown) {
       return end();
     }
+
     const taken = addresses === "all" ? simulation.hosts : [injection.victim() ?? host];
     for (const { nodeId } of taken) undos.push(simulation.calls.divert(nodeId, listener));
     simulation.record("another cluster answers", undefined, { addresses });

@@ -33,6 +33,7 @@ export function repairClosedLogs(nemesis: Nemesis): void {
     traced: (event, host) => {
       const step = event.event === "log.closed" ? stepFor(nemesis, event, host) : undefined;
       if (step === undefined) return;
+
       const injection = new FaultInjection(nemesis, "closed-log", simulation.fork());
       const { process } = host;
       const end = injection.begin({ hinders: true });
@@ -43,6 +44,7 @@ export function repairClosedLogs(nemesis: Nemesis): void {
       });
     },
   };
+
   for (const log of simulation.namedLogs.values()) log.watchers.push(watcher);
   simulation.watchers.push({ logCreated: (log) => void log.watchers.push(watcher) });
 }
@@ -57,6 +59,7 @@ function stepFor(
   // If an I/O error has closed the log, the repair is to halt the node, which is then restarted.
   // The node stays down only if its files are corrupt.
   if (facts["kind"] === "io") return () => simulation.halt(host, new FatalError("io", reason));
+
   const isLost = faults.some(
     ({ kind, wipedLog }) =>
       LOSSES.includes(kind) && wipedLog?.nodeId === host.nodeId && wipedLog.logId === logId,
@@ -69,6 +72,7 @@ function stepFor(
       simulation.start(host);
     };
   }
+
   if (!hasBackupIn(host, directory)) return undefined;
   return () => simulation.halt(host, new FatalError("corruption", reason));
 }

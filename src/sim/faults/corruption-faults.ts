@@ -179,6 +179,7 @@ function corruptEntries(injection: FaultInjection, host: SimHost, laggard = host
   const segmentsOn = (one: SimHost) => log.filesOn(one).filter((file) => file.endsWith(".log"));
   const entriesOn = ({ disk }: SimHost, file: string) =>
     indexEntriesIn(disk, file.replace(/\.log$/, ".index"));
+
   const paths = segmentsOn(host);
   const place = pick(random, ["newest", "anywhere", "lacking"] as const) ?? "newest";
   const path = {
@@ -188,6 +189,7 @@ function corruptEntries(injection: FaultInjection, host: SimHost, laggard = host
   }[place];
   const size = path === undefined ? 0 : host.disk.readFile(path).length;
   if (path === undefined || size === 0 || !claimFrames(simulation, host, path)) return false;
+
   const entries = place === "newest" ? [] : entriesOn(host, path);
   const first =
     place === "lacking"
@@ -201,6 +203,7 @@ function corruptEntries(injection: FaultInjection, host: SimHost, laggard = host
   if (bytes.length === 0) {
     bytes.push(randomInteger(random, Math.max(0, size - NEWEST_BYTES), size - 1));
   }
+
   for (const byte of bytes) withBackup(host, path, () => injection.corrupt(host, path, byte));
   if (random.next() < 0.7) slowRepairs(injection, host);
   return true;

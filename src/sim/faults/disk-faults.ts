@@ -104,6 +104,7 @@ function fullDisk(injection: FaultInjection): void {
   if (host === undefined || host.disk.capacityBytes < Number.POSITIVE_INFINITY) {
     return injection.skip();
   }
+
   const { random } = injection;
   const atOnce = random.next() < 0.3;
   // A node cannot foresee that all space is used up between two checks: it may halt.
@@ -112,6 +113,7 @@ function fullDisk(injection: FaultInjection): void {
   const end = injection.begin({ mayHalt, hinders: true }, () => {
     host.disk.capacityBytes = Number.POSITIVE_INFINITY;
   });
+
   if (atOnce) leaveFree(host, randomInteger(random, 0, 4096));
   else runLow(injection, host);
   injection.struck();

@@ -58,6 +58,7 @@ function restoreBackup(injection: FaultInjection): void {
   );
   const copy = host && copyDisk(simulation, host);
   if (host === undefined || copy === undefined) return injection.skip();
+
   const { liveLogs } = simulation;
   injection.after(randomInteger(random, 2000, 12_000), () => {
     // No node would notice if a leader lost data, or if a node forgot its first vote in a log.
@@ -65,6 +66,7 @@ function restoreBackup(injection: FaultInjection): void {
     if (isLeader(host) || hasLed || simulation.liveLogs.some((log) => !liveLogs.includes(log))) {
       return;
     }
+
     injection.endProcess(host, "kill");
     restoreCopy(simulation, copy);
     injection.struck();
@@ -139,6 +141,7 @@ function restoreOlderStart(injection: FaultInjection, copy: DiskCopy | undefined
   const { simulation, random } = injection;
   const { time, witnesses } = simulation;
   if (copy === undefined || copy.leadsAlone || !areDisksIntact(simulation)) return injection.skip();
+
   const { atMs, host, logs, only } = copy;
   const journalId = only && journalIdOf(host, only);
   const isEvident = (): boolean =>
@@ -148,6 +151,7 @@ function restoreOlderStart(injection: FaultInjection, copy: DiskCopy | undefined
     areDisksIntact(simulation) &&
     only?.deletedMs === undefined &&
     votersOf(injection).includes(host);
+
   const tryAgain = (): void => {
     if (!isPossible()) return;
     if (!isEvident() || !canLoseDisk(simulation) || !canStopAll(injection)) {
@@ -159,6 +163,7 @@ function restoreOlderStart(injection: FaultInjection, copy: DiskCopy | undefined
       isPossible() && witnesses.changedMs < settledMs ? putBack(injection, copy) : undefined,
     );
   };
+
   injection.after(randomInteger(random, 100, 3000), () => {
     const areAllUp = simulation.members.every(({ process }) => process.alive);
     if (areAllUp && isPossible() && !isEvident()) {

@@ -71,18 +71,21 @@ function corruptExtent(injection: FaultInjection): void {
   const host = crashExpendableHost(injection);
   const newest = host && newestSlot(host.disk);
   if (host === undefined || newest === undefined) return injection.skip();
+
   const first = newest.sequence - newest.part - randomInteger(random, 1, MAX_OLDER_SLOTS);
   if (first < 1) return injection.skip();
   const positionOf = (sequence: number): number => copiesOf(newest, sequence)[0];
   const before = newestSlotIn(host.disk.readPart(JOURNAL_PATH, positionOf(first - 1), SLOT_BYTES));
   const reach = before?.nextSlots ?? maxRecordSlots(newest.slots);
   const last = Math.max(newest.sequence, first + reach);
+
   const bytes = extentOf(random.next() < 0.5 ? "zeros" : "garbage", SLOT_BYTES, random);
   withBackup(host, JOURNAL_PATH, () => {
     for (let slot = first; slot <= last; slot++) {
       host.disk.patch(JOURNAL_PATH, positionOf(slot), bytes);
     }
   });
+
   injection.struck();
   simulation.record("bit rot", host, { file: JOURNAL_PATH, byte: positionOf(first) });
   injection.begin({ mayHalt: [host.nodeId] })();
@@ -157,14 +160,17 @@ function crashAfterTruncation(injection: FaultInjection): void {
   const log = injection.anyLog();
   const host = simulation.running.find((one) => log.isLedBy(one));
   if (host === undefined) return injection.skip();
+
   const { process, nodeId } = host;
   // The slots of the truncated entries stay in use until the index is synced.
   delaySync(injection, host, log, "index", ELECTED_MS);
+
   const others = simulation.hosts.filter((one) => one !== host);
   const links = others.flatMap((other) => bothWays(nodeId, other.nodeId));
   const reconnect = injection.cutLinks(links);
   injection.after(ELECTED_MS, reconnect);
   injection.atNextIn(log, ({ event }) => event === "election.won", reconnect);
+
   let cutFrom = Infinity;
   const isReplaced = ({ event, node, facts }: TraceEvent): boolean => {
     if (node !== nodeId) return false;

@@ -17,6 +17,7 @@ function corruptKeyFile(injection: FaultInjection): void {
   const path = pick(random, host?.disk.files().filter((file) => file.endsWith(".keys")) ?? []);
   const size = path === undefined ? 0 : (host?.disk.readFile(path).length ?? 0);
   if (host === undefined || path === undefined || size === 0) return injection.skip();
+
   const { disk } = host;
   const { corrupt } = disk;
   const byte = randomInteger(random, 0, size - 1);
@@ -24,6 +25,7 @@ function corruptKeyFile(injection: FaultInjection): void {
   // A running node may have the file in its cache, so most of these faults restart it.
   const restarts = draw < 0.7;
   if (restarts) injection.endProcess(host, "kill");
+
   if (draw < 0.15) {
     disk.remove(path);
     simulation.record("file lost", host, { file: path });
@@ -35,6 +37,7 @@ function corruptKeyFile(injection: FaultInjection): void {
     disk.patch(path, byte, extentOf(random.next() < 0.5 ? "zeros" : "garbage", length, random));
     simulation.record("bit rot", host, { file: path, byte });
   } else injection.flipBit(host, path, byte);
+
   injection.struck();
   // The fault must not excuse corrupt entries on this disk.
   disk.corrupt = corrupt;

@@ -47,11 +47,13 @@ function recreateUnseen(injection: FaultInjection): void {
 function loseUnseenLog(injection: FaultInjection): void {
   const { random, simulation } = injection;
   if (!canLoseDisk(simulation)) return injection.skip();
+
   const settledMs = simulation.time.nowMs;
   const isPossible = () => areDisksIntact(simulation) && simulation.witnesses.changedMs < settledMs;
   const known = simulation.liveLogs;
   const start = recreateWithout(injection);
   if (start === undefined) return;
+
   injection.after(randomInteger(random, 1000, 3000), () => {
     const log = simulation.liveLogs.find((one) => !known.includes(one));
     const writers = simulation.members.filter(
@@ -85,6 +87,7 @@ function recreateWithout(
     injection.skip();
     return undefined;
   }
+
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
   const { id, name } = log;
   const create = () => noteChange(simulation, { name }, () => catalogue.create(name, {}));

@@ -64,12 +64,14 @@ function wipe(injection: FaultInjection): void {
   if (host === undefined || host.halted !== undefined || !canLoseDisk(simulation)) {
     return injection.skip();
   }
+
   if (host.process.alive) injection.endProcess(host, "kill");
   host.disk.wipe();
   // A new disk has free space. If it kept the limit of a full one, another node could fill it up
   // between two checks of its space (seed 50063).
   host.disk.capacityBytes = Number.POSITIVE_INFINITY;
   host.wiped = true;
+
   simulation.record("wiped", host);
   injection.struck();
   for (const watcher of simulation.watchers) watcher.wiped?.(host);

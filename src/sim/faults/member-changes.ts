@@ -66,12 +66,14 @@ function request(
       );
     }
   };
+
   const leader = simulation.running.find(isLeader)?.node;
   const present = leader?.defaultLog.status().raft?.configuration.membership;
   if (leader === undefined || present === undefined) return again();
   const wanted = change(present);
   if (wanted === undefined) return done();
   if (!isPrudent(simulation, wanted)) return;
+
   // If the leader ends before it answers, the request is not repeated.
   const { members } = leader.defaultLog.replica();
   members.change(wanted).then(() => {
@@ -150,6 +152,7 @@ function add(injection: FaultInjection, host: SimHost, added: () => void): void 
   if (host.wiped || host.disk.corrupt || (!isNew && !host.process.alive && random.next() < 0.5)) {
     giveNewDisk(injection, host);
   }
+
   const start = (): void => {
     if (!host.process.alive && !injection.isKeptDown(host)) simulation.start(host);
   };
@@ -256,8 +259,10 @@ function replaceDisk(injection: FaultInjection): void {
   const { simulation } = injection;
   const host = findVoter(injection);
   if (host === undefined) return injection.skip();
+
   const { nodeId } = host;
   injection.begin({})();
+
   const removed = (): void => {
     const views = [presentMembers(simulation) ?? simulation.membership, simulation.membership];
     if (views.some(({ leaving = [] }) => leaving.includes(nodeId))) {
@@ -265,9 +270,11 @@ function replaceDisk(injection: FaultInjection): void {
     }
     // The members may have changed again since.
     if (views.some((one) => membersOf(one).has(nodeId))) return;
+
     giveNewDisk(injection, host);
     add(injection, host, () => promote(injection, { nodeId }));
   };
+
   remove(injection, nodeId, removed);
 }
 
@@ -279,14 +286,17 @@ function replaceInPlace(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const host = simulation.members.find(({ wiped }) => wiped);
   if (host === undefined) return injection.skip();
+
   const { nodeId } = host;
   injection.begin({})();
+
   const awaitAllLogs = (): void => {
     const votes =
       simulation.membership.voters.includes(nodeId) && host.node?.defaultLog.status().voter;
     if (votes === true && simulation.areMembersSettled) host.wiped = false;
     else if (host.wiped) injection.after(LOOK_EVERY_MS, awaitAllLogs);
   };
+
   let isAsked = false;
   const change = (present: Membership): Membership | undefined => {
     const rest =
@@ -294,6 +304,7 @@ function replaceInPlace(injection: FaultInjection): void {
     isAsked ||= rest !== undefined;
     return rest && { ...rest, promotions: [...(rest.promotions ?? []), { nodeId }] };
   };
+
   request(injection, change, () => {
     if (!isAsked) return;
     // While a third node is paused, a named log can only make progress if it counts the new disk.

@@ -249,6 +249,7 @@ export const FAULT_KINDS: readonly FaultKind[] = [
  */
 export function parseMix(text: string): Mix {
   if (Object.hasOwn(FAULT_MIXES, text)) return FAULT_MIXES[text as FaultMix];
+
   const pattern = (["shared", "repeated"] as const).find((one) => text.startsWith(`${one}:`));
   const allowed = pattern === undefined ? FAULT_KINDS : FAULT_MIXES[pattern].kinds;
   const names = pattern === undefined ? text : text.slice(pattern.length + 1);
@@ -262,6 +263,7 @@ export function parseMix(text: string): Mix {
     }
     return kind;
   });
+
   const features: Feature[] = [];
   if (kinds.some(({ changesMembers }) => changesMembers === true)) features.push("members");
   if (kinds.some(({ logs, trigger }) => logs === true || trigger === true)) features.push("logs");

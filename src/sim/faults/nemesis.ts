@@ -115,9 +115,11 @@ export class Nemesis {
     this.simulation = simulation;
     this.#options = options;
     this.#schedule = seededRandom(options.seed ^ 0x5eed_0f0e);
+
     // Halts get their own random numbers, because they must not change the schedule.
     const halts = new FaultInjection(this, "halt", seededRandom(options.seed ^ 0x0a17_5eed));
     this.#gapMsMax = [600, 1500, 4000][randomInteger(this.#schedule, 0, 2)] ?? 1500;
+
     const { maintenance, remoteStorage, founders, logs } = simulation.options;
     const possible = options.kinds.filter(
       (kind) =>
@@ -130,6 +132,7 @@ export class Nemesis {
     );
     this.#kinds = this.#chooseKinds(possible.filter((kind) => !comesLast(kind)));
     this.#last = this.#chooseLast(possible.filter(comesLast));
+
     simulation.watchers.push({
       ending: (host, how) => {
         if (how !== "halt") return;
@@ -145,6 +148,7 @@ export class Nemesis {
         this.endWithStart.delete(host);
       },
     });
+
     if (options.pattern !== undefined || options.isManual === true) return;
     if (this.#kinds[0]?.lasting === true) this.#injectOnce();
     else this.#injectRepeatedly(options.kinds.find(({ first }) => first === true));
@@ -404,6 +408,7 @@ export class FaultInjection {
       watchers.splice(watchers.indexOf(watcher), 1);
       ended();
     });
+
     const watcher: Watcher = {
       traced: (event, host) => {
         if (!matches(event)) return;
@@ -484,16 +489,19 @@ export class FaultInjection {
     const { process, disk } = host;
     const side = random.next() < 0.5 ? "before" : "after";
     const how = random.next() < 0.6 ? "power loss" : "kill";
+
     let over = false;
     const end = this.begin({}, () => {
       over = true;
       // A disk stops at one operation only, so this replaces the request by an impossible one.
       void disk.stopAtOperation(/^$/, side);
     });
+
     void stopAt(side).then(({ label }) => {
       if (over || !process.alive) return;
       simulation.record("crash at a disk operation", host, { side, label });
       for (const watcher of simulation.watchers) watcher.crashing?.(host, side, label);
+
       this.endProcess(host, how);
       this.struck();
       end();

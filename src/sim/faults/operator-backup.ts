@@ -55,14 +55,17 @@ function restoredFrom(
 ): Uint8Array | undefined {
   if (corrupt === undefined) return now === undefined && isMissed ? intact : undefined;
   if (now === undefined) return undefined;
+
   // A compressed segment is sealed, so the copy is right although the node has expanded the file.
   if (path.endsWith(".log") && headLength(intact) !== undefined) return intact;
+
   if (corrupt.length < intact.length) {
     // The node may have written more data after the point where the file was cut.
     const lost = now.subarray(corrupt.length, intact.length);
     const isCut = isEqual(now, corrupt, 0, corrupt.length) && lost.every((byte) => byte === 0);
     return isCut ? Buffer.concat([intact, now.subarray(intact.length)]) : undefined;
   }
+
   const at = intact.findIndex((byte, position) => byte !== corrupt[position]);
   if (at < 0 || !isEqual(now, corrupt, Math.max(0, at - CONTEXT_BYTES), at + 1)) return undefined;
   return now.map((byte, position) =>

@@ -27,10 +27,12 @@ export function outage(injection: FaultInjection, strike: Strike): void {
   const learners = simulation.members.filter((host) => !voters.includes(host));
   const laggards = [...learners, ...voters.slice(0, Math.floor((voters.length - 1) / 2))];
   const starts = new Map(laggards.map((host) => [host, stop(injection, host)]));
+
   const lagMs = randomInteger(random, 800, 4000);
   if (random.next() < 0.4) {
     injection.after((random.next() * lagMs) / 4, () => restartRest(injection));
   }
+
   const stopAll = (): void => {
     for (const host of simulation.members) {
       if (!injection.isKeptDown(host)) starts.set(host, stop(injection, host));
@@ -38,11 +40,13 @@ export function outage(injection: FaultInjection, strike: Strike): void {
     const struck = simulation.members.some(({ process }) => process.alive)
       ? undefined
       : strike(laggards);
+
     const early = [...(struck ? [struck] : []), ...(random.next() < 0.8 ? laggards : [])];
     const startAll = () => startInTurn(injection, starts, early);
     if (struck === undefined || random.next() < 0.3) return startAll();
     startFalsely(injection, struck, randomInteger(random, 1, MAX_FALSE_STARTS), startAll);
   };
+
   injection.after(lagMs, stopAll);
 }
 
@@ -91,6 +95,7 @@ function startInTurn(
   const { random } = injection;
   const voters = votersOf(injection);
   const maxGapMs = random.next() < 0.3 ? 100 : 1500;
+
   let started = 0;
   let earlyMs = 0;
   for (const host of new Set([...early, ...shuffled(random, [...starts.keys()])])) {

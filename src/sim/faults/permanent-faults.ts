@@ -152,13 +152,16 @@ function breakLog(injection: FaultInjection, host: SimHost): void {
   const opened = simulation.liveLogs.filter((one) => one.on(host)?.recoveredReplica !== undefined);
   const log = pick(random, opened);
   if (log === undefined) return injection.skip();
+
   injection.endProcess(host, "power loss");
   const name = random.next() < 0.5 ? HARD_STATE_FILE : IDENTITY_FILE;
   const paths = log.filesOn(host).filter((path) => nameOf(path).startsWith(name));
   const intact = new Map(paths.map((path) => [path, disk.readFile(path)]));
   for (const [path, { length }] of intact) disk.patch(path, 0, new Uint8Array(length).fill(0xa5));
+
   simulation.record("files overwritten", host, { files: paths.join(" ") });
   injection.struck();
+
   injection.begin({ unusableLog: { nodeId, logId: log.id } }, () => {
     if (host.process.alive) injection.endProcess(host, "kill");
     for (const [path, bytes] of intact) if (disk.files().includes(path)) disk.put(path, bytes);
@@ -196,6 +199,7 @@ function stallReaders(injection: FaultInjection): void {
   const { random, simulation } = injection;
   const reader = new ClientProcess(simulation, random);
   const network = reader.openNetwork();
+
   for (const host of simulation.running) {
     for (const log of simulation.logs) {
       for (let count = 0; count < STALLED_TAILS; count++) {
@@ -211,6 +215,7 @@ function stallReaders(injection: FaultInjection): void {
       }
     }
   }
+
   reader.process.pause();
   injection.struck();
   injection.begin({ clientsOnly: true }, () => reader.process.end());

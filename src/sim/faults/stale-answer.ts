@@ -47,16 +47,19 @@ function handOver(injection: FaultInjection): void {
   const { simulation } = injection;
   const roles = chooseRoles(injection);
   if (roles === undefined) return injection.skip();
+
   const { leader, corrupt, denier, others } = roles;
   const apart = others.flatMap((other) => [...between(leader, other), ...between(denier, other)]);
   const ends = [injection.cutLinks(apart)];
   const reconnect = injection.cutLinks(between(leader, denier));
   busy.add(simulation);
+
   const endAll = (): void => {
     for (const end of ends) end();
     reconnect();
     busy.delete(simulation);
   };
+
   onceSynced(injection, corrupt, endAll, () => {
     ends.push(injection.cutLinks([{ from: leader.nodeId, to: corrupt.nodeId }]));
     injection.after(SETTLED_MS, () => {
@@ -64,6 +67,7 @@ function handOver(injection: FaultInjection): void {
       ends.push(injection.cutLinks([{ from: corrupt.nodeId, to: leader.nodeId }]));
       ends.push(slowAnswers(injection, denier, corrupt));
       if (!restartCorrupt(injection, corrupt)) return endAll();
+
       injection.after(ASKED_MS, () => {
         ends.push(injection.cutLinks([{ from: corrupt.nodeId, to: denier.nodeId }]));
         reconnect();
@@ -81,6 +85,7 @@ function chooseRoles({ simulation, random }: FaultInjection): Roles | undefined 
   if (leader === undefined || running.length < 5 || members.length !== 5 || busy.has(simulation)) {
     return undefined;
   }
+
   const followers = running.filter((host) => host !== leader);
   const corrupt = pick(
     random,
@@ -91,6 +96,7 @@ function chooseRoles({ simulation, random }: FaultInjection): Roles | undefined 
     followers.filter((host) => host !== corrupt),
   );
   if (corrupt === undefined || denier === undefined) return undefined;
+
   const others = followers.filter((host) => host !== corrupt && host !== denier);
   return { leader, corrupt, denier, others };
 }
@@ -115,6 +121,7 @@ function onceSynced(
       injection.after(0, then);
     },
   };
+
   // Entries sent before the links were cut are on more nodes.
   injection.after(SETTLED_MS, () => watchers.push(watcher));
   injection.after(APPENDED_MS, () => {

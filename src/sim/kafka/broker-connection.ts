@@ -37,6 +37,7 @@ export class BrokerConnection {
     this.#host = host;
     this.#random = random;
     this.#reportUnexpected = reportUnexpected;
+
     const { calls, time } = topic.operations.simulation;
     const { link, process } = host;
     const route = {
@@ -50,6 +51,7 @@ export class BrokerConnection {
       received: (bytes: Uint8Array) => this.#received(bytes),
       closed: () => this.#closed(),
     };
+
     const port = topic.ports.forHost(broker);
     this.#socket = port && new SimKafkaSocket(time, route, random, owner, port);
     if (port === undefined) process.scheduler.after(route.delayMs(), () => this.#closed());
@@ -71,8 +73,10 @@ export class BrokerConnection {
     const [min, max] = api.versions;
     const first = api.key === PRODUCE.key ? FIRST_PRODUCE_VERSION : min;
     const version = randomInteger(this.#random, first, max);
+
     const number = ++this.#requests;
     this.#socket?.write(encodeRequest(api, version, number, request));
+
     return new Promise((resolve) => {
       this.#open.push({
         cancelTimeout: this.#host.process.scheduler.after(timeoutMs, () => this.close()),

@@ -131,8 +131,10 @@ export class KafkaClient {
     };
     const answer = await this.askAny(METADATA, request);
     if (answer === undefined) return;
+
     const { error = "NONE" } = answer.topics[0] ?? {};
     if (error !== "NONE") this.expectRetriable(error, METADATA);
+
     const leaderId = answer.topics[0]?.partitions[this.topic.partition]?.leader;
     // A log's clients start only after its creation is committed, so its partition must be listed.
     if (error === "NONE" && leaderId === undefined) {

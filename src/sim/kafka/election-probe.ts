@@ -48,10 +48,13 @@ export class ElectionProbe extends KafkaWriter {
     client.leader = newer;
     producer.send(this.draw());
     await producer.flush();
+
     const older = simulation.hosts.find((host) => host !== newer && log.isLedBy(host));
     if (older === undefined) return;
+
     if (isDefaultLog(log)) await this.#stepBack(client, newer);
     this.#readAt(older);
+
     if (this.random.next() < 0.5) {
       // The new leader writes a batch, its answer is lost, and the old leader gets the repetition.
       producer.send(this.draw());
@@ -64,6 +67,7 @@ export class ElectionProbe extends KafkaWriter {
       client.leader = newer;
       for (let i = 0; i < REMEMBERED_APPENDS; i++) producer.send(this.draw());
     }
+
     await producer.flush();
   }
 

@@ -93,6 +93,7 @@ export class GroupClient {
   async join(): Promise<GroupTurn | undefined> {
     const { name, random, topic } = this.#client;
     const joiningMs = topic.operations.nowMs;
+
     const own = {
       subscription: { topics: [topic.name] },
       userData: Uint8Array.of(topic.partition),
@@ -100,13 +101,16 @@ export class GroupClient {
     const protocols = [{ name: "any", metadata: encode(joinMetadata, own) }];
     const sessionMs = topic.operations.stopped ? CALM_SESSION_MS : SESSION_MS;
     const times = { sessionMs, rebalanceMs: SESSION_MS };
+
     const request = { ...this.#claim, ...times, protocolType: CONSUMER, protocols };
     const api = request.instanceId === null ? JOIN_GROUP : STATIC_JOIN;
     const joined = await this.#ask(api, request, JOIN_TIMEOUT_MS);
     if (joined?.error !== "NONE") return this.#failed(joined?.error, JOIN_GROUP);
+
     const { generation, memberId, protocol, protocolType, skipsAssignment } = joined;
     const members = skipsAssignment ? [] : joined.members;
     this.#claim = { ...this.#claim, generation, memberId };
+
     // Only the group's leader gets the list of members. It assigns each partition at random, so
     // partitions move more often than with a stock client.
     const wanted = new Set(members.map(partitionWantedBy));
@@ -121,14 +125,17 @@ export class GroupClient {
       const topics = owners.includes(member) ? [{ name: topic.name, partitions }] : [];
       return { memberId: member.memberId, assignment: encode(assignment, { topics }) };
     });
+
     const sync = { ...this.#claim, protocolType, protocol, assignments };
     const synced = await this.#ask(SYNC_GROUP, sync, JOIN_TIMEOUT_MS);
     if (synced?.error !== "NONE") return this.#failed(synced?.error, SYNC_GROUP);
+
     this.isJoined = true;
     this.#assigner = this.#coordinator;
     this.#settledMs = joiningMs;
     topic.lastClaim = this.#claim;
     void this.#sendHeartbeats();
+
     if (assignment.read(new Reader(synced.assignment), 0).topics.length === 0) return undefined;
     return { client: name, joiningMs, assignedMs: topic.operations.nowMs };
   }
@@ -138,13 +145,16 @@ export class GroupClient {
     const { name, topic } = this.#client;
     const { operations } = topic;
     const invokedMs = operations.nowMs;
+
     const topics = [{ name: topic.name, partitions: [topic.partition] }];
     const asked = { group: topic.group, topics };
     const whole = await this.#ask(OFFSET_FETCH, { ...asked, groups: [asked] });
+
     const answer = whole?.groups[0] ?? whole;
     const found = partitionOf(answer);
     const error = answer?.error === "NONE" ? found?.error : answer?.error;
     if (error !== "NONE" || found === undefined) return this.#failed(error, OFFSET_FETCH);
+
     const position = found.offset === NO_OFFSET ? undefined : found.offset;
     // The commits of a log are deleted with it.
     if (!operations.mayBeDeleted) {
@@ -166,14 +176,17 @@ export class GroupClient {
   async commit(turn: GroupTurn, position: number, claim = this.#claim): Promise<boolean> {
     const { topic } = this.#client;
     const { operations, record } = topic;
+
     const invokedMs = operations.nowMs;
     const metadata = this.#client.random.next() < 0.5 ? "" : `${turn.client} at ${invokedMs}`;
     const commit: GroupCommit = { turn, position, metadata, invokedMs, acknowledgedMs: undefined };
     record.commits.push(commit);
+
     const heard = this.#heard;
     const asked = this.#coordinator;
     const request = { ...claim, topics: topic.asking({ offset: position, metadata }) };
     const error = partitionOf(await this.#ask(OFFSET_COMMIT, request))?.error;
+
     if (error === "NONE") {
       commit.acknowledgedMs = operations.nowMs;
       operations.report("kafka.committed");
@@ -181,6 +194,7 @@ export class GroupClient {
       if (asked && this.#assigner && asked !== this.#assigner) operations.report("kafka.survived");
       return true;
     }
+
     if (REJOIN.has(error)) {
       record.commits.splice(record.commits.indexOf(commit), 1);
       operations.report("kafka.commitRefused");

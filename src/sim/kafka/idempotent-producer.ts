@@ -100,14 +100,17 @@ export class IdempotentProducer {
     if (this.#batches.some(({ sentTo = leader }) => sentTo !== leader)) {
       operations.report("kafka.overtaking");
     }
+
     const sequence = (batch.sequence ??= this.#takeSequence(batch));
     const producer = { id: this.#id, epoch: this.#epoch, sequence };
     batch.sentTo = leader;
     batch.attempts++;
+
     const call = connection.call(PRODUCE, produceRequest(topic, batch.drawn, producer), timeoutMs);
     if (connection.inFlight === MAX_IN_FLIGHT) operations.report("kafka.fiveInFlight");
     const answer = partitionOf(await call);
     batch.sentTo = undefined;
+
     // Like Kafka's own client, this one looks up the leader again after a lost connection, even if
     // the batch has already timed out.
     if (answer === undefined) this.#client.leader = undefined;

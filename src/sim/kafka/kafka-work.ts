@@ -36,12 +36,14 @@ export class KafkaWork {
     const [prefix, topic] = [this.#prefix, this.#topic];
     const isDefault = isDefaultLog(topic.operations.log);
     const thinkMs = isDefault ? pauseMs : () => 2 * pauseMs();
+
     const programs = [
       new IdempotentWriter(`${prefix}p1`, topic, thinkMs),
       new KafkaConsumer(`${prefix}c1`, topic, thinkMs),
       new KafkaMember(`${prefix}m1`, topic, thinkMs),
       new ElectionProbe(`${prefix}w`, topic),
     ];
+
     const { partitions = false } = topic.operations.simulation.options;
     if (!isDefault && !partitions) return programs;
     if (!isDefault) return [...programs, new KafkaMember(`${prefix}m2`, topic, thinkMs)];
@@ -60,11 +62,13 @@ export class KafkaWork {
     const member = `${this.#prefix}steady-member`;
     const think = () => pauseMs;
     const isDone = () => signal.aborted;
+
     const appendedMs = () =>
       topic.operations.appends
         .filter(({ client, outcome }) => client.startsWith(writer) && outcome === "acknowledged")
         .flatMap(({ settledMs }) => settledMs ?? []);
     const committedMs = () => topic.record.commits.flatMap((one) => one.acknowledgedMs ?? []);
+
     return [
       {
         name: writer,

@@ -30,19 +30,23 @@ export class KafkaMember extends KafkaProgram {
         await client.host.sleep(BACKOFF_MS);
         continue;
       }
+
       const turn = await group.join();
       if (turn === undefined) continue;
+
       if (commitOfFormerRun !== undefined) {
         this.operations.report("kafka.restarted");
         if (await commitOfFormerRun()) {
           client.reportUnexpected("a replaced static member could commit");
         }
       }
+
       commitOfFormerRun = await this.#work(client, group, turn);
       if (commitOfFormerRun !== undefined) {
         group = new GroupClient(client, undefined, this.#instanceId);
       }
     }
+
     await group.leave();
   }
 
@@ -59,9 +63,11 @@ export class KafkaMember extends KafkaProgram {
     const { host, topic } = client;
     const goesOn = () => group.isJoined && !this.isStopped;
     this.operations.report("kafka.assigned");
+
     let start = await group.committed();
     while (start === undefined && goesOn()) start = await group.committed();
     let committed = start?.position;
+
     const reader = new PartitionReader(client, committed, EARLIEST);
     while (goesOn()) {
       for (const offset of await reader.poll()) {
@@ -69,10 +75,12 @@ export class KafkaMember extends KafkaProgram {
         topic.record.handled.push(offset);
       }
       await this.#mayHang(client);
+
       const { position } = reader;
       if (position === undefined || position === committed) continue;
       if (await group.commit(turn, position)) committed = position;
       await this.think(client);
+
       const mayRestart = this.#instanceId !== null && !this.operations.stopped;
       if (!mayRestart || this.random.next() >= RESTART_SHARE) continue;
       group.isJoined = false;

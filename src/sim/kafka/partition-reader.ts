@@ -36,6 +36,7 @@ export class PartitionReader {
     const { operations, record } = topic;
     const offset = this.position;
     if (offset === undefined) return this.#jump().then(() => []);
+
     const maxBytes = randomInteger(random, 1, MAX_BYTES);
     const request = {
       maxWaitMs,
@@ -44,6 +45,7 @@ export class PartitionReader {
       topics: topic.asking({ offset, maxBytes }),
     };
     const answer = partitionOf(await this.#client.askLeader(FETCH, request));
+
     if (answer?.error === "NONE") return this.#take(offset, answer.records ?? new Uint8Array(0));
     if (answer?.error === "OFFSET_OUT_OF_RANGE") {
       record.jumps.push({ client: name, timeMs: operations.nowMs, offset });
@@ -59,6 +61,7 @@ export class PartitionReader {
       this.#delivery = { client: name, from, records: [], skipped: undefined };
       topic.operations.programs.deliveries.push(this.#delivery);
     }
+
     const offsets: number[] = [];
     for (const { baseOffset, nextOffset, records } of readBatches(bytes)) {
       if (records.length === 0) topic.operations.report("kafka.emptyBatch");
@@ -66,6 +69,7 @@ export class PartitionReader {
         const offset = baseOffset + at;
         // A batch may begin before the offset that was asked for.
         if (offset < from) continue;
+
         this.#delivery.records.push({ offset, value: seenRecord(record, offset).name });
         this.#checkTime(record, offset, records);
         offsets.push(offset);
@@ -93,11 +97,13 @@ export class PartitionReader {
   async #jump(): Promise<void> {
     const client = this.#client;
     const { operations } = client.topic;
+
     const invokedMs = operations.nowMs;
     const request = { topics: client.topic.asking({ timestamp: this.#reset }) };
     const answer = partitionOf(await client.askLeader(LIST_OFFSETS, request));
     if (answer?.error !== "NONE") return this.#backOff(answer?.error, LIST_OFFSETS);
     this.position = answer.offset;
+
     // A jump to the start misses only deleted records, so the same delivery goes on.
     if (this.#reset !== LATEST) return;
     this.#delivery = undefined;

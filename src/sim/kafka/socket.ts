@@ -57,6 +57,7 @@ export class SimKafkaSocket {
     this.#node = process;
     this.#toNode = new Pipe(time, route, owner.process, process);
     this.#toClient = new Pipe(time, route, process, owner.process);
+
     this.#connection = service.connect({
       remote: "client:1",
       write: (bytes) => this.#answer(bytes),
@@ -70,6 +71,7 @@ export class SimKafkaSocket {
       used: () => undefined,
       identify: () => ({ identity: "client", rights: ALL_RIGHTS }),
     });
+
     process.onEnd.add(this.#nodeEnded);
     owner.process.onEnd.add(this.close);
   }

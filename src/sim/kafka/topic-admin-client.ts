@@ -55,6 +55,7 @@ export class TopicAdminClient extends KafkaProgram {
 
   async #grow(client: KafkaClient, count: number, attempt: () => Promise<void>): Promise<void> {
     await this.#watch(client, randomInteger(this.random, 1, PAUSE_MS_MAX));
+
     const { nowMs: invokedMs, simulation } = this.operations;
     for (let partition = this.#known; partition < count; partition++) {
       const name = partitionName(TOPIC, partition);
@@ -66,6 +67,7 @@ export class TopicAdminClient extends KafkaProgram {
         outcome: "unknown",
       });
     }
+
     while (!this.isStopped && this.#known < count) {
       await attempt();
       await client.host.sleep(BACKOFF_MS);

@@ -65,10 +65,12 @@ export class SingleAttemptWriter extends KafkaWriter {
       const operation = operations.beginAppend(client.name, drawn);
       const request = produceRequest(client.topic, drawn, undefined);
       const answer = partitionOf(await client.askLeader(PRODUCE, request));
+
       if (answer?.error === "NONE") {
         operations.acknowledge(operation, answer.baseOffset);
         continue;
       }
+
       if (answer !== undefined && answer.error !== "REQUEST_TIMED_OUT") {
         operation.outcome = "failed";
       }

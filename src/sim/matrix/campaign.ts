@@ -56,6 +56,7 @@ export class CellRunner {
       }
       return { cells: "matrix", results };
     }
+
     const faults = faultsOf(image, CORRUPT_NODE, corruptionOf(kind));
     const results: FileResult[] = [];
     for (const number of numbers) {

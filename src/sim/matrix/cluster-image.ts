@@ -69,6 +69,7 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
   const options = { ...SIZES, settings, compression, journalBytes: JOURNAL_BYTES };
   const simulation = new Simulation(seed, options);
   for (const host of simulation.hosts) simulation.start(host);
+
   const appended: KeyedValue[] = [];
   const append = async (count: number) => {
     for (let number = appended.length, end = number + count; number < end; number++) {
@@ -77,11 +78,13 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
       appended.push(record);
     }
   };
+
   await append(appendsBefore);
   if (order !== undefined) {
     await runAdminCommand(simulation, order);
     await append(appendsAfter);
   }
+
   const namedValues = new Map<LogId, readonly string[]>();
   if (logs !== undefined) {
     await createLogs(simulation, logs);
@@ -92,16 +95,19 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
     }
     await append(1);
   }
+
   const settled = await simulation.runUntil(() => sameEverywhere(simulation), LIMIT_MS);
   assert(settled, "the nodes of the image are equal");
   const cold = () => compression === undefined || simulation.running.every(isCompressed);
   assert(await simulation.runUntil(cold, LIMIT_MS), "cold segments are compressed");
+
   const [first] = simulation.running;
   const { segments = [], logStartOffset = 0 } = first?.node?.defaultLog.status() ?? {};
   const compactedTo = compactedOffset(kind, segments);
   const sealed = segments.filter(({ state }) => state === "sealed");
   const lastIndexOf = (log: SimLog) => (first && log.on(first)?.status().raft?.lastIndex) ?? 0;
   const lastIndexes = new Map(simulation.logs.map((log) => [log.id, lastIndexOf(log)]));
+
   if (logs === undefined) await stopCleanly(simulation);
   else for (const host of simulation.running) simulation.kill(host);
   const disks = new Map(
@@ -110,6 +116,7 @@ export async function prepareImage(kind: ImageKind = "plain", seed = 1): Promise
       new Map(disk.files().map((path) => [path, disk.readFile(path)])),
     ]),
   );
+
   const compressed = sealed.filter(({ storedBytes }) => storedBytes !== undefined);
   return {
     kind,
@@ -225,6 +232,7 @@ async function acknowledged(
       .filter((host) => log.isLedBy(host))
       .map((host) => log.on(host))
       .find((one) => one?.healthy);
+
     let answered = leader === undefined;
     const batch = { payload: payloadOf(value, key), recordCount: 1, producer: undefined };
     leader?.replica().proposals.append(batch, (result) => {

@@ -28,9 +28,11 @@ export async function runMatrixCell(
 ): Promise<MatrixResult> {
   const { recoverable, lost } = patternOf(pattern);
   const four = entriesOf(image, variant);
+
   const cluster = new RestartedCluster(image, pattern + 1);
   corruptEntries(cluster, four, pattern);
   cluster.start();
+
   const gone = lost.flatMap((entry) => four[entry] ?? []);
   const failure =
     (await whyNotNoticed(cluster, four, pattern)) ??
@@ -70,12 +72,14 @@ async function whyNotNoticed(
       .filter((_, entry) => isCorrupt(pattern, entry, node))
       .map(({ index }) => `${nodeId} reports entry ${index}`),
   );
+
   const unreported = () => {
     const reported = simulation.trace
       .filter(({ event }) => event === "entry.damaged")
       .map(({ node, facts }) => `${node} reports entry ${String(facts["index"])}`);
     return wanted.find((fact) => !reported.includes(fact));
   };
+
   await simulation.runUntil(() => unreported() === undefined, NOTICED_WITHIN_MS);
   const missing = unreported();
   return missing && `not seen: ${missing}`;
@@ -194,6 +198,7 @@ export async function whyNotSafe(
 ): Promise<string | undefined> {
   const { simulation, image } = cluster;
   await simulation.runFor(HALT_MS);
+
   const [first] = gone;
   if (first === undefined) return "nothing is lost here";
   for (const { node, nodeId } of simulation.hosts) {
@@ -202,6 +207,7 @@ export async function whyNotSafe(
       return `${nodeId} does not wait for entry ${first.index}: ${statesOf(cluster)}`;
     }
   }
+
   const foundAtStart = gone.some(({ file }) => !image.sealedFiles.has(file));
   return (
     truncated(cluster) ?? (foundAtStart ? wrote(cluster) : undefined) ?? served(cluster, first)

@@ -47,15 +47,18 @@ export async function runFileCell(
   const cluster = new RestartedCluster(image, seed);
   const host = cluster.host(CORRUPT_NODE);
   inflict(host.disk, fault);
+
   const noticed = everythingWasRead(cluster);
   cluster.start();
   await cluster.simulation.runUntil(noticed, NOTICED_WITHIN_MS);
+
   const { halted } = host;
   const closed = closedLogOf(cluster);
   if (closed !== undefined) {
     const failure = whyNotContained(cluster, closed, fault.file) ?? whyNotReplayed(cluster);
     return { fault, outcome: "halt", failure };
   }
+
   const reported = { nodeId: CORRUPT_NODE, file: fault.file };
   const named = isNamed(cluster, reported);
   const failure =
@@ -67,6 +70,7 @@ export async function runFileCell(
   if (host.halted !== halted) {
     return { fault, outcome: "halt", failure: `halted late: ${statesOf(cluster)}` };
   }
+
   const remains = named && (await verifies(host, fault.file)) !== undefined;
   return { fault, outcome: remains ? "reported" : outcomeOf(cluster, host), failure };
 }
@@ -199,6 +203,7 @@ export function faultsOf(
       return extentsOf(file, bytes.length, image.kind === "plain" ? image.entries : []);
     }
     if (kind === "extent" || !isOfItsOwn(image, file)) return [];
+
     const isJournal = file === JOURNAL_PATH;
     const places = isJournal ? placesInJournal(bytes) : [...bytes.keys()];
     if (kind === "cut") return places.map((length) => ({ kind, file, length }));

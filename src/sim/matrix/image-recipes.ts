@@ -104,11 +104,13 @@ export async function runAdminCommand(
 ): Promise<void> {
   const leader = simulation.running.find(isLeader);
   assert(leader?.node !== undefined, "a healthy cluster has a leader");
+
   let failure: unknown = "no answer";
   order(leader.node).then(
     () => (failure = undefined),
     (thrown: unknown) => (failure = thrown),
   );
+
   const gone = () =>
     simulation.running.every(
       ({ node }) => (node?.defaultLog.status().segments[0]?.firstIndex ?? 1) > 1,

@@ -33,12 +33,14 @@ export async function whyNotWhole(
   if (!(await simulation.runUntil(serves, RECOVERY_LIMIT_MS))) {
     return `did not recover: ${statesOf(cluster)}`;
   }
+
   cluster.stopAppending();
   // An append that waits for its answer could roll a segment while the nodes are being stopped.
   const same = () => cluster.quiet && sameEverywhere(simulation);
   if (!(await simulation.runUntil(same, RECOVERY_LIMIT_MS))) {
     return `the nodes did not come to hold the same: ${statesOf(cluster)}`;
   }
+
   return (
     truncated(cluster) ??
     (await whyNotServed(cluster, reported)) ??
@@ -94,6 +96,7 @@ async function whyNotServed(
   const expected = [...image.values, ...acknowledged];
   for (const { node, nodeId } of simulation.running) {
     if (node === undefined) continue;
+
     const { values: served, refusal } = await servedBy(simulation, node.defaultLog);
     if (refusal !== undefined) {
       const named = nodeId === reported?.nodeId && refusal.includes(nameOf(reported.file));
@@ -104,6 +107,7 @@ async function whyNotServed(
       }
       continue;
     }
+
     const known = new Set(served);
     const missing = expected.find((value) => !known.has(value));
     if (missing !== undefined) return `${nodeId} does not serve ${missing}, which is acknowledged`;
@@ -149,8 +153,10 @@ async function whyNotEqual({ simulation, image }: RestartedCluster): Promise<str
       if (Buffer.compare(now, bytes) !== 0) return `${nodeId} holds another entry ${index}`;
     }
   }
+
   const [first, ...others] = hosts;
   if (first === undefined) return "every node has halted";
+
   const logs = ({ disk }: Pick<SimHost, "disk">) =>
     disk.files().filter((path) => path.endsWith(".log"));
   for (const other of others) {
@@ -174,6 +180,7 @@ function whyOtherCheckpoints(
     if (halted !== undefined) continue;
     for (const path of disk.files().filter((name) => name.endsWith(".checkpoint"))) {
       if (nodeId === reported?.nodeId && path === reported.file) continue;
+
       const bytes = disk.readFile(path);
       const [other, same] = seen.get(path) ?? [nodeId, bytes];
       if (Buffer.compare(same, bytes) !== 0) {
@@ -221,6 +228,7 @@ export async function servedBy(simulation: Simulation, log: LogApi): Promise<Ser
   const values: string[] = [];
   let refusal: string | undefined = "no answer";
   let ended = false;
+
   const read = async (): Promise<void> => {
     for (let from: number = log.status().logStartOffset; ; ) {
       const {
@@ -234,6 +242,7 @@ export async function servedBy(simulation: Simulation, log: LogApi): Promise<Ser
       if (from >= highWatermark) return;
     }
   };
+
   read().then(
     () => {
       refusal = undefined;
@@ -244,6 +253,7 @@ export async function servedBy(simulation: Simulation, log: LogApi): Promise<Ser
       ended = true;
     },
   );
+
   await simulation.runUntil(() => ended, LIMIT_MS);
   return { values: [...values], refusal };
 }

@@ -43,8 +43,10 @@ export class RestartedCluster {
   #probe(): void {
     if (this.#stopped) return;
     this.simulation.time.plan(PROBE_EVERY_MS, () => this.#probe());
+
     const leader = this.simulation.running.find(isLeader);
     if (this.#waiting || leader?.node === undefined) return;
+
     const { process } = leader;
     const value = `probe-${++this.#probes}`;
     this.#waiting = true;
@@ -52,6 +54,7 @@ export class RestartedCluster {
       this.#waiting = false;
     };
     process.onEnd.add(ended);
+
     const batch = { payload: payloadOf(value), recordCount: 1, producer: undefined };
     leader.node.defaultLog.replica().proposals.append(batch, (result) => {
       this.#waiting = false;

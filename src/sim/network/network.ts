@@ -192,19 +192,23 @@ export class SimNetwork {
   send(from: Endpoint, to: NodeId, message: PeerMessage): void {
     this.rate.sent(from.nodeId, this.time.nowMs);
     if (message.message.type === "AppendEntries") this.#openStream(from.nodeId, to);
+
     const sentMs = this.time.nowMs;
     const report = (delivery: Delivery) =>
       this.onMessage({ from: from.nodeId, to, message, sentMs, delivery });
+
     const arrived: Datagram["arrived"] = (delivery, receiver, tookMs) => {
       if (this.drops({ from: from.nodeId, to, message, sentMs })) return report("lost");
       const objection = isAnswer(message.message)
         ? receiver.handler.checkPeer(from.handler.identity(), true)
         : this.admit(receiver, from);
       if (objection !== undefined) return;
+
       report(delivery === "delivered" && tookMs > LATE_MS ? "late" : delivery);
       const refusal = receiver.handler.received(from.nodeId, message);
       if (refusal !== undefined) this.closeBetween(from.nodeId, to);
     };
+
     this.#transmit(from, to, { bytes: bytesOf(message), arrived, report });
   }
 
@@ -260,10 +264,12 @@ export class SimNetwork {
         if (open && from.alive) this.onTimeout(from.nodeId, to);
         from.process.run(() => reject(new Error(`${to} did not answer`)));
       });
+
       const settle = (result: T) => {
         open = false;
         resolve(result);
       };
+
       const arrived = (receiver: Endpoint) => {
         const reply = (result: T) =>
           this.#ship(receiver, from.nodeId, {
@@ -274,6 +280,7 @@ export class SimNetwork {
           });
         answer(receiver).then(reply, () => undefined);
       };
+
       this.#ship(from, to, {
         bytes: CALL_BYTES + (probe?.paddingBytes ?? 0),
         delayMs,
@@ -308,11 +315,13 @@ export class SimNetwork {
     received: (receiver: Endpoint) => void,
   ): void {
     if (!this.#pipes.has(pipe)) return;
+
     const { loss, duplication } = this.conditions;
     const lost = loss > 0 && this.#random.next() < loss;
     if (lost || !this.#endpoints.has(to)) {
       return this.time.plan(this.#delayMs(), () => this.breakPipe(pipe));
     }
+
     const piece: Shipment = {
       bytes: contentBytes + CALL_BYTES,
       inOrder: true,
@@ -323,6 +332,7 @@ export class SimNetwork {
         if (trouble !== "held") this.breakPipe(pipe);
       },
     };
+
     this.#ship(from, to, piece);
     if (contentBytes > 0 && duplication > 0 && this.#random.next() < duplication) {
       this.#ship(from, to, piece);
@@ -389,15 +399,18 @@ export class SimNetwork {
 
   #ship(from: Endpoint, to: NodeId, shipment: Shipment): void {
     if (from.process.isFrozen) return from.process.whenThawed(() => this.#ship(from, to, shipment));
+
     const { bytes, inOrder, arrived, troubled, gone } = shipment;
     const { nowMs } = this.time;
     const link = this.links.between(from.nodeId, to);
     from.process.spend("send");
+
     let atMs = nowMs + (shipment.delayMs ?? this.#delayMs()) + (link.extraMs ?? 0);
     if (inOrder) {
       atMs = Math.max(link.lastArrivalMs, atMs);
       link.lastArrivalMs = atMs;
     } else atMs += this.#random.next() * 20;
+
     const target = this.#endpoints.get(to);
     const take = () => {
       if (!from.alive || target?.alive !== true) return gone?.();
@@ -406,6 +419,7 @@ export class SimNetwork {
         if (target.alive) arrived(target, this.time.nowMs - nowMs);
       });
     };
+
     this.time.plan(atMs - nowMs, () => {
       if (link.cuts > 0) return troubled?.("cut");
       if (!readInTurn(this, link, bytes, take)) troubled?.("overflow");

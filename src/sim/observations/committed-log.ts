@@ -45,6 +45,7 @@ export class CommittedLog implements LogWatcher {
 
   traced({ event, facts, time }: TraceEvent): void {
     if (event !== "entry.committed") return;
+
     // The chain of each entry says which of the candidates comes before it.
     const chain: Frame[] = [];
     for (let index = Number(facts["index"]); index > this.entries.length; index--) {
@@ -58,6 +59,7 @@ export class CommittedLog implements LogWatcher {
       if (candidate === undefined) return;
       chain.push(candidate);
     }
+
     for (const frame of chain.toReversed()) {
       const entry = this.#entryOf(frame, time);
       this.#candidates.delete(entry.index);

@@ -92,6 +92,7 @@ export class DiskMarkModel {
           this.changedMs = this.#simulation.time.nowMs;
         }
         this.#cores.set(host.process, cores.set(log, after));
+
         if (configuration !== log.configuration) {
           this.#meetings = this.#meetings.filter(isAmongVoters);
         }

@@ -21,11 +21,13 @@ export async function searchAfterLag(
   const { settings } = simulation.options;
   if (settings?.maxCompactionLagMs === undefined) return undefined;
   const replaced = new Set(replacedValues(appends));
+
   // Record ages are measured in the log's timestamps, which stand still while the leader's clock is
   // behind them. `min.compaction.lag.ms` does not elapse during that time, so wait that much
   // longer.
   const frozenMs = settings.minCompactionLagMs ? standstillMs(simulation) : 0;
   await simulation.runFor(frozenMs + settings.maxCompactionLagMs);
+
   const { members, running } = simulation;
   // A node with a corrupt file does not compact until the file is repaired.
   const intact = running.filter((host) => !host.disk.corrupt && members.includes(host));

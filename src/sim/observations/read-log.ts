@@ -63,6 +63,7 @@ async function readOnce(source: LogSource): Promise<ReadLog | undefined> {
   const entries: ReadEntry[] = [];
   const logStartOffset = await source.logStartOffset();
   let compactedTo: number | undefined;
+
   for (let from = logStartOffset; ; ) {
     const page = await source.read(from);
     if (page === undefined) return undefined;
@@ -70,11 +71,13 @@ async function readOnce(source: LogSource): Promise<ReadLog | undefined> {
     if (page.logStartOffset !== logStartOffset || compactedTo !== (page.compactedTo ?? 0)) {
       return undefined;
     }
+
     let end = from;
     for (const entry of page.entries) {
       entries.push(entries.length === 0 ? entry : fromOffset(entry, from));
       end = entry.baseOffset + entry.values.length;
     }
+
     from = Math.max(end, page.nextOffset ?? 0);
     if (from < page.highWatermark) continue;
     return {

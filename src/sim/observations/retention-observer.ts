@@ -166,11 +166,13 @@ export class RetentionObserver implements Watcher {
     // Each node traces a trim, and does so again after a restart.
     if (cause === undefined || segments.length === 0) return;
     this.#causes.delete(logStartOffset);
+
     const { retentionBytes, retentionMs, settings, unprocessed } = cause;
     const isCompacted = compacts(settings);
     // A compaction may have made the log smaller since the leader decided.
     const isProcessed = logStartOffset <= (unprocessed ?? logStartOffset);
     if (isCompacted && settings.retentionBytes !== undefined && isProcessed) return;
+
     const [oldest] = segments;
     // Segments in the remote store leave the list at once, but local segments only when their files
     // are deleted.
@@ -182,6 +184,7 @@ export class RetentionObserver implements Watcher {
     const newest = this.#entries.findLast(({ records }) =>
       records.some(({ offset }) => offset < logStartOffset),
     );
+
     this.#trims.push({
       nodeId: host.nodeId,
       timeMs,
@@ -224,16 +227,19 @@ export class RetentionObserver implements Watcher {
     const { settings, snapshotIndex } = this.#model;
     const segments = segmentsOn(host);
     if (segments.length === 0) return [];
+
     // A segment without records is deleted together with the next segment that has records.
     const end = segments.findIndex(({ baseOffset, nextOffset }) => nextOffset > baseOffset);
     const oldest = segments[end];
     // Nodes compact into different files, and the policy applies to those of the leader.
     const isJudged = oldest !== undefined && (isLeader(host) || !compacts(settings));
     const mayGo = isJudged && oldest !== segments.at(-1) && !this.#awaitsConsumers(oldest);
+
     const mustCompact = compacts(settings) && settings.minCleanableDirtyRatio === 0;
     const covered = segments.filter(
       ({ file, lastIndex }) => file.endsWith(".log") && lastIndex <= snapshotIndex,
     );
+
     return [
       {
         nodeId: host.nodeId,

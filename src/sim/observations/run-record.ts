@@ -19,19 +19,23 @@ const SAMPLE_EVERY_MS = 500;
 /** Samples the uncommitted bytes and inflight messages of the leaders at intervals. */
 export function sampleBounds(simulation: Simulation): readonly BoundsSample[] {
   const samples: BoundsSample[] = [];
+
   const sample = (): void => {
     const timeMs = simulation.time.nowMs;
     for (const { nodeId, node } of simulation.running.filter(isLeader)) {
       const raft = node?.defaultLog.status().raft;
       if (raft === undefined) continue;
+
       const { commitIndex, lastIndex, peers } = raft;
       // A leader accepts a single entry of any size, because a large one would otherwise never fit.
       const uncommittedBytes = lastIndex - commitIndex > 1 ? raft.uncommittedBytes : 0;
       const inflightMessages = Math.max(...peers.map((peer) => peer.inflightMessages));
       samples.push({ nodeId, timeMs, held: { uncommittedBytes, inflightMessages } });
     }
+
     simulation.time.plan(SAMPLE_EVERY_MS, sample);
   };
+
   simulation.time.plan(SAMPLE_EVERY_MS, sample);
   return samples;
 }
@@ -68,6 +72,7 @@ export async function readLogs(
   const logs: ReadLog[] = [];
   const unread: string[] = [];
   let waiting = 0;
+
   for (const host of simulation.running) {
     const node = log.on(host);
     if (node === undefined) continue;
@@ -83,8 +88,10 @@ export async function readLogs(
       },
     );
   }
+
   await simulation.runUntil(() => waiting === 0, READ_BACK_MS + backlogMs);
   logs.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+
   // A node that has not heard of its removal may have an old log, which by itself proves no loss.
   const isOfMember = (read: ReadLog) =>
     simulation.members.some((one) => one.nodeId === read.nodeId);
@@ -117,6 +124,7 @@ export function sealedFiles({ running }: Simulation, log: SimLog): readonly Seal
       (path) =>
         path.endsWith(".checkpoint") && decodeCheckpoint(disk.readFile(path)).kind === "valid",
     );
+
     return [
       ...segments.map(({ file }) => {
         const path = paths.find((name) => name.endsWith(`/${file}`)) ?? file;

@@ -34,6 +34,7 @@ export async function playPast(workload: Workload): Promise<readonly Fault[]> {
   const program = new ClientProcess(simulation, simulation.fork());
   let error: string | undefined = "its steps did not end";
   let isOver = false;
+
   // Simulated nodes do not announce new members, so the operator names the future machines too.
   const length = simulation.hosts.length + simulation.defaultLog.founders.length;
   void program
@@ -44,10 +45,12 @@ export async function playPast(workload: Workload): Promise<readonly Fault[]> {
       (thrown: unknown) => (error = String(thrown)),
     )
     .then(() => (isOver = true));
+
   await simulation.runUntil(() => isOver, LIMIT_MS);
   program.process.end();
   const timeMs = simulation.time.nowMs;
   if (error !== undefined) programs.surprises.push({ client: "the past", timeMs, error });
+
   simulation.record("end of the past");
   simulation.encryption?.beginFaults(timeMs);
   endExemptions(simulation, faults);
@@ -73,6 +76,7 @@ async function playSteps(operator: PastOperator): Promise<void> {
   if (logs === true && partitions !== true) {
     await noteChange(simulation, { name }, () => client.logs.create(name));
   }
+
   for (const kind of drawOrder(operator)) {
     let hasHappened = true;
     for (const step of stepsOf(kind, operator)) {
@@ -84,6 +88,7 @@ async function playSteps(operator: PastOperator): Promise<void> {
     }
     if (hasHappened) simulation.past.add(kind);
   }
+
   // A single voter could not repair what the faults corrupt.
   if (simulation.membership.voters.length > 1 && random.next() < UNFINISHED_SHARE) return;
   await operator.settle();

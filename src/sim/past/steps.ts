@@ -66,6 +66,7 @@ export async function retireKey(operator: PastOperator): Promise<void> {
   const { admin, simulation, writer } = operator;
   const { encryption, logs, members } = simulation;
   if (encryption === undefined) throw new Error("a cluster without encryption has no key");
+
   const { newKeyId, oldKeyId } = encryption.rotate();
   const changed = new Set<string>();
   for (const log of logs) {
@@ -75,8 +76,10 @@ export async function retireKey(operator: PastOperator): Promise<void> {
       },
     });
   }
+
   for (const host of members) await operator.restart(host);
   await operator.until("the key is in use", () => changed.size === logs.length * members.length);
+
   await writer.trim();
   for (const { nodeId: member } of members) {
     await operator.until(`${member} needs the old key no more`, async () => {
@@ -84,12 +87,14 @@ export async function retireKey(operator: PastOperator): Promise<void> {
       return segments.every(({ keyIds }) => !keyIds.includes(oldKeyId));
     });
   }
+
   // `segments list --keys` also names the keys of stored texts, until they are encrypted again.
   await operator.until("no stored text needs the old key", () =>
     members
       .flatMap((host) => logs.map((log) => log.on(host)))
       .every((node) => node?.replica().maintenance.stateKeys().includes(oldKeyId) === false),
   );
+
   encryption.retire();
   for (const host of members) await operator.restart(host);
 }

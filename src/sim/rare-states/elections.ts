@@ -84,14 +84,17 @@ export class ElectionStates implements Watcher {
     if (this.#last?.node === node && term === this.#last.term + 1) {
       this.#count("election.reelected");
     }
+
     const raft = host.node?.defaultLog.status().raft;
     if (raft !== undefined && raft.lastIndex - 1 > raft.commitIndex) {
       this.#count("election.wonWithUncommitted");
     }
+
     const last = host.node?.defaultLog.status().segments.at(-1);
     if (last !== undefined && last.lastTimestamp > this.#simulation.wallMs(host)) {
       this.#count("clock.back");
     }
+
     this.#leading.set(node, { term, ready: false });
     this.#last = { node, term };
   }
@@ -151,6 +154,7 @@ export class MessageStates implements Watcher {
   delivered({ from, to, message: { message, frames }, delivery }: DeliveredMessage): void {
     this.#countDelivery(delivery, message, frames.length > 0);
     if (NOT_ARRIVED.has(delivery)) return;
+
     switch (message.type) {
       case "AppendEntries":
         return this.#append(from, to, message, frames.length > 0);

@@ -132,6 +132,7 @@ export class MemberStates implements Watcher {
     const before = this.#logs.forNode(node);
     this.#logs.follow(event);
     const { disks, electorates, index } = this.#logs.forNode(node);
+
     if (index < before.index) this.#count("members.truncated");
     if (!leads) return;
     if (electorates.length > 1) {
@@ -140,6 +141,7 @@ export class MemberStates implements Watcher {
     } else if (before.electorates.length > 1 && this.#beginners.get(before.index) !== node) {
       this.#count("members.finishedByAnother");
     }
+
     for (const voter of electorates.flat()) {
       const disk = disks.get(voter);
       if (disk === undefined) continue;

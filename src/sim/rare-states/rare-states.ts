@@ -37,10 +37,12 @@ export class RareStates {
     this.#simulation = simulation;
     const messages = new MessageStates(this.count);
     const boots = new BootStates(simulation, this.count);
+
     simulation.network.onTimeout = (from) => boots.unanswered(from);
     simulation.network.onMessage = (message) => messages.delivered(message);
     simulation.network.onResume = () => this.count("snapshot.resumed");
     simulation.wrapPolicy = (policy) => countingPolicy(policy, this.count);
+
     simulation.watchers.push(
       messages,
       new ElectionStates(simulation, this.count),

@@ -23,13 +23,16 @@ export async function fileLayouts(
 ): Promise<readonly FileLayout[]> {
   const disk = hosts.find(({ nodeId }) => nodeId === node)?.disk.fork();
   if (disk === undefined) return [];
+
   const fileSystem = inflatingFileSystem(disk.mount());
   const paths = disk.files();
+
   const layouts: FileLayout[] = [];
   for (const path of paths.filter((one) => isCompactedPath(one))) {
     const size = await withFile(fileSystem, path, "read", (file) => file.size());
     layouts.push(await layoutOf(path, size, dumpCompacted(fileSystem, path)));
   }
+
   if (!paths.some((path) => path.endsWith(".log"))) return layouts;
   for (const summary of await summarizeSegments(fileSystem, "data")) {
     const { logPath, logBytes, indexPath } = summary;
@@ -56,6 +59,7 @@ async function layoutOf(
   const frames: FrameLayout[] = [];
   const broken: ByteRange[] = [];
   let framesEnd = 0;
+
   for await (const { position, length = size, header, payload, fault } of dumped) {
     framesEnd = Math.min(size, position + length);
     const range = [position, framesEnd] as const;
@@ -66,6 +70,7 @@ async function layoutOf(
       frames.push({ index, range, baseOffset, recordCount, timestamp, keys });
     }
   }
+
   const [name, isCompacted] = [nameOf(path), isCompactedPath(path)];
   return { name, isCompacted, size, frames, broken, framesEnd, indexFile: undefined };
 }

@@ -96,14 +96,17 @@ export class PlainAppender {
     const asked = this.#believed;
     const to = this.#addresses[asked];
     if (to === undefined) return;
+
     const sentMs = process.nowMs;
     const result = await this.#call(to, orders).catch((thrown: unknown) => LogError.from(thrown));
+
     const number = orders[0]?.number ?? 0;
     const told = { kind: "append", timeMs: process.nowMs, sentMs, number, to } as const;
     if (!(result instanceof LogError)) {
       const { index, offset } = result;
       return this.#scene.emit({ ...told, outcome: "acknowledged", index, offset });
     }
+
     const hinted = this.#addresses.indexOf(result.leader ?? "");
     this.#believed = hinted >= 0 ? hinted : (asked + 1) % this.#addresses.length;
     const outcome = result.code === "TIMEOUT" ? "unknown" : result.outcome;
@@ -142,12 +145,14 @@ export async function keepReading(
 ): Promise<never> {
   const program = new ClientProcess(simulation, simulation.fork());
   let offset = 0;
+
   for (;;) {
     await program.sleep(RECONNECT_MS);
     try {
       // Retries are off, because a client that retries would continue at another node.
       await using client = await program.connect({ endpoints: [address], retry: false });
       reached(offset);
+
       const tail = client.tail({ from: { offset }, consistency: "local", maxBytes: READ_BYTES });
       for await (const _records of tail.batches()) {
         offset = tail.position ?? offset;

@@ -80,19 +80,23 @@ export class ObservedProducer {
     const sentMs = this.#program.process.nowMs;
     const append: OpenAppend = { number, sentMs, to: "", state: "queued" };
     this.#open.add(append);
+
     try {
       // The user may leave the nodes down for any length of time.
       const noTimeout = { timeoutMs: Number.MAX_SAFE_INTEGER };
       const { index, offset } = await producer.append({ value }, noTimeout);
+
       // Without an answer, the producer can know the offset only from the log.
       const resolved = append.state === "unknown" ? "found" : append.resolved;
       this.#tell(append, { outcome: "acknowledged", index, offset, resolved });
+
       // This keeps an append in flight, whenever the user decides to kill the leader.
       if (this.#open.size === 1) void this.#append(producer);
     } catch (thrown) {
       const { outcome, code } = LogError.from(thrown);
       this.#tell(append, { outcome, code });
     }
+
     this.#open.delete(append);
   }
 

@@ -68,6 +68,7 @@ export class Sandbox {
     const { seed, actions, variant } = scenario;
     this.emit = emit;
     this.#isStream = variant === "stream";
+
     const simulation = new Simulation(seed, {
       ...sandboxOptions(scenario),
       ports: (nodeId, ports) => {
@@ -77,17 +78,21 @@ export class Sandbox {
       },
     });
     this.simulation = simulation;
+
     const { network, hosts } = simulation;
     const delays = { delayMsMin: DELAY_MS_MIN, delayMsMax: DELAY_MS_MAX };
     network.conditions = { ...network.conditions, ...(this.#isStream ? STREAM_DELAYS : delays) };
     network.drops = (message) => this.#isDropped(message);
     if (variant === "figure8") this.#loseEntriesOfLaterLeaders();
+
     const aheadMs = (nodeId: string): number => this.#clocks.get(nodeId)?.aheadMs ?? 0;
     this.#observer = new SceneObserver(simulation, (record) => this.emit(record), aheadMs);
     if (this.#isStream) this.#observer.showStreams();
+
     this.#failpoints = new SimFailpoints(simulation);
     this.#operator = new SandboxOperator(simulation);
     for (const host of hosts) simulation.start(host);
+
     let orders = 0;
     const scene: AppendScene = {
       simulation,
@@ -101,12 +106,14 @@ export class Sandbox {
     } else if (variant === "compressed" || variant === "remote") {
       void this.#appender.fill(FIRST_BATCHES, 1).then(() => this.#appender.keepAppending());
     } else if (BUSY.includes(variant)) void this.#appender.keepAppending();
+
     const last = hosts.at(-1)?.nodeId;
     if (last !== undefined && !this.#isStream) {
       void keepReading(simulation, last, (nextOffset) =>
         this.#observer.changeReaders(last, [{ name: "reader", nextOffset }]),
       );
     }
+
     for (const action of actions) this.act(action);
   }
 

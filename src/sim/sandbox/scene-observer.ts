@@ -61,12 +61,14 @@ export class SceneObserver {
     this.#simulation = simulation;
     this.#emit = emit;
     this.#pictures = new NodePictures(emit);
+
     const { network, watchers, hosts } = simulation;
     const { onMessage } = network;
     network.onMessage = (message) => {
       onMessage(message);
       this.#arrived(message);
     };
+
     watchers.push({
       stepped: (host, _, after) => this.#stepped(host, after),
       started: (host) => {
@@ -78,6 +80,7 @@ export class SceneObserver {
         if (event === "entry.appended") this.#appending(host, Number(facts["first"]));
       },
     });
+
     for (const { nodeId } of hosts) this.#change(nodeId, { process: "down" });
   }
 
@@ -167,11 +170,13 @@ export class SceneObserver {
     // A held message arrives later, when its receiver resumes.
     if (delivery === "held") return;
     this.#tellEvents();
+
     const { message } = sent;
     const { type, term } = message;
     const entries = entriesIn(sent);
     const [first, last] = [entries[0], entries.at(-1)];
     const lost = ["lost", "cut", "overflow", "gone"].includes(delivery) ? delivery : undefined;
+
     const record: MessageRecord = {
       kind: "message",
       timeMs: this.#nowMs,
@@ -185,6 +190,7 @@ export class SceneObserver {
       entries: first && last && [first.index, last.index],
     };
     this.#emit(record);
+
     if (message.type !== "AppendEntriesResult" || message.conflict === undefined) return;
     const { prevLogIndex, conflictTerm } = message.conflict;
     const facts = { prevLogIndex, conflictTerm };
@@ -228,6 +234,7 @@ function raftPictureOf(raft: RaftStatus): PictureChanges {
   const { firstIndex, lastIndex, durableIndex, commitIndex, appliedIndex, firstFaulty } = raft;
   const { index, membership } = raft.configuration;
   const { nodes: _, ...members } = membership;
+
   return {
     role,
     members: { index, ...members },
@@ -264,6 +271,7 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
   if (halted !== undefined) return { process: "halted", reason: halted.message };
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
+
   const { waiting, voter, logStartOffset, highWatermark, raft } = node.defaultLog.status();
   const { maintenance, settings } = node.defaultLog.recoveredReplica ?? {};
   return {
@@ -295,8 +303,10 @@ function termsAfter(
     const isNew = terms.at(-1)?.[1] !== ofTerm;
     return isNew ? [...terms, [Number(first), Number(ofTerm)]] : undefined;
   }
+
   if (event === "log.truncated") return terms.filter(([start]) => start < Number(from));
   if (event === "snapshot.installed") return terms.filter(([start]) => start > Number(lastIndex));
+
   if (event !== "log.opened" || typeof text !== "string") return undefined;
   const { prev, runs } = parseTermRuns(text);
   let next = prev.index + 1;

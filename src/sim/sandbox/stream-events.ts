@@ -11,14 +11,17 @@ export function streamEvents(before: Picture, after: Picture): readonly StreamEv
   const events: StreamEvent[] = [];
   const { durableIndex: synced = 0, lastIndex = 0 } = before;
   const { durableIndex = 0, maxInflightMessages: window, peers = [] } = after;
+
   if (before.process === "up" && durableIndex > synced && durableIndex <= lastIndex) {
     events.push({ event: "entries.synced", facts: { first: synced + 1, last: durableIndex } });
   }
+
   for (const { node: to, nextIndex, inflightMessages } of peers) {
     const beginsToWait = nextIndex > lastIndex && nextIndex <= (after.lastIndex ?? 0);
     if (inflightMessages === window && beginsToWait) {
       events.push({ event: "window.full", facts: { to, window, nextIndex } });
     }
+
     const old = before.peers?.find(({ node }) => node === to);
     if (old?.state !== "replicate" || inflightMessages <= old.inflightMessages) continue;
     events.push({
@@ -26,5 +29,6 @@ export function streamEvents(before: Picture, after: Picture): readonly StreamEv
       facts: { to, first: old.nextIndex, last: nextIndex - 1 },
     });
   }
+
   return events;
 }

@@ -22,6 +22,7 @@ export class TestClients {
   ): Promise<Client> {
     refuseOtherLog(settings);
     rejectUnknownOptions("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
+
     const timeout = AbortSignal.timeout(DEFAULT_TIMEOUT_MS);
     for (;;) {
       checkOpen();

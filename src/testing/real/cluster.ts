@@ -188,6 +188,7 @@ export class RealCluster implements Cluster {
    */
   async caughtUp(options?: CaughtUpOptions): Promise<void> {
     this.#checkOpen();
+
     const own = this.#own;
     await untilCaughtUp(
       {

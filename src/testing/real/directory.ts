@@ -33,10 +33,12 @@ export async function claimDirectory(directory: string, nodes: number): Promise<
         "give a new directory, or leave the option out",
       );
     }
+
     // The marker file is created before the lock. Otherwise a cluster that starts at the same time
     // could find the lock without a marker, and report a foreign directory instead of one in use.
     await writeFile(marker, "", { flag: "a" });
     lock = await lockDirectory(directory);
+
     const earlier = Number(parseObject(await readFile(marker, "utf8"))?.["nodes"] ?? 0);
     await clear(directory, earlier, nodes);
     await writeFile(marker, `${JSON.stringify({ nodes })}\n`);
@@ -58,12 +60,14 @@ async function clear(directory: string, earlierNodes: number, nodes: number): Pr
       "move it away, or give another directory",
     );
   }
+
   const paths = own.filter((name) => present.includes(name)).map((name) => join(directory, name));
   // Locking each node's directory fails if a node still runs there. Somebody may have started one
   // by hand, to look at the data of an earlier test.
   for (const path of paths) {
     if ((await lstat(path)).isDirectory()) await (await lockDirectory(path)).release();
   }
+
   for (const path of paths) await rm(path, { recursive: true, force: true });
 }
 

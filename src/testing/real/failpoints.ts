@@ -34,6 +34,7 @@ export function failpointsOfProcesses(
 ): Failpoints {
   const journal = own.failpoints;
   assert(journal !== undefined, "the nodes of a test have failpoints");
+
   return new Failpoints({
     armed: journal,
     after: (ms, run) => systemScheduler.after(ms, run),

@@ -30,11 +30,13 @@ export function watchRequests(nodeAt: ReadonlyMap<string, string>, recorder: Tes
   ): void => {
     const node = nodeAt.get(host.replace(/^https?:\/\//, ""));
     if (node === undefined) return;
+
     // The URL's query string is left out, because it may contain a record's key or an access token.
     const request = `${method} ${path.split("?")[0]} to ${node}`;
     if (typeof outcome !== "number") recorder.failed(`${request} gets no answer`, outcome.message);
     else if (outcome >= FIRST_ERROR_STATUS) recorder.failed(`${request} fails with ${outcome}`, "");
   };
+
   const ofFetch = ({ request, response, error }: FetchMessage): void => {
     if (error?.name !== "AbortError") {
       note(String(request.origin), request, error ?? response?.statusCode);
@@ -49,6 +51,7 @@ export function watchRequests(nodeAt: ReadonlyMap<string, string>, recorder: Tes
     "http.client.response.finish": ({ request, response }: HttpMessage) =>
       note(hostOf(request), request, response?.statusCode),
   }) as [string, (message: unknown) => void][];
+
   for (const [channel, listener] of listeners) subscribe(channel, listener);
   return () => {
     for (const [channel, listener] of listeners) unsubscribe(channel, listener);

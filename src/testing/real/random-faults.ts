@@ -86,10 +86,12 @@ export class RealFaults {
   async #run(scenario: Scenario, firstSeed: number, { log, watch }: FaultObserver): Promise<void> {
     const cluster = this.#cluster;
     const stopped = this.#stopped.signal;
+
     // The timers are unreferenced, so that the process can exit if the test never closes the
     // cluster.
     const wait = (ms: number): Promise<void> =>
       sleep(ms, undefined, { signal: stopped, ref: false }).catch(() => undefined);
+
     for (let seed = firstSeed; !stopped.aborted; seed++) {
       const round = new AbortController();
       void wait(ROUND_MS).then(() => round.abort());
@@ -97,6 +99,7 @@ export class RealFaults {
       watch(nemesis.faults);
       await nemesis.run();
       await wait(CALM_MS);
+
       // A disk fault can halt a node even after the fault has ended, so such nodes are started
       // again.
       for (const nodeId of nodesToRestart(nemesis.faults)) await cluster.start(nodeId);
@@ -129,6 +132,7 @@ function protectingControlled(
       own.failpoints?.update();
       if (!held.has(nodeId)) await own[verb](nodeId);
     };
+
   return {
     nodes: own.nodes,
     links,

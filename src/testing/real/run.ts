@@ -35,6 +35,7 @@ export function recorderOfProcesses(
    * file.
    */
   let lastMoments: string | undefined;
+
   const events = () => {
     const trace = new NodeTrace();
     for (const node of own.nodeIds) {
@@ -42,6 +43,7 @@ export function recorderOfProcesses(
     }
     return [...trace.events.map(runEventOf), ...parseMomentLog(lastMoments ?? readMoments())];
   };
+
   const cluster = {
     seed,
     nodes: own.nodeIds,
@@ -55,6 +57,7 @@ export function recorderOfProcesses(
       lastMoments ??= readMoments();
     },
   };
+
   const recorder = new TestRecorder(cluster, own.createdMs);
   const nodeAt = new Map(own.nodes.map(({ http, nodeId }) => [http, nodeId]));
   const stopWatching = watchRequests(nodeAt, recorder);

@@ -57,10 +57,12 @@ export async function startCluster(
   checkOptions(options);
   await checkTimers("startCluster()");
   const { certificates, config, directory, seed, settings } = options;
+
   // These imports are dynamic, so that tests of the simulated cluster do not load gRPC.
   const { ProcessCluster } = await import("../../chaos/process-cluster.ts");
   const { RealCluster } = await import("./cluster.ts");
   const { claimDirectory } = await import("./directory.ts");
+
   const lock =
     directory === undefined ? undefined : await claimDirectory(resolve(directory), nodes);
   const own = await ProcessCluster.start({
@@ -77,8 +79,10 @@ export async function startCluster(
     await lock?.release();
     throw thrown;
   });
+
   const cluster = new RealCluster(own, seed, lock);
   if (settings === undefined) return cluster;
+
   try {
     await using client = await cluster.connect();
     await client.admin.changeSettings(settings);
@@ -110,12 +114,14 @@ export async function checkTimers(caller: string): Promise<void> {
   const limit = new Socket();
   const { port1 } = new MessageChannel();
   port1.ref();
+
   const doRun = await new Promise<boolean>((answer) => {
     setTimeout(() => answer(true));
     limit.setTimeout(TIMER_TIMEOUT_MS, () => answer(false));
   });
   limit.destroy();
   port1.close();
+
   if (!doRun) {
     throw invalid(
       `${caller} needs real timers, but the test has fake ones`,
@@ -150,6 +156,7 @@ export function checkConfig(caller: string, config: RealClusterOptions["config"]
       'give each key by its full name, as in { "log.segment.bytes": "64KiB" }',
     );
   }
+
   const taken = Object.keys(config).find((key) => OWN_KEYS.test(key));
   if (taken !== undefined) {
     throw invalid(

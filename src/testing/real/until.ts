@@ -16,6 +16,7 @@ export async function until(
   rejectUnknownOptions("cluster.until()", options, { timeoutMs: true });
   const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   checkDuration("timeoutMs", timeoutMs);
+
   const startMs = performance.now();
   while (!(await condition())) {
     if (performance.now() - startMs >= timeoutMs) {

@@ -32,29 +32,34 @@ export class ClientCalls implements CallWatcher {
   intercept({ args, method, object, what }: ClientCall): Promise<never> | undefined {
     const { program } = this.#time;
     if (program === undefined) return undefined;
+
     const isExplored = program.program.run !== undefined;
     if (isExplored ? !program.isAlive : program.hasCrashedAtCall) {
       ignoreRejectionsOfCrashed();
       return never();
     }
     if (!isExplored) return undefined;
+
     if (program !== this.#owner && what.startsWith("client")) this.#warn(program, what);
     if (what.endsWith(".group()")) {
       const { autoCommit } = { ...(args[1] as GroupOptions | undefined) };
       this.#commitsAutomatically ||= autoCommit !== false;
       if (typeof autoCommit === "object") program.commitsEvery(autoCommit?.everyMs);
     }
+
     const isWrite = what.startsWith("client") && WRITES.test(what);
     // A producer, view or group keeps its writes in order, and `close` waits for them.
     const stuck = program.hanging?.writer;
     if (stuck === object && (isWrite || AWAITS_WRITES.has(method))) return never();
     if (stuck !== undefined && CLOSE_OF_CLIENT.test(what)) return never();
     if (!isWrite) return undefined;
+
     const place = { when: `during ${what}`, site: program.site() };
     // An automatic commit cannot overtake a write of its own group, so that crash comes at once.
     if (this.#commitsAutomatically && what.includes(".group().")) {
       return program.survives(place) ? undefined : never();
     }
+
     if (!program.hangs(place, object)) return undefined;
     program.program.recorder.called(what, args);
     return never();
@@ -67,11 +72,13 @@ export class ClientCalls implements CallWatcher {
   wrapHandler(what: string, handler: unknown): unknown {
     const { program } = this.#time;
     if (program === undefined || typeof handler !== "function") return handler;
+
     const { recorder, run } = program.program;
     const handle = (job: unknown): unknown => {
       recorder.received(what, job);
       return handler(job);
     };
+
     const site = program.site();
     const handleOrCrash = async (job: unknown): Promise<unknown> => {
       if (!program.survives({ when: `before ${what}`, site })) return never();
@@ -83,6 +90,7 @@ export class ClientCalls implements CallWatcher {
         return never();
       }
     };
+
     return (job: unknown) =>
       run === undefined && this.#time.atCall === undefined ? handle(job) : handleOrCrash(job);
   }

@@ -157,6 +157,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   constructor(nodes: number, options: TestClusterOptions<Machine>, run?: ExploredRun) {
     this.#run = run;
     this.#options = options;
+
     const simulation = new Simulation(options.seed, {
       nodes,
       ...REAL_LIMITS,
@@ -165,11 +166,13 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     });
     // Clock skew is turned off, so that no record's timestamp is later than `cluster.wallMs`.
     for (const host of simulation.hosts) host.wallSkewMs = 0;
+
     this.#simulation = simulation;
     this.#empty = new Set(simulation.hosts);
     this.#own = new ClientProcess(simulation, simulation.fork());
     this.#random = simulation.fork();
     this.#recorder = recorderOfSimulation(simulation);
+
     this.#time = new TestTime({
       time: simulation.time,
       isExplored: run !== undefined,
@@ -177,6 +180,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       describe: () => this.#describe(),
       threw: (call, thrown) => this.#recorder.threw(call, thrown),
     });
+
     this.#nodes = new TestNodes(simulation, this.#time, this.#recorder, run);
     if (options.stateMachine !== undefined) this.#nodes.ignoreStateSnapshots();
     if (run !== undefined) run.abort = (mistake) => this.#time.fail(mistake);
@@ -317,12 +321,14 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     const { log, ...call } = withLog(options);
     const isKnown = this.#producers.has(log);
     const producer = this.#producerOf(log, options?.log);
+
     try {
       const { offset, term } = await producer.append(input, call);
       return { offset, term };
     } catch (thrown) {
       const { code, outcome } = LogError.from(thrown);
       if (code !== "LOG_NOT_FOUND") throw thrown;
+
       // The name may belong to a newer log by now, which needs a new producer.
       if (this.#producers.get(log) === producer) this.#producers.delete(log);
       if (isKnown && outcome === "failed") return await this.append(input, options);
@@ -350,12 +356,14 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   leader(options?: TestLogOptions): Promise<string> {
     const { log, timeoutMs } = withLog(options);
     usageWarnings.checkOptions("cluster.leader()", options, LOG_OPTIONS);
+
     const { hosts } = this.#simulation;
     const leads = (host: SimHost): boolean => {
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
       const found = logs.find(({ name }) => name === log);
       return found?.status().raft?.role === "leader";
     };
+
     return this.#time.wait(
       "cluster.leader()",
       this.#askAny(hosts, timeoutMs, async (host) => {
@@ -429,9 +437,11 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     checkDuration("timeoutMs", timeoutMs);
     checkCondition(condition);
+
     const run = this.#runOfTest;
     const isLast = run?.countPause() === true;
     using _ = run?.openUntil();
+
     const endMs = this.nowMs - this.#time.heldMs + timeoutMs;
     while (!(await condition())) {
       if (this.nowMs - this.#time.heldMs >= endMs) {
@@ -442,6 +452,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       }
       await this.#time.wait("cluster.until()", this.#caller.sleep(PAUSE_MS));
     }
+
     if (isLast) await this.#awaitRecovery(run);
   }
 
@@ -631,6 +642,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
           if (last.code === "LOG_NOT_FOUND") throw last;
         }
       }
+
       if (this.nowMs >= endMs) {
         throw new LogError(last?.code ?? "TIMEOUT", `${last?.message}; ${this.#describe()}`, {
           cause: last,

@@ -21,12 +21,14 @@ export function coverageText(coverage: Coverage): string {
     `${places.length - ofPrograms.length} of nodes`,
     ...[...first.startedPrograms].map((name) => programText(name, ofPrograms)),
   ];
+
   const isAll = tried.length === found;
   const total = isAll
     ? `survived all ${found} possible crashes`
     : `survived ${tried.length} of ${found} possible crashes, which cover ` +
       `${Math.min(tried.length, kinds)} of ${kinds} kinds`;
   const parts = [`${total}: ${counts.join(", ")}`];
+
   if (!isAll) parts.push("maxCrashes is the limit");
   if (ofPrograms.length === 0) parts.push("no program was crashed");
   if (first.externals.size === 0) {
@@ -37,6 +39,7 @@ export function coverageText(coverage: Coverage): string {
       parts.push(`no crash was tried around ${name}`);
     }
   }
+
   const synchronous = new Set<string>();
   for (const { external, wasPossible } of first.places.values()) {
     if (external !== undefined && wasPossible?.() === false) synchronous.add(external);
@@ -47,12 +50,14 @@ export function coverageText(coverage: Coverage): string {
         "missing await or an early commit: make the methods async if the real ones are",
     );
   }
+
   if (watchedMs < Infinity) {
     parts.push(
       `watched for at least ${Math.round(watchedMs)} ms after each crash, ` +
         "so it may miss work that is repeated later (see recoveryMs)",
     );
   }
+
   return [...parts, ...warnings].join("; ");
 }
 

@@ -67,9 +67,11 @@ async function startTestCluster<Machine extends AnyStateMachine>(
     });
   }
   if (maxSimulatedMs !== undefined) checkDuration("maxSimulatedMs", maxSimulatedMs);
+
   const cluster = new TestCluster(nodes, options, run);
   await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
   await cluster.leader();
+
   if (settings !== undefined) {
     await using client = await cluster.connect();
     await client.admin.changeSettings(settings);

@@ -110,6 +110,7 @@ async function tryCrashes<Cluster extends ExploredCluster>(
 ): Promise<CrashCoverage> {
   const { options, warnings } = exploration;
   const { maxCrashes, seed = 1 } = options;
+
   const first = await runWithoutCrash(exploration);
   const kinds = kindsOf(first.places);
   const crashes = inTurns(kinds.map(spread));
@@ -120,6 +121,7 @@ async function tryCrashes<Cluster extends ExploredCluster>(
       "let it append records or start a program, and await its calls",
     );
   }
+
   const tried = crashes.slice(0, maxCrashes ?? MAX_CRASHES);
   const called = new Set(first.calledExternals);
   let watchedMs = Infinity;
@@ -136,9 +138,11 @@ async function tryCrashes<Cluster extends ExploredCluster>(
           `seed: ${seed}, only: ${JSON.stringify(crash)}`,
       );
     }
+
     watchedMs = Math.min(watchedMs, run.watchedMs);
     for (const name of run.calledExternals) called.add(name);
   }
+
   for (const name of first.externals.keys()) {
     if (!called.has(name)) {
       warnings.add(
@@ -147,6 +151,7 @@ async function tryCrashes<Cluster extends ExploredCluster>(
       );
     }
   }
+
   const summary = coverageText({ first, found, kinds: kinds.length, tried, warnings, watchedMs });
   // The user has not chosen these gaps, and may never print the summary.
   if (warnings.size > 0 || (tried.length < found && maxCrashes === undefined)) {
@@ -169,6 +174,7 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
   if (failure !== undefined) {
     throw failed("the test fails even without a crash", failure.thrown, ...first.notes);
   }
+
   for (const name of first.startedPrograms) {
     if (!first.connectedPrograms.has(name)) {
       exploration.warnings.add(
@@ -177,6 +183,7 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
       );
     }
   }
+
   if (isPlain || before.run.mistake !== undefined) return first;
   if (before.failure === undefined) {
     if (first.openUntils > 0) throw new Error(OPEN_UNTIL);
@@ -185,6 +192,7 @@ async function runWithoutCrash<Cluster extends ExploredCluster>(
     );
     return first;
   }
+
   const after = await runTest(exploration, { skipsPrograms: true });
   if (after.failure === undefined) {
     throw new Error(
@@ -203,18 +211,22 @@ async function runWithCrash<Cluster extends ExploredCluster>(
   const { hasResultThatExpires, options, warnings } = exploration;
   const defaultMs = hasResultThatExpires ? 0 : RECOVERY_MS;
   const wait = { pauses: first.pauses, recoveryMs: options.recoveryMs ?? defaultMs };
+
   const outcome = await runTest(exploration, { crash, ...wait });
   const { addedMs, externals, mistake } = outcome.run;
   if (mistake !== undefined) throw mistake;
+
   for (const [name, fake] of externals) {
     if (typeof fake !== "function" && fake === first.externals.get(name)) {
       warnings.add(`the external object ${name} is the same in two runs. ${CREATE_INSIDE}`);
     }
   }
+
   if (outcome.failure === undefined || options.recoveryMs !== undefined) return outcome;
   if (addedMs === 0) return outcome;
   // The test has not asked for the longer wait, so that wait alone must not fail it.
   if ((await runTest(exploration, wait)).failure === undefined) return outcome;
+
   exploration.hasResultThatExpires = true;
   warnings.add(
     `even without a crash, the test fails if its last wait lasts ${RECOVERY_MS} ms longer, so ` +
@@ -250,6 +262,7 @@ function checkArguments<Cluster extends ExploredCluster>({
     );
   }
   rejectUnknownOptions("exploreCrashes()", options, { ...clusterOptions, ...OPTIONS });
+
   const { maxCrashes = MAX_CRASHES, only = "", recoveryMs = 0 } = options;
   if (!Number.isFinite(recoveryMs) || recoveryMs < 0) {
     throw invalid(`recoveryMs is ${shownOption(recoveryMs)}`, "give 0 or more milliseconds");
@@ -270,6 +283,7 @@ async function repeat<Cluster extends ExploredCluster>(
   const { run: first } = await runTest(exploration, {});
   const { failure, run } = await runWithCrash(exploration, crash, first);
   const { hasCrashed } = run;
+
   if (failure !== undefined) {
     const how = hasCrashed ? "with" : "without reaching";
     throw failed(`the test fails ${how} a crash of ${crash}`, failure.thrown, failure.explain());
@@ -280,6 +294,7 @@ async function repeat<Cluster extends ExploredCluster>(
       "if the test, its program or the seed has changed, remove the option only",
     );
   }
+
   const parts = [`survived a crash of ${crash}, and tried no other`, ...exploration.warnings];
   return { found: 1, tried: [crash], summary: parts.join("; ") };
 }
@@ -290,6 +305,7 @@ async function runTest<Cluster extends ExploredCluster>(
 ): Promise<Outcome> {
   const run = new ExploredRun(plan);
   const cluster = await create(nodes, seed, run);
+
   const stuck = deferred<never>();
   const ticks = (): number =>
     run.hasSkipped === true ? SKIPPED_STANDSTILL_TICKS : STANDSTILL_TICKS;
@@ -301,6 +317,7 @@ async function runTest<Cluster extends ExploredCluster>(
     stuck.reject(run.mistake);
   };
   using _ = watchStandstill(() => cluster.nowMs, ticks, onStandstill);
+
   run.begin(cluster);
   try {
     if ((await Promise.race([test(cluster), stuck.promise])) === false) {

@@ -42,12 +42,14 @@ export class External {
     const pathOf = (key: PropertyKey): string =>
       typeof key === "string" ? `${path}.${key}` : path;
     const target = isFrozen ? { ...object } : object;
+
     const wrapper = new Proxy(target, {
       get: (_, key) => {
         const value: unknown = Reflect.get(object, key);
         if (!isObject(value) || key === "constructor" || isFixed(target, key)) return value;
         // `call` and `bind` must act on the wrapper, or the program would get around it.
         if (typeof object === "function" && key in Function.prototype) return value;
+
         // The test gets data as it is, so that its assertions can compare it.
         const isWrapped = isHandle(value) || (this.#caller !== undefined && isContainer(value));
         return isWrapped ? this.wrap(value, pathOf(key), object) : value;
@@ -65,6 +67,7 @@ export class External {
       apply: (_, self: unknown, args: unknown[]) =>
         this.#call(`${path}()`, object as Method, owner ?? originalOf(self), args),
     });
+
     originals.set(wrapper, object);
     return wrapper;
   }
@@ -82,22 +85,27 @@ export class External {
             "Create the fake and its wrapper inside the test's function",
         );
       }
+
       // The test may pass a handle, such as a connection, on to a program.
       const result = Reflect.apply(method, self, args.map(originalOf));
       if (!types.isPromise(result)) return this.#follow(result, what);
       return result.then((value) => this.#follow(value, what));
     }
+
     this.#run?.calledExternals.add(this.#name);
     this.#countCall(caller, what);
+
     const place = { external: this.#name, site: caller.site() };
     if (!caller.survives({ ...place, when: `at the start of ${what}` })) {
       return types.isAsyncFunction(method) ? never() : this.#unwind(caller);
     }
+
     const recorded = caller.program.recorder.called(what, args.map(originalOf));
     let isAsync = false;
     if (caller.hangs({ ...place, when: `during ${what}`, wasPossible: () => isAsync })) {
       return never();
     }
+
     const after = { ...place, when: `after ${what}` };
     const returned = (value: unknown, stop: () => unknown): unknown => {
       recorded.returned(value === self ? undefined : value);
@@ -105,11 +113,13 @@ export class External {
       const isState = value === self || types.isMap(value) || types.isSet(value);
       return isObject(value) && isState ? this.wrap(value, what) : this.#follow(value, what);
     };
+
     const threw = (thrown: unknown, stop: () => unknown): unknown => {
       recorded.threw(thrown);
       if (!caller.survives(after)) return stop();
       throw thrown;
     };
+
     const given = args.map((arg) => this.#argumentOf(caller, arg, what));
     let result: unknown;
     try {
@@ -118,6 +128,7 @@ export class External {
       return threw(thrown, () => this.#unwind(caller));
     }
     if (!types.isPromise(result)) return returned(result, () => this.#unwind(caller));
+
     isAsync = true;
     return result.then(
       (value) => returned(value, never),
@@ -146,6 +157,7 @@ export class External {
   #callbackOf(caller: ProgramProcess, callback: Method, what: string): Method {
     const apply = (_: Method, self: unknown, args: unknown[]): unknown => {
       if (!caller.isAlive) return undefined;
+
       const given = args.map((arg) => this.#follow(arg, what));
       let result: unknown;
       try {
@@ -155,6 +167,7 @@ export class External {
         if (caller.isAlive || responsibleProgram() === caller) throw thrown;
       }
       if (!types.isPromise(result)) return result;
+
       const { onEnd } = caller.client.process;
       const { promise, reject, resolve } = deferred<unknown>();
       const crashed = (): void => {
@@ -162,11 +175,13 @@ export class External {
         promise.catch(() => undefined);
         reject(crashError(caller));
       };
+
       if (caller.isAlive) onEnd.add(crashed);
       else crashed();
       void result.then(resolve, reject).finally(() => onEnd.delete(crashed));
       return promise;
     };
+
     return new Proxy(callback, { apply });
   }
 

@@ -49,6 +49,7 @@ export class TestNodes implements NamedNodes {
     this.#simulation = simulation;
     this.#time = time;
     this.#recorder = recorder;
+
     const { armed } = new SimFailpoints(simulation, (moment) => this.#passed(moment, explored));
     const { scheduler } = new SimProcess(simulation.time);
     this.#failpoints = new Failpoints({
@@ -138,6 +139,7 @@ export class TestNodes implements NamedNodes {
     const host = this.#hold("stop", name, log);
     const { node, nodeId, process, service } = host;
     const ended = new Promise<string>((resolve) => process.onEnd.add(() => resolve(nodeId)));
+
     const end = (): void => {
       if (process.alive) this.#simulation.kill(host);
     };
@@ -147,6 +149,7 @@ export class TestNodes implements NamedNodes {
       await node?.close();
       end();
     };
+
     this.#simulation.thaw(host);
     this.#simulation.time.plan(STOP_MS, end);
     process.scheduler.defer(() => void shutDown().catch((thrown) => this.#time.fail(thrown)));
@@ -250,13 +253,16 @@ export class TestNodes implements NamedNodes {
     const { facts, log, name, node } = moment;
     const isDefault = log === DEFAULT_LOG_NAME;
     if (isDefault && this.#ownEntries.has(`${facts["term"]} ${facts["index"]}`)) return false;
+
     this.#recorder.passed(moment);
     const when = `at ${name}${isDefault ? "" : ` in the log ${log}`}`;
     if (explored?.crashesAt({ process: node, isNode: true, when }) !== true) return true;
+
     this.#recorder.did({ verb: "reached", moment: name, action: "kill", node, log, facts });
     const host = this.host(node);
     const { process } = host;
     this.#simulation.kill(host);
+
     this.#simulation.time.plan(CRASHED_MS, () => {
       if (host.process !== process) return;
       this.#recorder.did({ verb: "restart", node });

@@ -160,17 +160,21 @@ export class Program<Result = unknown> implements TestProgram<Result> {
     const started = process.client;
     const connected = await connectWhenUp(started);
     if (!process.survives({ when: "after a node" })) return never();
+
     process.hasBegun = true;
     const client = withTime(new ClientCalls(this.#time), "client", connected);
     this.run?.connectedPrograms.add(this.name);
+
     const isSkipped = this.run?.skipsProgram() === true;
     const result = isSkipped ? await this.#skipCode() : await this.#code(client);
     for (const { what } of process.openCalls) {
       this.run?.notes.add(`The program ${this.name} has returned without awaiting ${what}.`);
     }
+
     await client.close();
     // A real process does not end while one of its calls is under way.
     if (process.hanging !== undefined) return never();
+
     this.recorder.finished();
     if (this.run !== undefined) this.run.unfinishedPrograms--;
     this.#isDone = true;

@@ -79,6 +79,7 @@ export function faultKinds(
   programs: readonly Program[],
 ): readonly FaultKind[] {
   checkFaults(names, FAULT_NAMES);
+
   const kinds: Record<TestFault, readonly FaultKind[]> = {
     kill: ofNodes("kill", "kill-of-all"),
     "power-loss": ofNodes("power-loss", "power-loss-of-all"),
@@ -114,6 +115,7 @@ export function injectInRounds(
   const { scheduler } = new SimProcess(simulation.time);
   let nemesis: Nemesis;
   let cancel: Cancel;
+
   const round = (): void => {
     const seed = randomInteger(random, 0, 0x7fff_ffff);
     nemesis = new Nemesis(simulation, { seed, kinds, skip: new Set() });
@@ -123,6 +125,7 @@ export function injectInRounds(
       cancel = scheduler.after(CALM_MS, round);
     });
   };
+
   round();
   return () => {
     cancel();

@@ -126,12 +126,14 @@ export function watchStandstill(
   let unrelatedIo = pendingIo();
   let lastMs = nowMs();
   let idleTicks = 0;
+
   const timer = setInterval(() => {
     const pending = pendingIo();
     unrelatedIo = Math.min(unrelatedIo, pending);
     idleTicks = nowMs() === lastMs && pending === unrelatedIo ? idleTicks + 1 : 0;
     lastMs = nowMs();
     if (idleTicks < ticks()) return;
+
     clearInterval(timer);
     stuck();
   }, TICK_MS);

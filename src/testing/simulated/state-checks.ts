@@ -44,10 +44,12 @@ export class StateChecks {
   observerOf(nodeId: string, machine: AnyStateMachine): StateObserver {
     const version = versionOf(machine);
     this.#machines.add(machine);
+
     // Only a digest asks for spare machines. Other tests may rely on one machine for each start.
     if (machine.stateDigest === undefined) {
       return { applied: (record, result) => this.#compare(nodeId, version, record, result) };
     }
+
     let command: Command;
     return {
       applying: (record, position) => (command = { record: withOwnBytes(record), position }),
@@ -136,6 +138,7 @@ export class StateChecks {
       if (this.#machines.has(machine) || (await machine.storedPosition?.()) !== undefined) {
         throw new Error("its state is already in use");
       }
+
       this.#machines.add(machine);
       return versionOf(machine) === version ? machine : undefined;
     } catch (thrown) {

@@ -65,16 +65,19 @@ export class TestStateMachines<Machine extends AnyStateMachine> {
     const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES, stateMachine } = this.#options;
     const { checks } = this;
     if (stateMachine === undefined || checks === undefined) return;
+
     const warn = (text: string) => {
       if (process.alive) usageWarnings.report("A state machine in a test:", text, () => text);
     };
     const embedded = { savedTo: 0, isLost: false, warn };
     this.#embedded.set(nodeId, embedded);
+
     const inside = new ClientProcess(this.#simulation, this.#simulation.fork(), process);
     inside.link.isCut = (other) => this.#simulation.isCut(nodeId, other);
     const client = await connectWhenUp(inside, { endpoints: [nodeId] });
     const { node } = host;
     if (node === undefined) return;
+
     const machine = stateMachine(nodeId);
     const state = new ReplicatedState<ResultOf<Machine>>({
       node,
@@ -90,6 +93,7 @@ export class TestStateMachines<Machine extends AnyStateMachine> {
       fail: (error) => this.#time.fail(error),
       observer: checks.observerOf(nodeId, machine),
     });
+
     this.#states.set(host, {
       nodeId,
       stateMachine: machine,
@@ -99,6 +103,7 @@ export class TestStateMachines<Machine extends AnyStateMachine> {
       snapshot: (options) => this.#time.wait(`snapshot() of ${nodeId}`, state.snapshot(options)),
       leadership: () => this.#time.wait(`leadership() of ${nodeId}`, state.leadership()),
     });
+
     process.onEnd.add(() => {
       this.#states.delete(host);
       state.stop();

@@ -43,6 +43,7 @@ export class StateTrial {
     const { position, record } = command;
     const previous = this.#previous;
     const before = await this.#twin.digest();
+
     const apply = () => this.#original.apply(withOwnBytes(record), position);
     const interrupted = await this.#snapshot(apply);
     const after = await this.#original.digest();
@@ -59,6 +60,7 @@ export class StateTrial {
       const disturbed = await this.#restore(interrupted, previous.command);
       expectDigest("a snapshot that began before the record", disturbed, before, NOT_FROZEN);
     }
+
     const bytes = await this.#snapshot();
     expectDigest("a restored snapshot", await this.#restore(bytes, command), after, INCOMPLETE);
     this.#previous = { bytes, command };

@@ -150,12 +150,14 @@ export class TestTime {
     const { program } = this;
     if (program !== undefined) return this.#waitIn(program, what, call, args);
     if (!this.isTestCalling) return call;
+
     return new Promise((resolve, reject) => {
       const wait = { what, reject };
       const deliver = (settle: () => void): void => {
         if (this.#held !== undefined) this.#held.push(() => deliver(settle));
         else if (this.#endWait(wait)) settle();
       };
+
       call.then(
         (result) => deliver(() => resolve(result)),
         (thrown: unknown) =>
@@ -164,6 +166,7 @@ export class TestTime {
             reject(thrown);
           }),
       );
+
       if (this.#ended !== undefined) return this.#refuse(wait, this.#ended);
       this.#waits.add(wait);
       if (!this.#isRunning) void this.#run();
@@ -180,14 +183,17 @@ export class TestTime {
     const { recorder } = caller.program;
     const site = caller.site();
     const recorded = caller.isAlive && WRITES.test(what) ? recorder.called(what, args) : undefined;
+
     caller.survives({ when: `at the start of ${what}`, site });
     const hangs = MAY_HANG.test(what) && caller.hangs({ when: `during ${what}`, site });
+
     const open = { what };
     caller.openCalls.add(open);
     const isHeard = (): boolean => {
       caller.openCalls.delete(open);
       return !hangs && caller.survives({ when: `after ${what}`, site });
     };
+
     return new Promise((resolve, reject) => {
       call.then(
         (result) => {

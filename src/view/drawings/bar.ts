@@ -72,6 +72,7 @@ export function barOf(
       ...style(frame),
     }),
   );
+
   for (const range of broken) {
     parts.push({ range, tone: "torn", label: "not a whole entry", title: "not a whole entry" });
   }

@@ -63,6 +63,7 @@ export function drawCompaction(
   const isCovered = ({ frames }: FileLayout) => frames.every(({ index }) => index <= upTo);
   const inputs = current.filter((file) => file.frames.length > 0 && isCovered(file));
   const outputs = withoutReplaced(after).filter(({ isCompacted }) => isCompacted);
+
   const kept = new Set(outputs.flatMap(recordsOf).map(({ offset }) => offset));
   const all = inputs.flatMap(recordsOf);
   const newest = new Map(all.map(({ key, offset }) => [key, offset]));
@@ -71,6 +72,7 @@ export function drawCompaction(
     const newer = last === record.offset ? undefined : last;
     return { ...record, isKept: kept.has(record.offset), newer };
   });
+
   const draw = (file: FileLayout) =>
     barOf(file, ({ baseOffset, recordCount }) => {
       if (recordCount === 0) return { label: undefined };
@@ -78,6 +80,7 @@ export function drawCompaction(
       const tone = offsets.some((offset) => kept.has(offset)) ? "kept" : "dropped";
       return { tone, label: offsetRangeText(baseOffset, baseOffset + recordCount - 1) };
     });
+
   const order = (a = "", b = "") => a.localeCompare(b, "en", { numeric: true });
   return {
     keys: [...newest.keys()].sort(order),

@@ -39,6 +39,7 @@ export function drawLookup(
   const begin = steps.findLastIndex(
     ({ stage }, number) => number <= at && stage === "segment" && isNewStage(steps, number),
   );
+
   const done = steps.slice(Math.max(0, begin), at + 1);
   const now = steps[at];
   const holding = files.findLastIndex(({ frames }) => frames.some((f) => f.index === found?.index));
@@ -48,6 +49,7 @@ export function drawLookup(
   const segments = search(files.length, holding, isChosen, amongSegments, now, ({ file }) =>
     files.findIndex(({ name }) => name === file),
   );
+
   const file = isChosen ? files[holding] : undefined;
   const frames = file?.frames ?? [];
   const wanted = frames.findIndex(({ index }) => index === found?.index);
@@ -58,6 +60,7 @@ export function drawLookup(
   const entries = search(frames.length, wanted, isNamed, inIndex, now, ({ index }) =>
     frames.findIndex((frame) => frame.index === index),
   );
+
   const read = done.findLast(({ stage, readBytes }) => stage === "frame" && readBytes > 0);
   return {
     segments: segments.standings,
@@ -98,6 +101,7 @@ function search(
   for (const step of steps) {
     const item = step.compared === undefined ? -1 : itemOf(step);
     if (item < 0) continue;
+
     const [isTooLate, text] = verdictOn(item, wanted, step.compared === "timestamp");
     // The items are segments or entries. A search by offset wants the last item that begins at or
     // before the offset. A search by time wants the first item that is not older than the time.
@@ -105,6 +109,7 @@ function search(
     else [low, high] = isTooLate ? [low, item - 1] : [item, high];
     if (step === now) [current, conclusion] = [item, text];
   }
+
   const standings = Array.from({ length: count }, (_, item): SearchState => {
     if (isOver) return item === wanted ? "found" : "out";
     if (item === current) return "compared";

@@ -47,6 +47,7 @@ const MAX_DRAWN_WRITES = 120;
 export function drawDisk({ steps, broken }: DiskRecording, at: number): DiskDrawing {
   const barsOf = (state: DiskState) =>
     state.files.map((file) => fileBar(file, state, broken?.guiltyStep));
+
   let state: DiskState = { files: [], unsyncedNames: [], writes: new Map() };
   let cut: { step: number; before: DiskState; after: DiskState } | undefined;
   for (const [step, { kind, touched, after }] of steps.slice(0, at + 1).entries()) {
@@ -59,6 +60,7 @@ export function drawDisk({ steps, broken }: DiskRecording, at: number): DiskDraw
       state = written(state, touched.file, { range: touched.range, step });
     }
   }
+
   const powerCut = cut && {
     step: cut.step,
     before: byName(barsOf(cut.before)),
@@ -134,15 +136,18 @@ function holds([from, to]: ByteRange, byte: number): boolean {
 function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undefined): Bar {
   const { name, size, unsynced, syncedSize } = file;
   const writes = state.writes.get(name) ?? [];
+
   // The bar is split where a write or an unsynced range begins or ends. Boundaries inside a write
   // are ignored, because a write is either synced as a whole or not at all.
   const loose = unsynced.flat().filter((edge) => !writes.some(({ range }) => holds(range, edge)));
   const edges = [0, size, ...loose, ...writes.flatMap(({ range }) => range)];
   const sorted = [...new Set(edges)].filter((edge) => edge <= size).sort((a, b) => a - b);
+
   const parts = sorted.slice(1).map((to, at): Part => {
     const from = sorted[at] ?? 0;
     const { step, harm } = writes.find(({ range }) => holds(range, from)) ?? {};
     if (harm !== undefined) return { ...harm, range: [from, to] };
+
     const isSynced = from < syncedSize && !unsynced.some((range) => holds(range, from));
     const origin = step === undefined ? "" : `written in step ${step + 1}, `;
     return {
@@ -153,6 +158,7 @@ function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undef
       isMarked: step !== undefined && step === guiltyStep,
     };
   });
+
   const remarks: string[] = [];
   if (syncedSize > size) {
     const title = "cut off, but still on the device";
@@ -162,6 +168,7 @@ function fileBar(file: FilePicture, state: DiskState, guiltyStep: number | undef
   if (state.unsyncedNames.some(({ added }) => added === name)) {
     remarks.push("its name is not synced");
   }
+
   return { name, size, parts, remarks };
 }
 
@@ -217,12 +224,14 @@ function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: Directory
       const isOlder = before.files.some(({ name }) => name === file.name);
       return { ...bar, remarks: [isOlder ? "the older file is back" : "the removed file is back"] };
     }
+
     const damage = damageOf(origin, file);
     const remarks = damage.map(({ range, title }) => `${bytesText(range)}: ${title}`);
     if (origin.name !== file.name) remarks.unshift(`its rename to ${origin.name} is lost`);
     const lost = damage.filter(({ tone }) => tone === "lost");
     return { ...bar, parts: [...bar.parts, ...lost], remarks };
   });
+
   const gone = before.files
     .filter((file) => !origins.includes(file))
     .filter(({ name }) => !after.files.some((file) => file.name === name))
@@ -230,6 +239,7 @@ function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: Directory
       const parts: Part[] = [{ range: [0, size], tone: "lost", label: "lost", title: "lost" }];
       return { name, size: 0, parts, remarks: ["the file is gone"] };
     });
+
   return byName([...left, ...gone]);
 }
 
@@ -237,17 +247,20 @@ function damageOf(origin: FilePicture, file: FilePicture): Part[] {
   const parts: Part[] = [];
   const add = (range: ByteRange, tone: Part["tone"], label: string, title = label): void =>
     void parts.push({ range, tone, label, title });
+
   if (origin.hex !== undefined && file.hex !== undefined) {
     for (const [from, to] of origin.unsynced) {
       const bytes = Array.from({ length: Math.min(to, file.size) - from }, (_, at) => from + at);
       const changed = bytes.filter((byte) => byteOf(origin, byte) !== byteOf(file, byte));
       const [first, last] = [changed[0], changed.at(-1)];
       if (first === undefined || last === undefined) continue;
+
       const range = [first, last + 1] as const;
       if (changed.every((byte) => byteOf(file, byte) === "00")) add(range, "zeros", "zeros");
       else add(range, "garbage", "wrong bytes", "not what was written");
     }
   }
+
   if (file.size < origin.size) add([file.size, origin.size], "lost", "lost");
   if (file.size > origin.size) {
     add([origin.size, file.size], "torn", "back", "back, because the truncation is lost");

@@ -37,11 +37,13 @@ export function tornWriteOf(
   const events = history.eventsBetween(-1, nowMs).filter((one) => one.node === node);
   const torn = events.findLast(({ event }) => event === "world.write torn");
   if (torn === undefined) return undefined;
+
   const since = events.filter(({ timeMs }) => timeMs > torn.timeMs);
   const [ready, ...later] = since.filter(({ event }) => event === "node.ready");
   if (later.length > 0 || since.some(({ event }) => event === "world.index deleted")) {
     return undefined;
   }
+
   const momentsMs = [torn.timeMs + INSTANT_MS];
   if (ready !== undefined) {
     momentsMs.push(ready.timeMs);
@@ -52,6 +54,7 @@ export function tornWriteOf(
       }
     }
   }
+
   const { file, bytes, arrivedBytes } = torn.facts;
   const name = String(file).replace(/^.*\//, "");
   return { file: name, bytes: Number(bytes), arrivedBytes: Number(arrivedBytes), momentsMs };
@@ -67,6 +70,7 @@ export function drawTornTail(
 ): readonly TornStage[] {
   const [torn, cut, again] = layouts.map((files) => files.find((one) => one.name === name));
   if (torn === undefined) return [];
+
   const missing = bytes - arrivedBytes;
   const lost: Part = {
     range: [torn.size, torn.size + missing],
@@ -83,6 +87,7 @@ export function drawTornTail(
     ]),
   ];
   if (cut === undefined) return stages;
+
   const gone: Part = { range: [cut.size, torn.size], tone: "cut", label: "cut", title: "cut off" };
   const last = cut.frames.at(-1);
   const end = last === undefined ? "is empty" : `ends with entry ${indexText(last.index)}`;
@@ -95,6 +100,7 @@ export function drawTornTail(
       : stageOf(cut, [], "After the start", [`The file ${end}.`]),
   );
   if (again === undefined || again.frames.length <= cut.frames.length) return stages;
+
   const sent = ["The leader has sent what the node lacked. It begins where the cut was."];
   return [...stages, stageOf(again, [], "After the leader's message", sent, cut.size)];
 }

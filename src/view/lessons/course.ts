@@ -143,6 +143,7 @@ export class LessonRun {
     const isPrepared = ({ atMs, verb }: SandboxAction): boolean =>
       prepared.actions.some((action) => action.atMs === atMs && action.verb === verb);
     const own = scenario.actions.filter((action) => !isPrepared(action));
+
     const begun = steps.slice(0, this.stepsDone + 1);
     const detour = begun.findLastIndex((step, at) => {
       const [begin, endMs = Infinity] = [this.#beginOf(at), this.#doneMs[at]];
@@ -151,6 +152,7 @@ export class LessonRun {
     });
     const acted = begun.findLastIndex(({ solution }) => solution !== undefined);
     const step = detour >= 0 ? detour : Math.max(0, acted);
+
     const { timeMs } = this.#beginOf(step);
     // A click drops all later actions, also those that the lesson has prepared.
     const actions =

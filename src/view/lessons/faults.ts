@@ -16,6 +16,7 @@ export function areLinked(now: Moment, one: string, other: string): boolean {
 export function faultsOf(now: Moment): string | undefined {
   const cutOff = now.nodes.filter((node) => now.isCutOff(node));
   const clauses: string[] = [];
+
   // Each member is named once, with its worst fault.
   let rest = now.nodes.filter((node) => now.membershipOf(node) !== undefined);
   const states = { down: now.stopped, paused: pausedOf(now), "cut off": cutOff };
@@ -26,11 +27,13 @@ export function faultsOf(now: Moment): string | undefined {
     }
     rest = rest.filter((node) => !named.includes(node));
   }
+
   for (const [at, one] of rest.entries()) {
     for (const other of rest.slice(at + 1)) {
       if (!areLinked(now, one, other)) clauses.push(`the link between ${one} and ${other} is cut`);
     }
   }
+
   const last = clauses.pop();
   return clauses.length === 0 ? last : `${clauses.join(", ")}, and ${last}`;
 }

@@ -152,6 +152,7 @@ export function MoreActions({ viewer, node }: Props) {
     ...(moment.membershipOf(node) === undefined ? [] : [REMOVE]),
   ];
   const others = viewer.can("cut") ? moment.known.filter((other) => other !== node) : [];
+
   return (
     <div class="actions">
       <Buttons viewer={viewer} node={node} actions={actions} />

@@ -60,6 +60,7 @@ export function parseAddress(hash: string): Shown {
     const text = fields.get(name);
     return text === null || !/^\d{1,15}(\.\d+)?$/.test(text) ? undefined : Number(text);
   };
+
   const [, node, index] = /^(.+?)(?:\.(\d{1,15}))?$/.exec(fields.get("entry") ?? "") ?? [];
   const entry = node === undefined ? undefined : { node, index: index ? Number(index) : undefined };
   const common = {
@@ -72,6 +73,7 @@ export function parseAddress(hash: string): Shown {
     entry,
     panel: TOOLS.find((known) => known === fields.get("panel")),
   };
+
   if (fields.has("live")) {
     return {
       source: "live",
@@ -83,6 +85,7 @@ export function parseAddress(hash: string): Shown {
   if (fields.has("recording")) {
     return { source: "recording", log: fields.get("log") ?? undefined, ...common };
   }
+
   const seed = number("seed") ?? 1;
   if (fields.has("run")) {
     const past = fields.get("past");
@@ -96,6 +99,7 @@ export function parseAddress(hash: string): Shown {
     };
     return { source: "run", options, ...common };
   }
+
   const nodes = number("nodes") === 5 ? 5 : 3;
   const actions = (fields.get("do") ?? "").split(",").flatMap(parseAction);
   const variant = VARIANTS.find((known) => known === fields.get("variant"));
@@ -119,6 +123,7 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
   if (lesson !== undefined) fields.push(`lesson=${lesson}`);
   if (edition !== undefined) fields.push(`edition=${edition}`);
   if (answer !== undefined) fields.push(`answer=${answer}`);
+
   if (shown.source === "run") {
     const { seed, nodes, faultsMs, faults, past, skip } = shown.options;
     fields.push("run", `seed=${seed}`, `nodes=${nodes}`, `faults=${faults}`);
@@ -132,6 +137,7 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
     if (variant !== undefined) fields.push(`variant=${variant}`);
     if (actions.length > 0) fields.push(`do=${actions.map(actionText).join()}`);
   } else fields.push(shown.source);
+
   if ("log" in shown && shown.log !== undefined) {
     fields.push(`log=${encodeURIComponent(shown.log)}`);
   }
@@ -143,6 +149,7 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
   if (shown.panel !== undefined) fields.push(`panel=${shown.panel}`);
   if (rule !== undefined) fields.push(`rule=${encodeURIComponent(rule)}`);
   if (atMs !== undefined) fields.push(`at=${Math.ceil(atMs)}`);
+
   return `#${fields.join("&")}`;
 }
 

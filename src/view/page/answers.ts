@@ -35,8 +35,10 @@ export class Answers {
     const known = slot?.request === text ? (slot as Answer<T>) : undefined;
     const isCurrent = known !== undefined && known.error === undefined && slot?.stamp === stamp;
     if (slot?.isBusy === true || isCurrent) return known ?? {};
+
     const askedMs = performance.now();
     if (known !== undefined && askedMs - (slot?.askedMs ?? 0) < AGAIN_AFTER_MS) return known;
+
     const slots = this.#slots;
     const settle = (answer: Answer<T>): void => {
       slots.set(kind, { ...answer, request: text, stamp, askedMs, isBusy: false });
@@ -44,6 +46,7 @@ export class Answers {
       // The stamp may have changed by then, and nothing else would make the page ask again.
       setTimeout(this.#changed, AGAIN_AFTER_MS);
     };
+
     slots.set(kind, { ...slot, askedMs, isBusy: true });
     ask().then(
       (value) => settle({ value }),

@@ -38,6 +38,7 @@ export function App({ viewer, state, stage }: AppProps) {
   const { banner, failure, selected } = viewer;
   const Inspector = viewer.head?.isForeign === true ? ForeignDetails : Details;
   const lanes = stage?.lanes ?? [];
+
   return (
     <>
       <Part name="its first line">
@@ -127,8 +128,10 @@ function LaneHead({ viewer, lane, left, isTitleCovered }: LaneProps) {
   const title = `${node} ${stateText(lane)}`;
   const incoming = transfersAt(viewer.history, viewer.nowMs).filter(({ to }) => to === node);
   const window = windowText(new Moment(viewer.history, viewer.nowMs), node);
+
   // This hidden text gives screen readers what is otherwise drawn only on the canvas.
   const drawn = [snapshotText(node, view), ...incoming.map(transferText), window].join(" ").trim();
+
   return (
     <div class="lane-head" style={{ top: `${top}px`, left: `${left}px` }}>
       <b class={isCutOff || isMissed ? "failure" : ""} style={{ opacity: isTitleCovered ? 0 : 1 }}>
@@ -144,11 +147,13 @@ function LaneHead({ viewer, lane, left, isTitleCovered }: LaneProps) {
 function Toolbar({ viewer }: { readonly viewer: Viewer }) {
   const { head, history, nowMs, selected } = viewer;
   if (head?.isForeign === true) return null;
+
   const { running, known } = new Moment(history, nowMs);
   const node = selected && "node" in selected ? selected.node : (running[0] ?? known[0]);
   const tools = TOOLS.filter(
     (kind) => (viewer.hasDataFor(kind) && viewer.offers(kind)) || selected?.kind === kind,
   );
+
   const action = (verb: "append" | "add" | "reconnect", label: string, title: string) =>
     viewer.can(verb) &&
     viewer.offers(verb) && (
@@ -156,6 +161,7 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
         {label}
       </button>
     );
+
   return (
     <nav id="tools" aria-label="Tools">
       {action("append", "Append", "Several appends at once (A)")}
@@ -189,6 +195,7 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
     : head?.disk === undefined
       ? headlineOf(viewer.history, viewer.nowMs)
       : "What your log did on the disk";
+
   return (
     <header class="top">
       <strong>Balsa</strong>
@@ -265,13 +272,16 @@ function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: S
   const { timeMs, tone, term, message } = item;
   const colour = term === undefined ? undefined : termCssColour(term);
   const { names, text } = wordsOf(item, viewer.nowMs);
+
   // Show milliseconds for a Raft that a student wrote (`isForeign`), because the events of its test
   // runs may be only milliseconds apart.
   const digits = viewer.head?.isForeign === true ? 3 : viewer.head?.originMs === undefined ? 2 : 0;
+
   const show = (): void => {
     viewer.seek(timeMs + 0.01);
     if (message !== undefined) viewer.select({ kind: "message", message });
   };
+
   return (
     <li class={tone}>
       <button type="button" onClick={show}>

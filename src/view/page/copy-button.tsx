@@ -15,6 +15,7 @@ export function CopyButton({ label, title, text }: Props) {
   const [isCopied, setCopied] = useState(false);
   const dialog = useRef<HTMLDialogElement>(null);
   const field = useRef<HTMLTextAreaElement>(null);
+
   const copy = async (value: string): Promise<void> => {
     try {
       // This throws on plain HTTP, where browsers give a page no clipboard.
@@ -28,6 +29,7 @@ export function CopyButton({ label, title, text }: Props) {
       field.current?.select();
     }
   };
+
   return (
     <>
       <button type="button" title={title} onClick={() => void copy(text())}>

@@ -36,6 +36,7 @@ interface Placed extends Cursor {
 export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane): readonly Spot[] {
   const { logLeft, logRight, cursorGaps, cellHeight } = layout;
   const size = layout.isSmall ? 11 : 12;
+
   const place = (cursor: Cursor): Placed => {
     const xs = cursor.indexes.map((index) =>
       Math.max(logLeft + 4, Math.min(axis.x(index + 1) - 1.5, logRight)),
@@ -51,10 +52,12 @@ export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane)
       right: Math.max(labelX + width, ...xs.map((x) => x + 5)),
     };
   };
+
   const [first, second] = cursorGaps;
   const yOf = (row: number) => lane.cellY + cellHeight + first + row * (second - first);
   const fits = ({ length }: readonly unknown[]) =>
     length <= 1 || yOf(length) + HALF_LINE_PX <= lane.top + layout.laneHeight;
+
   const others = lane.view.role === "leader" ? followersOf(lane) : readerOf(lane);
   const apart = rowsOf(others.map(place));
   const isTooWide = apart.flat().some(({ right }) => right > pen.width);
@@ -63,12 +66,14 @@ export function drawCursors(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane)
     commitAndSnapshotRow(lane, place, pen.width),
     ...(isCrowded ? [[place(summaryOf(others))]] : apart),
   ];
+
   return rows.flatMap((cursors, row) =>
     cursors.map(({ xs, labelX, left, right, label, text }): Spot => {
       const y = yOf(row);
       const fill = row === 0 ? pen.theme.ink : pen.theme.quiet;
       for (const x of xs) pen.line([x, y - 9], [x - 4.5, y - 2], [x + 4.5, y - 2]).fill(fill);
       pen.text(label, labelX, y, { size, fill, maxWidth: pen.width - labelX });
+
       const area = { x: left, y: y - HALF_LINE_PX, width: right - left, height: 2 * HALF_LINE_PX };
       return { ...area, text, selection: { kind: "node", node: lane.node } };
     }),

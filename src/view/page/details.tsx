@@ -39,6 +39,7 @@ export function Details({
   if (selected.kind === "message") {
     return <MessageDetails viewer={viewer} message={selected.message} />;
   }
+
   const { node } = selected;
   const view = viewer.history.at(node, viewer.nowMs) ?? {};
   if (selected.kind === "node") return <NodeDetails viewer={viewer} node={node} view={view} />;
@@ -81,6 +82,7 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
   const isCutOff = moment.isCutOff(node);
   const membership = moment.membershipOf(node);
   const snapshot = snapshotText(node, view);
+
   const rows: readonly Row[] = [
     ["currentTerm", view.term],
     ["votedFor", view.votedFor ?? "nobody in this term"],
@@ -103,6 +105,7 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
     ["needs attention", view.problems],
     ...readers.map(({ name, nextOffset }): Row => [name, `reads offset ${nextOffset} next`]),
   ];
+
   return (
     <Panel
       viewer={viewer}
@@ -167,6 +170,7 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
   const { firstIndex = 1, lastIndex = 0, durableIndex = 0 } = view;
   const isHeld = index >= firstIndex && index <= lastIndex;
   const segment = view.segments?.findLast((one) => one.firstIndex <= index);
+
   // A synced entry moves from the journal into its segment a little later.
   const stamp = [
     termOf(view, index),
@@ -177,10 +181,12 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
   const bytes =
     isHeld && segment ? viewer.bytes({ node, file: segment.file, index }, stamp) : { value: [] };
   const frame = bytes.value?.find(({ kind }) => kind === "frame");
+
   const field = (name: string) => frame?.fields.find((each) => each.name === name)?.value;
   const recordCount = Number(field("recordCount") ?? 0);
   const baseOffset = Number(field("baseOffset") ?? 0);
   const offsets = offsetRangeText(baseOffset, baseOffset + recordCount - 1);
+
   const go = (to: number) => viewer.select({ kind: "entry", node, index: to });
   const rows: readonly Row[] = [
     ["index", `${indexText(index)}: its place in the Raft log`],
@@ -196,6 +202,7 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
     ["file", frame && `${frame.file.replace(/^.*\/log\//, "")}, byte ${frame.position}`],
     ["corrupt", frame?.fault],
   ];
+
   return (
     <Panel viewer={viewer} title={`Entry ${index} on ${node}`} source="src/raft/commit.ts">
       <nav>
@@ -267,6 +274,7 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
   // The scene of running nodes has only their newest segments.
   const isOld = viewer.head?.isLive === true && clicked.nextOffset > (view.logStartOffset ?? 0);
   const segment = held ?? (isOld && clicked.state !== "compacted" ? clicked : undefined);
+
   const source = "src/runtime/replica/maintenance/retention.ts";
   if (segment === undefined) {
     return (
@@ -275,6 +283,7 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
       </Panel>
     );
   }
+
   const { state, bytes, storedBytes } = segment;
   const rows: readonly Row[] = [
     ["state", state],
@@ -284,6 +293,7 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
     ["compressed to", storedBytes],
   ];
   const ends = state === "remote" ? { value: [] } : viewer.bytes({ node, file }, state);
+
   return (
     <Panel viewer={viewer} title={`Segment ${file}`} source={source}>
       {held !== undefined && (
@@ -310,8 +320,10 @@ function SegmentRecords({
   const { baseOffset, nextOffset } = segment;
   const answer = viewer.table({ table: "records", node, from: baseOffset });
   if (answer.value === undefined) return <Pending answer={answer} />;
+
   const to = Math.min(nextOffset, answer.value.nextOffset);
   const records = answer.value.records.filter(({ offset }) => offset < to);
+
   return (
     <>
       <h3>Its committed records</h3>
@@ -345,12 +357,14 @@ function MessageDetails({ viewer, message }: MessageProps) {
     ),
     [lost === undefined ? "arrives after" : "lost after", `${(timeMs - sentMs).toFixed(1)} ms`],
   ];
+
   const drop = (): void => {
     // If the message has arrived meanwhile, the run continues from just before its arrival.
     viewer.seek(Math.min(viewer.nowMs, timeMs - DROPPED_BEFORE_MS));
     viewer.select(undefined);
     viewer.act({ verb: "drop", node: to, value: messageName(message) });
   };
+
   return (
     <Panel viewer={viewer} title={type} source="src/raft/messages.ts">
       <p class="lines">{messageText(message)}</p>
@@ -376,9 +390,11 @@ interface BytesProps {
 /** Every field with its bytes, as `balsa dump --hexdump` prints them. */
 function Bytes({ viewer, answer, missing }: BytesProps) {
   if (viewer.shown.source === "recording") return <p class="source">A recording has no bytes.</p>;
+
   const structures = answer.value;
   if (structures === undefined) return <Pending answer={answer} />;
   if (structures.length === 0) return <p>{missing}</p>;
+
   return (
     <>
       {structures.map((structure) => (

@@ -28,11 +28,13 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const { view, index, x, y, width, isSelected } = cell;
   const colour = termColour(theme, termOf(view, index));
   const [middleX, middleY] = [x + 1.5 + width / 2, y + cellHeight / 2];
+
   const isSynced = index <= (view.durableIndex ?? 0);
   const isCommitted = isSynced && index <= (view.commitIndex ?? 0);
   const isCorrupt = view.firstFaulty === index;
   const batch = batchAt(view.batches, index);
   const isLow = batch?.records === 0;
+
   const height = isLow ? cellHeight * LOW_SHARE : cellHeight;
   pen.box(x + 1.5, middleY - height / 2, width, height, isLow ? height / 2 : 3.5);
   if (isCorrupt) {
@@ -43,6 +45,7 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
     if (isSynced) pen.fill(colour, 0.3);
     pen.stroke(colour, { width: 1.5, dash: isSynced ? [] : [3, 2.5] });
   }
+
   const write = (text: string, down: number): void => {
     const size = Math.min(11.5, (10 * (width - 2)) / pen.widthOf(text, { size: 10 }));
     const style = { size, align: "center", fill: isCommitted ? theme.on : theme.ink } as const;
@@ -51,6 +54,7 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const hasOffset = batch !== undefined && !isLow;
   write(indexText(index), hasOffset ? -0.22 * cellHeight : 0);
   if (hasOffset) write(offsetText(batch.offset), 0.22 * cellHeight);
+
   if (isSelected) {
     pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.ink, { width: 2 });
   }

@@ -14,12 +14,14 @@ export function FailpointForm({
   readonly node: string;
 }) {
   if (!viewer.can("fail-at")) return null;
+
   const arm = (form: HTMLFormElement): void => {
     const fields = new FormData(form);
     const chosen = (name: string): string => fields.get(name) as string;
     const value = `${chosen("action")}:${chosen("moment")}`;
     viewer.act({ verb: "fail-at", node: chosen("node") || undefined, value });
   };
+
   return (
     <form
       class="actions"

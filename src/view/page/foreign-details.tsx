@@ -20,6 +20,7 @@ interface DetailsProps {
  */
 export function ForeignDetails({ viewer, selected }: DetailsProps) {
   if (selected.kind === "message") return <Message viewer={viewer} message={selected.message} />;
+
   const { history, nowMs } = viewer;
   const { node } = selected;
   const view = history.at(node, nowMs) ?? {};
@@ -32,6 +33,7 @@ export function ForeignDetails({ viewer, selected }: DetailsProps) {
   ];
   const copiesOf = (index: number): Row[] =>
     history.nodes.map((each) => [`on ${each}`, entryText(history.at(each, nowMs) ?? {}, index)]);
+
   return (
     <Panel viewer={viewer} title={selected.kind === "entry" ? `Entry ${selected.index}` : node}>
       <Facts rows={selected.kind === "entry" ? copiesOf(selected.index) : rows} />
@@ -62,6 +64,7 @@ function Messages({ viewer, node }: { readonly viewer: Viewer; readonly node: st
     .sort((a, b) => timeOf(a) - timeOf(b))
     .slice(-SHOWN_MESSAGES)
     .reverse();
+
   return (
     <table>
       <tbody>
@@ -100,6 +103,7 @@ function Message({
     ["sent at", `${(sentMs / 1000).toFixed(3)} s`],
     ["arrives at", lost === undefined ? `${(timeMs / 1000).toFixed(3)} s` : undefined],
   ];
+
   return (
     <Panel viewer={viewer} title={type}>
       <p class="lines">{messageText(message)}</p>

@@ -85,6 +85,7 @@ function columnLayout({ width, height }: Size, nodes: number): Layout {
   const laneHeight = height / Math.max(1, nodes);
   const isLow = laneHeight < LOW_PX;
   const cellHeight = isLow || isSmall ? 26 : 36;
+
   return {
     isSmall,
     laneHeight,
@@ -113,6 +114,7 @@ export function laneOf(
   const others = moment.nodes.filter((other) => other !== node);
   const isCut = (other: string) => cut.has(`${node}>${other}`) && cut.has(`${other}>${node}`);
   const top = at * laneHeight;
+
   return {
     node,
     view: moment.viewOf(node),
@@ -239,6 +241,7 @@ export function stateText({
   if (process === undefined) return "is not known yet";
   if (process !== "up") return "is down";
   if (view.reason === COPY_CLOSED) return "has closed its corrupt copy of this log";
+
   const follows = membership === "learner" ? "learns from" : "follows";
   // Only the nodes of another Raft implementation have `commands`, and those nodes do not report
   // their leader.
@@ -252,6 +255,7 @@ export function stateText({
     nonVoter: "does not vote: its disk is not the one the cluster knows",
     waiting: "looks for the others",
   };
+
   const text = role === undefined ? "runs" : words[role];
   return isCutOff ? `${text}, and reaches nobody` : text;
 }

@@ -61,6 +61,7 @@ export function Legend({ lanes, showsSyncs }: Props) {
   const [isOpen, setOpen] = useState(false);
   const hasBatches = lanes.some(({ view }) => (view.batches?.length ?? 0) > 0);
   const hasSegments = lanes.some(({ view }) => (view.segments?.length ?? 0) > 0);
+
   const terms = new Set(
     lanes.flatMap(({ view }) => [view.term ?? 0, ...(view.terms ?? []).map(([, term]) => term)]),
   );
@@ -68,6 +69,7 @@ export function Legend({ lanes, showsSyncs }: Props) {
     .filter((term) => term > 0)
     .sort((a, b) => a - b)
     .slice(-TERM_COLOURS);
+
   return (
     <section
       id="legend"

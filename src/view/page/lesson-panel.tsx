@@ -14,6 +14,7 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
   const { course, lesson: run, head, shown } = viewer;
   if (course === undefined || head === undefined) return null;
   if (shown.source === "run" || shown.source === "recording") return null;
+
   return (
     <section class="lesson" aria-label="Lesson">
       <header>
@@ -55,6 +56,7 @@ export function LessonButtons({ viewer }: { readonly viewer: Viewer }) {
     viewer.showsAllControls = !viewer.showsAllControls;
     viewer.isDirty = true;
   };
+
   return (
     <>
       <button
@@ -190,6 +192,7 @@ function WatchFor({ lines }: { readonly lines: readonly string[] }) {
 function Help({ viewer, run, step }: Props & { readonly step: LessonStep }) {
   const { wrongTurn } = run;
   if (wrongTurn !== undefined) return <WrongTurn viewer={viewer} run={run} why={wrongTurn} />;
+
   const commands = run.commandsAt(viewer.nowMs);
   if (!viewer.isSandbox && commands.length > 0) {
     return (
@@ -199,6 +202,7 @@ function Help({ viewer, run, step }: Props & { readonly step: LessonStep }) {
       </div>
     );
   }
+
   return (
     <details>
       <summary>Hint</summary>
@@ -240,6 +244,7 @@ function Result({ viewer, run }: Props) {
   const next = course[course.indexOf(run.lesson) + 1];
   const given = question.choices[shown.answer ?? -1];
   const isRight = shown.answer === question.answer;
+
   return (
     <div class="finished">
       <h3>

@@ -41,6 +41,7 @@ export class LogAxis {
     const snapshotWidth = hasSnapshot ? layout.snapshotWidth : 0;
     const logLeft = layout.logLeft + snapshotWidth;
     const width = layout.logRight - logLeft;
+
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
     // If disk syncs are shown, the entries keep their full width, so that the user can count the
@@ -49,18 +50,21 @@ export class LogAxis {
       layout.isPolygon || lanes.some(({ view }) => showsStreams(view))
         ? layout.cellWidth
         : this.#glideWidth(layout, last, width, moment);
+
     const room = Math.floor(width / cellWidth);
     const isTooLong = last - first + 3 > room;
     const perEntry = cellWidth > 4 ? 4 : 2;
     const pressed = isTooLong ? Math.min(width * PRESSED_SHARE, (last - first) * perEntry) : 0;
     const shown = (width - pressed) / cellWidth;
     const wanted = isTooLong ? last + 3 - Math.floor(shown) : first;
+
     const isFar = Math.abs(wanted - this.#from) > room / 2;
     const isMoving = moment.isPlaying && !isFar && Math.abs(wanted - this.#from) > 0.01;
     this.#from = isMoving ? this.#from + (wanted - this.#from) * 0.18 : wanted;
     // The newest entry is always in sight.
     this.#from = Math.max(this.#from, last + 2 - shown);
     const from = Math.max(first, this.#from);
+
     const x = (index: number): number => {
       if (index < first) return layout.logLeft + snapshotWidth * shareOf(index, first, lanes);
       if (index >= from) return logLeft + pressed + (index - from) * cellWidth;

@@ -11,6 +11,7 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const logs = source?.logs ?? [];
   if (shown.source !== "live" && shown.source !== "recording") return null;
   if (logs.length < 2 && shown.log === undefined) return null;
+
   const isLive = shown.source === "live";
   const { log: chosen = DEFAULT_LOG_NAME } = shown;
   // These topics have several partitions. The menu lists their partition 0 as `orders@0` and not as
@@ -18,11 +19,13 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
   const divided = new Set(
     logs.filter(({ name }) => namesOnePartition(name)).map(({ name }) => topicOf(name)),
   );
+
   // The overview is about all logs, so it would not show that another one was chosen.
   const show = (name: string): void =>
     isLive
       ? showLog(viewer, name, shown.view === "overview" ? undefined : shown.view)
       : viewer.go(addressOf({ source: "recording", log: name, atMs: undefined }, viewer.nowMs));
+
   return (
     <label class="log-choice">
       Log{" "}

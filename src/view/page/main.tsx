@@ -67,6 +67,7 @@ function drawCanvases(): void {
     const scene = { history, nowMs, isPlaying, selected, isLive, emphasis };
     if (stage.draw(currentTheme(), scene)) viewer.isDirty = true;
   });
+
   attempt("draw the timeline", () => {
     const clock = (timeMs: number, digits: number) => clockText(viewer, timeMs, digits);
     const time = { nowMs, knownUntilMs, spanMs: viewer.zoom.spanMs, clock };

@@ -29,6 +29,7 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
   const isLost = lost !== undefined;
   const opacity = isLost && share > 0.5 ? 2 * (1 - share) : 1;
   const shown = isLost ? Math.min(share, 0.5) : share;
+
   let spot: Spot | undefined;
   pen.faded(opacity, () => {
     const place =
@@ -36,9 +37,11 @@ export function drawMessage(pen: Pen, flight: Flight): Spot | undefined {
         ? drawBetweenNodes(pen, flight, shown)
         : drawEntries(pen, flight, message.entries, shown);
     const [x, y, radius] = place;
+
     if (isLost && share > 0.45) pen.cross(x, y, 6, pen.theme.bad);
     const [mark] = marksOf(message)[0] ?? [];
     if (mark !== undefined) drawMark(pen, mark, x, y);
+
     spot = {
       x: x - radius,
       y: y - radius,
@@ -77,10 +80,12 @@ function drawEntries(
   const left = Math.max(axis.x(first), layout.logLeft) + 1.5;
   const right = Math.min(axis.x(last + 1), layout.logRight + 12);
   const width = Math.max(8, right - left - 1.5);
+
   const { theme } = pen;
   const colour = termColour(theme, termOf(from.view, last) || message.term);
   pen.lifted(() => pen.box(left, y, width, layout.cellHeight, 3.5).fill(colour));
   pen.stroke(theme.panel, { width: 1.5 });
+
   const middle = [left + width / 2, y + layout.cellHeight / 2] as const;
   const style = { size: last > 99 ? 9 : 11, align: "center", fill: theme.on } as const;
   const label = indexRangeText(first, last);
@@ -95,11 +100,13 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
   const [x, y] = wayBetween(layout, from, to, layout.isPolygon ? 14 : 5)(share);
   const { type, fields, term } = message;
   const colour = termColour(theme, term);
+
   const isVote = type === "RequestVote";
   if (isVote || type === "RequestVoteResult") {
     const isGranted = fields["voteGranted"] === true;
     const ink = isVote ? colour : isGranted ? theme.good : theme.bad;
     const dash = fields["preVote"] === true ? [3, 2] : [];
+
     if (layout.isPolygon) {
       const style = { weight: 600, align: "center" } as const;
       const width = pen.widthOf(ballotText(message), style) + 12;
@@ -107,6 +114,7 @@ function drawBetweenNodes(pen: Pen, flight: Flight, share: number): Place {
       pen.stroke(ink, { width: 2, dash }).text(ballotText(message), x, y + 0.5, style);
       return [x, y, width / 2];
     }
+
     pen
       .box(x - 10, y - 8, 20, 16, 3)
       .fill(theme.panel)
@@ -146,6 +154,7 @@ export function messageText(message: MessageRecord): string {
   const isPreVote = fields["preVote"] === true;
   const end =
     lost === undefined ? marks.join("") : `\nIt never arrives: ${LOST_WORDS[lost] ?? lost}.`;
+
   const { leaderCommit: commit = "?", matchIndex = "?" } = fields;
   const refusedAt = fields["conflict.prevLogIndex"];
   const ask = isPreVote ? "would you vote" : "vote";
@@ -162,6 +171,7 @@ export function messageText(message: MessageRecord): string {
     TimeoutNow: `${from} to ${to}: you have all my entries. Take over.`,
     RequestVoteResult: `${from} to ${to}: ${fields["voteGranted"] === true ? "yes" : "no"}.`,
   };
+
   // Only a student's Raft, which follows the paper, sends a `success` field. The text does not say
   // that the entries are synced, because only Balsa's own responses guarantee that.
   if (typeof fields["success"] === "boolean") {

@@ -94,12 +94,15 @@ export class Pen {
       canvas.width = pixelWidth;
       canvas.height = pixelHeight;
     }
+
     const context = canvas.getContext("2d");
     if (context === null) throw new Error("this browser has no 2D canvas");
+
     const zoom = zoomOfPage();
     const scale = devicePixelRatio * zoom;
     context.setTransform(scale, 0, 0, scale, 0, 0);
     context.clearRect(0, 0, width, height);
+
     this.context = context;
     this.theme = theme;
     this.width = width / zoom;

@@ -27,6 +27,7 @@ export function SnapshotButton({ viewer }: Props) {
 export function SnapshotMessage({ viewer }: Props) {
   const note = viewer.snapshotNote;
   if (note === undefined) return null;
+
   return (
     <section class="snapshot-note" aria-label="Snapshot">
       <p role="status">
@@ -73,9 +74,11 @@ async function run<T>(
 ): Promise<T | undefined> {
   const { source } = viewer;
   if (!(source instanceof ServedSource) || viewer.snapshotNote?.isBusy === true) return undefined;
+
   viewer.failure = undefined;
   viewer.play(true);
   show(viewer, { text, isBusy: true });
+
   try {
     const result = await request(source);
     return viewer.source === source ? result : undefined;

@@ -56,11 +56,13 @@ export function drawDeleted(
       const text = `${node} has just deleted ${file}. Its snapshot replaces those entries.`;
       return { x, y, width: axis.x(lastIndex + 1) - x, height, text };
     });
+
   for (const { x, width } of spots) {
     pen.box(x, y, width - 1, height, 5).fill(panel, 0.85);
     pen.stroke(bad, { width: 1.5, dash: [4, 3] });
     if (width > CROSSED_PX_MIN) pen.cross(x + width / 2, y + height / 2, 4, bad);
   }
+
   const last = spots.at(-1);
   const style = { size: 11.5, fill: bad, align: "right" } as const;
   const right = last === undefined ? 0 : last.x + last.width - 4;
@@ -87,15 +89,18 @@ export function drawTransfer(pen: Pen, layout: Layout, axis: LogSpan, flight: Fl
   const { sentMs, endMs, arrives, lastIndex, bytes } = transfer;
   const { ink, panel } = pen.theme;
   const { logLeft: x, logRight, cellHeight: height, snapshotWidth } = layout;
+
   const way = to.cellY - from.cellY;
   const share = arrives
     ? (nowMs - sentMs) / Math.max(endMs - sentMs, shortestMs)
     : Math.min(1, (nowMs - sentMs) / APPROACH_MS) * (1 - (height + 6) / Math.abs(way));
   const y = from.cellY + way * share;
   const width = Math.max(snapshotWidth, Math.min(axis.x(lastIndex + 1), logRight) - x);
+
   pen.box(x + 1.5, to.cellY, width - 4, height, 3.5).stroke(ink, { width: 1.5, dash: [4, 3] });
   pen.lifted(() => pen.box(x + 1.5, y, width - 4, height, 3.5).fill(ink));
   drawName(pen, layout, y, width, lastIndex);
+
   const label = `${to.top < from.top ? "↑" : "↓"} ${from.node} to ${to.node}, ${sizeText(bytes)}`;
   const style = { size: 12, weight: 700 };
   const labelWidth = pen.widthOf(label, style) + 12;
@@ -105,6 +110,7 @@ export function drawTransfer(pen: Pen, layout: Layout, axis: LogSpan, flight: Fl
     .fill(panel)
     .stroke(ink);
   pen.text(label, labelX + 6, y + height / 2 + 0.5, style);
+
   return { x, y, width, height, text: transferText(transfer) };
 }
 

@@ -73,6 +73,7 @@ export class SimulatedSource implements Source {
     this.#listener = listener;
     this.#worker.onmessage = ({ data }: MessageEvent<FromWorker>) => this.#received(data);
     this.#worker.onerror = () => listener.failed("the simulation stopped: reload the page");
+
     const seed = shown.source === "run" ? shown.options.seed : shown.scenario.seed;
     this.head = {
       balsaScene: 1,
@@ -80,6 +81,7 @@ export class SimulatedSource implements Source {
       isLive: false,
       title: shown.source === "run" ? `Simulation of seed ${seed}` : `Sandbox, seed ${seed}`,
     };
+
     if (shown.source === "run") {
       this.#send({ type: "replay", run: ++this.#run, options: shown.options });
     } else this.#open(shown.scenario, undefined, startMs);
@@ -136,6 +138,7 @@ export class SimulatedSource implements Source {
       this.#asked.delete(id);
       return;
     }
+
     if (message.run !== this.#run) return;
     if (message.type === "records") {
       for (const record of message.records) this.#history.add(record);
@@ -145,6 +148,7 @@ export class SimulatedSource implements Source {
         `The simulation stopped: ${message.error}. Go back, and do something else.`,
       );
     } else this.#listener.judged(message.violation);
+
     this.#listener.changed();
   }
 }
@@ -231,6 +235,7 @@ export class ServedSource implements Source {
         cursor = "";
         pauseMs = RETRY_AFTER_MS;
       }
+
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }

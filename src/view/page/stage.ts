@@ -84,6 +84,7 @@ export class Stage {
     const pen = new Pen(this.#canvas, theme);
     const { history, nowMs } = scene;
     this.spots = [];
+
     const moment = new Moment(history, nowMs);
     const nodes = moment.known;
     const layout = layoutOf(pen, nodes.length, scene.emphasis);
@@ -92,8 +93,10 @@ export class Stage {
     this.layout = layout;
     this.lanes = lanes;
     const axis = this.#axis.place(layout, lanes, { ...scene, lingerMs: lingerOf(scene) });
+
     drawLinks(pen, layout, lanes, cut);
     for (const lane of lanes) this.#drawLane(pen, axis, lane, scene);
+
     const laneNamed = (name: string): Lane | undefined => lanes.find(({ node }) => node === name);
     for (const message of history.underWayAt(nowMs)) {
       const [from, to] = [laneNamed(message.from), laneNamed(message.to)];
@@ -101,6 +104,7 @@ export class Stage {
       const spot = drawMessage(pen, { layout, axis, from, to, message, nowMs });
       if (spot !== undefined) this.spots.push(spot);
     }
+
     const shortestMs = scene.isLive && scene.isPlaying ? LIVE_LINGER_MS : 0;
     this.#transfers = transfersAt(history, nowMs, shortestMs).flatMap((transfer) => {
       const [from, to] = [laneNamed(transfer.from), laneNamed(transfer.to)];
@@ -108,6 +112,7 @@ export class Stage {
       return drawTransfer(pen, layout, axis, { transfer, from, to, nowMs, shortestMs });
     });
     this.spots.push(...this.#transfers);
+
     return axis.isMoving;
   }
 
@@ -123,25 +128,30 @@ export class Stage {
   #drawLane(pen: Pen, axis: LogSpan, lane: Lane, scene: Scene): void {
     const { layout } = this;
     if (layout === undefined) return;
+
     const { view, top } = lane;
     const { theme } = pen;
     if (top > 0) pen.line([layout.logLeft, top], [pen.width, top]).stroke(theme.line);
     this.#drawBadge(pen, layout, lane, scene);
+
     const now = new Moment(scene.history, scene.nowMs);
     if (!layout.isPolygon) {
       for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
     } else if (!isDown(view) && (view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
+
     // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
     // remote segments that are drawn on top of it.
     this.spots.unshift(...drawSnapshot(pen, layout, axis, lane));
     const before = now.earlier(lingerOf(scene)).viewOf(lane.node);
     this.spots.push(...drawDeleted(pen, layout, axis, lane, before));
+
     if (showsStreams(view)) {
       this.spots.push(
         ...drawSyncs(pen, layout, axis, lane, now),
         ...drawWindow(pen, layout, lane, now),
       );
     }
+
     // Nothing is faded on a node that is down, because pale entries mean uncommitted ones.
     this.#drawEntries(pen, axis, lane, scene);
     if (!isDown(view)) this.spots.push(...drawCursors(pen, layout, axis, lane));
@@ -158,6 +168,7 @@ export class Stage {
     const isOut = isDown(view) || lane.membership === undefined;
     const leads = view.role === "leader" && !isOut;
     const campaigns = view.role === "candidate" || view.role === "preCandidate";
+
     pen.circle(x, y, radius).fill(isOut ? theme.soft : leads ? colour : theme.panel);
     if (!leads) {
       pen.stroke(isOut ? theme.line : colour, { width: 2.5, dash: campaigns ? [5, 4] : [] });
@@ -165,8 +176,10 @@ export class Stage {
     if (selected?.kind === "node" && selected.node === node) {
       pen.circle(x, y, radius + 9).stroke(theme.ink, { width: 1.5 });
     }
+
     const lines = [node, badgeText(view), ...(layout.isPolygon ? [electionText(view, nowMs)] : [])];
     writeInBadge(pen, lane, radius, lines, isOut ? theme.quiet : leads ? theme.on : theme.ink);
+
     let text = `${node} ${stateText(lane)}.`;
     const dueMs = view.electionDeadline?.[1] ?? 0;
     if (view.process === "up" && view.role !== "leader" && dueMs > nowMs) {
@@ -176,6 +189,7 @@ export class Stage {
       const leftMs = Math.round(dueMs - nowMs);
       text += `\nIf it hears from no leader for another ${leftMs} ms, it campaigns.`;
     }
+
     const side = 2 * radius;
     const place = { x: x - radius, y: y - radius, width: side, height: side };
     this.spots.push({ ...place, text, selection: { kind: "node", node } });
@@ -188,9 +202,11 @@ export class Stage {
   #drawSegment(pen: Pen, axis: LogSpan, lane: Lane, segment: SegmentPicture): void {
     const { layout } = this;
     if (layout === undefined) return;
+
     const { theme } = pen;
     const { node, cellY, view } = lane;
     const { firstIndex, lastIndex, bytes, state, file } = segment;
+
     // The first compacted segment is drawn from the left edge, because it also represents the
     // earlier entries that compaction has removed.
     const isFirstPart = state === "compacted" && segment === view.segments?.[0];
@@ -198,6 +214,7 @@ export class Stage {
     const right = axis.x(lastIndex + 1);
     const isTooThin = state !== "active" && right - left < SEGMENT_PX_MIN;
     if (right < layout.logLeft || isTooThin) return;
+
     const width = Math.max(right - left, 6);
     const isClosed = state !== "active";
     const share = Math.min(1, bytes / (view.segmentBytes ?? Infinity));
@@ -205,6 +222,7 @@ export class Stage {
     const dash = state === "remote" ? [3, 3] : [];
     pen.fill(isClosed ? theme.soft : theme.panel);
     pen.stroke(isClosed ? theme.quiet : theme.line, { dash });
+
     const style = { size: 12, fill: theme.quiet };
     // Nothing is drawn to the right of the active segment, so its label may be wider than its box.
     const room = isClosed ? width - 4 : pen.width - left - 4;
@@ -214,11 +232,13 @@ export class Stage {
     if (label !== undefined && lastIndex >= firstIndex && !showsStreams(view)) {
       pen.text(label, left + 1, cellY - layout.labelGap, style);
     }
+
     if (!isClosed || state === "compacted") {
       pen
         .box(left + 3, cellY + layout.cellHeight + 2, (width - 6) * share, 1.5, 0)
         .fill(theme.quiet);
     }
+
     const size = `${contentsText(segment)}, ${bytes} bytes`;
     this.spots.push({
       x: left,
@@ -235,12 +255,15 @@ export class Stage {
     const { view, node, cellY } = lane;
     const { lastIndex = 0, firstIndex = 1 } = view;
     if (layout === undefined) return;
+
     const hasCells = axis.cellWidth >= 7;
     const from = hasCells ? Math.max(firstIndex, Math.ceil(axis.from - 0.01)) : lastIndex + 1;
     this.#drawPressed(pen, axis, lane, from);
+
     for (let index = from; index <= lastIndex; index++) {
       const x = axis.x(index);
       if (x < layout.logLeft - 1 || x > layout.logRight) continue;
+
       const isSelected =
         selected?.kind === "entry" && selected.index === index && selected.node === node;
       drawCell(pen, layout, { view, index, x, y: cellY, width: axis.cellWidth - 3, isSelected });
@@ -262,22 +285,26 @@ export class Stage {
     const { layout } = this;
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
     if (layout === undefined) return;
+
     const known = segmentsOf(view);
     // Treat all entries before the first known segment as one segment. Live nodes report only their
     // newest segments, and a recorded test has no segments at all.
     const older = { firstIndex, lastIndex: (known[0]?.firstIndex ?? lastIndex + 1) - 1 };
     const segments = [older, ...known];
+
     const bar = (from: number, to: number, colour: string, opacity: number): void => {
       if (to <= from) return;
       for (const segment of segments) {
         const first = Math.max(from, segment.firstIndex);
         const after = Math.min(to, segment.lastIndex + 1);
         if (after <= first) continue;
+
         const x = Math.max(layout.logLeft, axis.x(first)) + 1.5;
         const width = Math.max(0.75, axis.x(after) - x - 1.5);
         pen.box(x, cellY, width, layout.cellHeight, 3).fill(colour, opacity);
       }
     };
+
     const committedEnd = Math.min(commitIndex, durableIndex) + 1;
     for (const [at, [start, term]] of terms.entries()) {
       const from = Math.max(start, firstIndex);
@@ -287,6 +314,7 @@ export class Stage {
       bar(Math.max(from, committedEnd), Math.min(to, durableIndex + 1), colour, 0.35);
       bar(Math.max(from, durableIndex + 1), to, colour, 0.12);
     }
+
     const { firstFaulty: index = Infinity } = view;
     if (index < firstIndex || index >= end) return;
     const x = axis.x(index) - CORRUPT_PX / 2;
@@ -307,6 +335,7 @@ function writeInBadge(
   const style = { align: "center", fill } as const;
   const lineHeight = 1.3 * size;
   const top = badgeY - (lines.length * lineHeight) / 2;
+
   pen.text(name, badgeX, top - 1, {
     ...style,
     size: nameSize,
@@ -361,6 +390,7 @@ function drawLinks(
       const way = wayBetween(layout, from, to);
       const there = cut.has(`${from.node}>${to.node}`);
       const back = cut.has(`${to.node}>${from.node}`);
+
       const points = Array.from({ length: 25 }, (_, i) => way(i / 24));
       const colour = there && back ? pen.theme.bad : pen.theme.line;
       pen.line(...points).stroke(colour, { width: 1.5, dash: there || back ? [3, 5] : [] });

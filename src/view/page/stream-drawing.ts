@@ -21,6 +21,7 @@ export function drawSyncs(
   const { ink, ground } = pen.theme;
   const y = cellY - layout.labelGap;
   const style = { size: 11.5, align: "center" } as const;
+
   const spots: Spot[] = [];
   let end = view.durableIndex ?? 0;
   for (const sync of now.eventsSince(now.earlier(Infinity), "entries.synced").toReversed()) {
@@ -29,14 +30,17 @@ export function drawSyncs(
     // leader has replaced its entry.
     if (sync.node !== node || last > end || last < axis.from) continue;
     end = first - 1;
+
     const [x, right] = [axis.x(first) + 2.5, axis.x(last + 1) - 2.5];
     const [width, middle] = [right - x, (x + right) / 2];
     pen.line([x, y + 6], [x, y], [right, y], [right, y + 6]).stroke(ink);
+
     const labelWidth = pen.widthOf("1 sync", style) + 6;
     if (labelWidth < width) {
       pen.box(middle - labelWidth / 2, y - 2, labelWidth, 4, 0).fill(ground);
       pen.text("1 sync", middle, y, style);
     }
+
     const entries = first === last ? `entry ${first}` : `the entries ${first} to ${last}`;
     spots.push({ x, y: y - 7, width, height: 14, text: `${node} needed one sync for ${entries}.` });
   }
@@ -51,6 +55,7 @@ export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): r
   const { node, cellY } = lane;
   const window = now.windowOf(node);
   if (window === undefined) return [];
+
   const { size, used, waiting } = window;
   const { theme } = pen;
   const { logLeft, logRight, cellHeight, cursorGaps, isSmall } = layout;
@@ -59,17 +64,20 @@ export function drawWindow(pen: Pen, layout: Layout, lane: Lane, now: Moment): r
   const x = Math.max(logLeft, logRight - WINDOW_PX);
   const y = cellY + cellHeight + cursorGaps[1];
   const style = { size: isSmall ? 11 : 12 };
+
   const colour = termColour(theme, now.termOf(now.leader ?? ""));
   let right = x + pen.text("window", x, y, style) + 6;
   for (let slot = 0; slot < size; slot++, right += SLOT_PX) {
     pen.box(right, y - 5.5, 11, 11, 2).fill(slot < used ? colour : theme.panel);
     pen.stroke(colour);
   }
+
   const isBlocked = used === size && waiting > 0;
   const label = isBlocked
     ? `full: ${waiting} ${waiting === 1 ? "entry waits" : "entries wait"}`
     : `${used} of ${size} in flight`;
   right += pen.text(label, right + 3, y, { ...style, fill: isBlocked ? theme.bad : theme.ink });
+
   const text = windowText(now, node);
   return [{ x, y: y - 7, width: right - x, height: 14, text }];
 }

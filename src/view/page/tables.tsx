@@ -42,8 +42,10 @@ function Pager({ viewer, pages, go }: PagerProps) {
 export function Records({ viewer, node, from = 0 }: ToolProps) {
   const answer = viewer.table({ table: "records", node, from });
   if (answer.value === undefined) return <Pending answer={answer} />;
+
   const { logStartOffset, highWatermark, nextOffset, from: first, records } = answer.value;
   if (highWatermark === logStartOffset) return <p>The log has no committed record.</p>;
+
   const [hasEarlier, hasLater] = [first > logStartOffset, nextOffset < highWatermark];
   const pages = {
     First: hasEarlier ? logStartOffset : undefined,
@@ -52,6 +54,7 @@ export function Records({ viewer, node, from = 0 }: ToolProps) {
     Last: hasLater ? highWatermark - PAGE_ROWS : undefined,
   };
   const go = (offset: number) => viewer.select({ kind: "records", node, from: offset });
+
   return (
     <>
       <p>
@@ -77,17 +80,20 @@ interface RowsProps extends ToolProps {
 /** Records, and the holes that compaction has left between them. */
 export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
   const hasKeys = records.some(({ key }) => key !== undefined);
+
   const hole = (first: number, after: number) =>
     after > first && (
       <tr class="hole">
         <td colSpan={4}>{offsetRangeText(first, after - 1)}: removed by compaction</td>
       </tr>
     );
+
   const finder = (text: string, target: string) => (
     <button type="button" class="link" onClick={() => viewer.find(node, target)}>
       {text}
     </button>
   );
+
   const endOf = (at: number): number => (records[at]?.offset ?? from - 1) + 1;
   return (
     <table class="records">
@@ -130,9 +136,11 @@ export function Segments({ viewer, node, from = 0 }: ToolProps) {
       : { value: viewer.history.at(node, viewer.nowMs)?.segments ?? [] };
   const segments = answer.value;
   if (segments === undefined) return <Pending answer={answer} />;
+
   // Segments without records share their offset with the next one.
   const reaching = segments.findIndex((one) => one.nextOffset > from || one.baseOffset >= from);
   const first = reaching < 0 ? Math.max(0, segments.length - 1) : reaching;
+
   const offsetAt = (at: number) => segments[Math.max(0, at)]?.baseOffset;
   const hasLater = first + PAGE_ROWS < segments.length;
   const pages = {
@@ -142,8 +150,10 @@ export function Segments({ viewer, node, from = 0 }: ToolProps) {
     Last: hasLater ? offsetAt(segments.length - PAGE_ROWS) : undefined,
   };
   const go = (offset: number) => viewer.select({ kind: "segments", node, from: offset });
+
   const local = segments.filter(({ state }) => state !== "remote");
   const stored = local.reduce((sum, one) => sum + (one.storedBytes ?? one.bytes), 0);
+
   return (
     <>
       <p>
@@ -218,6 +228,7 @@ export function Groups({ viewer, node }: ToolProps) {
     ...one,
     lag: Math.max(0, highWatermark - one.nextOffset),
   }));
+
   const table = (what: string, rows: readonly GroupPicture[]) => (
     <table>
       <thead>
@@ -244,6 +255,7 @@ export function Groups({ viewer, node }: ToolProps) {
       </tbody>
     </table>
   );
+
   return (
     <>
       <p>

@@ -65,15 +65,18 @@ export class Timeline {
     const { startMs } = history;
     const endMs = Math.min(history.endMs, knownUntilMs);
     const { known: nodes } = new Moment(history, endMs);
+
     this.#left = pen.width < 620 ? 34 : 72;
     this.#right = pen.width - 16;
     const latest = Math.max(startMs, endMs - spanMs * END_SHARE);
     this.#fromMs = Math.max(startMs, Math.min(nowMs - spanMs * NOW_SHARE, latest));
     this.#toMs = this.#fromMs + spanMs;
+
     const rows = [...nodes, ...programs.keys()];
     const gap = (pen.height - 54) / Math.max(1, rows.length - 1);
     const rowY = (row: number) => 42 + row * gap;
     const y = (node: string) => rowY(nodes.indexOf(node));
+
     this.#drawTicks(pen, scene);
     for (const [row, name] of rows.entries()) {
       const size = Math.min(12.5, gap);
@@ -83,6 +86,7 @@ export class Timeline {
       else this.#drawProgram(pen, programs.get(name) ?? [], rowY(row));
     }
     if (spanMs < MESSAGES_UP_TO_MS) this.#drawMessages(pen, scene, y);
+
     const x = this.#x(nowMs);
     // The part after the current moment is paler.
     pen.box(x, 16, this.#right - x + 1, pen.height - 16, 0).fill(theme.panel, 0.6);
@@ -90,6 +94,7 @@ export class Timeline {
     if (end < this.#right) {
       pen.box(end, 16, this.#right - end + 1, pen.height - 16, 0).fill(theme.panel);
     }
+
     pen.line([x, 14], [x, pen.height]).stroke(theme.ink, { width: 2 });
     pen.line([x - 6, 9], [x + 6, 9], [x, 17]).fill(theme.ink);
     this.#drawMarks(pen, scene, y);
@@ -132,12 +137,14 @@ export class Timeline {
       const endMs = periods[at + 1]?.timeMs ?? history.endMs;
       const [from, to] = [Math.max(timeMs, this.#fromMs), Math.min(endMs, this.#toMs)];
       if (to <= from) continue;
+
       const [left, right] = [this.#x(from), this.#x(to)];
       if (!runs(process)) {
         const colour = process === "starting" ? theme.quiet : theme.bad;
         pen.line([left, y], [right, y]).stroke(colour, { width: 1.5, dash: [2, 4] });
         continue;
       }
+
       const height = role === "leader" ? 11 : 3;
       pen.box(left, y - height / 2, right - left, height, 0);
       pen.fill(termColour(theme, term), process === "paused" ? 0.4 : 1);
@@ -201,22 +208,26 @@ export class Timeline {
         item.timeMs >= this.#fromMs && item.timeMs <= Math.min(this.#toMs, knownUntilMs);
       const isNotable = item.tone === "trouble" || item.tone === "turn";
       if (!isNotable || first === undefined || !isShown) return [];
+
       const fill = item.tone === "trouble" ? theme.bad : theme.ink;
       const [x, label] = [this.#x(item.timeMs), labelOf(item)];
       return [{ item, x, node: first.node, fill, label, width: pen.widthOf(label, style) }];
     });
+
     this.spots = [];
     for (const { x, node, left, width, label, fill, item } of placeLabels(marks, pen.width - 4)) {
       // A line leads from the label to its mark, because other labels may have pushed it aside.
       const below = LABEL_TOP + LABEL_HEIGHT;
       const from = Math.min(x, left + width);
       pen.line([left, below], [from, below], [x, below + 5], [x, y(node)]).stroke(fill);
+
       // Draw a box behind the label, so that the line that marks the current time does not cross
       // its text.
       pen.box(left - 2, LABEL_TOP, width + 4, LABEL_HEIGHT, 0).fill(theme.panel);
       pen.text(label, left, LABEL_TOP + LABEL_HEIGHT / 2, { ...style, fill });
       this.spots.push({ x: left, y: LABEL_TOP, width, height: LABEL_HEIGHT, item });
     }
+
     for (const { x, node, fill, item } of marks) {
       pen.circle(x, y(node), MARK_RADIUS).stroke(theme.panel, { width: 3 }).fill(fill);
       const side = 4 * MARK_RADIUS;

@@ -78,20 +78,24 @@ function Find({ viewer, node }: ToolProps) {
     if (lookup !== undefined) return <Lookup viewer={viewer} node={node} lookup={lookup} />;
     return <p>Only running nodes and the sandbox can look for a record.</p>;
   }
+
   const asked = viewer.acted("find");
   const isUnderWay = asked?.node === node && (lookup?.timeMs ?? -1) < asked.atMs;
   const { logStartOffset = 0, highWatermark = 0 } = history.at(node, nowMs) ?? {};
   // The form suggests a time that has a record at or after it.
   const suggestedMs = lookup?.found?.timestamp ?? head?.originMs ?? EPOCH_MS;
+
   const findOffset = (text: string): void => {
     if (/^\d{1,15}$/.test(text)) viewer.find(node, text);
     else viewer.fail(`"${text}" is not an offset: give a whole number`);
   };
+
   const findTime = (text: string): void => {
     const from = readFromIn(`@${text}`);
     if (typeof from === "object" && "timestamp" in from) viewer.find(node, `@${from.timestamp}`);
     else viewer.fail(`"${text}" is not a time: write it as ${timeText(suggestedMs)}`);
   };
+
   return (
     <>
       <FieldForm label="Offset" button="Find offset" initial="" onSubmit={findOffset} />
@@ -124,6 +128,7 @@ const STAGES: Readonly<Record<string, string>> = {
 function Lookup({ viewer, node, lookup }: ToolProps & { readonly lookup: LookupRecord }) {
   const { found, steps, error } = lookup;
   if (found === undefined) return <p class="failure">{error}</p>;
+
   const { firstIndex = 1 } = viewer.history.at(node, viewer.nowMs) ?? {};
   const { offset, index } = found;
   return (
@@ -174,13 +179,16 @@ function Recovery({ viewer, node }: ToolProps) {
   const events = viewer.history.eventsBetween(-1, viewer.nowMs).filter((one) => one.node === node);
   const isStart = ({ event }: EventRecord): boolean => event === "node.started";
   const since = events.slice(Math.max(0, events.findLastIndex(isStart)));
+
   const operations = since.filter(({ event }) => event === "disk.used");
   const lines = recoveryLines(operations.map(({ facts }) => facts));
+
   const opened = since.filter(({ event }) => event === "log.opened");
   const notes = opened.flatMap(({ facts }) =>
     facts["note"] === undefined ? [] : String(facts["note"]),
   );
   const lastIndex = opened.at(-1)?.facts["lastIndex"];
+
   return (
     <>
       <DiskActions viewer={viewer} node={node} />
@@ -230,6 +238,7 @@ const OTHER_LOGS: readonly (readonly [variant: Variant, text: string])[] = [
 function Settings({ viewer, node }: ToolProps) {
   const answer = viewer.table({ table: "settings", node });
   const settings = answer.value;
+
   const size = (key: "segmentBytes" | "retentionBytes" | "localRetentionBytes", label: string) => {
     const now = String(settings?.[key] ?? "unlimited");
     const set = (text: string): void => {
@@ -239,10 +248,12 @@ function Settings({ viewer, node }: ToolProps) {
     if (!viewer.can("set")) return <Facts rows={[[label, now]]} />;
     return <FieldForm key={now} label={label} button="Set" initial={now} onSubmit={set} />;
   };
+
   const open = (variant: Variant): void => {
     viewer.go(`#seed=1&variant=${variant}&at=${FILLED_MS}`);
     viewer.play(!prefersStill());
   };
+
   return (
     <>
       <p>Settings are entries in the log, so all nodes change them at the same place.</p>

@@ -157,6 +157,7 @@ export class Viewer {
   open(): void {
     const token = new URLSearchParams(location.hash.slice(1)).get("token");
     if (token !== null) sessionStorage.setItem(TOKEN_KEY, token);
+
     const before = this.shown;
     try {
       this.shown = parseAddress(location.hash);
@@ -165,8 +166,10 @@ export class Viewer {
     }
     const { shown } = this;
     if (token !== null) history.replaceState(null, "", addressOf(shown, shown.atMs));
+
     this.#forget();
     if (shown.source !== before.source) this.zoom.reset();
+
     const { rule, entry, panel } = shown;
     this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
     this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
@@ -175,6 +178,7 @@ export class Viewer {
       this.select(panel ? { kind: panel, node: entry.node } : selectionOf(entry.node, entry.index));
     }
     this.isPlaying = shown.atMs === undefined && !prefersStill();
+
     if (shown.source === "sandbox" || shown.source === "run") {
       this.source = new SimulatedSource(shown, this.nowMs, this.history, this.#listener());
       this.head = this.source.head;
@@ -182,6 +186,7 @@ export class Viewer {
       const kept = sessionStorage.getItem(TOKEN_KEY) ?? "";
       this.source = new ServedSource(kept, shown, this.history, this.#listener());
     }
+
     this.#openLesson(shown.lesson !== before.lesson);
   }
 
@@ -230,16 +235,19 @@ export class Viewer {
     if (isAnother) this.speed = lesson?.speed ?? "auto";
     if (isAnother) this.showsAllControls = false;
     if (lesson === undefined || this.#LessonRun === undefined) return;
+
     // On running nodes nothing counts before the learner has answered.
     if (!this.isSandbox) this.shown = { ...this.shown, answer: undefined };
     const { answer, atMs = 0 } = this.shown;
     this.hasBegun = this.isSandbox && (answer !== undefined || atMs > lesson.startMs);
+
     // The lesson supplies its scenario if the address has none, as `#lesson=kill`, or an old one.
     const isOutdated = this.shown.edition !== LESSON_EDITION && !this.hasBegun;
     if (this.isSandbox && (isOutdated || !location.hash.includes("seed="))) {
       history.replaceState(null, "", addressOfLesson(lesson));
       return this.open();
     }
+
     if (this.isOfOtherEdition) return;
     this.lesson = new this.#LessonRun(lesson, this.history, this.isSandbox ? undefined : Infinity);
   }

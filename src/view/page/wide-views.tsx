@@ -74,6 +74,7 @@ export function WideView({ viewer }: Props) {
 export function ViewChoice({ viewer }: Props) {
   const offered = VIEWS.filter(({ isOffered }) => isOffered(viewer));
   if (offered.length === 0) return null;
+
   const open = wideViewOf(viewer)?.name;
   return (
     <nav aria-label="View">

@@ -39,6 +39,7 @@ function flush(nowMs: number): void {
 async function work(): Promise<void> {
   if (isWorking) return;
   isWorking = true;
+
   try {
     for (let isBusy = true; isBusy; ) {
       const current = sandbox;
@@ -52,6 +53,7 @@ async function work(): Promise<void> {
     sandbox = undefined;
     answer({ type: "failed", run, error: String(thrown) });
   }
+
   isWorking = false;
 }
 
@@ -77,6 +79,7 @@ async function replay(options: RunOptions): Promise<void> {
   probe = new Probe(options);
   records = [];
   const mine = run;
+
   // This is loaded late, because the sandbox needs neither faults nor checkers.
   const { runSimulation } = await import("../../sim/run.ts");
   let simulated: Simulation | undefined;
@@ -93,6 +96,7 @@ async function replay(options: RunOptions): Promise<void> {
       return { text: `The simulation stopped: ${String(thrown)}`, timeMs: simulated?.time.nowMs };
     },
   );
+
   if (mine !== run) return;
   flush(simulated?.time.nowMs ?? 0);
   answer({ type: "judged", run, violation });

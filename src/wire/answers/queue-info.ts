@@ -149,6 +149,7 @@ export function queueInfoOf(queue: WireQueue, answer: QueuesResponse): QueueInfo
     trimmed,
   });
   const isUnconfirmed = answer.unconfirmed === true || source?.unconfirmed === true;
+
   return {
     id,
     name,

@@ -157,6 +157,7 @@ async function scan(
   const { channel, signal } = asked;
   const stepTimeout = filter && asked.stepTimeout();
   const maxBytes = filter === undefined ? PAGE_READ_BYTES : SEARCH_READ_BYTES;
+
   const records: LogRecord[] = [];
   let next = from;
   for (let bytes = 0; next < end && bytes < SEARCH_STEP_BYTES; ) {
@@ -166,6 +167,7 @@ async function scan(
       if (isFull(records)) return { from, nextOffset: record.offset, records };
       records.push(record);
     }
+
     if (nextOffset <= next && frames.length === 0) break;
     next = Math.min(end, Math.max(next, nextOffset));
     bytes += frames.length;
@@ -205,15 +207,18 @@ async function pageBefore(
   let width = 8;
   for (let left = MAX_WINDOWS; left > 0 && from > start && !isFull(records); left--) {
     if (from < before && stepTimeout?.aborted === true) break;
+
     const window = await read(Math.max(start, from - width), from);
     if (window.nextOffset < from) {
       width = Math.ceil((from - window.nextOffset) / 2);
       continue;
     }
+
     records = [...window.records, ...records];
     from = window.from;
     width = window.records.length === width ? PAGE_ROWS - records.length : width * 4;
   }
+
   const shown = records.slice(-PAGE_ROWS);
   if (shown.length < records.length) from = shown[0]?.offset ?? from;
   return { from, nextOffset: before, records: shown };
@@ -229,6 +234,7 @@ async function findKey(
 ): Promise<Pick<RecordsPicture, "from" | "nextOffset" | "records" | "newest">> {
   const newest = await newestOf(asked.channel, key, asked.stepTimeout());
   const filter = keyFilter(key, finder);
+
   // The index has said that the key has no later record.
   const keyEnd = newest === null ? 0 : (newest?.offset ?? wanted.to) + 1;
   const read: Read = async (from, end) => {
@@ -239,7 +245,9 @@ async function findKey(
       (await scan(asked, from, last, filter));
     return found.nextOffset >= last ? { ...found, nextOffset: end } : found;
   };
+
   const found = await step(asked, read, wanted, query);
+
   const row = (record: LogRecord): RecordPicture => {
     const isOlder = newest && newest.offset > record.offset;
     return { ...rowOf(record, finder), supersededBy: isOlder ? newest.offset : undefined };
@@ -260,6 +268,7 @@ async function readHistory(
   const enough = stepTimeout();
   const request = { fromOffset: from, key, maxBytes: PAGE_READ_BYTES, consistency } as const;
   const tail = channel.serverStream("Tail", { ...request, rawFrames: false }, signal);
+
   const records: LogRecord[] = [];
   let next: number | undefined;
   for await (const message of tail) {
@@ -270,6 +279,7 @@ async function readHistory(
       }
       if (filter.matches(record)) records.push(record);
     }
+
     next = message.nextOffset;
     if (next >= end || (next > from && enough.aborted)) break;
   }
@@ -301,6 +311,7 @@ async function newestOffsets(
 ): Promise<readonly (number | undefined)[] | undefined> {
   const names = records.map(({ key }) => key && Buffer.from(key).toString("latin1"));
   const unknown = [...new Set(names)].filter((name) => name !== undefined);
+
   const offsets = new Map<string | undefined, number | undefined>();
   const signal = stepTimeout();
   // The first key is asked alone, since a log without an index refuses all of them.
@@ -312,5 +323,6 @@ async function newestOffsets(
     if (found.includes(undefined)) return undefined;
     for (const [at, name] of some.entries()) offsets.set(name, found[at]?.offset);
   }
+
   return names.map((name) => offsets.get(name));
 }

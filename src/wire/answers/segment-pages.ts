@@ -75,19 +75,23 @@ export async function statusWithSegments(
   /** For each member whose list is incomplete, the index at which the list continues. */
   const unfinished = new Map<string, number>();
   let fromIndex = 0;
+
   do {
     const { nodes } = await ask({ cluster: true, fromIndex, maxSegments: PAGE_SEGMENTS });
     const wanted = new Set(fromIndex === 0 ? nodes.map(({ nodeId }) => nodeId) : unfinished.keys());
     unfinished.clear();
+
     for (const node of nodes.filter(({ nodeId }) => wanted.delete(nodeId))) {
       const known = node.role === "down" ? [] : (members.get(node.nodeId)?.segments ?? []);
       members.set(node.nodeId, { ...node, segments: withPage(known, node.segments, fromIndex) });
       const next = nextFrom(node.segments, fromIndex);
       if (next !== undefined) unfinished.set(node.nodeId, next);
     }
+
     // These members have left the cluster since the previous page.
     for (const nodeId of wanted) members.delete(nodeId);
     fromIndex = Math.min(...unfinished.values());
   } while (unfinished.size > 0);
+
   return [...members.values()];
 }

@@ -40,6 +40,7 @@ export function encodeAppendEntries(
     [ENTRIES_TAGS.leaderCommit, message.leaderCommit],
     [ENTRIES_TAGS.readRound, message.readRound],
   ];
+
   const leaderIdBytes = Buffer.byteLength(message.leaderId);
   const frameBytes = frames.reduce((sum, chunk) => sum + chunk.length, 0);
   let size = 1 + varintSize(leaderIdBytes) + leaderIdBytes;
@@ -57,6 +58,7 @@ export function encodeAppendEntries(
     at = writeVarint(bytes, at + 1, leaderIdBytes);
     at += bytes.write(message.leaderId, at, leaderIdBytes, "utf8");
   }
+
   if (frameBytes > 0) {
     bytes[at] = ENTRIES_TAGS.frames;
     at = writeVarint(bytes, at + 1, frameBytes);
@@ -65,6 +67,7 @@ export function encodeAppendEntries(
       at += chunk.length;
     }
   }
+
   if (clockMs > 0) {
     bytes[at] = ENTRIES_TAGS.logTimeMs;
     writeVarint(bytes, at + 1, clockMs);
@@ -86,6 +89,7 @@ export const decodePlainEntries = plainDecoder((reader): AppendEntriesRequest | 
     logTimeMs: 0,
     traced: [],
   };
+
   while (reader.at < reader.end) {
     const tag = reader.tag();
     if (tag === ENTRIES_TAGS.term) message.term = readCounter(reader);
@@ -121,9 +125,11 @@ export function encodePlainResult(message: AppendEntriesResponse): Buffer | unde
   }
   if (!isPlain(term) || !isPlain(matchIndex)) return undefined;
   if (!isPlain(readRound) || !isPlain(wallMs)) return undefined;
+
   const numbers = varintSize(term) + varintSize(matchIndex) + varintSize(readRound);
   const readersBytes = readersWait === undefined ? 0 : 2;
   const bytes = Buffer.allocUnsafe(5 + numbers + 1 + varintSize(wallMs) + readersBytes);
+
   bytes[0] = RESULT_TERM;
   let at = writeVarint(bytes, 1, term);
   bytes[at] = MATCH_INDEX;
@@ -134,6 +140,7 @@ export function encodePlainResult(message: AppendEntriesResponse): Buffer | unde
   at = writeVarint(bytes, at + 1, diskLow ? 1 : 0);
   bytes[at] = WALL_MS;
   at = writeVarint(bytes, at + 1, wallMs);
+
   if (readersWait === undefined) return bytes;
   bytes[at] = READERS_WAIT;
   bytes[at + 1] = readersWait ? 1 : 0;
@@ -150,6 +157,7 @@ export const decodePlainResult = plainDecoder((reader): AppendEntriesResponse | 
     wallMs: 0,
     readersWait: undefined as boolean | undefined,
   };
+
   while (reader.at < reader.end) {
     const tag = reader.tag();
     if (tag === RESULT_TERM) message.term = readCounter(reader);

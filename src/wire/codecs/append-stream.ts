@@ -58,9 +58,11 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
     if (append.traceparent !== undefined) return undefined;
     const { expectLastKeyOffset = 0, expectNextOffset = 0 } = append;
     if (!isPlain(expectLastKeyOffset) || !isPlain(expectNextOffset)) return undefined;
+
     const length = appendSize(append);
     size += 1 + varintSize(length) + length;
   }
+
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
   for (const append of appends) {
@@ -69,6 +71,7 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
     bytes[at] = BATCH;
     at = writeVarint(bytes, at + 1, append.batch.length);
     at = writeBytes(bytes, at, append.batch);
+
     at = writeField(bytes, at, RECORD_COUNT, append.recordCount);
     at = writeField(bytes, at, SEQUENCE, append.sequence);
     at = writeField(bytes, at, NEXT_OFFSET, append.expectNextOffset);
@@ -98,6 +101,7 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
   let expectNextOffset: number | undefined;
   let expectLastKeyOffset: number | undefined;
   let expectNoKey: boolean | undefined;
+
   while (reader.at < end) {
     const tag = reader.tag();
     if (tag === BATCH) batch = reader.view();
@@ -108,6 +112,7 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
     else if (tag === NO_KEY) expectNoKey = uint32(reader) !== 0;
     else return undefined;
   }
+
   if (reader.at !== end) return undefined;
   return { batch, recordCount, sequence, expectNextOffset, expectLastKeyOffset, expectNoKey };
 }
@@ -117,6 +122,7 @@ export function encodePlainResponse(message: AppendStreamResponse): Buffer | und
   if (opened !== null || acks === null || failures.length > 0) return undefined;
   if (acks.duplicates.length > 0) return undefined;
   if (!isPlain(acks.term)) return undefined;
+
   const columns = [
     { tag: SEQUENCES, values: acks.sequences, size: 0 },
     { tag: OFFSETS, values: acks.offsets, size: 0 },
@@ -130,6 +136,7 @@ export function encodePlainResponse(message: AppendStreamResponse): Buffer | und
     }
     if (column.size > 0) length += fieldSize(column.size) + column.size;
   }
+
   const bytes = Buffer.allocUnsafe(fieldSize(length) + length);
   let at = writeField(bytes, 0, ACKS, length);
   at = writeField(bytes, at, TERM, acks.term);

@@ -30,6 +30,7 @@ export function encodePlainBatch({ messages }: WireLogBatch): Buffer | undefined
     if (!KINDS.includes(message.kind) || message.callId !== 0) return undefined;
     size += 1 + withLength(sizeOf(message));
   }
+
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
   for (const message of messages) {

@@ -112,14 +112,17 @@ export class NodeConnections implements CallNetwork {
         hint: "name the authority of the cluster: --tls-ca, or tls.ca in a program",
       });
     }
+
     const expected = toNodes ? { address, node: undefined } : { address };
     const congestion = this.#congestion.get(address) ?? new Congestion();
     this.#congestion.set(address, congestion);
     const proxy = toNodes ? undefined : proxyOf(address);
+
     const channel = credentialsOf(async (socket) => {
       if (proxy !== undefined) await openTunnel(socket, proxy, address);
       // If the certificate files are just being replaced, the previous ones are used.
       await tls?.refresh().catch(() => undefined);
+
       // The keepalive calls this until it has the session, so the listener is added once.
       const findSession = () => {
         const [session, listener] = [sessionOf(client, socket), this.#onMembersChanged];
@@ -129,8 +132,10 @@ export class NodeConnections implements CallNetwork {
         return session;
       };
       keepAlive(socket, findSession, KEEPALIVE, { congestion });
+
       return tls === undefined ? socket : secure(socket, tls, expected);
     });
+
     const interceptors = token === undefined ? [counting] : [sendingToken(token), counting];
     const client = clientFollowingName(
       address,
@@ -170,6 +175,7 @@ export async function callNode<Request, Response>(
   access?: CallAccess,
 ): Promise<Response> {
   const connections = access?.shared ?? new NodeConnections(access);
+
   const limit = new AbortController();
   const sinceCongested = () => connections.sinceCongested(address);
   const cancel = afterCongestion(backgroundScheduler, timeoutMs, sinceCongested, () => {
@@ -177,6 +183,7 @@ export async function callNode<Request, Response>(
     const way = proxy === undefined ? "" : ` through the proxy ${proxy.address}`;
     limit.abort(new LogError("TIMEOUT", `${address}: ${noAnswerWithin(timeoutMs)}${way}`));
   });
+
   try {
     const client = connections.get(address);
     const { clusterId, logId } = access ?? {};

@@ -39,12 +39,14 @@ export class ClientConnections extends NodeConnections {
     const first = super.channel(address, clusterId, logId);
     const take = () =>
       this.#take(address, (further) => further?.channel(address, clusterId, logId) ?? first);
+
     return {
       ...first,
       async *serverStream(name, request, signal) {
         const { channel, release } = take();
         // A caller that has aborted may never resume the generator, so the abort frees the slot.
         signal.addEventListener("abort", release);
+
         try {
           yield* channel.serverStream(name, request, signal);
         } finally {
@@ -58,6 +60,7 @@ export class ClientConnections extends NodeConnections {
           release();
           listener.end(error);
         };
+
         try {
           return channel.duplex(name, { ...listener, end }, mayHaveEffect);
         } catch (thrown) {

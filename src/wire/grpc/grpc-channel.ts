@@ -39,6 +39,7 @@ export function callUnary<Request, Response>(
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(LogError.from(signal.reason));
+
     const { requestSerialize, responseDeserialize } = method;
     const { path, metadata } = route(method, clusterId, logId);
     const call = client.makeUnaryRequest(
@@ -56,6 +57,7 @@ export function callUnary<Request, Response>(
         } else resolve(response);
       },
     );
+
     const stop = () => call.cancel();
     signal.addEventListener("abort", stop, { once: true });
   });
@@ -74,6 +76,7 @@ export async function* callStream<Request, Response>(
   logId?: LogId,
 ): AsyncGenerator<Response, void, void> {
   if (signal.aborted) throw LogError.from(signal.reason);
+
   const { requestSerialize, responseDeserialize } = method;
   const { path, metadata } = route(method, clusterId, logId);
   const call: ClientReadableStream<Response> = client.makeServerStreamRequest(
@@ -83,14 +86,17 @@ export async function* callStream<Request, Response>(
     request,
     requestErrorInTrailers(metadata),
   );
+
   const stop = () => call.cancel();
   signal.addEventListener("abort", stop, { once: true });
+
   let error: LogError | undefined;
   call.on("status", (status: FailedCall) => {
     error = errorInTrailers(status);
   });
   // The loop below may not be reading when the call fails or is cancelled.
   call.on("error", () => undefined);
+
   try {
     for await (const message of call) yield message as Response;
     if (error !== undefined) throw error;

@@ -57,6 +57,7 @@ export function trackConnecting(client: Client): void {
     const subchannel = find(...args);
     const { connector } = subchannel;
     const { tcpConnect } = Object.getPrototypeOf(connector) as Connector;
+
     connector.tcpConnect = (address, options) => {
       const attempt = new AbortController();
       attempts.add(attempt);

@@ -120,6 +120,7 @@ export class GrpcPort {
     const injector = (this.#injector = server.createConnectionInjector(
       ServerCredentials.createInsecure(),
     ));
+
     const http2Server = http2ServerOf(server);
     let accepted: Connection | undefined;
     http2Server.on("session", (session) => {
@@ -127,11 +128,14 @@ export class GrpcPort {
       this.#sessions.add(session.once("close", () => this.#sessions.delete(session)));
       this.#widenWindow(session);
       drainBeforeResetLimit(session, this.#options.scheduler);
+
       if (accepted === undefined) return;
       addLink(session, accepted.socket);
       this.#keepAlive(accepted, session);
     });
+
     this.#guardCalls(http2Server);
+
     const { listen, purpose } = this.#options;
     const { connections } = this;
     const serve = (connection: Connection, socket: Socket) => {
@@ -140,6 +144,7 @@ export class GrpcPort {
       injector.injectConnection(socket);
       accepted = undefined;
     };
+
     const secure = this.#secured(serve);
     this.#port = await Port.open({ listen, purpose, connections, serve: secure });
     return this.#port.address;
@@ -221,16 +226,19 @@ export class GrpcPort {
     const { queuedPerConnection, queue, scheduler } = this.#options;
     interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
       if (!this.calls.admit(stream, rawHeaders)) return;
+
       const connection = stream.session && this.#connectionOf.get(stream.session);
       // An unknown connection should not exist, and must not bypass the guard.
       if (connection === undefined) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
       if (!this.#guard(stream, headers, connection)) return;
+
       this.#use(stream, connection);
       const { ":path": path = "" } = headers;
       const begin = (): void => {
         serve();
         this.calls.watch(stream, streaming.has(path));
       };
+
       if (queue === undefined || queue.mayBegin()) return begin();
       this.calls.wait(queue, stream, {
         kind: queuedPerConnection?.includes(path) === true ? connection : path,
@@ -244,6 +252,7 @@ export class GrpcPort {
   #guard(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection): boolean {
     const { guard } = this.#options;
     if (guard === undefined) return true;
+
     const call = { path: headers[":path"] ?? "", headers, connection };
     const refusal = guard.refusal(call);
     if (refusal !== undefined) {
@@ -252,6 +261,7 @@ export class GrpcPort {
       guard.ended?.(call, refusal.code);
       return false;
     }
+
     guard.begins?.(call);
     this.#guarded.set(stream, call);
     stream.once("close", () => {

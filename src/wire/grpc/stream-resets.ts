@@ -131,8 +131,10 @@ export function drainBeforeResetLimit(session: Http2Session, scheduler: Schedule
   let isDraining = false;
   const drainAt = (limit: number): void => {
     if (isDraining || session.destroyed || resets.count < limit) return;
+
     isDraining = true;
     session.goaway(constants.NGHTTP2_NO_ERROR);
+
     // A Node.js client reacts to GOAWAY by closing the session, but its open calls continue. A
     // closed session cannot send pings to detect a dead peer. It is therefore destroyed after
     // `DRAIN_MS`, so that it cannot linger for ever.
@@ -141,11 +143,13 @@ export function drainBeforeResetLimit(session: Http2Session, scheduler: Schedule
     });
     session.once("close", cancel);
   };
+
   session.on("stream", (stream: ServerHttp2Stream) => {
     // Prefer to send GOAWAY just after a call has arrived. A call that is still in transit when
     // GOAWAY is sent gets refused. A client that makes one call at a time has none in transit now,
     // because it is waiting for the answer to this one.
     drainAt(GOAWAY_AT_NEXT_CALL_RESETS);
+
     stream.once("close", () => {
       if (stream.rstCode !== constants.NGHTTP2_CANCEL) return;
       resets.add();

@@ -109,12 +109,15 @@ export class CallQueue {
     const { least, most } = CALLS_PER_TURN;
     if (turnMs > LONG_TURN_MS) this.#perTurn = Math.max(least, this.#perTurn / 2);
     else if (this.#begun >= this.#perTurn) this.#perTurn = Math.min(most, this.#perTurn * GROWTH);
+
     this.#countedMs += Math.min(turnMs, MAX_COUNTED_TURN_MS);
     this.#turnSinceMs = undefined;
     this.#begun = 0;
     if (this.#lines.size === 0) return;
+
     this.#watchTurn();
     for (const line of this.#lines.values()) this.#refuseOverdue(line);
+
     // Serve the kinds of calls round robin. A kind that still has waiting calls is inserted again
     // at the end of the map, so this loop reaches it again after the others.
     for (const [kind, line] of this.#lines) {
@@ -124,6 +127,7 @@ export class CallQueue {
       if (call === undefined) continue;
       line.arrivalsMs.delete(call);
       if (line.arrivalsMs.size > 0) this.#lines.set(kind, line);
+
       this.#begun++;
       call.begin();
     }

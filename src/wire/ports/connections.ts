@@ -115,11 +115,13 @@ export class Connections {
     const { remoteAddress: address, remotePort } = socket;
     // A socket without an address has ended already.
     if (address === undefined) return void socket.destroy();
+
     const isDue = this.#admitHandshake(address);
     if (!(isDue ? this.#makeRoom(address) : this.#mayWait(address))) {
       this.closed[isDue ? "full" : "flood"]++;
       return void socket.destroy();
     }
+
     const remote = `${address}:${remotePort}`;
     const cancelTimeout = this.#scheduler.after(this.#silentMs, () =>
       this.#close(connection, "silent"),
@@ -133,10 +135,12 @@ export class Connections {
       caller: undefined,
       cancelTimeout,
     };
+
     this.#open.add(connection);
     this.#silent.add(connection);
     this.#perAddress.set(address, this.#countOf(address) + 1);
     socket.once("close", () => this.#remove(connection));
+
     if (isDue) serve(connection);
     else this.#waiting.set(connection, serve);
     return connection;

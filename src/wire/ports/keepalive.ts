@@ -101,14 +101,17 @@ export function keepAlive(
 ): void {
   const keepalive = new Keepalive(tcp, times, watchers);
   let session: Http2Session | undefined;
+
   const tick = (): void => {
     const handle = handleOf(tcp);
     if (tcp.destroyed || handle === undefined) return;
+
     session ??= findSession();
     if (session === undefined || session.destroyed) keepalive.tickWithoutSession();
     else keepalive.tick(handle, session);
     backgroundScheduler.after(msUntilSharedTick(), tick);
   };
+
   backgroundScheduler.after(TICK_MS, tick);
 }
 
@@ -169,15 +172,18 @@ class Keepalive {
     this.#read += read;
     this.#taken += taken;
     this.#wasBlocked = writeQueueSize > 0;
+
     const nowMs = systemClock.nowMs();
     const passedMs = Math.min(Math.max(nowMs - this.#tickMs, TICK_MS), LONGEST_TICK_MS);
     this.#tickMs = nowMs;
     this.#sincePingMs += passedMs;
     this.#sinceSlowMs = moved && this.#ping?.isBehindData ? 0 : this.#sinceSlowMs + passedMs;
+
     if (this.#isSlow || read >= DATA_BYTES || (moved && this.#ping !== undefined)) {
       this.#watchers.onData?.();
     }
     if (read >= DATA_BYTES) this.#watchers.window?.fit((read * 1000) / passedMs, this.#isSlow);
+
     // Stop waiting for the ping's answer if the session is closing but data still moves. A closing
     // session does not really send pings, so no answer would come.
     if (session.closed && moved) this.#ping = undefined;
@@ -186,10 +192,12 @@ class Keepalive {
       this.#ping.bytesAhead += read;
       return this.#wait(this.#ping, moved, passedMs);
     }
+
     const hasData = read + taken >= DATA_BYTES || this.#wasBlocked;
     const isUsed = this.#times.withoutCalls || taken > 0 || handle.hasRef();
     const isDue = isUsed && this.#sincePingMs >= this.#times.everyMs;
     if (!hasData && !isDue) return;
+
     // The second argument is the number of bytes that may delay the ping's answer. It includes
     // bytes that were written but that the socket has not yet accepted.
     this.#sendPing(session, read + bytesWritten - this.#takenAtPing);
@@ -222,6 +230,7 @@ class Keepalive {
     };
     this.#ping = ping;
     this.#sincePingMs = 0;
+
     // A session that is closing sends no ping, and still ends when its peer is silent.
     session.ping((error, tookMs) => {
       if (error !== null) return;

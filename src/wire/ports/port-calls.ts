@@ -88,6 +88,7 @@ export class PortCalls {
   ): void {
     const call = new Call(stream);
     const stopCounting = onArrival(stream, (piece) => this.#hold(call, call.held + costOf(piece)));
+
     const leave = (): boolean => {
       stopCounting();
       this.#forget(call);
@@ -95,6 +96,7 @@ export class PortCalls {
       stream.off("close", leave);
       return !stream.destroyed && !stream.closed;
     };
+
     const queued: QueuedCall = {
       kind,
       begin: () => leave() && begin(),
@@ -104,6 +106,7 @@ export class PortCalls {
         refuse();
       },
     };
+
     stream.on("close", leave);
     queue.add(queued);
   }
@@ -197,6 +200,7 @@ class Call {
       }
       if (this.#missing === 0 && this.#headerBytes === 0) this.#received = 0;
     }
+
     const whole = this.#received === 0;
     if (whole || piece.length >= MIN_SLICE_BYTES) return piece;
     const copy = Buffer.allocUnsafeSlow(piece.length);

@@ -74,6 +74,7 @@ export class Port {
     const host = options.listen.slice(0, Math.max(0, colon)) || "127.0.0.1";
     const name = host.replace(/^\[(.*)\]$/, "$1");
     const found = isIP(name) > 0 ? [name] : await addressesOf(name);
+
     const servers: Server[] = [];
     let port = Number(options.listen.slice(colon + 1));
     let unavailable: unknown;
@@ -91,6 +92,7 @@ export class Port {
         throw thrown;
       }
     }
+
     if (servers.length === 0) throw unavailable;
     return new Port(`${host}:${port}`, servers, options.connections);
   }

@@ -40,6 +40,7 @@ export function* iterateFrames(bytes: Uint8Array): Generator<Frame> {
         hint: "use a client that is as new as the node",
       });
     }
+
     yield frame;
     at += frameLength(frame.header);
   }
@@ -64,6 +65,7 @@ export function frameBatch(frame: Frame): BatchRecord[] {
 export function frameRecords(frame: Frame): LogRecord[] {
   const { header } = frame;
   if (header.type !== "data") return [];
+
   const batch = frameBatch(frame);
   const producerId = header.producer?.id ?? 0;
   const producerEpoch = header.producer?.epoch ?? 0;
@@ -121,8 +123,10 @@ export function selectRecords(
   for (const frame of iterateFrames(bytes)) {
     const { baseOffset, type } = frame.header;
     if (type !== "data") continue;
+
     const records = splitBatch(payloadOf(frame));
     const wanted = records.map((record, i) => isWanted(record, baseOffset + i));
+
     for (let from = wanted.indexOf(true); from >= 0; ) {
       const next = wanted.indexOf(false, from);
       const end = next < 0 ? wanted.length : next;

@@ -110,6 +110,7 @@ export class TextMarks {
     const kind = this.#kind;
     if (kind === "gzip" && this.#isSplit) return [["is compressed with gzip", "gunzip"]];
     if (kind === "gzip" || kind === "binary") return [];
+
     const found: (readonly [string, string])[] = [];
     if (kind !== "text") found.push(["is UTF-16", `iconv -f ${kind} -t UTF-8`]);
     else if (this.#byteOrderMark === "first") {
@@ -117,6 +118,7 @@ export class TextMarks {
     } else if (this.#byteOrderMark === "later") {
       found.push(["has byte order marks", String.raw`sed "s/^$(printf '\357\273\277')//"`]);
     }
+
     if (this.#hasInnerReturn && this.#pieces === 1) {
       found.push([String.raw`ends its lines with \r alone`, String.raw`tr '\r' '\n'`]);
     } else if (this.#hasReturns) {

@@ -65,6 +65,7 @@ export class JsonRecords {
     if (text === "") return undefined;
     if (!isUtf8(line)) throw this.#notUtf8(line);
     this.#checkObject(text);
+
     const fields = new Map<string, string>();
     const others = new Set<string>();
     for (const { name, source } of membersOf(text)) {
@@ -72,6 +73,7 @@ export class JsonRecords {
       else if (fields.has(name)) throw this.#refusal(`has "${name}" twice`, "keep one of them");
       else fields.set(name, source);
     }
+
     const value = fields.get("value");
     if (value === undefined) {
       throw this.#refusal(
@@ -81,13 +83,16 @@ export class JsonRecords {
           : this.#orWhole + EXAMPLE,
       );
     }
+
     const record = {
       key: this.#key(fields.get("key") ?? "null"),
       value: value === "null" ? undefined : (this.#bytes("value", value) ?? Buffer.from(value)),
       headers: this.#headers(fields.get("headers") ?? "null"),
     };
+
     const isPrinted = PLACE.every((name) => others.has(name));
     for (const name of others) if (!(isPrinted && PRINTED.has(name))) this.#ignore(name);
+
     const time = fields.get("createTime");
     return time === undefined ? record : { ...record, createTime: Number(time) };
   }
@@ -100,6 +105,7 @@ export class JsonRecords {
     if (isDeeperThan(MAX_JSON_DEPTH, text)) {
       throw this.#refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "give the value as a text");
     }
+
     try {
       JSON.parse(text);
     } catch (error) {
@@ -122,6 +128,7 @@ export class JsonRecords {
         "convert the input to UTF-8: iconv -f UTF-16LE -t UTF-8 FILE",
       );
     }
+
     // A decoder replaces the first wrong byte, so the two differ within that character.
     const decoded = Buffer.from(line.toString());
     const at = line.findIndex((byte, i) => byte !== decoded[i]);
@@ -161,6 +168,7 @@ export class JsonRecords {
     if (source === "null") return undefined;
     const hint = 'headers are names with texts: "headers":{"source":"shop"}';
     if (!source.startsWith("{")) throw this.#refusal("has headers that are not an object", hint);
+
     const headers = new Map<string, string>();
     let leastBytes = 0;
     for (const { name, source: value } of membersOf(source)) {
@@ -169,8 +177,10 @@ export class JsonRecords {
       if (!value.startsWith('"')) {
         throw this.#refusal(`has a header that is not a text: ${quoted()}`, hint);
       }
+
       const text = this.#wellFormed("header", textOf(value));
       headers.set(this.#wellFormed("header", name), text);
+
       leastBytes += LEAST_HEADER_BYTES + name.length + text.length;
       if (leastBytes > MAX_RECORD_BYTES) {
         throw new LogError(
@@ -180,6 +190,7 @@ export class JsonRecords {
         );
       }
     }
+
     return headers.size === 0 ? undefined : headers;
   }
 

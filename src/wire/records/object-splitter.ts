@@ -54,9 +54,11 @@ export class ObjectSplitter {
         at++;
         continue;
       }
+
       const end = this.#scanObject(chunk, at);
       this.#pieces.add(chunk.subarray(at, end));
       at = end;
+
       if (this.#pieces.bytes > MAX_RECORD_BYTES) {
         throw new LogError(
           "RECORD_TOO_LARGE",
@@ -87,12 +89,15 @@ export class ObjectSplitter {
       return false;
     }
     if (this.#markBytes > 0) throw this.#unexpected(BYTE_ORDER_MARK[0] as number);
+
     if (byte === NEWLINE) this.#line++;
     if (BLANKS.has(byte)) return false;
+
     const next = NEXT[this.#gap][String.fromCodePoint(byte)];
     if (next === undefined) throw this.#unexpected(byte);
     this.#gap = next;
     this.hasArray ||= next === "bracket";
+
     if (byte !== OPEN_BRACE) return false;
     this.#objects++;
     this.#objectLine = this.#line;

@@ -134,6 +134,7 @@ function readBatch<T>(
       reader.skip(tag);
       continue;
     }
+
     if (records.length === MAX_BATCH_RECORDS) reader.fail("it has too many records");
     const length = reader.length();
     records.push(read(reader, reader.at + length));
@@ -146,6 +147,7 @@ function readRecord(reader: ProtoReader, end: number): BatchRecord {
   let value: Uint8Array | undefined;
   let headers: RecordHeader[] | undefined;
   let createTime: number | undefined;
+
   while (reader.at < end) {
     const tag = reader.tag();
     if (tag === FIRST_FIELD) key = reader.view();
@@ -157,6 +159,7 @@ function readRecord(reader: ProtoReader, end: number): BatchRecord {
       headers.push(readHeader(reader, reader.at + length));
     } else reader.skip(tag);
   }
+
   if (reader.at !== end) reader.fail("a field runs over its record's end");
   if (createTime === undefined) return { key, value, headers: headers ?? NO_HEADERS };
   return { key, value, headers: headers ?? NO_HEADERS, createTime };
@@ -217,6 +220,7 @@ function walkBatch(bytes: Uint8Array, from: number, to: number, checksTimes: boo
       { hint: "append fewer records in one batch" },
     );
   }
+
   const reader = new ProtoReader(bytes, from, to, "INVALID_ARGUMENT");
   let count = 0;
   while (reader.at < reader.end) {
@@ -228,6 +232,7 @@ function walkBatch(bytes: Uint8Array, from: number, to: number, checksTimes: boo
     }
     walkRecord(reader, reader.at + length, checksTimes);
   }
+
   if (count === 0) reader.fail("it is empty; an append has at least one record");
   return count;
 }

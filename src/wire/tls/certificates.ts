@@ -44,8 +44,10 @@ export function chainOf(socket: TLSSocket): readonly X509Certificate[] {
     // A root is its own issuer.
     next = next.issuerCertificate === next ? undefined : next.issuerCertificate;
   }
+
   const last = found.at(-1);
   if (last === undefined || isRoot(last) || !socket.authorized) return found;
+
   // Node loses intermediates that were sent out of order. This call has them all, but is only a
   // last resort, because on Node 20 and 22 it takes the chain off the socket.
   let sent = socket.getPeerX509Certificate()?.issuerCertificate;
@@ -79,12 +81,14 @@ export function issuersOf(
 ): Issuers | undefined {
   const newestFirst = (a: X509Certificate, b: X509Certificate) => expiryOf(b) - expiryOf(a);
   const untried = new Set([...authorities.toSorted(newestFirst), ...showed.filter(({ ca }) => ca)]);
+
   const above = (one: X509Certificate): Issuers | undefined => {
     for (const issuer of untried) {
       if (!one.checkIssued(issuer) || !one.verify(issuer.publicKey)) continue;
       untried.delete(issuer);
       const isTrusted = authorities.includes(issuer);
       if (isTrusted && isRoot(issuer)) return { intermediates: [], root: issuer };
+
       const rest = above(issuer);
       if (rest !== undefined || isTrusted) {
         return { intermediates: [issuer, ...(rest?.intermediates ?? [])], root: rest?.root };
@@ -92,6 +96,7 @@ export function issuersOf(
     }
     return undefined;
   };
+
   return above(certificate);
 }
 

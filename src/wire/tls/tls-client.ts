@@ -19,15 +19,18 @@ export function secure(
 ): Promise<TLSSocket> {
   const { address } = expected;
   const host = hostOf(address);
+
   return new Promise((resolve, reject) => {
     const closed = () => new Error(`${address} ${CLOSED_IN_HANDSHAKE}`);
     // A handshake on a socket that has ended would neither succeed nor fail.
     if (!socket.writable || !socket.readable) return reject(closed());
+
     const fail = (reason: string | undefined) => {
       secured.destroy();
       if (reason === undefined) reject(closed());
       else reject(withReason("noTls", new Error(`${address}: ${NO_TLS}: ${reason}`)));
     };
+
     const secured = connect({
       ...credentials.options,
       socket,
@@ -41,11 +44,13 @@ export function secure(
         const found = certificateName(certificate.subjectaltname);
         const { node } = expected;
         if (found?.kind === "node" && (node ?? found.name) === found.name) return undefined;
+
         const named = nameOf(certificate.subjectaltname);
         const wanted = node === undefined ? "a node" : `balsa:node:${node}`;
         return new Error(`its certificate is for ${named}, not for ${wanted}`);
       },
     });
+
     secured.once("secureConnect", () => {
       const judged = credentials.judge(secured);
       if (typeof judged === "string") fail(judged);

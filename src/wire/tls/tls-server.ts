@@ -49,6 +49,7 @@ export class TlsServer {
     const { credentials, protocol, timeoutMs } = this.#options;
     const { options } = credentials;
     if (this.#server !== undefined && this.#serverOptions === options) return this.#server;
+
     this.#serverOptions = options;
     this.#server = createServer({
       ...options,
@@ -61,6 +62,7 @@ export class TlsServer {
       handshakeTimeout: timeoutMs,
       secureOptions: constants.SSL_OP_NO_TICKET,
     });
+
     this.#server.on("secureConnection", (socket) => this.#secured(socket));
     // Without this, the socket would stay open after a handshake timeout.
     this.#server.on("tlsClientError", (_reason, socket) => socket.destroy());

@@ -138,10 +138,12 @@ export class TlsCredentials {
     if (this.revoked.has(serialNumber) || this.revoked.has(`leaf:${serialNumber}`)) {
       return "its certificate was revoked";
     }
+
     if (accepted.trustedBy !== this.#loaded) {
       accepted.issuers = issuersOf(certificate, this.#loaded.authorities, between);
       accepted.trustedBy = this.#loaded;
     }
+
     const { issuers } = accepted;
     if (issuers === undefined) {
       return "its certificate is from an authority that is not trusted any more";
@@ -200,11 +202,13 @@ function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): L
   if (files.cert === undefined || files.key === undefined) {
     return { texts, options: { ca }, authorities, certificate: undefined, issuers: undefined };
   }
+
   const [certificate, ...between] = certificatesIn(files.cert, chain);
   if (certificate === undefined) throw invalid(`${files.cert}: is empty`, MAKE);
   if (!certificate.checkPrivateKey(privateKeyIn(files.key, key))) {
     throw invalid(`${files.key} does not belong to ${files.cert}`, "replace both files together");
   }
+
   const issuers = issuersOf(certificate, authorities, between.slice(0, MAX_CHAIN));
   if (issuers === undefined) {
     throw invalid(
@@ -214,10 +218,12 @@ function loadedFrom(files: TlsFiles, texts: Texts, owner: string | undefined): L
   }
   const fault = expiredAmong(certificate, issuers);
   if (fault !== undefined) throw invalid(`${files.cert}: ${fault}`, RENEW);
+
   const name = nameOf(certificate.subjectAltName);
   if (owner !== undefined && name !== owner) {
     throw invalid(`${files.cert}: is for ${name}, not for ${owner}`, "is it another node's file?");
   }
+
   const options = { ca, cert: [certificate, ...between].join(""), key };
   try {
     createSecureContext(options);

@@ -18,11 +18,13 @@ export async function tryHandshake(files: SecureContextOptions): Promise<Refusal
   const far: Duplex = streamTo(() => near);
   const options = { ...files, minVersion: "TLSv1.3", rejectUnauthorized: false } as const;
   const signal = AbortSignal.timeout(TIMEOUT_MS);
+
   try {
     const server = createServer({ ...options, requestCert: true });
     server.emit("connection", far);
     const client = connect({ ...options, socket: near, checkServerIdentity: () => undefined });
     client.on("error", () => undefined);
+
     const [[accepted]] = await Promise.all([
       once(server, "secureConnection", { signal }),
       once(client, "secureConnect", { signal }),

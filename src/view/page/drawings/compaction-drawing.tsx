@@ -21,6 +21,7 @@ export function Compactions({ viewer, node }: ToolProps) {
   if (!viewer.isSimulated) {
     return <p>Only the sandbox draws a compaction. Records shows the offsets that it removed.</p>;
   }
+
   const events = viewer.history.eventsBetween(-1, viewer.nowMs);
   const all = compactionsIn(events.filter((one) => one.node === node));
   const at = Math.min(chosen ?? Infinity, all.length - 1);
@@ -33,8 +34,10 @@ export function Compactions({ viewer, node }: ToolProps) {
       </p>
     );
   }
+
   const answer = viewer.layouts(node, [compaction.beforeMs, compaction.afterMs]);
   const [before, after] = answer.value ?? [];
+
   return (
     <>
       <nav aria-label="Compactions">
@@ -81,10 +84,12 @@ function sentencesOf({ records, keys, before, after }: CompactionDrawing): reado
 function Figure({ drawing }: { readonly drawing: CompactionDrawing }) {
   const sentences = sentencesOf(drawing);
   const steps = useSteps(sentences.length, false);
+
   const { before, after, untouched } = drawing;
   const scale = scaleOf([...before, ...after]);
   const bars = (files: readonly Bar[]) =>
     files.map((bar) => <FileBar key={bar.name} bar={bar} scale={scale} />);
+
   return (
     <div class={`phase-${steps.at + 1}`}>
       <Stepper steps={steps}>{sentences[steps.at]}</Stepper>
@@ -127,6 +132,7 @@ function fateOf({ offset, isKept, newer }: DrawnRecord): string {
  */
 function KeyGrid({ drawing: { keys, records } }: { readonly drawing: CompactionDrawing }) {
   const files = [...new Set(records.map(({ file }) => file))];
+
   const cell = (record: DrawnRecord, isThere: boolean) => (
     <td key={record.offset}>
       {isThere && (
@@ -136,6 +142,7 @@ function KeyGrid({ drawing: { keys, records } }: { readonly drawing: CompactionD
       )}
     </td>
   );
+
   return (
     <div class="key-grid">
       <table>

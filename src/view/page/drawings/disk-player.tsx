@@ -42,6 +42,7 @@ function Player({ recording }: { readonly recording: DiskRecording }) {
   const { directory, bars, powerCut } = useMemo(() => drawDisk(recording, at), [recording, at]);
   const { kind, text, touched } = recording.steps[at] as DiskStep;
   const scale = scaleOf([...bars, ...(powerCut?.before ?? []), ...(powerCut?.after ?? [])]);
+
   return (
     <div class="disk-player drawing">
       <Verdict recording={recording} steps={steps} />
@@ -114,6 +115,7 @@ function StepList({ recording, steps: { at, count, go } }: Props) {
   const first = Math.max(0, Math.min(at - LISTED_STEPS / 2, count - LISTED_STEPS));
   const current = useRef<HTMLLIElement>(null);
   useLayoutEffect(() => bringIntoView(current.current), [at, innerWidth, innerHeight]);
+
   return (
     <ol class="calls" aria-label="Steps">
       {recording.steps.slice(first, first + LISTED_STEPS).map(({ kind, text }, row) => {

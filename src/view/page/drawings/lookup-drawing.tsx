@@ -35,12 +35,14 @@ export function LookupFigure({ lookup, files }: Props) {
   const drawing = drawLookup(lookup, files, steps.at);
   const { segments, file, entries, frame, read } = drawing;
   const { index = 0, offset = 0 } = lookup.found ?? {};
+
   const size = Math.max(1, file?.size ?? 1);
   const inFile: Share = [(frame?.range[0] ?? 0) / size, (frame?.range[1] ?? 0) / size];
   const [from, to] = enlargedRange(entries);
   const enlarged = entries.slice(from, to);
   const style = (one: FrameLayout): Partial<Part> => (one === frame ? { tone: "kept" } : {});
   const holder = files.findLast(({ frames }) => frames.some((one) => one.index === index));
+
   return (
     <figure class="drawing lookup">
       <Stepper steps={steps}>
@@ -182,6 +184,7 @@ interface TradeProps {
 function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
   const { frames, size } = file;
   const { indexed, walked } = sparseLookup(frames, index);
+
   const side = (title: string, marked: readonly FrameLayout[], passed: readonly FrameLayout[]) => {
     const { parts } = barOf(file, (frame) => ({
       label: undefined,
@@ -191,6 +194,7 @@ function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
     const marks = marked.map(({ range }): Part => ({ range, tone: "footer", title: "indexed" }));
     const entries = marked.length === 1 ? "1 entry" : `${marked.length} entries`;
     const batches = passed.length === 1 ? "1 batch" : `${passed.length} batches`;
+
     return (
       <div>
         <p>
@@ -202,6 +206,7 @@ function DenseOrSparse({ file, index, entryBytes }: TradeProps) {
       </div>
     );
   };
+
   return (
     <div class="trade">
       {side("Dense, as here:", frames, [])}

@@ -48,12 +48,14 @@ function useKeys({ at, count, go, toggle }: Steps): void {
       const isTyping =
         target instanceof Element && target.closest("input, select, dialog") !== null;
       if (isTyping || altKey || ctrlKey || metaKey) return;
+
       if (to !== undefined) go(to);
       else if (key === " " && !isOnControl) toggle();
       else return;
       event.preventDefault();
       event.stopPropagation();
     };
+
     addEventListener("keydown", onKey, { capture: true });
     return () => removeEventListener("keydown", onKey, { capture: true });
   });
@@ -68,6 +70,7 @@ interface Props {
 export function Stepper({ steps, children }: Props) {
   useKeys(steps);
   const { at, count, isPlaying, go, toggle } = steps;
+
   const button = (label: string, icon: "previous" | "next", to: number) => (
     <button
       type="button"
@@ -79,6 +82,7 @@ export function Stepper({ steps, children }: Props) {
       <Icon name={icon} />
     </button>
   );
+
   const label = isPlaying ? "Pause the steps" : "Play the steps";
   return (
     <div class="stepper">

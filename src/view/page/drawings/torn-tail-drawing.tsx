@@ -10,9 +10,11 @@ import { Bytes, FileBar } from "./file-bar.tsx";
 export function TornTail({ viewer, node }: ToolProps) {
   const torn = viewer.isSimulated ? tornWriteOf(viewer.history, node, viewer.nowMs) : undefined;
   if (torn === undefined) return null;
+
   const answer = viewer.layouts(node, torn.momentsMs);
   const stages = drawTornTail(torn, answer.value ?? []);
   const scale = scaleOf(stages.map(({ bar }) => bar));
+
   return (
     <figure class="drawing torn-tail">
       {answer.value === undefined && <Pending answer={answer} />}

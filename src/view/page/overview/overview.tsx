@@ -39,6 +39,7 @@ export function OverviewView({ viewer }: Props) {
     () => overview && <Tables viewer={viewer} overview={overview} filter={filter} />,
     [viewer, overview, filter],
   );
+
   if (overview === undefined) {
     return (
       <p class={error === undefined ? "overview" : "overview failure"} role="status">
@@ -46,6 +47,7 @@ export function OverviewView({ viewer }: Props) {
       </p>
     );
   }
+
   const time = new Date(seenMs).toTimeString().slice(0, 8);
   return (
     <div class={isStale ? "overview stale" : "overview"}>
@@ -92,8 +94,10 @@ export function OverviewSign({ viewer }: Props) {
     const timer = setInterval(() => document.hidden || overviewFeed.look(viewer), LOOK_EVERY_MS);
     return () => clearInterval(timer);
   }, [viewer]);
+
   const { overview, error } = overviewFeed;
   if (error !== undefined) return <span class="verdict sign unknown"> not checked</span>;
+
   const count = problemCount(overview);
   const [worst] = overview?.problems ?? [];
   if (count === 0 || worst === undefined) return null;
@@ -117,16 +121,20 @@ function Tables({ viewer, overview, filter }: TablesProps) {
   const showsPartitions = filter.includes("@");
   const groups = showsPartitions ? overview.groups : joinedGroups(overview.groups);
   const logs = showsPartitions ? overview.logs : joinedLogs(overview.logs, groups);
+
   const show = (name: string): void => showLog(viewer, name, undefined);
   const showJobs = ({ id, log }: QueueRow): void => showLog(viewer, log, "queues", id);
+
   const part = filter.trim().toLowerCase();
   // An `@` is appended to each name, so that the filter `orders@` also finds partition 0, `orders`.
   const matching = <R extends Row & { readonly log?: string }>(rows: readonly R[]) => ({
     rows: rows.filter(({ name, log = "" }) => `${name}@\n${log}@`.toLowerCase().includes(part)),
     total: rows.length,
   });
+
   const none = withoutMetrics === undefined ? "There are none." : `Not known: ${withoutMetrics}`;
   const small = { first: FIRST_ROWS, none };
+
   return (
     <>
       <Problems problems={problems} />
@@ -169,8 +177,10 @@ function Problems({ problems }: { readonly problems: readonly Problem[] }) {
     const before = alike.get(key);
     alike.set(key, before === undefined ? [problem] : [...before, problem]);
   }
+
   const [shown, more] = useFirst([...alike], FIRST_PROBLEMS, "kinds of problems");
   if (problems.length === 0) return null;
+
   return (
     <section aria-label="Problems">
       <ul class="problems">

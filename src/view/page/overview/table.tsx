@@ -28,6 +28,7 @@ export function Table<R extends Row>({ title, rows, total, columns, first, none 
   const [shown, more] = useFirst(rows, first, title.toLowerCase());
   const [name, ...others] = columns;
   const alignOf = ({ isNumber }: Column<R>) => (isNumber === true ? "number" : undefined);
+
   return (
     <section aria-label={title}>
       <h2>

@@ -18,6 +18,7 @@ export function joinedLogs(
   return groupByKey(logs, ({ name }) => topicOf(name)).map((rows) => {
     const [{ name, what }] = rows;
     if (rows.length === 1) return rows[0];
+
     const readers = groups.filter(({ log }) => topicOf(log) === topicOf(name));
     const isOfAll = rows.every((row) => row.what === what);
     return {

@@ -12,6 +12,7 @@ const TIME = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "med
 
 export function JobTable({ jobs, act }: Props) {
   if (jobs.length === 0) return <p class="quiet">There are no such open jobs.</p>;
+
   // The server sends the jobs' keys only for a queue that runs jobs with the same key in order.
   const hasKeys = jobs.some(({ key }) => key !== undefined);
   return (

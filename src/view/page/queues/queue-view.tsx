@@ -45,18 +45,21 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
   const [listing, setListing] = useState<Listing>({ starts: [] });
   const [outcome, setOutcome] = useState<Answer<string>>({});
   const { value: page, error } = useQueuePage(source, queue, listing);
+
   const failure = error !== undefined && (
     <p role="alert" class="failure">
       {page === undefined ? "The queues cannot be listed" : "This list may be out of date"}: {error}
     </p>
   );
   if (page === undefined) return <div class="overview">{failure || "Asking the nodes …"}</div>;
+
   const { mayChange, queues, shown } = page;
   const send = async ({ id, name }: ShownQueue, change: QueueChange): Promise<void> => {
     const what = `${change.verb} ${targetOf(change, name)}`;
     if (change.verb === "drop" && !confirm(`Really ${what}? A dropped job never runs again.`)) {
       return;
     }
+
     setOutcome({ value: `Asking the nodes to ${what} …` });
     try {
       await source.changeQueue({ ...change, queue: id });
@@ -64,9 +67,11 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
     } catch (thrown) {
       setOutcome({ error: `The request to ${what} has failed: ${failureOf(thrown)}` });
     }
+
     // Setting the state to a copy of itself makes `useQueuePage` reload the list at once.
     setListing((present) => ({ ...present }));
   };
+
   const act = mayChange && shown ? (change: QueueChange) => void send(shown, change) : undefined;
   return (
     <div class={error === undefined ? "overview queues" : "overview queues stale"}>
@@ -118,9 +123,11 @@ function useQueuePage(
   // poll does not switch to another queue.
   const [first, setFirst] = useState<number>();
   const id = queue ?? first;
+
   useEffect(() => {
     let isWanted = true;
     let timer: ReturnType<typeof setTimeout> | undefined;
+
     const ask = async (): Promise<void> => {
       try {
         const value = await source.queues({
@@ -135,16 +142,19 @@ function useQueuePage(
         if (isWanted) setAnswer(({ value }) => ({ value, error: failureOf(thrown) }));
       }
     };
+
     const refresh = async (): Promise<void> => {
       if (!document.hidden) await ask();
       if (isWanted) timer = setTimeout(() => void refresh(), REFRESH_MS);
     };
+
     void refresh();
     return () => {
       isWanted = false;
       clearTimeout(timer);
     };
   }, [source, id, listing]);
+
   return answer;
 }
 
@@ -165,6 +175,7 @@ function Summary({ queue, act }: SummaryProps) {
     "dead letters": deadLetters,
     workers,
   };
+
   return (
     <>
       <header>

@@ -19,12 +19,14 @@ interface Props {
 /** A list of records with one line each. A click on a line opens the whole record below it. */
 export function RecordList({ records, range, marked, load, onOpen }: Props) {
   const [opened, setOpened] = useState<ReadonlySet<number>>(new Set());
+
   const toggle = (offset: number): void => {
     const next = new Set(opened);
     if (!next.delete(offset)) next.add(offset);
     setOpened(next);
     onOpen?.();
   };
+
   const holeBefore = (at: number) => {
     if (range === undefined) return null;
     const first = (records[at - 1]?.offset ?? range.from - 1) + 1;
@@ -34,6 +36,7 @@ export function RecordList({ records, range, marked, load, onOpen }: Props) {
       <p class="hole">{first === last ? first : `${first} to ${last}`}: removed by compaction</p>
     );
   };
+
   // The page is drawn for every frame, and the rows are the same for most of them.
   return useMemo(
     () => (
@@ -76,6 +79,7 @@ function Row({ record, marked, isOpen, toggle }: RowProps) {
     splitAtMatches(text, marked).map((part, at) =>
       at % 2 === 0 ? visible(part) : <mark key={at}>{visible(part)}</mark>,
     );
+
   return (
     <button type="button" class="row" aria-expanded={isOpen} onClick={() => toggle(offset)}>
       <span>{offsetText(offset)}</span>{" "}

@@ -29,15 +29,19 @@ function Reader({ viewer }: { readonly viewer: Viewer }) {
   const [place, setPlace] = useState<Place>(table === undefined ? END : { from: table.from ?? 0 });
   const [search, setSearch] = useState<Search | undefined>(undefined);
   useEffect(() => () => search?.stop(), [search]);
+
   const node = chosen ?? leader ?? running[0] ?? known[0];
   if (node === undefined) return <Pending answer={{}} />;
+
   const show = (next: Place, found?: Search): void => {
     setPlace(next);
     setSearch(found);
   };
+
   const find = (wanted: Wanted): void => {
     const { from, to, key, text, isNewestFirst } = wanted;
     if ((to ?? key ?? text) === undefined && !isNewestFirst) return show(from ?? END);
+
     const next = new Search(
       queryOf(wanted, node),
       (query) => ask<RecordsPicture>(viewer, query),
@@ -46,8 +50,10 @@ function Reader({ viewer }: { readonly viewer: Viewer }) {
     show(from ?? place, next);
     void next.run();
   };
+
   const load = (offset: number) =>
     ask<WholeRecord>(viewer, { table: "record", node: search?.query.node ?? node, from: offset });
+
   return (
     <section class="reader" aria-label="Records">
       <SearchForm submit={find}>
@@ -83,6 +89,7 @@ function Pages({ viewer, node, place, show, load }: PagesProps) {
   const last = useRef<RecordsPicture | undefined>(undefined);
   const page = answer.value ?? last.current;
   last.current = page;
+
   const isFollowing = place === END;
   const bottom = useRef<HTMLDivElement>(null);
   useEffect(() => {
@@ -92,7 +99,9 @@ function Pages({ viewer, node, place, show, load }: PagesProps) {
     if (isFollowing && viewer.head?.isLive === true) viewer.play(true);
     else if (!("before" in place)) bottom.current?.parentElement?.scrollTo(0, 0);
   }, [place]);
+
   if (page === undefined) return <Pending answer={answer} />;
+
   const { logStartOffset: start, highWatermark: end, from, nextOffset, records } = page;
   const hold = () => isFollowing && show({ before: nextOffset });
   const button = (label: string, isOn: boolean, to: Place) => (
@@ -100,6 +109,7 @@ function Pages({ viewer, node, place, show, load }: PagesProps) {
       {label}
     </button>
   );
+
   return (
     <>
       <nav aria-label="Pages">

@@ -22,17 +22,21 @@ interface Props {
  */
 export function SearchForm({ submit, children }: Props) {
   const [mistake, setMistake] = useState<string | undefined>(undefined);
+
   const read = (form: HTMLFormElement): void => {
     const data = new FormData(form);
     // The key and the text are not trimmed, because spaces may be part of them.
     const field = (name: string) => (data.get(name) as string) || undefined;
+
     const bounds = [field("from"), field("to")].map((text) => text?.trim() || undefined);
     const wrong = bounds.find((text) => text !== undefined && boundIn(text) === undefined);
     setMistake(wrong);
     if (wrong !== undefined) return;
+
     const [from, to] = bounds.map((text) => (text === undefined ? undefined : boundIn(text)));
     submit({ from, to, key: field("key"), text: field("text"), isNewestFirst: data.has("newest") });
   };
+
   return (
     <>
       <form

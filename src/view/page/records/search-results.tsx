@@ -22,6 +22,7 @@ export function Results({ search, end, close, load }: Props) {
     () => (isAhead ? [...found, newest] : found),
     [found, isAhead, newest?.offset],
   );
+
   const share =
     wanted && searched && (searched.to - searched.from) / Math.max(1, wanted.to - wanted.from);
   return (
@@ -62,6 +63,7 @@ function Count({ count, isDone, query: { key, text } }: CountProps) {
   const records = count === 1 ? "1 record" : `${count || "No"} records`;
   const subject = isDone ? records : `So far, ${records.toLowerCase()}`;
   if ((key ?? text) === undefined) return <>{subject}.</>;
+
   const named = (what: string, value: string | undefined) =>
     value !== undefined && (
       <>
@@ -83,6 +85,7 @@ function remarksOn(
   end: number,
 ): string[] {
   if (step === undefined || wanted === undefined || searched === undefined) return [];
+
   const remarks: string[] = [];
   if (wanted.from === wanted.to) remarks.push(`${query.node} has no records in that range.`);
   if (searched.to > searched.from) {

@@ -57,6 +57,7 @@ export class Search {
     const enough = this.records.length + PAGE_ROWS;
     this.#run = run;
     this.error = undefined;
+
     try {
       do {
         this.#changed();
@@ -68,6 +69,7 @@ export class Search {
       if (this.#run !== run) return;
       this.error = messageOf(thrown);
     }
+
     this.stop();
   }
 

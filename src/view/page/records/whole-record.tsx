@@ -24,10 +24,13 @@ export function Whole({ load }: { readonly load: () => Promise<WholeRecord> }) {
       (thrown: unknown) => setAnswer({ error: messageOf(thrown) }),
     );
   }, []);
+
   if (answer.value === undefined) return <Pending answer={answer} />;
+
   const { offset, index, term, timestamp, createTime, key, headers, valueBase64 } = answer.value;
   const line = (text: string) => visible(text).replaceAll("\n", "⟨U+000A⟩");
   const lines = headers.map(({ name, value }) => `${line(name)}: ${line(value)}`);
+
   return (
     <section class="whole" aria-label={`Record ${offset}`} ref={bringIntoView}>
       <Facts
@@ -69,6 +72,7 @@ function Value({ base64, offset }: { readonly base64: string; readonly offset: n
   const forms = useMemo(() => formsOf(bytes), [bytes]);
   const [form, setForm] = useState([...forms.keys()][0] ?? "");
   const [maxLength, setMaxLength] = useState(FIRST_CHARACTERS);
+
   const shown = useMemo(() => forms.get(form)?.(maxLength), [forms, form, maxLength]);
   // The browser lays out only the blocks of lines that are in sight.
   const blocks = useMemo(
@@ -78,10 +82,12 @@ function Value({ base64, offset }: { readonly base64: string; readonly offset: n
         ?.map((text, at) => <span key={at}>{text}</span>),
     [shown],
   );
+
   const choose = (name: string): void => {
     setForm(name);
     setMaxLength(FIRST_CHARACTERS);
   };
+
   return (
     <>
       <nav aria-label="Form of the value">

@@ -2,7 +2,7 @@
 export interface Edit {
   /** Path below `src/`. */
   readonly file: string;
-  /** The text to replace. It must occur in the file exactly once, or the mutant is stale. */
+  /** The text to replace. It must occur in the file exactly once. Blank lines are ignored. */
   readonly find: string;
   readonly replace: string;
 }

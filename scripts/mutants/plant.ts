@@ -28,13 +28,17 @@ function textOf(folder: string, file: string): string {
 }
 
 function applyEdit(text: string, { find, replace }: Edit): string | { readonly problem: string } {
-  const parts = text.split(find);
+  const parts = text.split(ignoringBlankLines(find));
   const [before, after] = parts;
   if (find === replace) return { problem: "the edit changes nothing" };
   if (before === undefined || after === undefined || parts.length > 2) {
     return { problem: `${parts.length - 1} places instead of one look like ${quoted(find)}` };
   }
   return before + replace + after;
+}
+
+function ignoringBlankLines(quote: string): RegExp {
+  return new RegExp(quote.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&").replace(/\n+/g, "\n+"));
 }
 
 function quoted(text: string): string {

@@ -26,8 +26,8 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "raft/outbox.ts",
-        find: "    if (this.#held.length === 0 && covers(this.#durable, under))\n",
-        replace: "    if (under.currentTerm >= 0)\n",
+        find: "    if (this.#held.length === 0 && covers(this.#durable, under)) {\n",
+        replace: "    if (under.currentTerm >= 0) {\n",
       },
     ],
   },
@@ -300,8 +300,9 @@ export const KNOWN_BUGS: readonly Mutant[] = [
       },
       {
         file: "runtime/replica/snapshots/receiver.ts",
-        find: `    if (this.#installing)
+        find: `    if (this.#installing) {
       throw new LogError("BACKPRESSURE", "another snapshot is being installed here");
+    }
 `,
         replace: "",
       },

@@ -5,8 +5,8 @@ const MEMBERS = { faults: "members" };
 /** The runtime refuses a second change before the core does. */
 const ASKS_FOR_TWO_CHANGES: Edit = {
   file: "runtime/replica/members/member-changes.ts",
-  find: "    if (membership.outgoing !== undefined || index > commitIndex)\n",
-  replace: "    if (index < 0 && commitIndex < 0)\n",
+  find: "    if (membership.outgoing !== undefined || index > commitIndex) {\n",
+  replace: "    if (index < 0 && commitIndex < 0) {\n",
 };
 
 /** The classic bugs of clusters whose members change. */
@@ -160,8 +160,8 @@ export const MEMBER_BUGS: readonly Mutant[] = [
       },
       {
         file: "runtime/replica/members/member-details.ts",
-        find: "    if (!isNamed || learner.matchIndex < configuration.index)\n",
-        replace: "    if (isNamed && learner.matchIndex > configuration.index)\n",
+        find: "    if (!isNamed || learner.matchIndex < configuration.index) {\n",
+        replace: "    if (isNamed && learner.matchIndex > configuration.index) {\n",
       },
     ],
     simulation: MEMBERS,

@@ -74,10 +74,10 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       },
       {
         file: "storage/recovery/segment-rules.ts",
-        find: "  if (previousIsSealed && index === firstIndex)\n",
+        find: "  if (previousIsSealed && index === firstIndex) {\n",
         replace: `  if (index < firstIndex + indexEntries.proven) return undefined;
   if (index <= indexEntries.knownCommit) return undefined;
-  if (previousIsSealed && index === firstIndex)
+  if (previousIsSealed && index === firstIndex) {
 `,
       },
     ],

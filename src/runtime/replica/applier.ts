@@ -2,7 +2,8 @@ import { LogIndex, type Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { changesState, type Frame, type FrameBlock } from "../../common/frame.ts";
 import { changesIn } from "../../storage/log/lookup.ts";
-import type { Checkpointer, RestoredState } from "./checkpoints/checkpoints.ts";
+import type { Checkpointer } from "./checkpoints/checkpointer.ts";
+import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { UnappliedChanges } from "./unapplied-changes.ts";
 

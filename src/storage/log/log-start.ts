@@ -48,20 +48,50 @@ export class LogStartMover {
       "only what a durable snapshot covers may be deleted",
     );
 
+    const gone = this.#drop(this.#countDeletable(to));
+    await this.#removeFiles(gone, recorded, halfway);
+    return gone.map((segment) => segment.status());
+  }
+
+  /** Counts the segments up to `to` that may go. The log must then begin at a checkpoint. */
+  #countDeletable(to: LogIndex): number {
     const { segments } = this.#contents;
     let count = segments.immutableUpTo(to);
     const ends = (at: number) => segments.all[at - 1]?.lastIndex;
     for (let end = ends(count); end !== undefined && !this.#hasCheckpoint(end); end = ends(count)) {
       count--;
     }
-
-    const gone = this.#drop(count);
-    await this.#removeFiles(gone, recorded, halfway);
-    return gone.map((segment) => segment.status());
+    return count;
   }
 
   #hasCheckpoint(index: LogIndex): boolean {
     return this.#checkpoints === undefined || isIntact(this.#checkpoints, index);
+  }
+
+  #drop(count: number): readonly Segment[] {
+    const gone = this.#contents.dropFront(count);
+    this.#sealedRepair.forget(gone);
+    return gone;
+  }
+
+  async #removeFiles(
+    gone: readonly Segment[],
+    recorded: PrefixRemoval,
+    halfway?: () => void,
+  ): Promise<void> {
+    const { first } = this.#contents.segments;
+    if (gone.length === 0) return recorded.lastIncluded && this.#files.record(recorded);
+
+    assert(first !== undefined, "the active segment is never deleted");
+    const { baseOffset, firstIndex } = first;
+
+    await this.#sealedRepair.exclusively(async () => {
+      await this.#sealer.idle();
+      await closeAll(gone);
+      const stems = gone.map(({ stem }) => stem);
+      await this.#files.dropPrefix(stems, { baseOffset, firstIndex }, recorded, halfway);
+    });
+    this.#writer.deletedUpTo((firstIndex - 1) as LogIndex);
   }
 
   /**
@@ -115,32 +145,6 @@ export class LogStartMover {
       `entry ${index} has another history here than in the snapshot`,
     );
     return this.#drop(count);
-  }
-
-  #drop(count: number): readonly Segment[] {
-    const gone = this.#contents.dropFront(count);
-    this.#sealedRepair.forget(gone);
-    return gone;
-  }
-
-  async #removeFiles(
-    gone: readonly Segment[],
-    recorded: PrefixRemoval,
-    halfway?: () => void,
-  ): Promise<void> {
-    const { first } = this.#contents.segments;
-    if (gone.length === 0) return recorded.lastIncluded && this.#files.record(recorded);
-
-    assert(first !== undefined, "the active segment is never deleted");
-    const { baseOffset, firstIndex } = first;
-
-    await this.#sealedRepair.exclusively(async () => {
-      await this.#sealer.idle();
-      await closeAll(gone);
-      const stems = gone.map(({ stem }) => stem);
-      await this.#files.dropPrefix(stems, { baseOffset, firstIndex }, recorded, halfway);
-    });
-    this.#writer.deletedUpTo((firstIndex - 1) as LogIndex);
   }
 }
 

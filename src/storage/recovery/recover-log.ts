@@ -21,18 +21,88 @@ import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
 import type { Checkpoint, FaultyEntry, HardStateRecord, LogListener, LogStart } from "../types.ts";
 import { takeFromJournal } from "./journal-recovery.ts";
+import { type Inventory, takeInventory } from "./inventory.ts";
 import {
-  type Inventory,
   scanSegments,
   type SegmentScanOptions,
   type OpenPart,
   type Part,
   type SealedPart,
   wholeFooter,
-  takeInventory,
 } from "./log-scan.ts";
 import { missingIndexEntries } from "./segment-rules.ts";
 import { indexBytes, type SegmentScan } from "./segment-scan.ts";
+
+interface SegmentedLogOptions {
+  readonly fileSystem: FileSystem;
+  /** The folder of the segments. It is created if it is absent. */
+  readonly directory: string;
+  /** Holds the term, the vote and the manifest. The log reads and updates only the manifest. */
+  readonly hardState: HardStateStore;
+  /** The chain value before the first entry, which is `initialChain(cluster)`. */
+  readonly chainSeed: number;
+  readonly listener: LogListener;
+  /**
+   * The checkpoint at the end of a deleted prefix says where the log begins. If this is omitted,
+   * the log keeps no checkpoints.
+   */
+  readonly checkpoints?: CheckpointStore;
+  /** Recovery adds one sentence here for each repair. */
+  readonly notes: string[];
+  /** What a process that crashed has left in the journal for this log. */
+  readonly left?: UnflushedGroups | undefined;
+  /** The size of the cache of the newest frames. The default is {@link MAX_TAIL_CACHE_BYTES}. */
+  readonly cacheBytes?: number | undefined;
+  /** If omitted, every group goes straight into its segment. */
+  readonly journal?: LogJournal | undefined;
+  /** If omitted, this log shares no caches or open files with other logs. */
+  readonly budgets?: StorageBudgets | undefined;
+}
+
+/**
+ * Opens the write-ahead log after a stop or a crash. It finishes an interrupted reset to a
+ * snapshot, recovers the segments, and adds the entries that only the journal has.
+ * @throws FatalError("corruption") naming the file and byte, FatalError("config") for foreign files
+ *   and unknown formats, FatalError("io") when the disk fails.
+ */
+export async function openSegmentedLog(options: SegmentedLogOptions): Promise<WriteAheadLog> {
+  const { fileSystem, directory, hardState, chainSeed, listener, checkpoints, notes } = options;
+  const disk = new SegmentFiles(fileSystem, directory, hardState, options.budgets);
+  await fileSystem.makeDirectory(directory);
+
+  const { reset } = hardState.current;
+  if (reset !== undefined) {
+    const { log, index } = await disk.finishReset(reset);
+    await log.close();
+    await index.close();
+    const { index: before } = reset.last;
+    notes.push(`${directory}: finished an interrupted reset; the log starts after entry ${before}`);
+  }
+
+  const recover = async () =>
+    recoverLog({
+      fileSystem,
+      directory,
+      manifest: hardState.current,
+      committed: hardState.current.committed,
+      chainSeed,
+      origin: await startOfLog(hardState.current, checkpoints),
+      disk,
+      notes,
+      cacheBytes: options.cacheBytes ?? MAX_TAIL_CACHE_BYTES,
+    });
+  let recovered = await recover();
+
+  const { left } = options;
+  const { all: faulty } = recovered.faults;
+  if (left !== undefined && (await takeFromJournal(left, recovered, notes))) {
+    // Frames from the journal are recovered like any other frames that lack index entries.
+    recovered = await recover();
+    for (const entry of faulty) recovered.faults.add(entry);
+  }
+
+  return new WriteAheadLog(recovered, disk, listener, checkpoints, options.journal);
+}
 
 interface RecoveryOptions extends SegmentScanOptions {
   /** Receives one sentence for each repair. */
@@ -54,61 +124,89 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
   const opened: File[] = [];
   try {
     const parts = await scanSegments(options, inventory.named, opened);
+
     await removeLeftovers(fileSystem, directory, inventory, notes);
     const lastSealed = parts.findLast((part) => part.kind === "sealed");
     if (lastSealed !== undefined) await writeFooterAgain(options, lastSealed);
 
     const faulty: FaultyEntry[] = [];
-    const segments: Segment[] = [];
     for (const part of parts) {
       if (part.kind === "sealed") await repairSealed(options, part, faulty);
-      else await repairOpen(options, part, part === parts.at(-1), opened);
-      segments.push(part.kind === "sealed" ? part.segment : part.scan.segment);
-      if (part.kind === "open") {
-        for (const { what: _, ...entry } of part.scan.faulty) faulty.push(entry);
-      }
+      else await repairOpen(options, part, part === parts.at(-1), opened, faulty);
     }
-    await dropEmptyActive(options, segments);
 
-    const start = startOf(options, segments);
-    const terms = termsOf(start, parts);
-    const contents = new LogContents(start, segments, terms, faulty, options.cacheBytes);
-    contents.committedAtStart = knownCommitOf(contents, parts, options.committed);
-    contents.savedCommit = contents.committedAtStart;
-    return contents;
+    const segments = parts.map(segmentOf);
+    await dropEmptyActive(options, segments);
+    return contentsOf(options, parts, segments, faulty);
   } catch (thrown) {
     for (const file of opened) await file.close().catch(() => undefined);
     throw thrown;
   }
 }
 
-async function repairSealed(
-  { disk, notes }: RecoveryOptions,
-  { segment, index }: SealedPart,
-  faulty: FaultyEntry[],
+/**
+ * Removes leftover files, such as segments newer than the active one. A roll leaves such a segment
+ * if it stops before it updates the manifest, and a truncation if it stops afterwards. Both leave
+ * it empty, so a segment that is not empty holds entries that the manifest has lost.
+ */
+export async function removeLeftovers(
+  fileSystem: FileSystem,
+  directory: string,
+  inventory: Inventory,
+  notes: string[],
 ): Promise<void> {
-  if (index) return;
-  faulty.push(...(await rebuildIndex(disk, segment)));
-  notes.push(`${disk.indexPath(segment.stem)} was absent; rebuilt from the frames`);
-}
-
-async function repairOpen(
-  { disk, notes }: RecoveryOptions,
-  part: OpenPart,
-  active: boolean,
-  opened: File[],
-): Promise<void> {
-  const { scan, log } = part;
-  let { index } = part;
-  if (index === undefined) {
-    index = await disk.createIndex(scan.segment.stem);
-    opened.push(index);
+  for (const path of await emptyLeftovers(fileSystem, directory, inventory)) {
+    await fileSystem.unlink(path);
+    notes.push(`removed ${path}: empty, and not named by the hard state`);
   }
 
-  const files: FilePair = { log, index };
-  await repairSegment(scan, files, active, notes);
-  if (part.index === undefined) await disk.syncNames();
-  scan.segment.state = active ? "active" : "closed";
+  for (const path of droppedFiles(directory, inventory)) {
+    await fileSystem.unlink(path);
+    notes.push(`removed ${path}: the log begins after it`);
+  }
+
+  for (const name of inventory.repairs) {
+    await fileSystem.unlink(join(directory, name));
+    notes.push(`removed ${join(directory, name)}: a repair or compression that was interrupted`);
+  }
+
+  // The sync also covers files that an earlier process removed just before it was killed.
+  await fileSystem.syncDirectory(directory);
+}
+
+/**
+ * Returns the files of the segments that are newer than the active one.
+ * @throws FatalError("corruption") if one of them is not empty
+ */
+export async function emptyLeftovers(
+  fileSystem: FileSystem,
+  directory: string,
+  { leftovers }: Inventory,
+): Promise<readonly string[]> {
+  const files = leftovers.flatMap(({ stem, log, index }) => [
+    ...(log ? [{ path: join(directory, `${stem}.log`), emptyBytes: 0 }] : []),
+    ...(index ? [{ path: join(directory, `${stem}.index`), emptyBytes: INDEX_HEADER_BYTES }] : []),
+  ]);
+
+  for (const { path, emptyBytes } of files) {
+    if ((await withFile(fileSystem, path, "read", (file) => file.size())) > emptyBytes) {
+      throw corruptionAt(
+        { file: path, byte: emptyBytes },
+        "the segment holds entries, but the hard state names no such segment",
+      );
+    }
+  }
+  return files.map(({ path }) => path);
+}
+
+/**
+ * Returns the files of the segments before the log start, in the order in which they are deleted.
+ */
+export function droppedFiles(directory: string, { dropped }: Inventory): readonly string[] {
+  return dropped.flatMap(({ stem, log, index }) => [
+    ...(log ? [join(directory, `${stem}.log`)] : []),
+    ...(index ? [join(directory, `${stem}.index`)] : []),
+  ]);
 }
 
 /**
@@ -126,60 +224,35 @@ async function writeFooterAgain(
   });
 }
 
-/** Undoes a roll whose first frame was lost, so that the previous segment is active again. */
-async function dropEmptyActive(
-  { disk, directory, notes }: RecoveryOptions,
-  segments: Segment[],
+async function repairSealed(
+  { disk, notes }: RecoveryOptions,
+  { segment, index }: SealedPart,
+  faulty: FaultyEntry[],
 ): Promise<void> {
-  const active = segments.at(-1);
-  const previous = segments.at(-2);
-  if (active === undefined || active.sealed || active.indexEntries.count > 0) return;
-  if (active.files === undefined || previous === undefined || previous.sealed) return;
-
-  await disk.drop(active.stem, active.files, previous.ref);
-  previous.state = "active";
-  segments.pop();
-  notes.push(`removed ${join(directory, `${active.stem}.log`)}: its first entry was never written`);
+  if (index) return;
+  faulty.push(...(await rebuildIndex(disk, segment)));
+  notes.push(`${disk.indexPath(segment.stem)} was absent; rebuilt from the frames`);
 }
 
-/** Returns the state before the first entry. Only the checkpoint has its timestamp. */
-function startOf({ chainSeed, origin }: RecoveryOptions, segments: readonly Segment[]): LogStart {
-  const [first] = segments;
-  if (first === undefined || first.firstIndex === 1) return logOrigin(chainSeed);
-  const { baseOffset, firstIndex, prevTerm, prevChain } = first.start;
-  return {
-    last: { index: (firstIndex - 1) as LogIndex, term: prevTerm },
-    nextOffset: baseOffset,
-    chain: prevChain,
-    timestamp: origin?.timestamp ?? 0,
-  };
-}
-
-/** Returns the last entry that a footer, an index entry or the hard state shows as committed. */
-function knownCommitOf(
-  { start, tail, terms }: LogContents,
-  parts: readonly Part[],
-  saved: HardStateRecord["committed"],
-): LogIndex {
-  const isHeld = saved !== undefined && terms.idAt(saved.index)?.term === saved.term;
-  let known: number = isHeld ? saved.index : start.last.index;
-
-  for (const part of parts) {
-    // A segment is sealed only when the entry after it is committed.
-    const shown =
-      part.kind === "sealed" ? part.segment.lastIndex + 1 : part.scan.indexEntries.knownCommit;
-    known = Math.max(known, shown);
+async function repairOpen(
+  { disk, notes }: RecoveryOptions,
+  part: OpenPart,
+  active: boolean,
+  opened: File[],
+  faulty: FaultyEntry[],
+): Promise<void> {
+  const { scan, log } = part;
+  let { index } = part;
+  if (index === undefined) {
+    index = await disk.createIndex(scan.segment.stem);
+    opened.push(index);
   }
-  return Math.min(known, tail.last.index) as LogIndex;
-}
 
-function termsOf(start: LogStart, parts: readonly Part[]): TermRuns {
-  const terms = new TermRuns(start.last);
-  for (const part of parts) {
-    const runs = part.kind === "sealed" ? part.footer.runs : part.scan.segment.indexEntries.terms();
-    for (const { term, count } of runs) terms.append(term, count);
-  }
-  return terms;
+  const files: FilePair = { log, index };
+  await repairSegment(scan, files, active, notes);
+  if (part.index === undefined) await disk.syncNames();
+  scan.segment.state = active ? "active" : "closed";
+  for (const { what: _, ...entry } of scan.faulty) faulty.push(entry);
 }
 
 /**
@@ -249,18 +322,6 @@ export async function repairIndexEntries(
   await repairHeader(scan, files, notes);
 }
 
-async function repairHeader(
-  { segment, indexEntries }: SegmentScan,
-  { index }: FilePair,
-  notes: string[],
-): Promise<void> {
-  const { headerFault: fault } = indexEntries;
-  if (fault === undefined) return;
-  await index.write([encodeIndexHeader(segment.start)], 0);
-  await index.sync();
-  notes.push(`wrote the header of ${index.path} again: ${fault}`);
-}
-
 async function addIndexEntries(
   scan: SegmentScan,
   { index }: FilePair,
@@ -284,139 +345,91 @@ async function addIndexEntries(
   notes.push(`added ${added} missing index entries to ${index.path}`);
 }
 
-/**
- * Removes leftover files, such as segments newer than the active one. A roll leaves such a segment
- * if it stops before it updates the manifest, and a truncation if it stops afterwards. Both leave
- * it empty, so a segment that is not empty holds entries that the manifest has lost.
- */
-export async function removeLeftovers(
-  fileSystem: FileSystem,
-  directory: string,
-  inventory: Inventory,
+async function repairHeader(
+  { segment, indexEntries }: SegmentScan,
+  { index }: FilePair,
   notes: string[],
 ): Promise<void> {
-  for (const path of await emptyLeftovers(fileSystem, directory, inventory)) {
-    await fileSystem.unlink(path);
-    notes.push(`removed ${path}: empty, and not named by the hard state`);
-  }
-
-  for (const path of droppedFiles(directory, inventory)) {
-    await fileSystem.unlink(path);
-    notes.push(`removed ${path}: the log begins after it`);
-  }
-
-  for (const name of inventory.repairs) {
-    await fileSystem.unlink(join(directory, name));
-    notes.push(`removed ${join(directory, name)}: a repair or compression that was interrupted`);
-  }
-
-  // The sync also covers files that an earlier process removed just before it was killed.
-  await fileSystem.syncDirectory(directory);
+  const { headerFault: fault } = indexEntries;
+  if (fault === undefined) return;
+  await index.write([encodeIndexHeader(segment.start)], 0);
+  await index.sync();
+  notes.push(`wrote the header of ${index.path} again: ${fault}`);
 }
 
-/**
- * Returns the files of the segments before the log start, in the order in which they are deleted.
- */
-export function droppedFiles(directory: string, { dropped }: Inventory): readonly string[] {
-  return dropped.flatMap(({ stem, log, index }) => [
-    ...(log ? [join(directory, `${stem}.log`)] : []),
-    ...(index ? [join(directory, `${stem}.index`)] : []),
-  ]);
+/** Undoes a roll whose first frame was lost, so that the previous segment is active again. */
+async function dropEmptyActive(
+  { disk, directory, notes }: RecoveryOptions,
+  segments: Segment[],
+): Promise<void> {
+  const active = segments.at(-1);
+  const previous = segments.at(-2);
+  if (active === undefined || active.sealed || active.indexEntries.count > 0) return;
+  if (active.files === undefined || previous === undefined || previous.sealed) return;
+
+  await disk.drop(active.stem, active.files, previous.ref);
+  previous.state = "active";
+  segments.pop();
+  notes.push(`removed ${join(directory, `${active.stem}.log`)}: its first entry was never written`);
 }
 
-/**
- * Returns the files of the segments that are newer than the active one.
- * @throws FatalError("corruption") if one of them is not empty
- */
-export async function emptyLeftovers(
-  fileSystem: FileSystem,
-  directory: string,
-  { leftovers }: Inventory,
-): Promise<readonly string[]> {
-  const files = leftovers.flatMap(({ stem, log, index }) => [
-    ...(log ? [{ path: join(directory, `${stem}.log`), emptyBytes: 0 }] : []),
-    ...(index ? [{ path: join(directory, `${stem}.index`), emptyBytes: INDEX_HEADER_BYTES }] : []),
-  ]);
-
-  for (const { path, emptyBytes } of files) {
-    if ((await withFile(fileSystem, path, "read", (file) => file.size())) > emptyBytes) {
-      throw corruptionAt(
-        { file: path, byte: emptyBytes },
-        "the segment holds entries, but the hard state names no such segment",
-      );
-    }
-  }
-  return files.map(({ path }) => path);
+function segmentOf(part: Part): Segment {
+  return part.kind === "sealed" ? part.segment : part.scan.segment;
 }
 
-interface SegmentedLogOptions {
-  readonly fileSystem: FileSystem;
-  /** The folder of the segments. It is created if it is absent. */
-  readonly directory: string;
-  /** Holds the term, the vote and the manifest. The log reads and updates only the manifest. */
-  readonly hardState: HardStateStore;
-  /** The chain value before the first entry, which is `initialChain(cluster)`. */
-  readonly chainSeed: number;
-  readonly listener: LogListener;
-  /**
-   * The checkpoint at the end of a deleted prefix says where the log begins. If this is omitted,
-   * the log keeps no checkpoints.
-   */
-  readonly checkpoints?: CheckpointStore;
-  /** Recovery adds one sentence here for each repair. */
-  readonly notes: string[];
-  /** What a process that crashed has left in the journal for this log. */
-  readonly left?: UnflushedGroups | undefined;
-  /** The size of the cache of the newest frames. The default is {@link MAX_TAIL_CACHE_BYTES}. */
-  readonly cacheBytes?: number | undefined;
-  /** If omitted, every group goes straight into its segment. */
-  readonly journal?: LogJournal | undefined;
-  /** If omitted, this log shares no caches or open files with other logs. */
-  readonly budgets?: StorageBudgets | undefined;
+/** Builds what the log keeps in memory. */
+function contentsOf(
+  options: RecoveryOptions,
+  parts: readonly Part[],
+  segments: Segment[],
+  faulty: FaultyEntry[],
+): LogContents {
+  const start = startOf(options, segments);
+  const terms = termsOf(start, parts);
+  const contents = new LogContents(start, segments, terms, faulty, options.cacheBytes);
+  contents.committedAtStart = knownCommitOf(contents, parts, options.committed);
+  contents.savedCommit = contents.committedAtStart;
+  return contents;
 }
 
-/**
- * Opens and recovers the segmented write-ahead log.
- * @throws FatalError("corruption") naming the file and byte, FatalError("config") for foreign files
- *   and unknown formats, FatalError("io") when the disk fails.
- */
-export async function openSegmentedLog(options: SegmentedLogOptions): Promise<WriteAheadLog> {
-  const { fileSystem, directory, hardState, chainSeed, listener, checkpoints, notes } = options;
-  const disk = new SegmentFiles(fileSystem, directory, hardState, options.budgets);
-  await fileSystem.makeDirectory(directory);
+/** Returns the state before the first entry. Only the checkpoint has its timestamp. */
+function startOf({ chainSeed, origin }: RecoveryOptions, segments: readonly Segment[]): LogStart {
+  const [first] = segments;
+  if (first === undefined || first.firstIndex === 1) return logOrigin(chainSeed);
+  const { baseOffset, firstIndex, prevTerm, prevChain } = first.start;
+  return {
+    last: { index: (firstIndex - 1) as LogIndex, term: prevTerm },
+    nextOffset: baseOffset,
+    chain: prevChain,
+    timestamp: origin?.timestamp ?? 0,
+  };
+}
 
-  const { reset } = hardState.current;
-  if (reset !== undefined) {
-    const { log, index } = await disk.finishReset(reset);
-    await log.close();
-    await index.close();
-    const { index: before } = reset.last;
-    notes.push(`${directory}: finished an interrupted reset; the log starts after entry ${before}`);
+/** Returns the last entry that a footer, an index entry or the hard state shows as committed. */
+function knownCommitOf(
+  { start, tail, terms }: LogContents,
+  parts: readonly Part[],
+  saved: HardStateRecord["committed"],
+): LogIndex {
+  const isHeld = saved !== undefined && terms.idAt(saved.index)?.term === saved.term;
+  let known: number = isHeld ? saved.index : start.last.index;
+
+  for (const part of parts) {
+    // A segment is sealed only when the entry after it is committed.
+    const shown =
+      part.kind === "sealed" ? part.segment.lastIndex + 1 : part.scan.indexEntries.knownCommit;
+    known = Math.max(known, shown);
   }
+  return Math.min(known, tail.last.index) as LogIndex;
+}
 
-  const recover = async () =>
-    recoverLog({
-      fileSystem,
-      directory,
-      manifest: hardState.current,
-      committed: hardState.current.committed,
-      chainSeed,
-      origin: await startOfLog(hardState.current, checkpoints),
-      disk,
-      notes,
-      cacheBytes: options.cacheBytes ?? MAX_TAIL_CACHE_BYTES,
-    });
-
-  let recovered = await recover();
-  const { left } = options;
-  const { all: faulty } = recovered.faults;
-  if (left !== undefined && (await takeFromJournal(left, recovered, notes))) {
-    // Frames from the journal are recovered like any other frames that lack index entries.
-    recovered = await recover();
-    for (const entry of faulty) recovered.faults.add(entry);
+function termsOf(start: LogStart, parts: readonly Part[]): TermRuns {
+  const terms = new TermRuns(start.last);
+  for (const part of parts) {
+    const runs = part.kind === "sealed" ? part.footer.runs : part.scan.segment.indexEntries.terms();
+    for (const { term, count } of runs) terms.append(term, count);
   }
-
-  return new WriteAheadLog(recovered, disk, listener, checkpoints, options.journal);
+  return terms;
 }
 
 /**

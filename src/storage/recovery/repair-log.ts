@@ -13,14 +13,8 @@ import { encodeFooter, SegmentStatistics } from "../log/sealed-segment.ts";
 import { SegmentFiles } from "../log/segment-files.ts";
 import type { LogStart } from "../types.ts";
 import type { OfflineRepair } from "./finding.ts";
-import {
-  type Inventory,
-  scanSegments,
-  type OpenPart,
-  type SealedPart,
-  wholeFooter,
-  takeInventory,
-} from "./log-scan.ts";
+import { type Inventory, takeInventory } from "./inventory.ts";
+import { scanSegments, type OpenPart, type SealedPart, wholeFooter } from "./log-scan.ts";
 import {
   droppedFiles,
   emptyLeftovers,

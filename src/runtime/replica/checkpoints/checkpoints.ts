@@ -35,162 +35,6 @@ import { UnappliedChanges } from "../unapplied-changes.ts";
  */
 const MAX_RESTORED_BYTES = 64 << 10;
 
-/**
- * Saves a checkpoint at the end of every segment that is both sealed and applied. Only then is the
- * whole segment durable and committed.
- */
-export class Checkpointer {
-  readonly #context: ReplicaContext;
-  readonly #saved: (durationMs: number) => void;
-  /** The states at the ends of segments that are not sealed yet. */
-  readonly #waiting = new Map<LogIndex, StateImage>();
-  #saving: Promise<unknown> = Promise.resolve();
-  #stopped = false;
-
-  /** @param saved called when a checkpoint is durable, with the time that it took */
-  constructor(context: ReplicaContext, saved: (durationMs: number) => void) {
-    this.#context = context;
-    this.#saved = saved;
-  }
-
-  /**
-   * Receives the state at `index`, the end of a segment, and saves it once the segment is sealed.
-   */
-  captured(index: LogIndex, image: StateImage): void {
-    const { directory, log } = this.#context;
-    if (isIntact(directory.checkpoints, index)) return;
-    this.#waiting.set(index, image);
-    const segment = log.segmentEndingAt(index);
-    if (segment?.state === "sealed") this.sealed(segment);
-  }
-
-  sealed(segment: SegmentStatus): void {
-    const { lastIndex } = segment;
-    const image = this.#waiting.get(lastIndex);
-    if (image === undefined) return;
-    this.#waiting.delete(lastIndex);
-    this.save(segment, image).catch(this.#context.fail);
-  }
-
-  /**
-   * Drops the waiting states up to `index`. A snapshot has replaced their segments, which will
-   * never be sealed.
-   */
-  replaced(index: number): void {
-    for (const end of [...this.#waiting.keys()]) if (end <= index) this.#waiting.delete(end);
-  }
-
-  stop(): void {
-    this.#stopped = true;
-    this.#waiting.clear();
-  }
-
-  /**
-   * Saves the state at the end of `segment` and resolves when it is durable. Saves run in order.
-   */
-  save(segment: SegmentStatus, image: StateImage): Promise<void> {
-    const { directory, log, clock } = this.#context;
-    const done = this.#saving.then(async () => {
-      const start = startAfter(log, segment);
-      // A snapshot may have replaced the segment meanwhile.
-      if (this.#stopped || start === undefined) return;
-
-      const sinceMs = clock.nowMs();
-      await directory.checkpoints.save({ start, state: encodeStateImage(image) });
-      this.#saved(clock.nowMs() - sinceMs);
-    });
-
-    this.#saving = done.catch(() => undefined);
-    return done;
-  }
-}
-
-/**
- * Returns the bytes of the checkpoint file for the state before a segment of the log. The result is
- * empty if the segment begins with entry 1.
- * @throws LogError CORRUPT if an entry that is needed to compute the state is corrupt
- */
-export async function checkpointBefore(
-  context: Pick<ReplicaContext, "directory" | "log">,
-  segment: SegmentStatus,
-): Promise<Uint8Array> {
-  const { directory, log } = context;
-  const { firstIndex } = segment;
-  const { checkpoints, identity } = directory;
-  const index = LogIndex(firstIndex - 1);
-  if (index === 0) return new Uint8Array(0);
-
-  if (isIntact(checkpoints, index)) {
-    checkpoints.derived = undefined;
-    return checkpoints.readFile(index);
-  }
-
-  const { start: logStart } = log;
-  const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
-  // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
-  if (log.start !== logStart) return checkpointBefore(context, segment);
-
-  const before = log.segmentEndingAt(index);
-  const start = before && startAfter(log, before);
-  if (start === undefined) throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
-  checkpoints.derived = { start, state: encodeStateImage(image) };
-  return encodeCheckpoint(checkpoints.derived);
-}
-
-/** Returns the oldest intact checkpoint from the log's start on. Later states follow from it. */
-export function firstCheckpoint(log: WriteAheadLog, store: CheckpointStore): LogIndex | undefined {
-  const start = log.start.last.index;
-  return store.list().find((one) => one.index >= start && one.corruption === undefined)?.index;
-}
-
-/** Returns the log start after `segment`, or undefined if the segment's end has left the log. */
-function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | undefined {
-  const { lastIndex: index, nextOffset, lastTimestamp } = segment;
-  const term = termAt(log.terms(), index);
-  const chain = log.chainAt(index);
-  if (term === undefined || index <= log.start.last.index) return undefined;
-  if (chain === undefined) {
-    throw new LogError("UNAVAILABLE", `the chain of entry ${index} is not available`);
-  }
-  return { last: { index, term }, nextOffset, chain, timestamp: lastTimestamp };
-}
-
-/** Returns the state before the log's first entry: the initial voters and cluster version. */
-export function originOf({ cluster }: DiskIdentity): LogOrigin {
-  const { voters = [], initialVersion: clusterVersion = FIRST_CLUSTER_VERSION } = cluster ?? {};
-  return { voters, clusterVersion };
-}
-
-/**
- * Computes the state after the committed entry at `index`, from the newest intact checkpoint before
- * it and the control entries in between. Only the newest checkpoints are kept, so the
- * checkpoint for a new log start is computed when it is needed.
- * @throws LogError CORRUPT if one of those entries is corrupt, or if there is no checkpoint
- */
-export async function deriveImage(
-  log: WriteAheadLog,
-  store: CheckpointStore,
-  origin: LogOrigin,
-  index: LogIndex,
-): Promise<StateImage> {
-  const start = log.start.last.index;
-  const [base] = [await store.newest(index), store.derived]
-    .filter((one) => one !== undefined)
-    .filter((one) => start <= one.start.last.index && one.start.last.index <= index)
-    .sort((a, b) => b.start.last.index - a.start.last.index);
-  if (base === undefined && start > 0) {
-    throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
-  }
-
-  const state = base === undefined ? new LogState(origin) : stateAt(base);
-  const leftOut: LogIndex[] = [];
-  for await (const frame of changesBehind(log, state, leftOut, index)) state.apply(frame);
-
-  const torn = leftOut.find((at) => at <= index);
-  if (torn === undefined) return state.image();
-  throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
-}
-
 /** What a starting node reads from its checkpoints and its log. */
 export interface RestoredState {
   readonly state: LogState;
@@ -252,6 +96,42 @@ export async function restoreState(
   return { state, captured, corrupt, committed: newest?.start.last, ...(await survey(log, state)) };
 }
 
+/** The state that a checkpoint holds. */
+function stateAt({ start, state }: Checkpoint): LogState {
+  const { last, nextOffset } = start;
+  return LogState.restore(decodeStateImage(state), { index: last.index, nextOffset });
+}
+
+/**
+ * Computes the state after the committed entry at `index`, from the newest intact checkpoint before
+ * it and the control entries in between. Only the newest checkpoints are kept, so the
+ * checkpoint for a new log start is computed when it is needed.
+ * @throws LogError CORRUPT if one of those entries is corrupt, or if there is no checkpoint
+ */
+export async function deriveImage(
+  log: WriteAheadLog,
+  store: CheckpointStore,
+  origin: LogOrigin,
+  index: LogIndex,
+): Promise<StateImage> {
+  const start = log.start.last.index;
+  const [base] = [await store.newest(index), store.derived]
+    .filter((one) => one !== undefined)
+    .filter((one) => start <= one.start.last.index && one.start.last.index <= index)
+    .sort((a, b) => b.start.last.index - a.start.last.index);
+  if (base === undefined && start > 0) {
+    throw new LogError("CORRUPT", `there is no intact checkpoint between ${start} and ${index}`);
+  }
+
+  const state = base === undefined ? new LogState(origin) : stateAt(base);
+  const leftOut: LogIndex[] = [];
+  for await (const frame of changesBehind(log, state, leftOut, index)) state.apply(frame);
+
+  const torn = leftOut.find((at) => at <= index);
+  if (torn === undefined) return state.image();
+  throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
+}
+
 /**
  * Ignores a corrupt entry that is found while an old checkpoint is being recomputed. The node can
  * start anyway, because it starts from a newer checkpoint.
@@ -292,6 +172,62 @@ async function survey(
   for (const index of leftOut) if (await mayNameMembers(log, index)) unread.push(index);
   const { frames: changes, droppedUpTo } = held;
   return { changes, droppedUpTo, configurations, keys, trimmedTo, unread };
+}
+
+/**
+ * Returns the bytes of the checkpoint file for the state before a segment of the log. The result is
+ * empty if the segment begins with entry 1.
+ * @throws LogError CORRUPT if an entry that is needed to compute the state is corrupt
+ */
+export async function checkpointBefore(
+  context: Pick<ReplicaContext, "directory" | "log">,
+  segment: SegmentStatus,
+): Promise<Uint8Array> {
+  const { directory, log } = context;
+  const { firstIndex } = segment;
+  const { checkpoints, identity } = directory;
+  const index = LogIndex(firstIndex - 1);
+  if (index === 0) return new Uint8Array(0);
+
+  if (isIntact(checkpoints, index)) {
+    checkpoints.derived = undefined;
+    return checkpoints.readFile(index);
+  }
+
+  const { start: logStart } = log;
+  const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
+  // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
+  if (log.start !== logStart) return checkpointBefore(context, segment);
+
+  const before = log.segmentEndingAt(index);
+  const start = before && startAfter(log, before);
+  if (start === undefined) throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
+  checkpoints.derived = { start, state: encodeStateImage(image) };
+  return encodeCheckpoint(checkpoints.derived);
+}
+
+/** Returns the oldest intact checkpoint from the log's start on. Later states follow from it. */
+export function firstCheckpoint(log: WriteAheadLog, store: CheckpointStore): LogIndex | undefined {
+  const start = log.start.last.index;
+  return store.list().find((one) => one.index >= start && one.corruption === undefined)?.index;
+}
+
+/** Returns the log start after `segment`, or undefined if the segment's end has left the log. */
+export function startAfter(log: WriteAheadLog, segment: SegmentStatus): LogStart | undefined {
+  const { lastIndex: index, nextOffset, lastTimestamp } = segment;
+  const term = termAt(log.terms(), index);
+  const chain = log.chainAt(index);
+  if (term === undefined || index <= log.start.last.index) return undefined;
+  if (chain === undefined) {
+    throw new LogError("UNAVAILABLE", `the chain of entry ${index} is not available`);
+  }
+  return { last: { index, term }, nextOffset, chain, timestamp: lastTimestamp };
+}
+
+/** Returns the state before the log's first entry: the initial voters and cluster version. */
+export function originOf({ cluster }: DiskIdentity): LogOrigin {
+  const { voters = [], initialVersion: clusterVersion = FIRST_CLUSTER_VERSION } = cluster ?? {};
+  return { voters, clusterVersion };
 }
 
 /** Applies to `state` all intact entries that it has not applied yet, even uncommitted ones. */
@@ -351,12 +287,6 @@ async function* changesWithoutNames(
 function opensName(frame: Frame): boolean {
   const { control } = checkControl(frame) ?? {};
   return control === "open" || control === "createQueue";
-}
-
-/** The state that a checkpoint holds. */
-function stateAt({ start, state }: Checkpoint): LogState {
-  const { last, nextOffset } = start;
-  return LogState.restore(decodeStateImage(state), { index: last.index, nextOffset });
 }
 
 function lost(

@@ -3,19 +3,15 @@ import { LogError } from "../../../common/errors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import { compacts, type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
 import type { CompactionRequest } from "../../../storage/compaction/index.ts";
+import type { CompactionCounters, CompactionOutcome } from "../../../storage/compaction/types.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { BackgroundTask } from "../../background-task.ts";
 import type { CleaningJob } from "../../cleaning-queue.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import {
-  Checkpointer,
-  deriveImage,
-  firstCheckpoint,
-  originOf,
-  termAt,
-} from "../checkpoints/checkpoints.ts";
+import { Checkpointer } from "../checkpoints/checkpointer.ts";
+import { deriveImage, firstCheckpoint, originOf, termAt } from "../checkpoints/checkpoints.ts";
 import { partsOf } from "../log-parts.ts";
 import { Compressor } from "./compressor.ts";
 import { type DeletionPlan, planDeletion } from "./deletion-plan.ts";
@@ -36,6 +32,14 @@ const COMPACTION_WINDOW_MS = 86_400_000;
 const MORE_ROOM = 1.1;
 /** A compaction without a deadline lets others go first for this long, so it does not starve. */
 const DUE_AFTER_MS = 600_000;
+
+/** A compaction that may begin now. */
+interface DueCompaction {
+  readonly order: CompactionRequest;
+  readonly segments: readonly SegmentStatus[];
+  /** The last of `segments`, which ends at the snapshot. */
+  readonly last: SegmentStatus;
+}
 
 /**
  * Deletes and compacts this node's files as far as the committed log allows. It compacts up to the
@@ -112,15 +116,57 @@ export class Cleaner {
     if (!this.#suspended) this.#task.wake();
   }
 
+  /** Does all the work that the state allows. Only one pass runs at a time. */
+  async #pass(): Promise<void> {
+    const { budgets, compacted, replay, state } = this.#context;
+    if (this.#hasTrimmedCompactedFiles()) await compacted.trim(state.logStartOffset);
+
+    this.#isDeleting = true;
+    try {
+      await this.#deleteSegments();
+    } finally {
+      this.#isDeleting = false;
+    }
+    await this.#pruneCheckpoints();
+
+    // A replay may pass through a policy or a key that no longer applies. But on a full disk it may
+    // not end before a compaction has made room.
+    if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();
+    if (this.#compressor !== undefined) await this.#compress(this.#compressor);
+  }
+
+  #hasTrimmedCompactedFiles(): boolean {
+    const { compacted, state } = this.#context;
+    return compacted.segments().some(({ nextOffset }) => nextOffset <= state.logStartOffset);
+  }
+
   /**
-   * Runs the cleaner periodically, because a follower may no longer need the segments that were
-   * kept for it, or disk space may be free again.
+   * Truncates the log: chooses the segments, saves the checkpoint at which the log will begin,
+   * deletes the files, and tells the core.
    */
-  tick(): void {
-    const { clock, rest } = this.#context;
-    if (rest.isResting && clock.nowMs() < this.#passAtRestMs) return;
-    this.#passAtRestMs = clock.nowMs() + PASS_AT_REST_EVERY_MS;
-    this.wake();
+  async #deleteSegments(): Promise<void> {
+    const { core, log, failpoint, state, unrepaired } = this.#context;
+    const { going, released } = this.plan();
+    for (const pin of released) pin.release();
+    const last = going.at(-1);
+    if (last === undefined) return;
+
+    await this.#saveCheckpoint(last);
+    if (this.#stopped) return;
+    const term = termAt(log.terms(), last.lastIndex);
+    // A snapshot was installed meanwhile.
+    if (term === undefined || last.lastIndex <= log.start.last.index) return;
+
+    const { lastIndex } = last;
+    failpoint?.("snapshot.saved", { lastIndex });
+    const halfway = failpoint && (() => failpoint("truncation.halfway", { lastIndex }));
+    const lastIncluded = { index: lastIndex, term };
+    const gone = await log.truncatePrefix(lastIndex, { lastIncluded }, halfway);
+    if (gone.length === 0 || this.#stopped) return;
+
+    core.post({ type: "prefixTruncated", last: lastIncluded });
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
+    this.#traceDeleted(gone, state.logStartOffset);
   }
 
   /** Returns what the next pass would delete. It changes nothing. */
@@ -137,6 +183,218 @@ export class Cleaner {
       transferPins: this.#pins.limits(),
       pinnedByState: pinnedByState(this.#context),
     });
+  }
+
+  /**
+   * Ensures that there is a checkpoint (a saved copy of the replicated state) for the end of
+   * `segment`. One is saved when a segment is sealed. If it has been deleted since, it is computed
+   * again from the log.
+   */
+  async #saveCheckpoint(segment: SegmentStatus): Promise<void> {
+    const { log, directory } = this.#context;
+    const { checkpoints, identity } = directory;
+    if (isIntact(checkpoints, segment.lastIndex)) return;
+    const origin = originOf(identity.current);
+    const image = await deriveImage(log, checkpoints, origin, segment.lastIndex);
+    await this.checkpointer.save(segment, image);
+  }
+
+  #traceDeleted(gone: readonly SegmentStatus[], logStartOffset: Offset): void {
+    const together = { segments: gone.length, totalBytes: bytesOf(gone) };
+    for (const [at, { file, lastIndex, baseOffset, nextOffset, bytes }] of gone.entries()) {
+      const isRemote = lastIndex > this.#context.compacted.upTo.index;
+      const kept = isRemote ? "local retention" : "compaction";
+      // A segment without records may end at the log's start although nothing was trimmed.
+      const isTrimmed = nextOffset <= logStartOffset && (isRemote || baseOffset < logStartOffset);
+      const why = isTrimmed ? "retention" : kept;
+      const facts = { file, lastIndex, bytes, why, ordinal: at + 1, ...together };
+      this.#context.tracer.trace("segment.deleted", facts);
+    }
+  }
+
+  /**
+   * Deletes old checkpoints. It keeps the first of the log, the one at the end of the compacted
+   * log, and the two newest. It also keeps the first after each corrupt entry, because that state
+   * might be impossible to compute again.
+   */
+  async #pruneCheckpoints(): Promise<void> {
+    const { log, directory, compacted } = this.#context;
+    const store = directory.checkpoints;
+    const intact = store.list().filter(({ corruption }) => corruption === undefined);
+    const kept = new Set(intact.slice(-2).map(({ index }) => index));
+    kept.add(firstCheckpoint(log, store) ?? log.start.last.index);
+    kept.add(compacted.upTo.index);
+    for (const entry of log.faulty) {
+      kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
+    }
+
+    const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
+    const start = log.start.last.index;
+    const hasPassed = store.list().some((one) => one.corruption !== undefined && one.index < start);
+    // A checkpoint that is being saved now is not on the list, and stays.
+    if (going.size > 0 || hasPassed) await store.prune((at) => !going.has(at), start);
+  }
+
+  /** Decides whether to compact now, and which segments. It changes nothing. */
+  #dueCompaction(): DueCompaction | undefined {
+    const { compacted, log, logRef, state } = this.#context;
+    const { settings, snapshotMark } = state;
+    if (settings === undefined || !compacts(settings)) return undefined;
+    if (snapshotMark.index <= compacted.upTo.index) return undefined;
+    if (this.#wasSkipped(settings) || this.#stillLacksRoom()) return undefined;
+    if (snapshotMark.index <= log.start.last.index) return undefined;
+    // A compaction would stop at the corrupt file each time.
+    if (compacted.corruption.length > 0) return undefined;
+
+    const segments = this.#segmentsToCompact();
+    const last = segments.at(-1);
+    if (last === undefined) return undefined;
+    // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
+    // caught up.
+    if (!this.#compactedKeys.covers(last.nextOffset)) return undefined;
+
+    // The order is fixed now, because entries that are applied later may move the snapshot.
+    const order = { ...orderOf(state, settings, compacted.upTo.index), logId: logRef.id };
+    return { order, segments, last };
+  }
+
+  #wasSkipped({ minCleanableDirtyRatio }: LogSettings): boolean {
+    const { index } = this.#context.state.snapshotMark;
+    return this.#skipped?.upTo === index && this.#skipped.ratio === minCleanableDirtyRatio;
+  }
+
+  #stillLacksRoom(): boolean {
+    const { directory, state } = this.#context;
+    return (
+      this.#tooLarge?.upTo === state.snapshotMark.index &&
+      directory.space.spareBytes <= MORE_ROOM * this.#tooLarge.spareBytes
+    );
+  }
+
+  /**
+   * Returns the segments between the compacted log and the snapshot. Returns none if one of them is
+   * missing or not sealed.
+   */
+  #segmentsToCompact(): readonly SegmentStatus[] {
+    const { compacted, log, state } = this.#context;
+    const { index } = state.snapshotMark;
+    const segments = log
+      .segments()
+      .filter((one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= index);
+
+    const [first, last] = [segments[0], segments.at(-1)];
+    const sealed = segments.every((segment) => segment.state === "sealed");
+    if (!sealed || first === undefined || last?.lastIndex !== index) return [];
+
+    // Records may be missing between the compacted log and the log only below the log start.
+    const follows = first.firstIndex === compacted.upTo.index + 1;
+    return !follows && first.baseOffset > state.logStartOffset ? [] : segments;
+  }
+
+  /** Carries out the compaction that is due, if any. The next pass deletes its segments. */
+  async #compact(): Promise<void> {
+    const { compacted, directory, tracer } = this.#context;
+    const due = this.#dueCompaction();
+    if (due === undefined) return;
+    const { order, segments, last } = due;
+
+    await this.#saveCheckpoint(last);
+    if (this.#stopped || this.#suspended || !this.#compacts) return;
+
+    // The logs of a node take turns.
+    this.#compaction = new AbortController();
+    const { signal } = this.#compaction;
+    const { cleaning } = this.#context.budgets;
+    const job = this.#jobOf(order, segments);
+    const isPermitted = cleaning.tryBegin(job) || (await cleaning.begin(job, signal));
+
+    const before = compacted.counters;
+    let spareBytes = 0;
+    try {
+      if (!isPermitted) return;
+      // The free space is measured again, because another log's compaction may have just used some.
+      await directory.space.check();
+      if (!cleaning.fits(job)) return this.#task.wake();
+      spareBytes = directory.space.spareBytes;
+
+      tracer.trace("compaction.started", { upTo: order.index });
+      const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
+      this.#noteOutcome(order, outcome);
+      this.#traceFinished(order, outcome, before);
+    } catch (thrown) {
+      if (thrown instanceof LogError && thrown.code === "STORAGE_FULL") {
+        this.#tooLarge = { upTo: order.index, spareBytes };
+      }
+      throw thrown;
+    } finally {
+      if (isPermitted) cleaning.end(job);
+      this.#compaction = undefined;
+    }
+  }
+
+  /** A purge has a deadline: the leader orders it when half of the log's maximum lag is left. */
+  #jobOf({ isPurge }: CompactionRequest, segments: readonly SegmentStatus[]): CleaningJob {
+    const { clock, compacted, directory, state } = this.#context;
+    const bytes = bytesOf([...compacted.segments(), ...segments]);
+    const room = (): number => directory.space.spareBytes;
+    if (isPurge !== true) return { bytes, room, dueMs: clock.nowMs() + DUE_AFTER_MS };
+    const lagMs = Math.min(state.settings?.maxCompactionLagMs ?? DUE_AFTER_MS, DUE_AFTER_MS);
+    return { bytes, room, dueMs: clock.nowMs() + lagMs / 2, hasDeadline: true };
+  }
+
+  #noteOutcome({ index, rules }: CompactionRequest, outcome: CompactionOutcome): void {
+    this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
+    this.#tooLarge = undefined;
+    if (outcome.kind === "skipped") {
+      const ratio = rules.minCleanableDirtyRatio;
+      this.#skipped = { upTo: index, ratio, dirtyRatio: outcome.dirtyRatio };
+    } else this.#task.wake();
+  }
+
+  #traceFinished(
+    { index }: CompactionRequest,
+    outcome: CompactionOutcome,
+    before: CompactionCounters,
+  ): void {
+    const { compacted, tracer } = this.#context;
+    const { bytesWritten, recordsDropped } = compacted.counters;
+    tracer.trace("compaction.finished", {
+      upTo: index,
+      outcome: outcome.kind,
+      bytesWritten: bytesWritten - before.bytesWritten,
+      recordsDropped: recordsDropped - before.recordsDropped,
+    });
+  }
+
+  /** Compresses only a few files per pass, so that deletions need not wait long. */
+  async #compress(compressor: Compressor): Promise<void> {
+    const { settings, snapshotMark } = this.#context.state;
+    if (settings === undefined || this.#stopped || this.#suspended) return;
+
+    const { cleaning } = this.#context.budgets;
+    const job = { bytes: segmentLimit(settings), dueMs: Number.POSITIVE_INFINITY };
+    // Another log is compacting or compressing. The next wake tries again.
+    if (!cleaning.tryBegin(job)) return;
+
+    const leaving = { upTo: snapshotMark.index, all: compacts(settings) };
+    this.#compression = new AbortController();
+    try {
+      if (await compressor.run(leaving, this.#compression.signal)) this.#task.wake();
+    } finally {
+      cleaning.end(job);
+      this.#compression = undefined;
+    }
+  }
+
+  /**
+   * Runs the cleaner periodically, because a follower may no longer need the segments that were
+   * kept for it, or disk space may be free again.
+   */
+  tick(): void {
+    const { clock, rest } = this.#context;
+    if (rest.isResting && clock.nowMs() < this.#passAtRestMs) return;
+    this.#passAtRestMs = clock.nowMs() + PASS_AT_REST_EVERY_MS;
+    this.wake();
   }
 
   /** A message that says why the node cannot delete or compact segments. */
@@ -205,6 +463,7 @@ export class Cleaner {
     this.#compression?.abort();
   }
 
+  /** Runs a pass for the background task, and traces each new reason for a delay. */
   async #step(): Promise<void> {
     try {
       if (!this.#suspended) await this.#pass();
@@ -217,27 +476,6 @@ export class Cleaner {
     }
   }
 
-  async #pass(): Promise<void> {
-    const { budgets, compacted, replay, state } = this.#context;
-    const start = state.logStartOffset;
-    if (compacted.segments().some(({ nextOffset }) => nextOffset <= start)) {
-      await compacted.trim(start);
-    }
-
-    this.#isDeleting = true;
-    try {
-      await this.#deleteSegments();
-    } finally {
-      this.#isDeleting = false;
-    }
-    await this.#pruneCheckpoints();
-
-    // A replay may pass through a policy or a key that no longer applies. But on a full disk it may
-    // not end before a compaction has made room.
-    if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();
-    if (this.#compressor !== undefined) await this.#compress(this.#compressor);
-  }
-
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
     // Count only the segments that could be deleted as soon as they are compacted. Segments that a
@@ -245,188 +483,6 @@ export class Cleaner {
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.#pins;
     const waiting = this.plan().going.filter(({ lastIndex }) => lastIndex < pinnedFrom);
     return bytesOf(waiting) > this.#maxWaitingSegments * (settings ? segmentLimit(settings) : 0);
-  }
-
-  async #deleteSegments(): Promise<void> {
-    const { core, log, failpoint, state, unrepaired } = this.#context;
-    const { going, released } = this.plan();
-    for (const pin of released) pin.release();
-    const last = going.at(-1);
-    if (last === undefined) return;
-
-    await this.#saveCheckpoint(last);
-    if (this.#stopped) return;
-    const term = termAt(log.terms(), last.lastIndex);
-    // A snapshot was installed meanwhile.
-    if (term === undefined || last.lastIndex <= log.start.last.index) return;
-
-    const { lastIndex } = last;
-    failpoint?.("snapshot.saved", { lastIndex });
-    const halfway = failpoint && (() => failpoint("truncation.halfway", { lastIndex }));
-    const lastIncluded = { index: lastIndex, term };
-    const gone = await log.truncatePrefix(lastIndex, { lastIncluded }, halfway);
-    if (gone.length === 0 || this.#stopped) return;
-
-    core.post({ type: "prefixTruncated", last: lastIncluded });
-    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
-    this.#traceDeleted(gone, state.logStartOffset);
-  }
-
-  #traceDeleted(gone: readonly SegmentStatus[], logStartOffset: Offset): void {
-    const together = { segments: gone.length, totalBytes: bytesOf(gone) };
-    for (const [at, { file, lastIndex, baseOffset, nextOffset, bytes }] of gone.entries()) {
-      const isRemote = lastIndex > this.#context.compacted.upTo.index;
-      const kept = isRemote ? "local retention" : "compaction";
-      // A segment without records may end at the log's start although nothing was trimmed.
-      const isTrimmed = nextOffset <= logStartOffset && (isRemote || baseOffset < logStartOffset);
-      const why = isTrimmed ? "retention" : kept;
-      const facts = { file, lastIndex, bytes, why, ordinal: at + 1, ...together };
-      this.#context.tracer.trace("segment.deleted", facts);
-    }
-  }
-
-  /**
-   * Deletes old checkpoints. It keeps the first of the log, the one at the end of the compacted
-   * log, and the two newest. It also keeps the first after each corrupt entry, because that state
-   * might be impossible to compute again.
-   */
-  async #pruneCheckpoints(): Promise<void> {
-    const { log, directory, compacted } = this.#context;
-    const store = directory.checkpoints;
-    const intact = store.list().filter(({ corruption }) => corruption === undefined);
-    const kept = new Set(intact.slice(-2).map(({ index }) => index));
-    kept.add(firstCheckpoint(log, store) ?? log.start.last.index);
-    kept.add(compacted.upTo.index);
-    for (const entry of log.faulty) {
-      kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
-    }
-
-    const going = new Set(intact.flatMap(({ index }) => (kept.has(index) ? [] : [index])));
-    const start = log.start.last.index;
-    const hasPassed = store.list().some((one) => one.corruption !== undefined && one.index < start);
-    // A checkpoint that is being saved now is not on the list, and stays.
-    if (going.size > 0 || hasPassed) await store.prune((at) => !going.has(at), start);
-  }
-
-  async #compact(): Promise<void> {
-    const { log, state, compacted, directory, tracer } = this.#context;
-    const { settings, snapshotMark } = state;
-    if (settings === undefined || !compacts(settings)) return;
-
-    const ratio = settings.minCleanableDirtyRatio;
-    const skipped = this.#skipped?.upTo === snapshotMark.index && this.#skipped.ratio === ratio;
-    if (snapshotMark.index <= compacted.upTo.index || skipped) return;
-    const { upTo, spareBytes: triedBytes = 0 } = this.#tooLarge ?? {};
-    if (upTo === snapshotMark.index && directory.space.spareBytes <= MORE_ROOM * triedBytes) return;
-    // A compaction would stop at the corrupt file each time.
-    if (snapshotMark.index <= log.start.last.index || compacted.corruption.length > 0) return;
-
-    const segments = log
-      .segments()
-      .filter(
-        (one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= snapshotMark.index,
-      );
-    const [first, last] = [segments[0], segments.at(-1)];
-    const sealed = segments.every((segment) => segment.state === "sealed");
-    if (!sealed || first === undefined || last?.lastIndex !== snapshotMark.index) return;
-    // Records may be missing between the compacted log and the log only below the log start.
-    const follows = first.firstIndex === compacted.upTo.index + 1;
-    if (!follows && first.baseOffset > state.logStartOffset) return;
-    // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
-    // caught up.
-    if (!this.#compactedKeys.covers(last.nextOffset)) return;
-
-    // Entries that are applied during the compaction may move the snapshot.
-    const order = {
-      ...orderOf(state, settings, compacted.upTo.index),
-      logId: this.#context.logRef.id,
-    };
-    await this.#saveCheckpoint(last);
-    if (this.#stopped || this.#suspended || !this.#compacts) return;
-
-    this.#compaction = new AbortController();
-    const { signal } = this.#compaction;
-    const { cleaning } = this.#context.budgets;
-    const job = this.#jobOf(order, segments);
-    const isPermitted = cleaning.tryBegin(job) || (await cleaning.begin(job, signal));
-
-    const before = compacted.counters;
-    let spareBytes = 0;
-    try {
-      if (!isPermitted) return;
-      // The free space is measured again, because another log's compaction may have just used some.
-      await directory.space.check();
-      if (!cleaning.fits(job)) return this.#task.wake();
-      spareBytes = directory.space.spareBytes;
-
-      tracer.trace("compaction.started", { upTo: snapshotMark.index });
-      const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
-      this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
-      this.#tooLarge = undefined;
-      if (outcome.kind === "skipped") {
-        this.#skipped = { upTo: snapshotMark.index, ratio, dirtyRatio: outcome.dirtyRatio };
-      } else this.#task.wake();
-
-      const { bytesWritten, recordsDropped } = compacted.counters;
-      tracer.trace("compaction.finished", {
-        upTo: snapshotMark.index,
-        outcome: outcome.kind,
-        bytesWritten: bytesWritten - before.bytesWritten,
-        recordsDropped: recordsDropped - before.recordsDropped,
-      });
-    } catch (thrown) {
-      if (thrown instanceof LogError && thrown.code === "STORAGE_FULL") {
-        this.#tooLarge = { upTo: snapshotMark.index, spareBytes };
-      }
-      throw thrown;
-    } finally {
-      if (isPermitted) cleaning.end(job);
-      this.#compaction = undefined;
-    }
-  }
-
-  /** A purge has a deadline: the leader orders it when half of the log's maximum lag is left. */
-  #jobOf({ isPurge }: CompactionRequest, segments: readonly SegmentStatus[]): CleaningJob {
-    const { clock, compacted, directory, state } = this.#context;
-    const bytes = bytesOf([...compacted.segments(), ...segments]);
-    const room = (): number => directory.space.spareBytes;
-    if (isPurge !== true) return { bytes, room, dueMs: clock.nowMs() + DUE_AFTER_MS };
-    const lagMs = Math.min(state.settings?.maxCompactionLagMs ?? DUE_AFTER_MS, DUE_AFTER_MS);
-    return { bytes, room, dueMs: clock.nowMs() + lagMs / 2, hasDeadline: true };
-  }
-
-  /** Compresses only a few files per pass, so that deletions need not wait long. */
-  async #compress(compressor: Compressor): Promise<void> {
-    const { settings, snapshotMark } = this.#context.state;
-    if (settings === undefined || this.#stopped || this.#suspended) return;
-
-    const { cleaning } = this.#context.budgets;
-    const job = { bytes: segmentLimit(settings), dueMs: Number.POSITIVE_INFINITY };
-    // Another log is compacting or compressing. The next wake tries again.
-    if (!cleaning.tryBegin(job)) return;
-
-    const leaving = { upTo: snapshotMark.index, all: compacts(settings) };
-    this.#compression = new AbortController();
-    try {
-      if (await compressor.run(leaving, this.#compression.signal)) this.#task.wake();
-    } finally {
-      cleaning.end(job);
-      this.#compression = undefined;
-    }
-  }
-
-  /**
-   * Ensures that there is a checkpoint (a saved copy of the replicated state) for the end of
-   * `segment`. One is saved when a segment is sealed. If it has been deleted since, it is computed
-   * again from the log.
-   */
-  async #saveCheckpoint(segment: SegmentStatus): Promise<void> {
-    const { log, directory } = this.#context;
-    const { checkpoints, identity } = directory;
-    if (isIntact(checkpoints, segment.lastIndex)) return;
-    const origin = originOf(identity.current);
-    const image = await deriveImage(log, checkpoints, origin, segment.lastIndex);
-    await this.checkpointer.save(segment, image);
   }
 }
 

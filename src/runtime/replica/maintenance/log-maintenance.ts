@@ -138,6 +138,133 @@ export class LogMaintenance implements MaintenanceApi {
     this.stateReplaced();
   }
 
+  /**
+   * On the leader, appends the entries that the retention rules require. It is called regularly,
+   * and when a segment is sealed. If the entries are lost, the next check proposes them again.
+   */
+  checkRetention(): void {
+    if (!this.#mayPropose()) return;
+
+    const input = this.#retentionInput();
+    this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
+    const decision = decideRetention(input);
+    this.#noteHeld(decision);
+
+    const entries = this.#entriesToPropose(input, decision);
+    if (entries.length > 0) this.#propose(entries);
+  }
+
+  #mayPropose(): boolean {
+    if (this.#isProposing || this.#stopped || !this.#proposals.open) return false;
+    // Wait while new settings are being appended, because they may keep records that the current
+    // settings would delete.
+    if (this.#context.state.settings === undefined || this.#settings.areChanging) return false;
+    if (this.#settings.differFromTopic) return false;
+    // Until the state knows of a jump of the clocks, the jump would count as age.
+    return !this.#proposals.isStartingPeriod;
+  }
+
+  #retentionInput(): RetentionInput {
+    const { log, state, compacted, clock, remote, time, leader } = this.#context;
+    const isCompacted = usesCompacted(this.#context);
+    const leads = leader.role === "leader";
+    const settings = withLongerSegments(settingsInForce(this.#context), state);
+
+    return {
+      settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
+      segments: log.segments(),
+      compacted: isCompacted ? compacted.segments() : [],
+      compactedTo: isCompacted ? compacted.upTo.index : LogIndex(0),
+      remote: remote.segments(),
+      snapshotMark: state.snapshotMark,
+      periods: state.periods,
+      minAgeMs: (offset) => this.#ages.ageMs(offset, clock.nowMs()),
+      logStartOffset: state.logStartOffset,
+      appliedIndex: state.appliedIndex,
+      nowMs: leads ? time.confirmedMs(log.tail.timestamp) : clock.wallMs(),
+      followers: this.#followers(),
+      unprocessed: () => this.#watch.unprocessed(),
+      recordBytes: (segment) => this.#recordBytes(segment),
+    };
+  }
+
+  #followers(): readonly FollowerPosition[] {
+    const { core, clock } = this.#context;
+    const sinceMs = clock.nowMs() - FOLLOWER_LIVE_MS;
+    return core.status().peers.map(({ peer, matchIndex, lastContactMs }) => ({
+      peer,
+      matchIndex,
+      live: lastContactMs !== undefined && lastContactMs >= sinceMs,
+    }));
+  }
+
+  /** Adapts the decision to large states and purges, and adds the entries about consumers. */
+  #entriesToPropose(
+    input: RetentionInput,
+    decision: RetentionDecision,
+  ): readonly MaintenanceEntry[] {
+    const active = input.segments.at(-1);
+    const mayRoll = active && isWorthCheckpoint(this.#context.state, active, input.nowMs);
+    const roll = mayRoll ? decision.roll : undefined;
+    const snapshot = this.#purges.reserves(decision.snapshot ?? 0) ? undefined : decision.snapshot;
+    const trim = decision.trim ?? this.#emptyTrim(snapshot ?? input.snapshotMark.index);
+
+    return [
+      ...this.#consumers.endedHolds(),
+      ...this.#watch.review(),
+      ...entriesFor({ ...decision, roll, snapshot, trim }),
+    ];
+  }
+
+  /**
+   * Returns a trim that deletes no record, but lets the nodes delete uploaded segments. Only the
+   * compacted log shows that the offsets before them are empty, and it must reach the segments.
+   */
+  #emptyTrim(snapshotIndex: LogIndex): Offset | undefined {
+    const { compacted, embedded } = this.#context;
+    const end = emptiedTo(this.#context);
+    if (end === undefined || snapshotIndex <= compacted.upTo.index) return undefined;
+    if (embedded && trimRefusal(embedded, end)) return undefined;
+    // A consumer would take the trim for a loss, so it may first pass the offsets, if it still can.
+    const waiting = usesCompacted(this.#context) ? this.#watch.unprocessed() : undefined;
+    return (waiting?.offset ?? end) < end ? undefined : end;
+  }
+
+  #propose(entries: readonly MaintenanceEntry[]): void {
+    this.#isProposing = true;
+    const settled = (): void => {
+      this.#isProposing = false;
+      if (this.#isCheckQueued) this.checkSoon();
+    };
+    this.#proposals.appendMaintenance(entries).then(settled, (thrown: unknown) => {
+      settled();
+      exceptLogErrors(this.#context.fail)(thrown);
+    });
+  }
+
+  /** Reacts to applied entries that may include a trim, a snapshot or a time period. */
+  stateChanged(): void {
+    const { state, tracer } = this.#context;
+    const { logStartOffset, snapshotMark, period } = state;
+    if (period !== undefined && period.index !== this.#periodIndex) {
+      this.#periodIndex = period.index;
+      tracer.trace("period.started", { ...period });
+    }
+
+    if (logStartOffset === this.#logStartOffset && snapshotMark.index === this.#snapshotIndex) {
+      return;
+    }
+    if (logStartOffset !== this.#logStartOffset) tracer.trace("log.trimmed", { logStartOffset });
+    if (snapshotMark.index !== this.#snapshotIndex) {
+      tracer.trace("snapshot.taken", { upTo: snapshotMark.index });
+    }
+
+    this.#logStartOffset = logStartOffset;
+    this.#snapshotIndex = snapshotMark.index;
+    this.#cleaner.wake();
+    this.#tier.wake();
+  }
+
   /** Rewrites the checkpoints (saved copies of the state) that were corrupt when the log opened. */
   start({ captured, corrupt }: Pick<RestoredState, "captured" | "corrupt">): void {
     for (const { file, corruption = "it cannot be used" } of corrupt) {
@@ -154,47 +281,6 @@ export class LogMaintenance implements MaintenanceApi {
     this.#tier.stop();
     this.#rolls.abandon(new LogError("CLOSED", "the node is shutting down"));
     await this.#cleaner.stop();
-  }
-
-  /**
-   * On the leader, appends the entries that the retention rules require. It is called regularly,
-   * and when a segment is sealed. If the entries are lost, the next check proposes them again.
-   */
-  checkRetention(): void {
-    if (this.#isProposing || this.#stopped || !this.#proposals.open) return;
-    // Wait while new settings are being appended, because they may keep records that the current
-    // settings would delete.
-    if (this.#context.state.settings === undefined || this.#settings.areChanging) return;
-    if (this.#settings.differFromTopic) return;
-    // Until the state knows of a jump of the clocks, the jump would count as age.
-    if (this.#proposals.isStartingPeriod) return;
-
-    const input = this.#retentionInput();
-    this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
-    const decision = decideRetention(input);
-    this.#noteHeld(decision);
-
-    const active = input.segments.at(-1);
-    const mayRoll = active && isWorthCheckpoint(this.#context.state, active, input.nowMs);
-    const roll = mayRoll ? decision.roll : undefined;
-    const snapshot = this.#purges.reserves(decision.snapshot ?? 0) ? undefined : decision.snapshot;
-    const trim = decision.trim ?? this.#emptyTrim(snapshot ?? input.snapshotMark.index);
-    const entries = [
-      ...this.#consumers.endedHolds(),
-      ...this.#watch.review(),
-      ...entriesFor({ ...decision, roll, snapshot, trim }),
-    ];
-    if (entries.length === 0) return;
-
-    this.#isProposing = true;
-    const settled = (): void => {
-      this.#isProposing = false;
-      if (this.#isCheckQueued) this.checkSoon();
-    };
-    this.#proposals.appendMaintenance(entries).then(settled, (thrown: unknown) => {
-      settled();
-      exceptLogErrors(this.#context.fail)(thrown);
-    });
   }
 
   /**
@@ -228,29 +314,6 @@ export class LogMaintenance implements MaintenanceApi {
     const { clock, log, state } = this.#context;
     this.#ages.note(log.tail.segmentFirstIndex, state.highWatermark, clock.nowMs());
     this.#tier.wakeFence();
-  }
-
-  /** Reacts to applied entries that may include a trim, a snapshot or a time period. */
-  stateChanged(): void {
-    const { state, tracer } = this.#context;
-    const { logStartOffset, snapshotMark, period } = state;
-    if (period !== undefined && period.index !== this.#periodIndex) {
-      this.#periodIndex = period.index;
-      tracer.trace("period.started", { ...period });
-    }
-
-    if (logStartOffset === this.#logStartOffset && snapshotMark.index === this.#snapshotIndex) {
-      return;
-    }
-    if (logStartOffset !== this.#logStartOffset) tracer.trace("log.trimmed", { logStartOffset });
-    if (snapshotMark.index !== this.#snapshotIndex) {
-      tracer.trace("snapshot.taken", { upTo: snapshotMark.index });
-    }
-
-    this.#logStartOffset = logStartOffset;
-    this.#snapshotIndex = snapshotMark.index;
-    this.#cleaner.wake();
-    this.#tier.wake();
   }
 
   /**
@@ -443,20 +506,6 @@ export class LogMaintenance implements MaintenanceApi {
     return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
   }
 
-  /**
-   * Returns a trim that deletes no record, but lets the nodes delete uploaded segments. Only the
-   * compacted log shows that the offsets before them are empty, and it must reach the segments.
-   */
-  #emptyTrim(snapshotIndex: LogIndex): Offset | undefined {
-    const { compacted, embedded } = this.#context;
-    const end = emptiedTo(this.#context);
-    if (end === undefined || snapshotIndex <= compacted.upTo.index) return undefined;
-    if (embedded && trimRefusal(embedded, end)) return undefined;
-    // A consumer would take the trim for a loss, so it may first pass the offsets, if it still can.
-    const waiting = usesCompacted(this.#context) ? this.#watch.unprocessed() : undefined;
-    return (waiting?.offset ?? end) < end ? undefined : end;
-  }
-
   unprocessed(): Unprocessed | undefined {
     return this.#watch.unprocessed();
   }
@@ -507,40 +556,6 @@ export class LogMaintenance implements MaintenanceApi {
 
   #statusInput(): RetentionStatusInput {
     return { ...this.#retentionInput(), plan: this.#cleaner.plan() };
-  }
-
-  #retentionInput(): RetentionInput {
-    const { log, state, compacted, clock, remote, time, leader } = this.#context;
-    const isCompacted = usesCompacted(this.#context);
-    const leads = leader.role === "leader";
-    const settings = withLongerSegments(settingsInForce(this.#context), state);
-
-    return {
-      settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
-      segments: log.segments(),
-      compacted: isCompacted ? compacted.segments() : [],
-      compactedTo: isCompacted ? compacted.upTo.index : LogIndex(0),
-      remote: remote.segments(),
-      snapshotMark: state.snapshotMark,
-      periods: state.periods,
-      minAgeMs: (offset) => this.#ages.ageMs(offset, clock.nowMs()),
-      logStartOffset: state.logStartOffset,
-      appliedIndex: state.appliedIndex,
-      nowMs: leads ? time.confirmedMs(log.tail.timestamp) : clock.wallMs(),
-      followers: this.#followers(),
-      unprocessed: () => this.#watch.unprocessed(),
-      recordBytes: (segment) => this.#recordBytes(segment),
-    };
-  }
-
-  #followers(): readonly FollowerPosition[] {
-    const { core, clock } = this.#context;
-    const sinceMs = clock.nowMs() - FOLLOWER_LIVE_MS;
-    return core.status().peers.map(({ peer, matchIndex, lastContactMs }) => ({
-      peer,
-      matchIndex,
-      live: lastContactMs !== undefined && lastContactMs >= sinceMs,
-    }));
   }
 }
 

@@ -19,7 +19,8 @@ import { addClosedGauge, addReplicaGauges, addStatusGauges } from "./replica/gau
 import { addQueueGauges } from "./replica/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
-import { Replica } from "./replica/replica.ts";
+import { openReplica } from "./replica/open-replica.ts";
+import type { Replica } from "./replica/replica.ts";
 import { UnexpectedErrors } from "./unexpected-errors.ts";
 
 /** The services that a node provides to each of its logs. */
@@ -113,7 +114,7 @@ export class LocalLog implements LogApi {
     this.#unexpectedErrors = new UnexpectedErrors(host.ports.clock, this.context.tracer, registry);
     this.problems = () => [
       ...(parts.problems?.() ?? []),
-      ...(this.#replica?.problems() ?? []),
+      ...(this.#replica?.reports.problems() ?? []),
       ...this.#unexpectedErrors.problems(),
     ];
 
@@ -121,8 +122,8 @@ export class LocalLog implements LogApi {
     addStatusGauges(registry, () => this.status(), this.context.clock);
     addClosedGauge(registry, false);
     addLogGauges(registry, () => this.#replica?.maintenance.statistics());
-    addReplicaGauges(registry, () => this.#replica?.statistics(host));
-    addQueueGauges(registry, () => this.#replica?.queueStatistics(host));
+    addReplicaGauges(registry, () => this.#replica?.reports.statistics(host));
+    addQueueGauges(registry, () => this.#replica?.reports.queueStatistics(host));
 
     this.validation = new PeerValidation(this.context, directory, {
       admissionChanged: (peer, admitted) =>
@@ -146,11 +147,11 @@ export class LocalLog implements LogApi {
   }
 
   get healthy(): boolean {
-    return this.#replica?.healthy ?? false;
+    return this.#replica?.reports.healthy ?? false;
   }
 
   get behind(): string | undefined {
-    return this.#replica?.behind ?? this.#replica?.fitness.state?.behind;
+    return this.#replica?.reports.behind ?? this.#replica?.fitness.state?.behind;
   }
 
   get lagMs(): number | undefined {
@@ -182,9 +183,9 @@ export class LocalLog implements LogApi {
       uptimeMs: clock.nowMs() - this.#host.startedAtMs,
       clientAddresses: members.addresses((nodeId) => members.clientAddress(nodeId)),
       peerAddresses: members.addresses((nodeId) => members.peerAddress(nodeId)),
-      ...(replica?.status() ?? NOT_RECOVERED),
+      ...(replica?.reports.status() ?? NOT_RECOVERED),
       get segments() {
-        return replica?.segments() ?? [];
+        return replica?.reports.segments() ?? [];
       },
     };
   }
@@ -275,7 +276,7 @@ export class LocalLog implements LogApi {
   }
 
   async #start(): Promise<Replica | undefined> {
-    const replica = await Replica.open(this.context, this.#directory, this.validation);
+    const replica = await openReplica(this.context, this.#directory, this.validation);
     if (this.context.stopped.aborted) {
       await replica.close();
       return undefined;

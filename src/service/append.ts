@@ -47,33 +47,6 @@ export async function append(
   return { offset, term, index, duplicate };
 }
 
-/**
- * Handles `DelayLimit`, which asks how long a job can be delayed before retention may delete its
- * record. Followers answer too.
- */
-export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
-  const { queues } = log.replica();
-  const keptMs = await queues.delayLimitMs();
-  return { keptMs, nowMs: queues.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
-}
-
-/** Appends a client's batch. `settle` receives every error, also if the replica is not ready. */
-export function appendOrRefuse(
-  log: LogApi,
-  batch: AppendBatch,
-  caller: Caller,
-  settle: AppendCallback,
-): void {
-  let replica: ReplicaApi;
-  try {
-    replica = log.replica();
-    replica.checkHeaders?.(batch.payload, caller.rights);
-  } catch (thrown) {
-    return settle(LogError.from(thrown));
-  }
-  replica.proposals.append(batch, settle);
-}
-
 async function submit(
   context: ServiceContext,
   pending: PendingAppends,
@@ -101,6 +74,23 @@ async function submit(
   span?.end(result instanceof LogError ? result : undefined);
   metrics.answered(result, recordCount, batch.length);
   return result;
+}
+
+/** Appends a client's batch. `settle` receives every error, also if the replica is not ready. */
+export function appendOrRefuse(
+  log: LogApi,
+  batch: AppendBatch,
+  caller: Caller,
+  settle: AppendCallback,
+): void {
+  let replica: ReplicaApi;
+  try {
+    replica = log.replica();
+    replica.checkHeaders?.(batch.payload, caller.rights);
+  } catch (thrown) {
+    return settle(LogError.from(thrown));
+  }
+  replica.proposals.append(batch, settle);
 }
 
 type Call = ServerDuplex<AppendStreamRequest, AppendStreamResponse>;
@@ -211,6 +201,28 @@ class AppendStream {
     else this.#awaitTurn();
   }
 
+  #open(open: OpenProducer | null): void {
+    if (this.#opened !== undefined) {
+      if (open === null) return;
+      throw new LogError("INVALID_ARGUMENT", "the producer is opened by the first message only");
+    }
+    if (this.#ending !== undefined) return;
+    if (open === null || open.producerId === 0) {
+      throw new LogError("INVALID_ARGUMENT", "the first message must open a producer", {
+        hint: "send open { producer_id, producer_epoch } with an id that is not 0",
+      });
+    }
+
+    const { log } = this.#context;
+    const { proposals } = log.replica();
+    checkProducerId(this.#context, open.producerId, this.#call);
+    const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
+
+    this.#opened = { ...open, term };
+    const opened = { term, barrier, leaderId: log.nodeId, pipelinesConditions: true };
+    this.#write({ opened, acks: null, failures: [] });
+  }
+
   /**
    * Proposes waiting appends until the work allowed in this turn of the event loop is used up. The
    * limit is needed because proposing all appends of a single message may take seconds.
@@ -234,38 +246,6 @@ class AppendStream {
 
     this.#endIfDone();
     this.#awaitTurn();
-  }
-
-  #awaitTurn(): void {
-    if (this.#untaken.length > 0) this.#context.queue.add(this.#turn);
-    this.#pauseOrResume();
-  }
-
-  #break(thrown: unknown): void {
-    this.#context.log.unexpected(thrown);
-    this.#refuse(visibleError(thrown));
-  }
-
-  #open(open: OpenProducer | null): void {
-    if (this.#opened !== undefined) {
-      if (open === null) return;
-      throw new LogError("INVALID_ARGUMENT", "the producer is opened by the first message only");
-    }
-    if (this.#ending !== undefined) return;
-    if (open === null || open.producerId === 0) {
-      throw new LogError("INVALID_ARGUMENT", "the first message must open a producer", {
-        hint: "send open { producer_id, producer_epoch } with an id that is not 0",
-      });
-    }
-
-    const { log } = this.#context;
-    const { proposals } = log.replica();
-    checkProducerId(this.#context, open.producerId, this.#call);
-    const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
-
-    this.#opened = { ...open, term };
-    const opened = { term, barrier, leaderId: log.nodeId, pipelinesConditions: true };
-    this.#write({ opened, acks: null, failures: [] });
   }
 
   #append(append: StreamedAppend): void {
@@ -307,12 +287,6 @@ class AppendStream {
     }
   }
 
-  /** Answers an append with an error, without passing it to the replica. */
-  #fail(sequence: number, error: LogError): void {
-    this.#context.metrics.refused(error);
-    this.#acks.fail(sequence, error);
-  }
-
   #answer(append: WaitingAppend, result: AppendAck | LogError): void {
     const { sequence, recordCount, span } = append;
     this.#context.metrics.answered(result, recordCount, append.bytes);
@@ -331,6 +305,22 @@ class AppendStream {
     }
 
     this.#pauseOrResume();
+  }
+
+  #awaitTurn(): void {
+    if (this.#untaken.length > 0) this.#context.queue.add(this.#turn);
+    this.#pauseOrResume();
+  }
+
+  #break(thrown: unknown): void {
+    this.#context.log.unexpected(thrown);
+    this.#refuse(visibleError(thrown));
+  }
+
+  /** Answers an append with an error, without passing it to the replica. */
+  #fail(sequence: number, error: LogError): void {
+    this.#context.metrics.refused(error);
+    this.#acks.fail(sequence, error);
   }
 
   #checkLeadership(): void {
@@ -490,4 +480,14 @@ function leadershipLost(log: LogApi, term: Term): LogError | undefined {
     term: raft?.currentTerm,
     leader: leaderId === undefined ? undefined : clientAddresses.get(leaderId),
   });
+}
+
+/**
+ * Handles `DelayLimit`, which asks how long a job can be delayed before retention may delete its
+ * record. Followers answer too.
+ */
+export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
+  const { queues } = log.replica();
+  const keptMs = await queues.delayLimitMs();
+  return { keptMs, nowMs: queues.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
 }

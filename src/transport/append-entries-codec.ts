@@ -18,6 +18,7 @@ export function fromAppendEntriesRequest(request: AppendEntriesRequest): PeerMes
     leaderId: request.leaderId,
     prevLogIndex: request.prevLogIndex as LogIndex,
     prevLogTerm: request.prevLogTerm as Term,
+    // `receiveFrames` fills this field when it has checked the frames.
     entries: [],
     leaderCommit: request.leaderCommit as LogIndex,
     readRound: request.readRound,

@@ -135,6 +135,36 @@ export class RaftService {
     };
   }
 
+  #appendEntries(call: AppendEntriesServerCall): void {
+    const peer = this.#admitStream(call);
+    if (peer === undefined) return;
+    const stream = new IncomingStream(call, peer, this.#handler, this.#scheduler, () => {
+      if (this.#streams.get(peer) === stream) this.#streams.delete(peer);
+      if (!this.#closed) this.#handler.streamClosed(peer);
+    });
+    this.#streams.get(peer)?.close(status.ABORTED, "a newer stream took its place");
+    this.#streams.set(peer, stream);
+    this.#handler.streamOpened(peer);
+  }
+
+  #namedLogs(call: LogsServerCall): void {
+    const peer = this.#admitStream(call);
+    if (peer === undefined) return;
+
+    const fail = (code: number, details: string) => void call.emit("error", { code, details });
+    const listener = this.#logs.accept(peer, {
+      pack: (message) => packLogMessage(message, this.#encoder),
+      write: (messages, written) => void call.write({ messages }, written),
+      abort: () => fail(status.UNAVAILABLE, "this node has ended the stream"),
+    });
+
+    call.on("data", (batch: Received<WireLogBatch>) => {
+      if (batch instanceof LogError) fail(status.INVALID_ARGUMENT, batch.message);
+      else listener.received(unpackLogBatch(batch));
+    });
+    whenOver(call, () => listener.ended());
+  }
+
   /**
    * Answers the peer's pending vote call, if this result belongs to it. A result does not name its
    * request, so the terms are compared: a granted vote has the term of its request, and a voter
@@ -185,24 +215,6 @@ export class RaftService {
     }
   }
 
-  #namedLogs(call: LogsServerCall): void {
-    const peer = this.#admitStream(call);
-    if (peer === undefined) return;
-
-    const fail = (code: number, details: string) => void call.emit("error", { code, details });
-    const listener = this.#logs.accept(peer, {
-      pack: (message) => packLogMessage(message, this.#encoder),
-      write: (messages, written) => void call.write({ messages }, written),
-      abort: () => fail(status.UNAVAILABLE, "this node has ended the stream"),
-    });
-
-    call.on("data", (batch: Received<WireLogBatch>) => {
-      if (batch instanceof LogError) fail(status.INVALID_ARGUMENT, batch.message);
-      else listener.received(unpackLogBatch(batch));
-    });
-    whenOver(call, () => listener.ended());
-  }
-
   /** @throws LogError UNAVAILABLE when the log is not open here */
   #handlerOf(logId: LogId | undefined): LogPeerHandler {
     return logId === undefined ? this.#handler : this.#logs.handlerOf(logId);
@@ -220,18 +232,6 @@ export class RaftService {
       const handler = this.#handlerOf(logOf(metadata));
       return toFetchFileResponse(await handler.piece(peer, fromFetchFileRequest(request)));
     });
-  }
-
-  #appendEntries(call: AppendEntriesServerCall): void {
-    const peer = this.#admitStream(call);
-    if (peer === undefined) return;
-    const stream = new IncomingStream(call, peer, this.#handler, this.#scheduler, () => {
-      if (this.#streams.get(peer) === stream) this.#streams.delete(peer);
-      if (!this.#closed) this.#handler.streamClosed(peer);
-    });
-    this.#streams.get(peer)?.close(status.ABORTED, "a newer stream took its place");
-    this.#streams.set(peer, stream);
-    this.#handler.streamOpened(peer);
   }
 
   #installSnapshot(call: SnapshotServerCall, logOf: LogOfCall): void {
@@ -441,6 +441,14 @@ class IncomingStream {
     whenOver(call, () => this.#end());
   }
 
+  /** Passes the request to the handler. Returns the reason if the request is invalid. */
+  #receive(request: Received<AppendEntriesRequest>): string | undefined {
+    if (request instanceof LogError) return request.message;
+    if (request.leaderId !== this.#peer) return "leader_id is not the sender";
+    this.#spans.received(request.traced);
+    return this.#handler.received(this.#peer, fromAppendEntriesRequest(request));
+  }
+
   /** Sends a result; a leader that does not read its results loses its stream. */
   send(response: AppendEntriesResponse): void {
     if (!this.#open) return;
@@ -459,14 +467,6 @@ class IncomingStream {
   close(code: number, details: string): void {
     // grpc-js has no other way to end a server's stream with a status.
     if (this.#open) this.#call.emit("error", { code, details });
-  }
-
-  /** Passes the request to the handler. Returns the reason if the request is invalid. */
-  #receive(request: Received<AppendEntriesRequest>): string | undefined {
-    if (request instanceof LogError) return request.message;
-    if (request.leaderId !== this.#peer) return "leader_id is not the sender";
-    this.#spans.received(request.traced);
-    return this.#handler.received(this.#peer, fromAppendEntriesRequest(request));
   }
 
   #end(): void {

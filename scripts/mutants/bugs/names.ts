@@ -94,8 +94,8 @@ export const NAME_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/appends/proposals.ts",
-        find: "    // Most groups need no checks, so they are created on demand.",
-        replace: "    this.#admission.begin();",
+        find: "    let group = emptyGroup();",
+        replace: "    this.#admission.begin();\n    let group = emptyGroup();",
       },
     ],
     simulation: NAMES,

@@ -224,7 +224,7 @@ export class NamedLogs {
   #lacksLeader(id: LogId): boolean {
     const replica = this.find(id)?.recoveredReplica;
     // A follower knows the leader before it has the settings, which the next call may need.
-    const isReady = replica?.healthy === true && replica.settings.current() !== undefined;
+    const isReady = replica?.reports.healthy === true && replica.settings.current() !== undefined;
     return !isReady && !hasDeleted(this.#catalogue, id);
   }
 
@@ -247,7 +247,8 @@ export class NamedLogs {
   #isDeleted(id: LogId): boolean {
     if (this.#isDisplaced(id)) return false;
     const cannotWait = this.#isDiskLow || this.#unopened.has(id);
-    const mayTrust = cannotWait && this.#defaultLog.recoveredReplica?.conflict === undefined;
+    const mayTrust =
+      cannotWait && this.#defaultLog.recoveredReplica?.reports.conflict === undefined;
     const known = mayTrust ? [this.#catalogue, this.#heard] : [this.#catalogue];
     return known.some((catalogue) => hasDeleted(catalogue, id) && !isDisplaced(catalogue, id));
   }

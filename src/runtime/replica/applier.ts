@@ -55,6 +55,37 @@ export class Applier {
     this.#committed = { index: context.state.appliedIndex, term: Term(0) };
   }
 
+  /** Applies the entries up to the newly committed entry with this index and term. */
+  commit(index: LogIndex, term: Term): void {
+    this.#committed = { index, term };
+    this.resume();
+  }
+
+  /** Continues applying, unless a corrupt entry still blocks it. */
+  resume(): void {
+    if (!this.#busy) this.#advance();
+  }
+
+  #advance(): void {
+    const { index, term } = this.#target();
+    const { log, state } = this.#context;
+    if (index <= state.appliedIndex) return;
+    if (state.appliedIndex < this.#changes.droppedUpTo) return this.#applyFromLog(index, term);
+
+    const nextOffset = log.offsetAfter(index);
+    if (typeof nextOffset === "number") {
+      return this.#reach(index, term, nextOffset, this.#changes.take(index));
+    }
+
+    this.#continueAfter(nextOffset, (offset) => {
+      // `#changes` has a memory limit, and may have evicted unapplied entries during the read.
+      // Those must be read from the log first, so nothing is applied here in that case.
+      if (state.appliedIndex >= this.#changes.droppedUpTo) {
+        this.#reach(index, term, offset, this.#changes.take(index));
+      }
+    });
+  }
+
   /** Takes over the unapplied `changes` and the segment ends that recovery found in the log. */
   recovered({ changes, droppedUpTo }: Pick<RestoredState, "changes" | "droppedUpTo">): void {
     this.#changes.drop(droppedUpTo);
@@ -107,21 +138,10 @@ export class Applier {
     this.resume();
   }
 
-  /** Continues applying, unless a corrupt entry still blocks it. */
-  resume(): void {
-    if (!this.#busy) this.#advance();
-  }
-
   truncated(from: LogIndex): void {
     this.#changes.truncate(from);
     // A segment becomes the active one again if all entries after its end are truncated.
     this.#ends = this.#ends.filter((index) => index + 1 < from);
-  }
-
-  /** Applies the entries up to the newly committed entry with this index and term. */
-  commit(index: LogIndex, term: Term): void {
-    this.#committed = { index, term };
-    this.resume();
   }
 
   /** Applies nothing more, and begins no further read. */
@@ -136,26 +156,6 @@ export class Applier {
     else if (index === appliedIndex && index > 0) {
       this.#checkpoints.captured(index, this.#context.state.image());
     }
-  }
-
-  #advance(): void {
-    const { index, term } = this.#target();
-    const { log, state } = this.#context;
-    if (index <= state.appliedIndex) return;
-    if (state.appliedIndex < this.#changes.droppedUpTo) return this.#applyFromLog(index, term);
-
-    const nextOffset = log.offsetAfter(index);
-    if (typeof nextOffset === "number") {
-      return this.#reach(index, term, nextOffset, this.#changes.take(index));
-    }
-
-    this.#continueAfter(nextOffset, (offset) => {
-      // `#changes` has a memory limit, and may have evicted unapplied entries during the read.
-      // Those must be read from the log first, so nothing is applied here in that case.
-      if (state.appliedIndex >= this.#changes.droppedUpTo) {
-        this.#reach(index, term, offset, this.#changes.take(index));
-      }
-    });
   }
 
   /**

@@ -43,31 +43,6 @@ export class CoreLoop implements Core {
     this.#rest = rest;
   }
 
-  status(): RaftStatus {
-    return this.#rest.withContacts(this.#raft.status());
-  }
-
-  lacksSpaceFor(proposal: Proposal): boolean {
-    return this.#raft.lacksSpaceFor(proposal);
-  }
-
-  /** A description of the stall if the disk hangs, or undefined if it works. */
-  get diskStall(): string | undefined {
-    const { budgets, clock } = this.#context;
-    const nowMs = clock.nowMs();
-    const unknownMs = budgets.processor.lagUntil(nowMs) - (this.#lagMs ?? 0);
-    if (!this.#raft.isDiskStalled(nowMs, STALLED_MS + unknownMs)) return undefined;
-    return `its disk has finished no write for more than ${STALLED_MS / 1000} seconds`;
-  }
-
-  /**
-   * Sets the function that carries out effects. If it posts an event, the core receives that event
-   * after all effects of the current step are done.
-   */
-  attach(run: RunEffect): void {
-    this.#run = run;
-  }
-
   /**
    * Processes `event` before it returns, with three exceptions. The event waits if an effect posts
    * it, directly or through other parts, and while the core is held. It is dropped once the core
@@ -79,24 +54,23 @@ export class CoreLoop implements Core {
     if (!this.#stepping && !this.#held) this.#drain();
   }
 
-  /** Pauses the core until `release` is called. Events are queued, and nothing is sent. */
-  hold(): void {
-    this.#held = true;
-    this.#rest.halt();
-  }
-
-  /** Resumes the core. It receives `first` before the queued events. */
-  release(first: RaftEvent): void {
-    this.#held = false;
-    if (this.#stopped) return;
-    this.#queue.unshift({ event: first, payload: NO_PAYLOAD });
-    this.#drain();
-  }
-
-  stop(): void {
-    this.#stopped = true;
-    this.#rest.halt();
-    this.#queue = [];
+  #drain(): void {
+    this.#stepping = true;
+    try {
+      for (let at = 0; at < this.#queue.length && !this.#stopped; at++) {
+        const next = this.#queue[at];
+        if (next === undefined) break;
+        const nowMs = this.#context.clock.nowMs();
+        this.#catchUp(nowMs);
+        this.#step(nowMs, next.event, next.payload);
+      }
+    } catch (thrown) {
+      this.stop();
+      this.#context.fail(thrown);
+    } finally {
+      this.#queue = [];
+      this.#stepping = false;
+    }
   }
 
   #step(nowMs: number, event: RaftEvent, payload: EventPayload = NO_PAYLOAD): void {
@@ -123,22 +97,48 @@ export class CoreLoop implements Core {
     else this.#step(nowMs, { type: "eventLoopLagged", ms });
   }
 
-  #drain(): void {
-    this.#stepping = true;
-    try {
-      for (let at = 0; at < this.#queue.length && !this.#stopped; at++) {
-        const next = this.#queue[at];
-        if (next === undefined) break;
-        const nowMs = this.#context.clock.nowMs();
-        this.#catchUp(nowMs);
-        this.#step(nowMs, next.event, next.payload);
-      }
-    } catch (thrown) {
-      this.stop();
-      this.#context.fail(thrown);
-    } finally {
-      this.#queue = [];
-      this.#stepping = false;
-    }
+  status(): RaftStatus {
+    return this.#rest.withContacts(this.#raft.status());
+  }
+
+  lacksSpaceFor(proposal: Proposal): boolean {
+    return this.#raft.lacksSpaceFor(proposal);
+  }
+
+  /** A description of the stall if the disk hangs, or undefined if it works. */
+  get diskStall(): string | undefined {
+    const { budgets, clock } = this.#context;
+    const nowMs = clock.nowMs();
+    const unknownMs = budgets.processor.lagUntil(nowMs) - (this.#lagMs ?? 0);
+    if (!this.#raft.isDiskStalled(nowMs, STALLED_MS + unknownMs)) return undefined;
+    return `its disk has finished no write for more than ${STALLED_MS / 1000} seconds`;
+  }
+
+  /**
+   * Sets the function that carries out effects. If it posts an event, the core receives that event
+   * after all effects of the current step are done.
+   */
+  attach(run: RunEffect): void {
+    this.#run = run;
+  }
+
+  /** Pauses the core until `release` is called. Events are queued, and nothing is sent. */
+  hold(): void {
+    this.#held = true;
+    this.#rest.halt();
+  }
+
+  /** Resumes the core. It receives `first` before the queued events. */
+  release(first: RaftEvent): void {
+    this.#held = false;
+    if (this.#stopped) return;
+    this.#queue.unshift({ event: first, payload: NO_PAYLOAD });
+    this.#drain();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#rest.halt();
+    this.#queue = [];
   }
 }

@@ -53,19 +53,8 @@ export class Effects implements Sender {
     this.#deadline = new Deadline(context, (early) => this.#timeouts.reached(early), policy.tick);
   }
 
-  stop(): void {
-    this.#deadline.stop();
-    this.#timeouts.stop();
-    this.#context.budgets.inflight.leave(this);
-  }
-
-  inflightBytes(peer: NodeId): number {
-    const progress = this.#context.core.status().peers.find((one) => one.peer === peer);
-    return (progress?.inflightBytes ?? 0) + (this.#reading.get(peer) ?? 0);
-  }
-
   run(effect: Effect, payload: EventPayload): void {
-    const { log, leader, validation, tracer, metrics, fail } = this.#context;
+    const { leader, validation, fail } = this.#context;
     switch (effect.type) {
       case "persistHardState":
         return this.#persistHardState(effect);
@@ -88,12 +77,7 @@ export class Effects implements Sender {
       case "discardSnapshot":
         return this.#parts.snapshotReceiver.discard();
       case "commit":
-        tracer.detail("entry.committed", { index: effect.index, ofTerm: effect.term });
-        this.#context.appendMoments?.committed(effect.index);
-        metrics.proposals.committed(effect.index);
-        log.committed(effect.index);
-        this.#parts.proposals.traced.committed(effect.index);
-        return this.#applier.commit(effect.index, effect.term);
+        return this.#commit(effect);
       case "membersChanged":
         return this.#membersChanged(effect);
       case "peerForgot":
@@ -118,6 +102,123 @@ export class Effects implements Sender {
       default:
         return unreachable(effect);
     }
+  }
+
+  /** A follower appends the frames that it has received. A leader makes the frames here. */
+  #appendEntries(
+    effect: EffectOf<"appendEntries">,
+    { frames: received, group = [] }: EventPayload,
+  ): void {
+    const frames =
+      effect.source === "leader"
+        ? newFrames(effect.first, received)
+        : this.#parts.proposals.stamp(effect, group);
+
+    if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
+    if (this.#context.tracer.detailed) this.#traceAppended(frames);
+    this.#context.appendMoments?.appending(frames, effect.source !== "leader");
+
+    const last = frames.header(frames.count - 1);
+    const records = last.baseOffset + last.recordCount - frames.header(0).baseOffset;
+    this.#context.budgets.busyLogs.appended(this.#context.logRef, records);
+
+    this.#applier.appending(frames);
+    this.#context.log.append(frames);
+    if (effect.source === "proposals") this.#parts.queues.stamped(frames);
+  }
+
+  /**
+   * Traces one event for each run of entries with equal terms. That is enough to know the term of
+   * every entry in the log.
+   */
+  #traceAppended(frames: FrameBlock): void {
+    let first = frames.header(0).index;
+    for (let at = 0; at < frames.count; at++) {
+      const { index: last, term: ofTerm, chain, timestamp } = frames.header(at);
+      if (at + 1 < frames.count && frames.header(at + 1).term === ofTerm) continue;
+      this.#context.tracer.trace("entry.appended", { first, last, ofTerm, chain, timestamp });
+      first = LogIndex(last + 1);
+    }
+  }
+
+  /** The core names only a position. The frames come from the log's cache, or from the disk. */
+  #sendEntries(effect: EffectOf<"sendEntries">): void {
+    const { budgets, core, log, fail } = this.#context;
+    const { to, term, prev } = effect;
+    // A later heartbeat tries again.
+    const sendNothing = () => core.post({ type: "sent", to, term, last: prev.index, bytes: 0 });
+
+    const maxBytes = budgets.inflight.room(this, to, effect.maxBytes);
+    if (maxBytes === 0) return sendNothing();
+
+    const first = LogIndex(prev.index + 1);
+    // The frames need no copy here, because a transport copies them before its `send` returns.
+    const run = log.peek(first, maxBytes) ?? log.read(first, maxBytes, log.tail.last.index);
+    budgets.inflight.sent(this, to, run instanceof Promise ? maxBytes : run.byteLength);
+    if (!(run instanceof Promise)) return this.#sendRun(effect, run);
+
+    this.#reading.set(to, maxBytes);
+    run.then(
+      (frames) => {
+        this.#reading.delete(to);
+        this.#sendRun(effect, frames);
+      },
+      (thrown: unknown) => {
+        this.#reading.delete(to);
+        // Two failures are harmless: an entry is corrupt and is being repaired, or the read began
+        // in an earlier term and its entries have been truncated.
+        if (thrown instanceof LogError || core.status().currentTerm !== term) return sendNothing();
+        fail(thrown);
+      },
+    );
+  }
+
+  #sendRun(effect: EffectOf<"sendEntries">, run: FrameRun): void {
+    const { budgets, nodeId, core, leader, logRef } = this.#context;
+    const { to, term, prev, leaderCommit, readRound } = effect;
+    // Entries sent after a step-down would open a stream that nobody closes. While other logs keep
+    // the connection busy, the follower would mistake that stream for a live leader.
+    if (leader.role !== "leader" || leader.term !== term) return;
+
+    const message = {
+      type: "AppendEntries" as const,
+      term,
+      leaderId: nodeId,
+      prevLogIndex: prev.index,
+      prevLogTerm: prev.term,
+      // The entries travel beside the message, as the bytes in `frames` below. This field lists
+      // only their terms, and `receiveFrames` fills it from those bytes at the follower.
+      entries: [],
+      leaderCommit,
+      readRound,
+    };
+    const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
+    this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced }, run);
+
+    const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
+    core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
+  }
+
+  #commit({ index, term }: EffectOf<"commit">): void {
+    const { log, metrics, tracer } = this.#context;
+    tracer.detail("entry.committed", { index, ofTerm: term });
+    this.#context.appendMoments?.committed(index);
+    metrics.proposals.committed(index);
+
+    log.committed(index);
+    this.#parts.proposals.traced.committed(index);
+    this.#applier.commit(index, term);
+  }
+
+  stop(): void {
+    this.#deadline.stop();
+    this.#timeouts.stop();
+    this.#context.budgets.inflight.leave(this);
+  }
+
+  inflightBytes(peer: NodeId): number {
+    const progress = this.#context.core.status().peers.find((one) => one.peer === peer);
+    return (progress?.inflightBytes ?? 0) + (this.#reading.get(peer) ?? 0);
   }
 
   /**
@@ -201,97 +302,6 @@ export class Effects implements Sender {
     if (JSON.stringify(facts) !== JSON.stringify(memberFacts(old))) {
       tracer.trace("members.changed", { index, ...facts });
     }
-  }
-
-  #appendEntries(
-    effect: EffectOf<"appendEntries">,
-    { frames: received, group = [] }: EventPayload,
-  ): void {
-    const frames =
-      effect.source === "leader"
-        ? newFrames(effect.first, received)
-        : this.#parts.proposals.stamp(effect, group);
-
-    if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
-    if (this.#context.tracer.detailed) this.#traceAppended(frames);
-    this.#context.appendMoments?.appending(frames, effect.source !== "leader");
-
-    const last = frames.header(frames.count - 1);
-    const records = last.baseOffset + last.recordCount - frames.header(0).baseOffset;
-    this.#context.budgets.busyLogs.appended(this.#context.logRef, records);
-
-    this.#applier.appending(frames);
-    this.#context.log.append(frames);
-    if (effect.source === "proposals") this.#parts.queues.stamped(frames);
-  }
-
-  /**
-   * Traces one event for each run of entries with equal terms. That is enough to know the term of
-   * every entry in the log.
-   */
-  #traceAppended(frames: FrameBlock): void {
-    let first = frames.header(0).index;
-    for (let at = 0; at < frames.count; at++) {
-      const { index: last, term: ofTerm, chain, timestamp } = frames.header(at);
-      if (at + 1 < frames.count && frames.header(at + 1).term === ofTerm) continue;
-      this.#context.tracer.trace("entry.appended", { first, last, ofTerm, chain, timestamp });
-      first = LogIndex(last + 1);
-    }
-  }
-
-  #sendEntries(effect: EffectOf<"sendEntries">): void {
-    const { budgets, core, log, fail } = this.#context;
-    const { to, term, prev } = effect;
-    // A later heartbeat tries again.
-    const sendNothing = () => core.post({ type: "sent", to, term, last: prev.index, bytes: 0 });
-
-    const maxBytes = budgets.inflight.room(this, to, effect.maxBytes);
-    if (maxBytes === 0) return sendNothing();
-
-    const first = LogIndex(prev.index + 1);
-    // The frames need no copy here, because a transport copies them before its `send` returns.
-    const run = log.peek(first, maxBytes) ?? log.read(first, maxBytes, log.tail.last.index);
-    budgets.inflight.sent(this, to, run instanceof Promise ? maxBytes : run.byteLength);
-    if (!(run instanceof Promise)) return this.#sendRun(effect, run);
-
-    this.#reading.set(to, maxBytes);
-    run.then(
-      (frames) => {
-        this.#reading.delete(to);
-        this.#sendRun(effect, frames);
-      },
-      (thrown: unknown) => {
-        this.#reading.delete(to);
-        // Two failures are harmless: an entry is corrupt and is being repaired, or the read began
-        // in an earlier term and its entries have been truncated.
-        if (thrown instanceof LogError || core.status().currentTerm !== term) return sendNothing();
-        fail(thrown);
-      },
-    );
-  }
-
-  #sendRun(effect: EffectOf<"sendEntries">, run: FrameRun): void {
-    const { budgets, nodeId, core, leader, logRef } = this.#context;
-    const { to, term, prev, leaderCommit, readRound } = effect;
-    // Entries sent after a step-down would open a stream that nobody closes. While other logs keep
-    // the connection busy, the follower would mistake that stream for a live leader.
-    if (leader.role !== "leader" || leader.term !== term) return;
-
-    const message = {
-      type: "AppendEntries" as const,
-      term,
-      leaderId: nodeId,
-      prevLogIndex: prev.index,
-      prevLogTerm: prev.term,
-      entries: [],
-      leaderCommit,
-      readRound,
-    };
-    const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
-    this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced }, run);
-
-    const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
-    core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
   }
 
   #stateChanged({ role, term, leaderId }: EffectOf<"stateChanged">): void {

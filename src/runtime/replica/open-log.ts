@@ -17,7 +17,7 @@ import type { LogContext } from "../context.ts";
 import { originOf, type RestoredState, restoreState } from "./checkpoints/checkpoints.ts";
 import { fetchStartCheckpoint } from "./repair/checkpoint-repair.ts";
 
-interface RecoveredLog {
+export interface RecoveredLog {
   readonly log: WriteAheadLog;
   readonly compacted: CompactedLog;
   readonly restored: RestoredState;

@@ -34,25 +34,6 @@ export class PeerMessages {
     this.confirmations = new PeerConfirmations(context);
   }
 
-  /** The commit index that a leader has last sent. */
-  get leaderCommit(): number {
-    return this.#leaderCommit.last;
-  }
-
-  /** The time for which this node has known of a commit without being able to apply it. */
-  get lagMs(): number {
-    const { clock, state } = this.#context;
-    return state.appliedIndex < this.#unappliedCommit.index
-      ? clock.nowMs() - this.#unappliedCommit.sinceMs
-      : 0;
-  }
-
-  /** Whether this node has applied all entries that were committed when it started. */
-  get hasCaughtUp(): boolean {
-    const { first, last } = this.#leaderCommit;
-    return this.#context.state.appliedIndex >= Math.min(first, last);
-  }
-
   /**
    * Handles a message from a peer, or from someone who uses the peer's name.
    * @returns the reason if the message cannot be true. The caller must then close the connection.
@@ -60,10 +41,8 @@ export class PeerMessages {
    * is only traced, and the connection stays open.
    */
   received(from: NodeId, message: PeerMessage): string | undefined {
-    const { time, validation, leader, rest } = this.#context;
-    const { clockMs } = message;
-    if (clockMs !== undefined && message.message.type === "AppendEntries") time.received(clockMs);
-    else if (clockMs !== undefined) time.heard(from, clockMs);
+    const { leader, rest } = this.#context;
+    this.#heardOfTime(from, message);
     if (message.message.type === "AppendEntries" && message.message.term >= leader.term) {
       this.#heardOfCommit(message.message.leaderCommit);
     }
@@ -72,20 +51,13 @@ export class PeerMessages {
     if (!this.#hasRoomFor(message)) return undefined;
     if (rest.isLateAnswer(from, message.message, leader.term)) return undefined;
 
-    const answeredIn = countedIn(message.message);
-    // Only an answer in this node's term waits for the disk mark. An answer from a newer term
-    // counts for nothing and ends this node's term at once.
-    const counts = answeredIn === leader.term;
-    // A voter's next pre-vote must not overtake its vote, or a slow disk could win no election.
-    const followsVote =
-      leader.role === "candidate" && asksPreVote(message) && validation.marks.isWaiting(from);
-    if (!counts && !followsVote) return this.#deliver(from, message);
+    return this.#deliverWhenMarked(from, message);
+  }
 
-    let refusal: string | undefined;
-    validation.marks.whenMarked(from, answeredIn ?? Term(0), () => {
-      refusal = this.#deliver(from, message);
-    });
-    return refusal;
+  #heardOfTime(from: NodeId, { clockMs, message }: PeerMessage): void {
+    if (clockMs === undefined) return;
+    if (message.type === "AppendEntries") this.#context.time.received(clockMs);
+    else this.#context.time.heard(from, clockMs);
   }
 
   #heardOfCommit(index: number): void {
@@ -110,6 +82,28 @@ export class PeerMessages {
     const segments = bytes / (settings?.segmentBytes ?? Infinity);
     const checkpointBytes = directory.checkpoints.list().at(-1)?.bytes ?? 0;
     return budgets.lowDisk.mayReceive(logRef.id, bytes, segments * checkpointBytes);
+  }
+
+  /**
+   * An answer that counts for a majority waits for the disk mark of its sender (`disk-marks.ts`).
+   * An AppendEntries is delivered at once.
+   */
+  #deliverWhenMarked(from: NodeId, message: PeerMessage): string | undefined {
+    const { leader, validation } = this.#context;
+    const answeredIn = countedIn(message.message);
+    // Only an answer in this node's term waits for the disk mark. An answer from a newer term
+    // counts for nothing and ends this node's term at once.
+    const counts = answeredIn === leader.term;
+    // A voter's next pre-vote must not overtake its vote, or a slow disk could win no election.
+    const followsVote =
+      leader.role === "candidate" && asksPreVote(message) && validation.marks.isWaiting(from);
+    if (!counts && !followsVote) return this.#deliver(from, message);
+
+    let refusal: string | undefined;
+    validation.marks.whenMarked(from, answeredIn ?? Term(0), () => {
+      refusal = this.#deliver(from, message);
+    });
+    return refusal;
   }
 
   #deliver(from: NodeId, message: PeerMessage): string | undefined {
@@ -146,6 +140,25 @@ export class PeerMessages {
     if (nowMs - lastMs < TRACE_REFUSED_EVERY_MS) return;
     this.#refusedMs.set(peer, nowMs);
     tracer.trace("peer.refused", { peer, message, reason });
+  }
+
+  /** The commit index that a leader has last sent. */
+  get leaderCommit(): number {
+    return this.#leaderCommit.last;
+  }
+
+  /** The time for which this node has known of a commit without being able to apply it. */
+  get lagMs(): number {
+    const { clock, state } = this.#context;
+    return state.appliedIndex < this.#unappliedCommit.index
+      ? clock.nowMs() - this.#unappliedCommit.sinceMs
+      : 0;
+  }
+
+  /** Whether this node has applied all entries that were committed when it started. */
+  get hasCaughtUp(): boolean {
+    const { first, last } = this.#leaderCommit;
+    return this.#context.state.appliedIndex >= Math.min(first, last);
   }
 }
 

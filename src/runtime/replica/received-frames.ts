@@ -22,21 +22,6 @@ interface ReceivedMessage {
 }
 
 /**
- * The sender has an entry whose chain differs from that of the same entry in this log, so the logs
- * may have diverged.
- */
-export class DivergenceError extends LogError {
-  /** The entry as the sender has it. */
-  readonly entry: FetchRequest;
-
-  constructor(entry: FetchRequest) {
-    const { index, term } = entry;
-    super("CORRUPT", `entry ${index} of term ${term} has another history here than at the sender`);
-    this.entry = entry;
-  }
-}
-
-/**
  * Checks the frames of a message before the core receives it. The checksums and the chain must be
  * right, indexes and offsets must have no gaps, the payloads must be readable and applicable, and
  * the frames must be able to follow this log's entries. The log can then append whatever the core
@@ -63,20 +48,22 @@ export function receiveFrames(
   const configurations = checkContents(parsed);
   checkPlace(parsed, message, prevChain, log);
 
-  // The fields are copied one by one. With a spread, V8 would give each message a different shape
-  // and look up its fields every time.
-  const known: AppendEntries = {
-    type: message.type,
-    term: message.term,
-    leaderId: message.leaderId,
-    prevLogIndex: message.prevLogIndex,
-    prevLogTerm: message.prevLogTerm,
-    entries: termRuns(parsed),
-    configurations,
-    leaderCommit: message.leaderCommit,
-    readRound: message.readRound,
-  };
-  return { message: known, frames: parsed };
+  return { message: withEntries(message, parsed, configurations), frames: parsed };
+}
+
+/**
+ * The sender has an entry whose chain differs from that of the same entry in this log, so the logs
+ * may have diverged.
+ */
+export class DivergenceError extends LogError {
+  /** The entry as the sender has it. */
+  readonly entry: FetchRequest;
+
+  constructor(entry: FetchRequest) {
+    const { index, term } = entry;
+    super("CORRUPT", `entry ${index} of term ${term} has another history here than at the sender`);
+    this.entry = entry;
+  }
 }
 
 /**
@@ -151,6 +138,27 @@ function checkPlace(
   }
 
   if (fault !== undefined) throw corrupt(`frames break a rule of the log: ${fault}`);
+}
+
+/** Adds what the core needs to know of the frames: their terms and their configurations. */
+function withEntries(
+  message: AppendEntries,
+  frames: FrameBlock,
+  configurations: readonly Configuration[] | undefined,
+): AppendEntries {
+  // The fields are copied one by one. With a spread, V8 would give each message a different shape
+  // and look up its fields every time.
+  return {
+    type: message.type,
+    term: message.term,
+    leaderId: message.leaderId,
+    prevLogIndex: message.prevLogIndex,
+    prevLogTerm: message.prevLogTerm,
+    entries: termRuns(frames),
+    configurations,
+    leaderCommit: message.leaderCommit,
+    readRound: message.readRound,
+  };
 }
 
 function termRuns(frames: FrameBlock): readonly TermRun[] {

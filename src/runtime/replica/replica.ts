@@ -1,41 +1,30 @@
 import type { LogIndex, NodeId, Term } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
-import type { FatalError, LogError } from "../../common/errors.ts";
+import type { LogError } from "../../common/errors.ts";
 import { membersOf } from "../../common/membership.ts";
 import type { BatchRun } from "../../common/scene/scene.ts";
-import { type Configuration, type EntryId, type LogTerms, Raft } from "../../raft/index.ts";
+import type { Configuration, LogTerms } from "../../raft/index.ts";
 import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
-import type { LogDirectory } from "../../storage/log-directory.ts";
-import type { Checkpoint, FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
+import type { Checkpoint } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
-import type { LogContext } from "../context.ts";
-import type { PeerValidation } from "../peers/peer-validation.ts";
-import { type Problem, problemsOf } from "../problems.ts";
-import { MAX_LAG_ENTRIES } from "../readiness.ts";
-import { memberFacts, termRunsText, type Tracer } from "../tracer.ts";
 import { Cursors } from "./cursors/cursors.ts";
-import { ignoredLag, ignoredRetention } from "./appends/log-initializer.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
-import { AppendMoments } from "./append-moments.ts";
 import { Applier } from "./applier.ts";
-import { conflictOf } from "./conflict.ts";
-import { CoreLoop } from "./core-loop.ts";
+import type { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
 import { type HeaderCheck, headerCheckOf } from "./embedded-state.ts";
-import { awaitedKey, needKeys } from "./encryption.ts";
+import { needKeys } from "./encryption.ts";
 import { settingsInForce } from "./features.ts";
 import { EntryRepair } from "./repair/entry-repair.ts";
 import { Fitness } from "./fitness/fitness.ts";
-import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
 import { KeyIndex } from "./key-index/key-index.ts";
 import { StoredConsumers } from "./holds/stored-consumers.ts";
 import { KeyRetirement } from "./key-retirement.ts";
 import { LeaderDuties } from "./leader-duties.ts";
-import { Leadership } from "./leadership.ts";
+import type { Leadership } from "./leadership.ts";
 import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
-import type { ReplicaApi, LogStatus } from "./replica-api.ts";
-import { LogTime } from "./log-time.ts";
+import type { ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
@@ -47,20 +36,18 @@ import { Rolls } from "./maintenance/rolls.ts";
 import { TransferPins } from "./maintenance/transfer-pins.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
-import { recoverReplica, remoteLogOf } from "./open-log.ts";
 import { PeerMessages } from "./peer-messages.ts";
-import type { QueueStatistics } from "./queue-gauges.ts";
 import { Queues } from "./queues/queues.ts";
 import { CompactedKeys } from "./reads/compacted-keys.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { Replay, ReplicaContext } from "./replica-context.ts";
-import { Rest } from "./rest.ts";
+import { ReplicaReports } from "./replica-reports.ts";
+import type { Rest } from "./rest.ts";
 import { FileRepair } from "./repair/file-repair.ts";
 import { Settings } from "./settings.ts";
 import { FileServer } from "./snapshots/file-server.ts";
 import { SnapshotReceiver } from "./snapshots/receiver.ts";
 import { SnapshotSender } from "./snapshots/sender.ts";
-import { UnrepairedCorruption } from "./repair/unrepaired.ts";
 
 /**
  * One replicated log on this node: the consensus core, the log, and everything that connects them
@@ -93,6 +80,7 @@ export class Replica implements ReplicaApi {
   readonly snapshotReceiver: SnapshotReceiver;
   readonly fileRepair: FileRepair;
   readonly fileServer: FileServer;
+  readonly reports: ReplicaReports;
   readonly #context: ReplicaContext;
   /**
    * The state that was restored from disk at startup. Its unapplied entries are left out, because
@@ -122,12 +110,12 @@ export class Replica implements ReplicaApi {
   /** The corruption that was last traced as not repaired. */
   #unrepaired: string | undefined;
   #onStateChange: (() => void) | undefined;
-  #isDiskFull = false;
   #mayRest = false;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
 
-  private constructor(context: ReplicaContext, core: CoreLoop, restored: RestoredState) {
+  /** Creates and connects the parts. `openReplica` calls this when it has recovered the log. */
+  constructor(context: ReplicaContext, core: CoreLoop, restored: RestoredState) {
     this.#context = context;
     const { changes: _changes, ...kept } = restored;
     this.#restored = kept;
@@ -152,20 +140,13 @@ export class Replica implements ReplicaApi {
     this.queues = new Queues(context, this.proposals, this.reader.gate, this.consumers);
     this.messages = new PeerMessages(context);
 
-    const pins = new TransferPins((worthBytes) => {
-      const { segmentBytes } = withLongerSegments(settingsInForce(context), this.state);
-      // The leader keeps old segments for a follower that is catching up. If the leader's disk is
-      // nearly full, it keeps fewer of them, because room for appends matters more.
-      const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
-      return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
-    });
-
     this.settings = new Settings(context, this.proposals);
     this.#keyRetirement = new KeyRetirement(context, this.proposals);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
     this.purges = new Purges(context, this.proposals, this.rolls);
 
+    const pins = new TransferPins((worthBytes) => maxPinnedBytes(context, worthBytes));
     const tier = new RemoteTier(context, this, () => this.#cleaner.wake());
     this.#tier = tier;
     this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
@@ -190,6 +171,14 @@ export class Replica implements ReplicaApi {
     this.members = new MemberChanges(context, this.proposals, this.transfer, this.snapshotSender);
     this.fitness = new Fitness(context, this, tier);
 
+    const tasks = {
+      cleaner: this.#cleaner,
+      keyRetirement: this.#keyRetirement,
+      purgeDeadline: this.#purgeDeadline,
+      tier,
+    };
+    this.reports = new ReplicaReports(context, this, tasks, restored.committed?.index ?? 0);
+
     this.#effects = new Effects(context, this, this.#applier);
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
@@ -199,91 +188,6 @@ export class Replica implements ReplicaApi {
       this.#noteMembership(committed);
     }
     this.#applier.recovered(restored);
-  }
-
-  /** Recovers the log. The replica sends nothing before `start`. */
-  static async open(
-    node: LogContext,
-    directory: LogDirectory,
-    validation: PeerValidation,
-  ): Promise<Replica> {
-    const { members, options, tracer, random } = node;
-    const founding = members.membership;
-
-    const events = new LogEvents(node);
-    const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
-    const { log, compacted, restored, notes } = await recoverReplica(
-      node,
-      directory,
-      validation.marks.isAlone,
-      events,
-      repairFile,
-    );
-    traceCorrupt(tracer, log.faulty);
-
-    const { keys, state, trimmedTo } = restored;
-    const remote = remoteLogOf(node, directory, state);
-    // Later entries may retire the last key or trim the remote records. So until the replay is
-    // over, only the records on this disk need their keys.
-    const first = Math.max(trimmedTo, state.logStartOffset);
-    needKeys({ ...node, compacted, log }, keys, first, log.tail.nextOffset);
-
-    const configuration = restored.configurations.at(-1);
-    if (configuration !== undefined) members.changed(configuration);
-    const ignored = members.ignoredVoters;
-    if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
-
-    // A disk that lost its votes has a new id, which no node counts until the log names it.
-    const mayVote = validation.marks.mayVoteAtStart(restored.configurations);
-    const config = { ...options, mayVote, membership: founding };
-    const time = new LogTime(node, validation);
-    const rest = new Rest(node, time, validation.marks);
-    const raft = new Raft(config, random);
-    const core = new CoreLoop(node, raft, rest);
-
-    const context: ReplicaContext = {
-      ...node,
-      core,
-      validation,
-      time,
-      rest,
-      leader: new Leadership(
-        node.members,
-        node.policy.managesCluster ? undefined : node.budgets.starting,
-      ),
-      directory,
-      log,
-      compacted,
-      remote,
-      state,
-      replay: { isOver: false },
-      appendMoments: events.appendMoments,
-      unrepaired: new UnrepairedCorruption({
-        ...node,
-        core: raft,
-        marks: validation.marks,
-        compacted,
-        directory,
-        log,
-        remote,
-        state,
-        unread: restored.unread,
-      }),
-    };
-    const replica = new Replica(context, core, restored);
-    events.replica = replica;
-
-    for (const note of notes) tracer.trace("log.opened", { note });
-    const terms = tracer.detailed ? { terms: termRunsText(log.terms()) } : {};
-    const { index: checkpoint } = restored.committed ?? {};
-    const { index: lastIndex } = log.tail.last;
-    tracer.trace("log.opened", { lastIndex, mayVote, checkpoint, ...terms });
-    if (configuration !== undefined) {
-      const { index, membership } = configuration;
-      tracer.trace("members.changed", { index, ...memberFacts(membership) });
-    }
-
-    return replica;
   }
 
   start(): void {
@@ -362,64 +266,9 @@ export class Replica implements ReplicaApi {
     return this.#context.log.saveCommit() !== undefined;
   }
 
-  /** Says why this log cannot follow its leader without losing committed entries, if that is so. */
-  get conflict(): string | undefined {
-    return conflictOf(this.#context);
-  }
-
   /** Calls `listener` whenever the revision of `state` may have risen. */
   onStateChange(listener: () => void): void {
     this.#onStateChange = listener;
-  }
-
-  /** Whether appends succeed here, or this node knows the leader. */
-  get healthy(): boolean {
-    const { role, leaderId, stoppedBy } = this.leader;
-    if (stoppedBy !== undefined) return false;
-    return this.proposals.open || (role === "follower" && leaderId !== undefined);
-  }
-
-  /** The reason why this node could not replace another node in a majority right now, if any. */
-  get behind(): string | undefined {
-    const { diskStall } = this.core;
-    if (diskStall !== undefined || this.leader.role === "leader") return diskStall;
-    const lacks = this.messages.leaderCommit - this.state.appliedIndex;
-    const isBehind = lacks > MAX_LAG_ENTRIES || !this.messages.hasCaughtUp;
-    return this.standstill ?? (isBehind ? `it lacks ${lacks} committed entries` : undefined);
-  }
-
-  /** The reason why this node cannot store the entries that the others have committed, if any. */
-  get standstill(): string | undefined {
-    if (this.conflict !== undefined) return this.conflict;
-    // Returning a reason makes this node refuse reads, so return one only if the node is behind the
-    // leader's commit index. If the disks of all nodes are full, nothing new is committed and no
-    // node falls behind. The nodes then keep serving, so that a client can trim the log.
-    if (this.messages.leaderCommit <= this.state.appliedIndex) return undefined;
-    return this.#isDiskFull ? "its disk is too full to take entries" : this.core.diskStall;
-  }
-
-  problems(): readonly Problem[] {
-    // Clocks and keys are the same for all logs, so only the default log's leader reports them.
-    const leadsCluster = this.#context.policy.managesCluster && this.leader.role === "leader";
-    const own = problemsOf({
-      conflict: this.conflict,
-      diskStalled: this.core.diskStall,
-      fileCorrupt: this.fileRepair.awaited,
-      retentionHeld: this.maintenance.lastingHold,
-      upkeepDelayed: this.#cleaner.delay,
-      compactionOverdue: this.#purgeDeadline.missed,
-      lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,
-      keyIndex: this.keyIndex.delay,
-      tooManyKeys: this.compactedKeys.overflow,
-      followerBehind: this.snapshotSender.followers.problem,
-      settingsBlocked: this.settings.obstacle,
-      queueSpace: this.queues.spaceProblem,
-      clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
-      settingIgnored: leadsCluster ? ignoredRetention(this.#context) : undefined,
-      keyMissing: this.#keyRetirement.missingKeys,
-      keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
-    });
-    return [...own, ...this.fitness.problems, ...this.#tier.problems];
   }
 
   /**
@@ -454,7 +303,7 @@ export class Replica implements ReplicaApi {
   diskSpaceChanged(low: boolean): void {
     const { budgets, core, fail, remote } = this.#context;
     const { hasAllowance } = budgets.lowDisk;
-    this.#isDiskFull = low && !hasAllowance;
+    this.reports.diskSpaceChanged(low && !hasAllowance);
     core.post({ type: "diskSpaceChanged", low, hasAllowance });
     if (low) remote.freeSpace().catch(fail);
   }
@@ -463,23 +312,6 @@ export class Replica implements ReplicaApi {
   corruptionFound(): void {
     // `start` repairs what was found while the log was recovered.
     if (this.#started) this.#entryRepair.start();
-  }
-
-  status(): LogStatus {
-    const { core, log, state } = this.#context;
-    return {
-      // The core does not know of every corrupt entry, so the first one is taken from the log.
-      raft: { ...core.status(), firstFaulty: log.faulty[0]?.index },
-      corruption: this.#context.unrepaired.status(),
-      voter: this.#context.validation.marks.ownDiskIsVoter,
-      logStartOffset: this.reader.logStartOffset,
-      highWatermark: state.highWatermark,
-      nextOffset: log.tail.nextOffset,
-    };
-  }
-
-  segments(): readonly SegmentStatus[] {
-    return this.#context.log.segments();
   }
 
   clusterVersion(): number {
@@ -492,38 +324,6 @@ export class Replica implements ReplicaApi {
 
   newestBatches(from = 1): readonly BatchRun[] {
     return this.#context.log.newestBatches(from);
-  }
-
-  /** Returns the values from which the metrics of the replica are computed. */
-  statistics(sources: SourceLogs): ReplicaStatistics {
-    const { core, log, state } = this.#context;
-    const { peers, commitIndex, appliedIndex } = core.status();
-    const atStart = this.#restored.committed?.index ?? 0;
-    return {
-      log,
-      peers,
-      ...groupStatistics(state, sources, this.cursors),
-      keyIndex: this.keyIndex.statistics(),
-      pendingProposals: this.proposals.pending,
-      committed: Math.max(0, commitIndex - atStart),
-      applied: Math.max(0, appliedIndex - atStart),
-    };
-  }
-
-  /** Returns the values from which the metrics of the queues are computed. */
-  queueStatistics(sources: SourceLogs): readonly QueueStatistics[] {
-    const { clock, core, state } = this.#context;
-    return this.queues.all().map((status) => {
-      const { queue } = status;
-      const { source } = queue.definition;
-      return {
-        queue,
-        range: source === undefined ? state : sources.rangeOf(source),
-        isSourceDeleted: source !== undefined && sources.isDeleted(source),
-        atLeader: core.status().ready ? status : undefined,
-        nowMs: clock.wallMs(),
-      };
-    });
   }
 
   /** Stops the core and all sending. All waiting calls reject with `error`. */
@@ -756,53 +556,10 @@ export class Replica implements ReplicaApi {
   }
 }
 
-/** Traces the events of the log at once, and passes them to the replica once it exists. */
-class LogEvents implements LogListener {
-  replica: Replica | undefined;
-  readonly appendMoments: AppendMoments | undefined;
-  readonly #context: LogContext;
-
-  constructor(context: LogContext) {
-    this.appendMoments = context.failpoint && new AppendMoments(context.failpoint);
-    this.#context = context;
-  }
-
-  persisted(last: EntryId): void {
-    this.#context.tracer.detail("disk.synced", { index: last.index, ofTerm: last.term });
-    this.appendMoments?.synced(last.index);
-    this.replica?.proposals.traced.synced(last.index);
-    this.replica?.core.post({ type: "entriesPersisted", last });
-    this.replica?.fitness.persisted(last.index);
-  }
-
-  failed(error: FatalError): void {
-    this.#context.fail(error);
-  }
-
-  corruptionFound(entries: readonly FaultyEntry[]): void {
-    traceCorrupt(this.#context.tracer, entries);
-    this.replica?.corruptionFound();
-  }
-
-  segmentRebuilt({ file }: SegmentStatus, what: string): void {
-    this.#context.tracer.trace("segment.rebuilt", { file, what });
-  }
-
-  segmentRolled({ baseOffset: offset, file, firstIndex }: SegmentStatus): void {
-    this.#context.tracer.trace("segment.rolled", { file, firstIndex });
-    // The creation of a log's first segment is not a roll, so it triggers no failpoint.
-    if (firstIndex > 1) this.#context.failpoint?.("segment.rolled", { file, offset });
-  }
-
-  segmentSealed(segment: SegmentStatus): void {
-    const { file, lastIndex } = segment;
-    this.#context.tracer.trace("segment.sealed", { file, lastIndex });
-    this.replica?.maintenance.segmentSealed(segment);
-  }
-}
-
-function traceCorrupt(tracer: Tracer, entries: readonly FaultyEntry[]): void {
-  for (const { index, term: ofTerm, file, position } of entries) {
-    tracer.trace("entry.damaged", { index, ofTerm, file, position });
-  }
+function maxPinnedBytes(context: ReplicaContext, worthBytes: number): number {
+  const { segmentBytes } = withLongerSegments(settingsInForce(context), context.state);
+  // The leader keeps old segments for a follower that is catching up. If the leader's disk is
+  // nearly full, it keeps fewer of them, because room for appends matters more.
+  const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
+  return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
 }

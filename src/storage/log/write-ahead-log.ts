@@ -100,6 +100,36 @@ export class WriteAheadLog {
     contents.onRepaired = () => sealer.sealNext();
   }
 
+  /**
+   * Appends frames. They must continue the tail's index, offset and chain.
+   * @throws AssertionError if they do not.
+   */
+  append(appended: FrameBlock | readonly Frame[]): void {
+    const frames = appended instanceof FrameBlock ? appended : FrameBlock.of(appended);
+    if (frames.count === 0 || this.#halt.stopped) return;
+
+    const { tail, cache, segments } = this.#contents;
+    assertFollows(tail, frames);
+    cache.append(frames);
+
+    let from = 0;
+    for (let at = 0; at < frames.count; at++) {
+      const { index, segmentFirstIndex, baseOffset } = frames.header(at);
+      if (segmentFirstIndex !== index || segments.isFirstOfEmpty(index)) continue;
+      this.#appendRun(frames, from, at);
+      from = at;
+      this.#contents.startSegment({ baseOffset, firstIndex: index });
+    }
+    this.#appendRun(frames, from, frames.count);
+  }
+
+  /** Appends the frames from..to-1 of `frames`, which all belong to the active segment. */
+  #appendRun(frames: FrameBlock, from: number, to: number): void {
+    if (to === from) return;
+    const segment = this.#contents.append(frames, from, to);
+    this.#writer.append(segment, frames.header(from).index, segment.lastIndex);
+  }
+
   get tail(): LogTail {
     return this.#contents.tail;
   }
@@ -183,36 +213,6 @@ export class WriteAheadLog {
     const { segments } = this.#contents;
     const found = segments.all[segments.endingUpTo((firstIndex - 1) as LogIndex)];
     return found?.firstIndex === firstIndex ? found : undefined;
-  }
-
-  /**
-   * Appends frames. They must continue the tail's index, offset and chain.
-   * @throws AssertionError if they do not.
-   */
-  append(appended: FrameBlock | readonly Frame[]): void {
-    const frames = appended instanceof FrameBlock ? appended : FrameBlock.of(appended);
-    if (frames.count === 0 || this.#halt.stopped) return;
-
-    const { tail, cache, segments } = this.#contents;
-    assertFollows(tail, frames);
-    cache.append(frames);
-
-    let from = 0;
-    for (let at = 0; at < frames.count; at++) {
-      const { index, segmentFirstIndex, baseOffset } = frames.header(at);
-      if (segmentFirstIndex !== index || segments.isFirstOfEmpty(index)) continue;
-      this.#appendRun(frames, from, at);
-      from = at;
-      this.#contents.startSegment({ baseOffset, firstIndex: index });
-    }
-    this.#appendRun(frames, from, frames.count);
-  }
-
-  /** Appends the frames from..to-1 of `frames`, which all belong to the active segment. */
-  #appendRun(frames: FrameBlock, from: number, to: number): void {
-    if (to === from) return;
-    const segment = this.#contents.append(frames, from, to);
-    this.#writer.append(segment, frames.header(from).index, segment.lastIndex);
   }
 
   truncateSuffix(from: LogIndex): void {

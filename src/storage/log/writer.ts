@@ -79,61 +79,11 @@ export class LogWriter {
     else this.#add({ segment, first, last });
   }
 
-  cut(cut: SuffixCut): void {
-    this.#forget(cut.from);
-    this.#add(() => this.#carryOutCut(cut));
-  }
-
-  /** Discards the waiting entries, and runs `work` after the write that is in progress. */
-  restart(work: () => Promise<void>): Promise<void> {
-    this.#forget(0 as LogIndex);
-    const done = deferred<void>();
-    this.#add(async () => {
-      await this.#indexEntries.idle();
-      await work();
-      this.#journal?.erase(0, Infinity);
-      done.resolve();
-    });
-    return done.promise;
-  }
-
-  /** Tells the journal to erase its copies of the entries up to `last`, which were deleted. */
-  deletedUpTo(last: LogIndex): void {
-    this.#journal?.erase(0, last);
-  }
-
-  /** Runs other work on the files, between appends and cuts, while no footer is being written. */
-  exclusively(work: () => Promise<void>): void {
-    this.#add(async () => {
-      await this.#move();
-      await this.#sealer.idle();
-      await work();
-    });
-  }
-
-  /** Resolves when all work queued so far is durable in the segments. */
-  async idle(): Promise<void> {
-    if (this.#journal !== undefined) this.#add(() => this.#move());
-    while (this.#isDraining) await this.#run;
-    await this.#indexEntries.idle();
-  }
-
   #add(work: Work): void {
     this.#work.push(work);
     if (this.#isDraining) return;
     this.#isDraining = true;
     this.#run = this.#drain();
-  }
-
-  /**
-   * Removes the truncated entries, from `from` on, from all groups. They are never reported
-   * durable.
-   */
-  #forget(from: LogIndex): void {
-    if (this.#current !== undefined) shrinkGroup(this.#current, from);
-    if (this.#journaled !== undefined) shrinkGroup(this.#journaled, from);
-    for (const work of this.#work) if (typeof work === "object") shrinkGroup(work, from);
-    this.#indexEntries.truncate(from);
   }
 
   async #drain(): Promise<void> {
@@ -187,6 +137,81 @@ export class LogWriter {
     this.#current = undefined;
   }
 
+  /** @param indexed Called when the index entries are synced too, or the group was discarded. */
+  async #writeFrames(group: WriteGroup, indexed: (() => void) | undefined): Promise<void> {
+    const { cache } = this.#contents;
+    const { segment, first } = group;
+    const { files } = segment;
+    assert(files !== undefined, "frames are written into a segment that exists");
+
+    const { position } = segment.indexEntries.indexEntry(first);
+    const chunks = cache.slices(first, group.last);
+    segment.diskBytes = position + cache.byteLength(first, group.last);
+    const synced = files.log.writeAndSync(chunks, position);
+
+    // Compute the digest while the disk is busy with the write.
+    if (segment.digest?.length === position) {
+      for (const chunk of chunks) segment.digest.update(chunk);
+    }
+    await synced;
+    if (isEmptyGroup(group)) return indexed?.();
+
+    cache.fitInto(this.#files.budgets.frameShare);
+    cache.evict(group.last);
+    this.#indexEntries.add(group, indexed);
+    this.#files.budgets.frames.report(cache, cache.bytes);
+  }
+
+  cut(cut: SuffixCut): void {
+    this.#forget(cut.from);
+    this.#add(() => this.#carryOutCut(cut));
+  }
+
+  /** Discards the waiting entries, and runs `work` after the write that is in progress. */
+  restart(work: () => Promise<void>): Promise<void> {
+    this.#forget(0 as LogIndex);
+    const done = deferred<void>();
+    this.#add(async () => {
+      await this.#indexEntries.idle();
+      await work();
+      this.#journal?.erase(0, Infinity);
+      done.resolve();
+    });
+    return done.promise;
+  }
+
+  /** Tells the journal to erase its copies of the entries up to `last`, which were deleted. */
+  deletedUpTo(last: LogIndex): void {
+    this.#journal?.erase(0, last);
+  }
+
+  /** Runs other work on the files, between appends and cuts, while no footer is being written. */
+  exclusively(work: () => Promise<void>): void {
+    this.#add(async () => {
+      await this.#move();
+      await this.#sealer.idle();
+      await work();
+    });
+  }
+
+  /** Resolves when all work queued so far is durable in the segments. */
+  async idle(): Promise<void> {
+    if (this.#journal !== undefined) this.#add(() => this.#move());
+    while (this.#isDraining) await this.#run;
+    await this.#indexEntries.idle();
+  }
+
+  /**
+   * Removes the truncated entries, from `from` on, from all groups. They are never reported
+   * durable.
+   */
+  #forget(from: LogIndex): void {
+    if (this.#current !== undefined) shrinkGroup(this.#current, from);
+    if (this.#journaled !== undefined) shrinkGroup(this.#journaled, from);
+    for (const work of this.#work) if (typeof work === "object") shrinkGroup(work, from);
+    this.#indexEntries.truncate(from);
+  }
+
   /** Returns the journal if `group` may go there, or undefined if it must go to its segment. */
   #journalFor(group: WriteGroup): LogJournal | undefined {
     const { segment, first, last } = group;
@@ -232,31 +257,6 @@ export class LogWriter {
   #beginMove(): (() => void) | undefined {
     const free = this.#journal?.beginMove();
     return free && (() => this.#add(async () => free()));
-  }
-
-  /** @param indexed Called when the index entries are synced too, or the group was discarded. */
-  async #writeFrames(group: WriteGroup, indexed: (() => void) | undefined): Promise<void> {
-    const { cache } = this.#contents;
-    const { segment, first } = group;
-    const { files } = segment;
-    assert(files !== undefined, "frames are written into a segment that exists");
-
-    const { position } = segment.indexEntries.indexEntry(first);
-    const chunks = cache.slices(first, group.last);
-    segment.diskBytes = position + cache.byteLength(first, group.last);
-    const synced = files.log.writeAndSync(chunks, position);
-
-    // Compute the digest while the disk is busy with the write.
-    if (segment.digest?.length === position) {
-      for (const chunk of chunks) segment.digest.update(chunk);
-    }
-    await synced;
-    if (isEmptyGroup(group)) return indexed?.();
-
-    cache.fitInto(this.#files.budgets.frameShare);
-    cache.evict(group.last);
-    this.#indexEntries.add(group, indexed);
-    this.#files.budgets.frames.report(cache, cache.bytes);
   }
 
   /**

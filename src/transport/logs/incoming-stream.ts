@@ -49,51 +49,9 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
     this.#queue.start();
   }
 
-  answer(logId: LogId, answer: PeerMessage): void {
-    const { message } = answer;
-    if (message.type === "AppendEntriesResult") {
-      const followed = this.#followed.get(logId);
-      if (followed === undefined) return;
-      followed.spans?.stored(message.matchIndex);
-    } else if (!this.#asked.has(logId)) return;
-    this.#queue.add({ logId, kind: "raft", message: answer });
-  }
-
-  /** Forgets a log that has closed on this node. */
-  forget(logId: LogId): void {
-    this.#asked.delete(logId);
-    this.#refuse(logId);
-  }
-
-  /** Tells the logs that data is arriving, so that their heartbeats may be queued behind it. */
-  dataMoves(): void {
-    const { clock, handlers, pulses } = this.#context;
-    this.#link.heardMs = clock.nowMs();
-    const recentMs = this.#link.heardMs - RECENT_MS;
-    for (const [logId, { heardMs }] of this.#followed) {
-      if (heardMs <= recentMs && !pulses.isResting(logId)) {
-        handlers.get(logId)?.streamBusy?.(this.#peer);
-      }
-    }
-  }
-
-  abort(): void {
-    if (!this.#isOpen) return;
-    this.ended();
-    this.#stream.abort();
-  }
-
   received(batch: readonly ReceivedLogMessage[]): void {
     if (this.#isOpen) this.#link.heardMs = this.#context.clock.nowMs();
     for (const message of batch) if (this.#isOpen) this.#receive(message);
-  }
-
-  ended(): void {
-    if (!this.#isOpen) return;
-    this.#isOpen = false;
-    this.#queue.end();
-    this.#onEnd();
-    for (const logId of this.#followed.keys()) this.#stopFollowing(logId);
   }
 
   #receive(received: ReceivedLogMessage): void {
@@ -138,6 +96,48 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
 
     const fault = handler.received(this.#peer, request);
     if (fault !== undefined && follows) this.#refuse(logId);
+  }
+
+  answer(logId: LogId, answer: PeerMessage): void {
+    const { message } = answer;
+    if (message.type === "AppendEntriesResult") {
+      const followed = this.#followed.get(logId);
+      if (followed === undefined) return;
+      followed.spans?.stored(message.matchIndex);
+    } else if (!this.#asked.has(logId)) return;
+    this.#queue.add({ logId, kind: "raft", message: answer });
+  }
+
+  /** Forgets a log that has closed on this node. */
+  forget(logId: LogId): void {
+    this.#asked.delete(logId);
+    this.#refuse(logId);
+  }
+
+  /** Tells the logs that data is arriving, so that their heartbeats may be queued behind it. */
+  dataMoves(): void {
+    const { clock, handlers, pulses } = this.#context;
+    this.#link.heardMs = clock.nowMs();
+    const recentMs = this.#link.heardMs - RECENT_MS;
+    for (const [logId, { heardMs }] of this.#followed) {
+      if (heardMs <= recentMs && !pulses.isResting(logId)) {
+        handlers.get(logId)?.streamBusy?.(this.#peer);
+      }
+    }
+  }
+
+  abort(): void {
+    if (!this.#isOpen) return;
+    this.ended();
+    this.#stream.abort();
+  }
+
+  ended(): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.#queue.end();
+    this.#onEnd();
+    for (const logId of this.#followed.keys()) this.#stopFollowing(logId);
   }
 
   #follow(logId: LogId, handler: LogPeerHandler): Followed {

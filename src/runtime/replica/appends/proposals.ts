@@ -43,6 +43,16 @@ interface AnsweredAppend {
   readonly after: number;
 }
 
+/** The appends that will be proposed together. */
+interface NextGroup {
+  readonly entries: ProposedEntry[];
+  readonly answers: AnsweredAppend[];
+  records: number;
+  bytes: number;
+  /** Most groups need no checks, so they are created on demand. */
+  checks: AppendChecks | undefined;
+}
+
 /** An entry that a leader appends besides records and settings. */
 export type MaintenanceEntry = Exclude<Control, { control: "settings" }> | "noop";
 
@@ -87,6 +97,162 @@ export class ProposalQueue {
     this.#gate = gate;
   }
 
+  /**
+   * Appends a batch, and calls `settle` exactly once: with the acknowledgement or with an error.
+   */
+  append(batch: AppendBatch, settle: AppendCallback): void {
+    const { leader } = this.#context;
+    if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
+    const fenced = this.#fences.check(batch.producer);
+    if (fenced !== undefined) return settle(fenced);
+    this.gather(newEntry("data", batch, settle));
+  }
+
+  /** Adds an entry to the next group, or refuses it and returns false if there is no room. */
+  gather(entry: ProposedEntry): boolean {
+    if (!this.#queue.gather(entry)) {
+      entry.settle?.(this.#context.leader.refusal("backpressure"));
+      return false;
+    }
+    // Appends wait until the end of this turn of the event loop, so that they share a sync.
+    if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
+    return true;
+  }
+
+  /**
+   * Proposes the gathered appends. It runs in a task of its own, where the core of a leader is
+   * idle. So the core has accepted or refused each group before the next append is checked.
+   */
+  #flush(): void {
+    if (!this.#open || this.#paused || this.#context.leader.role !== "leader") return;
+    if (this.#isLoading) return;
+
+    let group = emptyGroup();
+    const proposeGroup = () => {
+      this.#proposeAndAnswer(group);
+      group = emptyGroup();
+    };
+
+    const isEncrypted = this.#sealer !== undefined;
+    const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
+    for (const [at, append] of taken.entries()) {
+      // When disks are full, the Raft core accepts a group of entries only if all of them help to
+      // free space (`makesRoom`). So an entry that frees space is never grouped with one that does
+      // not.
+      const first = group.entries[0];
+      if (first !== undefined && append.makesRoom !== first.makesRoom) proposeGroup();
+
+      const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
+      const loading = asksKey ? this.#admission.load(taken, at) : undefined;
+      if (loading !== undefined) {
+        this.#flushAfter(loading, taken.slice(at));
+        return proposeGroup();
+      }
+
+      this.#admit(append, group);
+      if (group.bytes >= GROUP_BYTES) proposeGroup();
+    }
+
+    proposeGroup();
+    if (this.#queue.gathered > 0) this.#context.scheduler.defer(() => this.#flush());
+  }
+
+  /** Adds an append to the group, unless it is refused or can be answered without an entry. */
+  #admit(append: ProposedEntry, group: NextGroup): void {
+    // Since the append was gathered, its producer may have opened a newer connection, or one of
+    // its appends may have been refused, also in the group that was just proposed.
+    const fenced = this.#fences.check(append.producer);
+    if (fenced !== undefined) {
+      this.#context.metrics.proposals.failed(1, fenced.code);
+      append.settle?.(fenced);
+      return;
+    }
+
+    const answer = needsAdmission(append)
+      ? (group.checks ??= this.#admission.group(group.entries)).admit(append, group.records)
+      : undefined;
+    if (answer !== undefined) {
+      group.answers.push({ append, answer, after: group.entries.length });
+      return;
+    }
+
+    group.entries.push(append);
+    group.records += append.recordCount;
+    group.bytes += append.bytes;
+  }
+
+  #proposeAndAnswer({ answers, entries }: NextGroup): void {
+    if (entries.length > 0) this.#propose(entries);
+
+    // Entries that the core refused were not written, so an answer that depends on them would be
+    // wrong.
+    const cut = this.#refusedSuffixes.get(entries);
+    for (const { append, answer, after } of answers) {
+      if (cut !== undefined && cut.from < after) this.#refuseForNow(append, cut.error);
+      else if (append.settle !== undefined) this.#answer(answer, append.settle);
+    }
+  }
+
+  /** Gives a group to the core. `Effects` then calls `stamp`, `rejected`, or both. */
+  #propose(group: readonly ProposedEntry[]): void {
+    if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
+    try {
+      for (const entry of group) checkReadable(entry);
+    } catch (thrown) {
+      this.#context.unexpected(thrown);
+      return this.#refuseFrom(group, 0, copyError(LogError.from(thrown), { outcome: "failed" }));
+    }
+    const manyLogsBusy = this.#context.budgets.busyLogs.areMany;
+    this.#context.core.post({ type: "proposed", proposals: group, manyLogsBusy }, { group });
+  }
+
+  /**
+   * Makes the frames for entries that the core has accepted. These are proposals, or an entry of
+   * the core itself.
+   */
+  stamp(
+    { source, first, last }: Extract<Effect, { type: "appendEntries" }>,
+    group: readonly ProposedEntry[],
+  ): FrameBlock {
+    if (source === "proposals") this.#context.metrics.proposals.proposed(last.index);
+
+    const count = last.index - first + 1;
+    const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
+    const frames = stampBlock(
+      this.#context.log.tail,
+      withLongerSegments(settingsInForce(this.#context), this.#context.state),
+      last.term,
+      this.#stampMs(accepted, last),
+      accepted,
+      this.#sealer,
+    );
+
+    this.#context.budgets.lowDisk.take(frames.bytes.length);
+    this.#admission.stamped(frames, accepted);
+    assert(frames.header(0).index === first, "the core and the log agree on the next index");
+
+    for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
+      if (type === "control") this.#sealWith(keyNamedIn(payload));
+      const { index, baseOffset, timestamp } = frames.header(at);
+      onStamp?.(timestamp);
+      this.#queue.stamped(settle, index, baseOffset);
+      if (span !== undefined) this.traced.add(index, span);
+    }
+
+    return frames;
+  }
+
+  /**
+   * Acknowledges the appends up to the entry `index`, which was just applied and has the term
+   * `ofTerm`.
+   */
+  acknowledge(index: LogIndex, ofTerm: Term | undefined): void {
+    if (this.#queue.waiting === 0) return;
+    this.#context.tracer.detail("append.acknowledged", { upTo: index, ofTerm });
+    // This leader stamped all waiting appends, so they were committed in its term.
+    this.#queue.acknowledge(index, this.#context.leader.term);
+  }
+
   /** Whether this node leads and accepts appends. */
   get open(): boolean {
     return this.#open;
@@ -109,28 +275,6 @@ export class ProposalQueue {
   /** The number of appends that are not acknowledged yet. */
   get pending(): number {
     return this.#queue.gathered + this.#queue.waiting;
-  }
-
-  /**
-   * Appends a batch, and calls `settle` exactly once: with the acknowledgement or with an error.
-   */
-  append(batch: AppendBatch, settle: AppendCallback): void {
-    const { leader } = this.#context;
-    if (leader.role !== "leader" || leader.stoppedBy !== undefined) return settle(leader.refusal());
-    const fenced = this.#fences.check(batch.producer);
-    if (fenced !== undefined) return settle(fenced);
-    this.gather(newEntry("data", batch, settle));
-  }
-
-  /** Adds an entry to the next group, or refuses it and returns false if there is no room. */
-  gather(entry: ProposedEntry): boolean {
-    if (!this.#queue.gather(entry)) {
-      entry.settle?.(this.#context.leader.refusal("backpressure"));
-      return false;
-    }
-    // Appends wait until the end of this turn of the event loop, so that they share a sync.
-    if (this.#queue.gathered === 1) this.#context.scheduler.defer(() => this.#flush());
-    return true;
   }
 
   /**
@@ -193,42 +337,6 @@ export class ProposalQueue {
     return changed.promise;
   }
 
-  /**
-   * Makes the frames for entries that the core has accepted. These are proposals, or an entry of
-   * the core itself.
-   */
-  stamp(
-    { source, first, last }: Extract<Effect, { type: "appendEntries" }>,
-    group: readonly ProposedEntry[],
-  ): FrameBlock {
-    if (source === "proposals") this.#context.metrics.proposals.proposed(last.index);
-
-    const count = last.index - first + 1;
-    const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
-    const frames = stampBlock(
-      this.#context.log.tail,
-      withLongerSegments(settingsInForce(this.#context), this.#context.state),
-      last.term,
-      this.#stampMs(accepted, last),
-      accepted,
-      this.#sealer,
-    );
-
-    this.#context.budgets.lowDisk.take(frames.bytes.length);
-    this.#admission.stamped(frames, accepted);
-    assert(frames.header(0).index === first, "the core and the log agree on the next index");
-
-    for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
-      if (type === "control") this.#sealWith(keyNamedIn(payload));
-      const { index, baseOffset, timestamp } = frames.header(at);
-      onStamp?.(timestamp);
-      this.#queue.stamped(settle, index, baseOffset);
-      if (span !== undefined) this.traced.add(index, span);
-    }
-
-    return frames;
-  }
-
   /** Everything that is stamped from now on is encrypted with this key. */
   #sealWith(keyId: string | undefined): void {
     const { encryption, random } = this.#context;
@@ -261,17 +369,6 @@ export class ProposalQueue {
     // cannot overtake this one.
     if (producer !== undefined) this.#fences.close(producer.id);
     settle?.(error);
-  }
-
-  /**
-   * Acknowledges the appends up to the entry `index`, which was just applied and has the term
-   * `ofTerm`.
-   */
-  acknowledge(index: LogIndex, ofTerm: Term | undefined): void {
-    if (this.#queue.waiting === 0) return;
-    this.#context.tracer.detail("append.acknowledged", { upTo: index, ofTerm });
-    // This leader stamped all waiting appends, so they were committed in its term.
-    this.#queue.acknowledge(index, this.#context.leader.term);
   }
 
   /**
@@ -338,80 +435,6 @@ export class ProposalQueue {
     this.#flush();
   }
 
-  /**
-   * Proposes the gathered appends. It runs in a task of its own, where the core of a leader is
-   * idle. So the core has accepted or refused each group before the next append is checked.
-   */
-  #flush(): void {
-    if (!this.#open || this.#paused || this.#context.leader.role !== "leader") return;
-    if (this.#isLoading) return;
-
-    let group: ProposedEntry[] = [];
-    let bytes = 0;
-    const isEncrypted = this.#sealer !== undefined;
-    // Most groups need no checks, so they are created on demand.
-    let admission: AppendChecks | undefined;
-    let records = 0;
-    let answers: AnsweredAppend[] = [];
-
-    const proposeGroup = () => {
-      if (group.length > 0) this.#propose(group);
-      const cut = this.#refusedSuffixes.get(group);
-      // Entries that the core refused were not written, so an answer that depends on them would be
-      // wrong.
-      for (const { append, answer, after } of answers) {
-        if (cut !== undefined && cut.from < after) this.#refuseForNow(append, cut.error);
-        else if (append.settle !== undefined) this.#answer(answer, append.settle);
-      }
-
-      admission = undefined;
-      records = 0;
-      answers = [];
-      group = [];
-      bytes = 0;
-    };
-
-    const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
-    for (const [at, append] of taken.entries()) {
-      // When disks are full, the Raft core accepts a group of entries only if all of them help to
-      // free space (`makesRoom`). So an entry that frees space is never grouped with one that does
-      // not.
-      if (group.length > 0 && append.makesRoom !== group[0]?.makesRoom) proposeGroup();
-
-      const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
-      const loading = asksKey ? this.#admission.load(taken, at) : undefined;
-      if (loading !== undefined) {
-        this.#flushAfter(loading, taken.slice(at));
-        return proposeGroup();
-      }
-
-      // Since the append was gathered, its producer may have opened a newer connection, or one of
-      // its appends may have been refused, also in the group that was just proposed.
-      const fenced = this.#fences.check(append.producer);
-      if (fenced !== undefined) {
-        this.#context.metrics.proposals.failed(1, fenced.code);
-        append.settle?.(fenced);
-        continue;
-      }
-
-      const answer = needsAdmission(append)
-        ? (admission ??= this.#admission.group(group)).admit(append, records)
-        : undefined;
-      if (answer !== undefined) {
-        answers.push({ append, answer, after: group.length });
-        continue;
-      }
-
-      group.push(append);
-      records += append.recordCount;
-      bytes += append.bytes;
-      if (bytes >= GROUP_BYTES) proposeGroup();
-    }
-
-    proposeGroup();
-    if (this.#queue.gathered > 0) this.#context.scheduler.defer(() => this.#flush());
-  }
-
   /** Keeps `appends` and all later ones waiting, so that none overtakes another. */
   #flushAfter(loading: Promise<void>, appends: readonly ProposedEntry[]): void {
     const { fail, scheduler } = this.#context;
@@ -451,18 +474,6 @@ export class ProposalQueue {
     this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
   }
 
-  #propose(group: readonly ProposedEntry[]): void {
-    if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
-    try {
-      for (const entry of group) checkReadable(entry);
-    } catch (thrown) {
-      this.#context.unexpected(thrown);
-      return this.#refuseFrom(group, 0, copyError(LogError.from(thrown), { outcome: "failed" }));
-    }
-    const manyLogsBusy = this.#context.budgets.busyLogs.areMany;
-    this.#context.core.post({ type: "proposed", proposals: group, manyLogsBusy }, { group });
-  }
-
   #stampMs(accepted: readonly ProposedEntry[], last: EntryId): number {
     const { time, log } = this.#context;
     const { timestamp } = log.tail;
@@ -474,6 +485,10 @@ export class ProposalQueue {
     // A no-op holds no record, so it needs none of the bookkeeping that `stampMs` does for records.
     return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
   }
+}
+
+function emptyGroup(): NextGroup {
+  return { entries: [], answers: [], records: 0, bytes: 0, checks: undefined };
 }
 
 function withUnknownOutcome(error: LogError): LogError {

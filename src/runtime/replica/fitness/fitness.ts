@@ -45,7 +45,7 @@ interface Parts extends KeyIndexes {
   readonly fileRepair: FileRepair;
   readonly queues: Queues;
   readonly reader: LogReader;
-  readonly standstill: string | undefined;
+  readonly reports: { readonly standstill: string | undefined };
   readonly transfer: LeadershipTransfer;
 }
 
@@ -98,7 +98,8 @@ export class Fitness implements FitnessApi {
     this.#watchLink();
     this.#considerHandOver();
 
-    const { reader, standstill } = this.#parts;
+    const { reader, reports } = this.#parts;
+    const { standstill } = reports;
     if (standstill !== undefined) reader.leftBehind(standstill);
 
     // If the log has job queues, always ask for the next check soon. A queue may read its jobs from

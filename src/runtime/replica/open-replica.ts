@@ -1,0 +1,134 @@
+import { Raft, type RaftConfig } from "../../raft/index.ts";
+import type { LogDirectory } from "../../storage/log-directory.ts";
+import type { RemoteLog } from "../../storage/remote/remote-log.ts";
+import type { LogContext } from "../context.ts";
+import type { PeerValidation } from "../peers/peer-validation.ts";
+import { memberFacts, termRunsText } from "../tracer.ts";
+import { CoreLoop } from "./core-loop.ts";
+import { needKeys } from "./encryption.ts";
+import { Leadership } from "./leadership.ts";
+import { LogEvents, traceCorrupt } from "./log-events.ts";
+import { LogTime } from "./log-time.ts";
+import type { RestoredState } from "./checkpoints/checkpoints.ts";
+import { type RecoveredLog, recoverReplica, remoteLogOf } from "./open-log.ts";
+import type { ReplicaContext } from "./replica-context.ts";
+import { Rest } from "./rest.ts";
+import { UnrepairedCorruption } from "./repair/unrepaired.ts";
+import { Replica } from "./replica.ts";
+
+/** Recovers a log, and builds its replica. The replica sends nothing before its `start`. */
+export async function openReplica(
+  node: LogContext,
+  directory: LogDirectory,
+  validation: PeerValidation,
+): Promise<Replica> {
+  const { marks } = validation;
+  const founding = node.members.membership;
+
+  const events = new LogEvents(node);
+  const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
+  const recovered = await recoverReplica(node, directory, marks.isAlone, events, repairFile);
+  const { log, restored } = recovered;
+  traceCorrupt(node.tracer, log.faulty);
+
+  const remote = remoteLogOf(node, directory, restored.state);
+  checkKeys(node, recovered);
+  adoptMembers(node, restored);
+
+  // A disk that lost its votes has a new id, which no node counts until the log names it.
+  const mayVote = marks.mayVoteAtStart(restored.configurations);
+  const config = { ...node.options, mayVote, membership: founding };
+  const storage = { ...recovered, directory, remote };
+  const context = createContext(node, storage, validation, config, events);
+  const replica = new Replica(context, context.core, restored);
+  events.replica = replica;
+
+  traceOpened(node, recovered, mayVote);
+  return replica;
+}
+
+/**
+ * Throws if this node lacks an encryption key. Later entries may retire the last key or trim the
+ * remote records. So until the replay is over, only the records on this disk need their keys.
+ */
+function checkKeys(node: LogContext, { compacted, log, restored }: RecoveredLog): void {
+  const { keys, state, trimmedTo } = restored;
+  const first = Math.max(trimmedTo, state.logStartOffset);
+  needKeys({ ...node, compacted, log }, keys, first, log.tail.nextOffset);
+}
+
+/** The newest configuration in the log is in force, even if it is not committed. */
+function adoptMembers({ members, tracer }: LogContext, restored: RestoredState): void {
+  const configuration = restored.configurations.at(-1);
+  if (configuration !== undefined) members.changed(configuration);
+  const ignored = members.ignoredVoters;
+  if (ignored !== undefined) tracer.trace("voters.ignored", ignored);
+}
+
+interface ReplicaStorage extends RecoveredLog {
+  readonly directory: LogDirectory;
+  readonly remote: RemoteLog;
+}
+
+/** Creates the Raft core, and the other objects that all parts of a replica share. */
+function createContext(
+  node: LogContext,
+  { compacted, directory, log, remote, restored }: ReplicaStorage,
+  validation: PeerValidation,
+  config: RaftConfig,
+  { appendMoments }: LogEvents,
+): ReplicaContext & { readonly core: CoreLoop } {
+  const { state } = restored;
+  const time = new LogTime(node, validation);
+  const rest = new Rest(node, time, validation.marks);
+  const raft = new Raft(config, node.random);
+  const core = new CoreLoop(node, raft, rest);
+
+  return {
+    ...node,
+    core,
+    validation,
+    time,
+    rest,
+    leader: new Leadership(
+      node.members,
+      node.policy.managesCluster ? undefined : node.budgets.starting,
+    ),
+    directory,
+    log,
+    compacted,
+    remote,
+    state,
+    replay: { isOver: false },
+    appendMoments,
+    unrepaired: new UnrepairedCorruption({
+      ...node,
+      core: raft,
+      marks: validation.marks,
+      compacted,
+      directory,
+      log,
+      remote,
+      state,
+      unread: restored.unread,
+    }),
+  };
+}
+
+function traceOpened(
+  { tracer }: LogContext,
+  { log, notes, restored }: RecoveredLog,
+  mayVote: boolean,
+): void {
+  for (const note of notes) tracer.trace("log.opened", { note });
+  const terms = tracer.detailed ? { terms: termRunsText(log.terms()) } : {};
+  const { index: checkpoint } = restored.committed ?? {};
+  const { index: lastIndex } = log.tail.last;
+  tracer.trace("log.opened", { lastIndex, mayVote, checkpoint, ...terms });
+
+  const configuration = restored.configurations.at(-1);
+  if (configuration !== undefined) {
+    const { index, membership } = configuration;
+    tracer.trace("members.changed", { index, ...memberFacts(membership) });
+  }
+}

@@ -131,7 +131,6 @@ export interface Start {
 export function createNode({ id, peers, saved, host }: Start): RaftNode {
   console.log(`${id} starts beside ${peers.join(", ")}, with`, saved);
   host.setTimer(150);
-
   return {
     timeout(): void {
       throw new Error("not written yet");

@@ -157,6 +157,8 @@ export class ChangedFile {
         return this.#textOf(node.callee) === "unreachable";
       case "IfStatement":
         return node.alternate === null && this.#saysNothing(node.consequent);
+      case "BlockStatement":
+        return node.body.every((statement) => this.#saysNothing(statement));
       case "ExpressionStatement":
         if (/^assert\(|^broken\(/.test(this.#textOf(node))) return !this.#isChecker;
         return /\.push\(\{\s*type: "trace"/.test(this.#textOf(node));

@@ -34,6 +34,10 @@ describe("the small changes of a file", () => {
     ).toEqual([]);
   });
 
+  it("leave out a condition that only guards an error, with or without braces", () => {
+    expect(changesIn("function f() { if (a) throw b; if (c) { throw d; } }")).toEqual([]);
+  });
+
   it("are all in one text, which behaves as before until one is switched on", () => {
     const text = "function f(a, b) { return a < b && b < 10 ? a + b : Math.min(a, b); }";
     const file = new ChangedFile("a.ts", text);

@@ -11,27 +11,24 @@ import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
 import type { NodePorts } from "../runtime/context.ts";
 import { addEmbeddedGauges, type EmbeddedState } from "../runtime/replica/embedded-state.ts";
-import { addPortMetrics, type CountedPort } from "../runtime/metrics/port-metrics.ts";
 import { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { measuredFileSystem } from "../runtime/metrics/measured-file-system.ts";
 import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
-import { startHttp } from "../service/http/server.ts";
-import { createHandlers, type Service, startService } from "../service/server.ts";
+import type { Service } from "../service/server.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import { NO_PEERS } from "../transport/no-peers.ts";
-import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
 import { hideDataFromGit } from "./git-ignore.ts";
 import { holdFreePort } from "./held-port.ts";
-import { limitedWarnings } from "./limited-warnings.ts";
 import { loopbackWarnings } from "./loopback-names.ts";
 import { LostFiles } from "./lost-files.ts";
 import { momentHook } from "./moment-hook.ts";
 import { NodeAccess } from "./node-access.ts";
 import type { NodeLogger } from "./node-logger.ts";
+import { type Closable, openPorts, type PortsByName } from "./open-ports.ts";
 import { supervisedRoute } from "./peer-proxies.ts";
 import { addProcessMetrics } from "./process-metrics.ts";
 import { packageVersion } from "./package-files.ts";
@@ -79,7 +76,7 @@ export async function runNode(
   const metrics = processMetrics(version, access);
 
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
-  const ports: Record<string, CountedPort & Pick<GrpcPort, "endRefused">> = {};
+  const ports: PortsByName = {};
   const lostFiles = new LostFiles();
   const node = await LogNode.start(nodeOptions, {
     clock: systemClock,
@@ -107,7 +104,7 @@ export async function runNode(
   await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
 
-  const open: { close(): Promise<void> | void }[] = [lostFiles, compactionWorkers, node];
+  const open: Closable[] = [lostFiles, compactionWorkers, node];
   const close = async () => {
     await node.resign();
     for (const part of open.toReversed()) await part.close();
@@ -117,33 +114,10 @@ export async function runNode(
     lostFiles.start(logger);
     held?.release();
 
-    const options = {
-      node,
-      scheduler,
-      listen: config.listenClient,
-      version,
-      configuration: settings,
-      metrics,
-      limits: limits.client,
-      tls: access.tls,
-      access: access.access,
-    };
-    const listening = guest?.hasClientPort === false ? undefined : await startService(options);
-    const service = listening ?? createHandlers(options);
-
-    Object.assign(ports, listening && { client: listening.port }, peers && { peer: peers.port });
-    const guarded = Object.values(ports);
-    open.push(service, { close: access.watch(guarded, peers, node) });
-    addPortMetrics(metrics, ports);
-    service.log.context.readers.addMetrics(metrics);
-    if (listening) logger.say(`serves clients at ${listening.address}`);
-
-    for await (const [name, port] of optionalPorts(config, service, access, { limits, logger })) {
-      guarded.push(port);
-      ports[name] = port;
-      open.push(port);
-    }
-    return { node, service: service.nodeService, config, close };
+    const hasClientPort = guest?.hasClientPort ?? true;
+    const parts = { node, peers, access, limits, scheduler, metrics, logger, version };
+    const service = await openPorts({ ...parts, config, settings, hasClientPort }, ports, open);
+    return { node, service, config, close };
   } catch (thrown) {
     await close();
     throw thrown;
@@ -172,7 +146,7 @@ async function peerTransport(
  * Returns the failpoint hook, if a test has preloaded one. The hook also gets a function that
  * closes all client connections on `ports`.
  */
-function failpointHook(ports: Readonly<Record<string, CountedPort>>): NodePorts["atMoment"] {
+function failpointHook(ports: Readonly<PortsByName>): NodePorts["atMoment"] {
   const hook = momentHook();
   const disconnect = (): void => {
     for (const [name, { connections }] of Object.entries(ports)) {
@@ -188,36 +162,6 @@ function processMetrics(version: string, access: NodeAccess): NodeMetrics {
   addProcessMetrics(metrics);
   access.addMetrics(metrics);
   return metrics;
-}
-
-const KAFKA_REFUSALS_PER_MINUTE = 60;
-
-interface OptionalPort extends CountedPort {
-  endRefused(): void;
-  close(): Promise<void>;
-}
-
-/** Opens the ports that a node has only if they are configured, each with its name for metrics. */
-async function* optionalPorts(
-  { kafka, listenHttp, topics }: NodeConfig,
-  { log, nodeService: service }: Pick<Service, "log" | "nodeService">,
-  { access, tls }: NodeAccess,
-  { limits, logger }: Pick<ProcessOptions, "limits" | "logger">,
-): AsyncGenerator<readonly [string, OptionalPort]> {
-  if (listenHttp !== undefined) {
-    const port = await startHttp(log, listenHttp, { limits: limits.http, tls });
-    yield ["http", port];
-    logger.say(`serves metrics at ${tls ? "https" : "http"}://${port.address}/metrics`);
-  }
-
-  if (kafka !== undefined) {
-    const { startKafka } = await import("../kafka/port.ts");
-    const warn = limitedWarnings(logger, KAFKA_REFUSALS_PER_MINUTE);
-    const options = { ...kafka, topics, limits: limits.kafka };
-    const port = await startKafka({ ...options, warn, service, access, tls });
-    yield ["kafka", port];
-    logger.say(`serves Kafka clients at ${port.address}`);
-  }
 }
 
 /** Holds a free port if the address has port 0. */

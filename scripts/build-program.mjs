@@ -85,9 +85,15 @@ const lazyStringWidth = {
 const yargsWithoutCwd = {
   name: "yargs without the working directory",
   setup(bundler) {
-    bundler.onLoad({ filter: /yargs.lib.platform-shims.esm\.mjs$/ }, async ({ path }) => ({
-      contents: (await readFile(path, "utf8")).replace("|| process.cwd()", "|| __dirname"),
-    }));
+    bundler.onLoad({ filter: /yargs.lib.platform-shims.esm\.mjs$/ }, async ({ path }) => {
+      const parts = (await readFile(path, "utf8")).split("|| process.cwd()");
+      if (parts.length !== 2) {
+        throw new Error(
+          `${path} must have "|| process.cwd()" once: adapt or remove yargsWithoutCwd`,
+        );
+      }
+      return { contents: parts.join("|| __dirname") };
+    });
   },
 };
 

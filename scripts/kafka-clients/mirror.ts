@@ -45,15 +45,26 @@ function propertiesOfGuide(): string {
   return text;
 }
 
+/** Edits the properties of the guide, and fails if the guide no longer has such a place. */
+function edited(text: string, place: RegExp, value: string): string {
+  if (text.search(place) < 0) {
+    throw new Error(`the guide's properties lack ${place}: adapt this script`);
+  }
+  return text.replace(place, value);
+}
+
 function writeProperties(text: string, from: Trial, to: Trial): string {
   const path = join(from.directory, "move.properties");
-  const adapted = text
-    .replace(/(?<=old.bootstrap.servers = ).*/, from.list)
-    .replace(/(?<=new.bootstrap.servers = ).*/, to.list)
-    .replace(/(?<=new.topics = ).*/, `${from.name}-.*`)
-    .replaceAll("factor = 3", `factor = ${to.brokers.addresses.length}`)
+  const edits: readonly (readonly [RegExp, string])[] = [
+    [/(?<=old.bootstrap.servers = ).*/, from.list],
+    [/(?<=new.bootstrap.servers = ).*/, to.list],
+    [/(?<=new.topics = ).*/, `${from.name}-.*`],
+    [/factor = 3/g, `factor = ${to.brokers.addresses.length}`],
     // MirrorMaker names its state after the source, and each move needs its own.
-    .replaceAll(/\bold\b/g, from.name);
+    [/\bold\b/g, from.name],
+  ];
+  const adapted = edits.reduce((before, edit) => edited(before, ...edit), text);
+
   // This spares the worker a search through all classes.
   writeFileSync(path, `${adapted}new.plugin.discovery = service_load\n`);
   return path;
@@ -124,7 +135,7 @@ export async function mirror({ brokers, client }: Trial): Promise<readonly Findi
   const isBalsa = brokers.topicOfGroups === "default";
   if (client.java === undefined || !isBalsa) return [];
   const guide = propertiesOfGuide();
-  const plain = guide.replaceAll(CHOICE_OF_SETTINGS, "");
+  const plain = edited(guide, CHOICE_OF_SETTINGS, "");
   const cluster = await KafkaCluster.start({
     directory: newDirectory(),
     size: 1,

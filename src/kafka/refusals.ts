@@ -16,10 +16,12 @@ const ROUTINE: ReadonlySet<string> = new Set<KafkaCode>([
 ]);
 
 /**
- * Errors with this message occur in every election, and are not logged. They are recognized by the
- * message, because their error code is also used for real problems, such as a full disk.
+ * Marks one refusal as routine, although its code is also used for real problems, such as a full
+ * disk. The mark is not sent to the client.
  */
-export const DURING_ELECTION = "the default log has no leader";
+export function asRoutine<T extends object>(refusal: T): T {
+  return { ...refusal, isRoutine: true };
+}
 
 const MAX_ID_LENGTH = 100;
 const MAX_REFUSAL_LENGTH = 500;
@@ -30,8 +32,8 @@ const MAX_REFUSAL_LENGTH = 500;
  */
 export function refusalIn(part: unknown, outerName?: unknown): string | undefined {
   if (typeof part !== "object" || part === null || isBytes(part)) return undefined;
-  const { error, message, name = outerName } = part as Record<string, unknown>;
-  if (typeof error === "string" && !ROUTINE.has(error) && message !== DURING_ELECTION) {
+  const { error, message, isRoutine, name = outerName } = part as Record<string, unknown>;
+  if (typeof error === "string" && !ROUTINE.has(error) && isRoutine !== true) {
     const subject = typeof name === "string" ? ` for "${name}"` : "";
     return `${error}${subject}${typeof message === "string" ? ` (${message})` : ""}`;
   }

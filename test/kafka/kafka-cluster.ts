@@ -41,7 +41,11 @@ export class KafkaCluster extends SmallCluster {
     return kafka;
   }
 
-  connect(nodeId: string, identify = ANYBODY): KafkaCaller & { hangUp(): void } {
+  connect(
+    nodeId: string,
+    identify = ANYBODY,
+  ): KafkaCaller & { hangUp(): void; refusals: string[] } {
+    const refusals: string[] = [];
     const caller = new KafkaCaller((bytes) => connection.receive(bytes));
     const close = () => {
       connection.closed();
@@ -58,9 +62,10 @@ export class KafkaCluster extends SmallCluster {
       used: () => undefined,
       end: close,
       destroy: close,
+      refused: (_, what) => void refusals.push(what),
       identify,
     });
-    return Object.assign(caller, { hangUp: close });
+    return Object.assign(caller, { hangUp: close, refusals });
   }
 
   /** Waits until a node leads the log and accepts appends, and returns the node's name. */

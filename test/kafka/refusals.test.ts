@@ -8,8 +8,9 @@ describe("a coordinator that is not available", () => {
     const cluster = await KafkaCluster.start();
     await cluster.stopElections();
     const request = { key: "billing", keyType: GROUP_KEY, keys: [] };
-    const answer = await cluster.result(cluster.connect("n1").call(FIND_COORDINATOR, request, 2));
-    expect([answer.error, refusalIn(answer)]).toEqual(["COORDINATOR_NOT_AVAILABLE", undefined]);
+    const caller = cluster.connect("n1");
+    const answer = await cluster.result(caller.call(FIND_COORDINATOR, request, 2));
+    expect([answer.error, caller.refusals]).toEqual(["COORDINATOR_NOT_AVAILABLE", []]);
     expect(refusalIn({ ...answer, message: "the disk is full" })).toContain("the disk is full");
   });
 });

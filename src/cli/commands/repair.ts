@@ -70,9 +70,13 @@ export const repair = defineCommand({
 
     const places = remaining.map((found) => `${placeOf(found)}: ${found.what.split(";")[0]}`);
     if (places.length === 0) return;
-    const first = (await logsIn(dir)).findLast(({ path }) => remaining[0]?.file.startsWith(path));
+
+    const logs = await logsIn(dir);
+    const first = logs.findLast(({ path }) => remaining[0]?.file.startsWith(path));
     const what = messageAbout(first?.name, "corruption remains");
-    throw corruptionFound(what, places, hintFor(remaining, dir, isAlone));
+    const folders = logs.filter(({ path }) => remaining.some(({ file }) => file === path));
+    const hint = (await hintForCopies(folders)) ?? hintFor(remaining, dir, isAlone);
+    throw corruptionFound(what, places, hint);
   },
 });
 
@@ -144,14 +148,24 @@ function summaryOf(findings: readonly RepairFinding[], apply: boolean, isAlone: 
   return parts.join(", ") || "nothing to repair";
 }
 
+/**
+ * Returns the next step if a log's folder was copied without its journal. That step comes before
+ * all others, because a node that starts with such a copy may lose its right to vote.
+ */
+async function hintForCopies(folders: readonly { path: string }[]): Promise<string | undefined> {
+  const journals = new Journals(nodeFileSystem);
+  for (const { path } of folders) {
+    // All other findings of this check name a file.
+    const detached = (await journals.check(path))?.find(({ file }) => file === path);
+    if (detached !== undefined) return COPY_AGAIN;
+  }
+  return undefined;
+}
+
 function hintFor(remaining: readonly RepairFinding[], path: string, isAlone: boolean): string {
   const has = (wanted: RepairKind) => remaining.some(({ kind }) => kind === wanted);
   const isOfNamedLog = ({ file }: RepairFinding) =>
     file.startsWith(join(path, `${LOGS_DIRECTORY}/`));
-  // A log's folder was copied from a running or crashed node, so its newest entries may be missing.
-  // The user must first get a complete copy, because a node that starts with this one may lose its
-  // right to vote.
-  if (remaining.some(({ what }) => what.endsWith(COPY_AGAIN))) return COPY_AGAIN;
   if (has("stuck") && remaining.every((found) => found.kind !== "stuck" || isOfNamedLog(found))) {
     return "start the node: its message or `balsa check` says how to get this log back";
   }

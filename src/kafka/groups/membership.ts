@@ -20,7 +20,7 @@ import {
   subscription,
   type SYNC_GROUP,
 } from "../protocol/groups.ts";
-import { DURING_ELECTION } from "../refusals.ts";
+import { asRoutine } from "../refusals.ts";
 import { knowsLeader, closeIfCutOff } from "../topic-lookup.ts";
 import type { RunningCoordinator } from "./coordination.ts";
 import type { MemberIdentity, MemberView, MemberMetadata } from "./events.ts";
@@ -72,7 +72,10 @@ async function coordinatorFor(
 
   const brokers = await context.brokers.list();
   const leaderId = context.node.defaultLog.status().raft?.leaderId;
-  if (leaderId === undefined) return refusal("COORDINATOR_NOT_AVAILABLE", DURING_ELECTION);
+  if (leaderId === undefined) {
+    // This happens in every election.
+    return asRoutine(refusal("COORDINATOR_NOT_AVAILABLE", "the default log has no leader"));
+  }
   const broker = brokers.get(leaderId);
   if (broker === undefined) {
     return refusal("COORDINATOR_NOT_AVAILABLE", "the default log has no leader with a Kafka port");

@@ -2,14 +2,13 @@ import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { AppendOptions, Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { deletedQueue } from "../../runtime/replica/queues/queue-errors.ts";
 import { type DrawnBatch, drawBatch, nameOfRead } from "./batch.ts";
 import { runHealthyWorker, unblock } from "./drain-work.ts";
 import { GroupResults } from "./groups.ts";
 import { noteChange } from "./log-admin-client.ts";
 import type { Operations } from "./operations.ts";
 import type { Run } from "./program.ts";
-import { QUEUE_NAME, type QueueWork } from "./queue-work.ts";
+import type { QueueWork } from "./queue-work.ts";
 
 /**
  * The context of a *steady* program: a client with default options that runs once and never
@@ -154,8 +153,7 @@ export function workOn(queue: QueueWork): SteadyProgram {
     // A simulated operator may have asked to delete the queue during the random faults, and the
     // request may take effect only now. That ends this worker, so the worker is started again.
     const afterDeletion = (thrown: unknown): Promise<void> => {
-      const isDeleted = LogError.from(thrown).message.includes(deletedQueue(QUEUE_NAME).message);
-      if (!isDeleted || !mayBeDeleted()) throw thrown;
+      unlessDeleted(thrown);
       return work();
     };
 

@@ -1,0 +1,27 @@
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { open } from "../../src/embedding/open.ts";
+import { LONG_RETRY } from "../support/until.ts";
+import { balsa } from "./run-balsa.ts";
+
+it("advises a new copy of a log's folder that was copied from a running node", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "balsa-copy-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const [data, copy] = [join(folder, "data"), join(folder, "copy")];
+  {
+    await using client = await open(data, { retry: LONG_RETRY });
+    const logs = [client, await client.logs.create("a"), await client.logs.create("b")];
+    const producers = logs.map((log) => log.producer());
+    for (let round = 0; round < 20; round++) {
+      await Promise.all(producers.map((producer) => producer.append("x")));
+    }
+    cpSync(join(data, "logs"), copy, { recursive: true });
+  }
+  cpSync(copy, join(data, "logs"), { recursive: true });
+
+  const { code, stderr } = await balsa(["repair", data]);
+  expect(stderr).toContain("copy it again after a clean stop");
+  expect(code).toBe(8);
+});

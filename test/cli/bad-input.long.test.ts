@@ -137,12 +137,16 @@ describe("bad input", () => {
     const address = `127.0.0.1:${(other.address() as AddressInfo).port}`;
     const answer = `balsa: ${address} is not the client port of a Balsa node`;
     for (const words of [["status"], ["append", "x"]]) {
-      await withinSomeLimit(async (limitMs) => {
-        const flags = ["--timeout", `${10 * limitMs}ms`, "--endpoints", address];
-        const { code, stderr } = await balsa([...words, ...flags]);
-        expect(code).toBe(2);
-        expect(stderr).toContain(answer);
-      });
+      await withinSomeLimit(
+        (limitMs) => {
+          const flags = ["--timeout", `${10 * limitMs}ms`, "--endpoints", address];
+          return balsa([...words, ...flags]);
+        },
+        ({ code, stderr }) => {
+          expect(code).toBe(2);
+          expect(stderr).toContain(answer);
+        },
+      );
     }
     other.closeAllConnections();
     other.close();

@@ -225,12 +225,16 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     expect(status).toMatchObject({ code: 7 });
     expect(status.stdout.toString()).toMatch(/n1 +✕ down/);
     expect(status.stderr).toContain("balsa: no node leads");
-    await withinSomeLimit(async (limitMs) => {
-      const words = ["append", "x", "--timeout", `${10 * limitMs}ms`];
-      const { code, stderr } = await cluster.balsa(words);
-      expect(code).toBe(7);
-      expect(stderr).toContain("1 sent and not acknowledged");
-    });
+    await withinSomeLimit(
+      (limitMs) => {
+        const words = ["append", "x", "--timeout", `${10 * limitMs}ms`];
+        return cluster.balsa(words);
+      },
+      ({ code, stderr }) => {
+        expect(code).toBe(7);
+        expect(stderr).toContain("1 sent and not acknowledged");
+      },
+    );
     const wait = await cluster.balsa(["wait", "--timeout", "500ms"]);
     expect(wait.code).toBe(124);
   });

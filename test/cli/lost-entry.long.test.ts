@@ -85,9 +85,10 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     await node.start("entry.unrepaired");
     const place = "with offset 1 is corrupt";
     expect(await node.run("append", "more")).toEqual(ends(0, "offset 5"));
-    await withinSomeLimit(async (limitMs) => {
-      expect(await node.run("get", "1", "--timeout", `${20 * limitMs}ms`)).toEqual(ends(8, place));
-    });
+    await withinSomeLimit(
+      (limitMs) => node.run("get", "1", "--timeout", `${20 * limitMs}ms`),
+      (result) => expect(result).toEqual(ends(8, place)),
+    );
     expect(await node.run("tail", "-o", "start", "-e")).toEqual(ends(8, `${VALUES[0]}\n`));
     expect(await node.run("status")).toEqual(ends(0, place));
     expect(await node.run("check")).toEqual(ends(5, "segments trim --before-offset 2"));
@@ -160,9 +161,10 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     }
     expect(await node.run("check")).toEqual(ends(5, "balsa rescue"));
     expect((await node.run("log", "list")).text).toMatch(/default +- +\d+ +0 +\? .* is corrupt/);
-    await withinSomeLimit(async (limitMs) => {
-      expect(await node.run("wait", "--timeout", `${10 * limitMs}ms`)).toEqual(ends(124, place));
-    });
+    await withinSomeLimit(
+      (limitMs) => node.run("wait", "--timeout", `${10 * limitMs}ms`),
+      (result) => expect(result).toEqual(ends(124, place)),
+    );
     const ready = await node.get("/readyz");
     expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining(place)]);
 

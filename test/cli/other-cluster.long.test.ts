@@ -24,12 +24,16 @@ describe("a follower whose leader's address leads to another cluster", () => {
       ["segments", "trim", "--before-offset", "2", "--yes"],
       ["tail", "-o", "start", "-e", "--from-node", "n1"],
     ]) {
-      await withinSomeLimit(async (limitMs) => {
-        const flags = ["--endpoints", remote.addressOf("n2"), "--timeout", `${5 * limitMs}ms`];
-        const { code, stdout, stderr } = await balsa([...words, ...flags]);
-        expect(stderr, words.join(" ")).toContain(`another cluster answers at ${local.address}`);
-        expect([code, stdout.toString()]).toEqual([2, ""]);
-      });
+      await withinSomeLimit(
+        (limitMs) => {
+          const flags = ["--endpoints", remote.addressOf("n2"), "--timeout", `${5 * limitMs}ms`];
+          return balsa([...words, ...flags]);
+        },
+        ({ code, stdout, stderr }) => {
+          expect(stderr, words.join(" ")).toContain(`another cluster answers at ${local.address}`);
+          expect([code, stdout.toString()]).toEqual([2, ""]);
+        },
+      );
     }
     const { stdout } = await local.balsa(["tail", "-o", "start", "-e"]);
     expect(stdout.toString()).toBe("b1\nb2\n");

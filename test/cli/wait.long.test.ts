@@ -19,10 +19,12 @@ it("does not call a cluster healthy if a node does not list its logs", async () 
   expect((await wait("4m")).code).toBe(0);
 
   cluster.node("n1").catalogue.list = () => Promise.reject(new LogError("UNAVAILABLE", "not now"));
-  await withinSomeLimit(async (limitMs) => {
-    const { stderr } = await wait(`${limitMs}ms`);
-    expect(stderr).toMatch(/not healthy in time: the logs are not known: n1 does not list them/);
-  });
+  await withinSomeLimit(
+    (limitMs) => wait(`${limitMs}ms`),
+    ({ stderr }) => {
+      expect(stderr).toMatch(/not healthy in time: the logs are not known: n1 does not list them/);
+    },
+  );
 });
 
 it("calls a cluster with a lagging follower healthy, but not caught up", async () => {
@@ -33,10 +35,12 @@ it("calls a cluster with a lagging follower healthy, but not caught up", async (
   expect((await balsa(["append", "one", "--endpoints", endpoints])).code).toBe(0);
 
   expect((await wait("healthy")).code).toBe(0);
-  await withinSomeLimit(async (limitMs) => {
-    const { stderr } = await wait("caught-up", `${limitMs}ms`);
-    expect(stderr).toMatch(/not caught-up in time: n2 has reached entry \d of \d/);
-  });
+  await withinSomeLimit(
+    (limitMs) => wait("caught-up", `${limitMs}ms`),
+    ({ stderr }) => {
+      expect(stderr).toMatch(/not caught-up in time: n2 has reached entry \d of \d/);
+    },
+  );
 
   cluster.node("n2").copyLog(cluster.node("n1"));
   expect((await wait("caught-up")).code).toBe(0);

@@ -24,12 +24,16 @@ describe("wait --for offset=N", () => {
   });
 
   it("ends with 124 and the high watermark when the time runs out", async () => {
-    await withinSomeLimit(async (limitMs) => {
-      const words = ["wait", "--for", "offset=1000", "--timeout", `${10 * limitMs}ms`];
-      const { code, stderr } = await single.balsa(words);
-      expect(code).toBe(124);
-      expect(stderr).toMatch(/not offset 1000 in time: the high watermark is \d+/);
-    });
+    await withinSomeLimit(
+      (limitMs) => {
+        const words = ["wait", "--for", "offset=1000", "--timeout", `${10 * limitMs}ms`];
+        return single.balsa(words);
+      },
+      ({ code, stderr }) => {
+        expect(code).toBe(124);
+        expect(stderr).toMatch(/not offset 1000 in time: the high watermark is \d+/);
+      },
+    );
   });
 });
 

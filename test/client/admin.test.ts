@@ -3,7 +3,7 @@ import { LogIndex, Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { connect, type LogSettings } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
-import { withinSomeLimit } from "../support/until.ts";
+import { failureOf, withinSomeLimit } from "../support/until.ts";
 
 describe("settings", () => {
   it("are read from the leader, with null for an unlimited one", async () => {
@@ -123,11 +123,13 @@ describe("a change that only the leader makes", () => {
     await using cluster = await startFakeCluster(1);
     cluster.node("n1").maintenance.refuse = new LogError("NO_QUORUM", "no leader is known");
     await using client = await connect(cluster.addressOf("n1"));
-    await withinSomeLimit((timeoutMs) =>
-      expect(client.admin.trim(1, { timeoutMs })).rejects.toMatchObject({
-        code: "NO_QUORUM",
-        message: expect.stringContaining("gave up after"),
-      }),
+    await withinSomeLimit(
+      (timeoutMs) => failureOf(client.admin.trim(1, { timeoutMs })),
+      (error) =>
+        expect(error).toMatchObject({
+          code: "NO_QUORUM",
+          message: expect.stringContaining("gave up after"),
+        }),
     );
   });
 

@@ -3,7 +3,7 @@ import { connect } from "../../src/index.ts";
 import { callNode } from "../../src/wire/grpc/calls.ts";
 import { logService } from "../../src/wire/protos.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
-import { withinSomeLimit } from "../support/until.ts";
+import { failureOf, withinSomeLimit } from "../support/until.ts";
 
 const OTHER = "07be4";
 
@@ -45,14 +45,15 @@ describe("a client", () => {
     await using other = await otherCluster();
     own.node("n2").addresses.set("n1", other.addressOf("n1"));
     await using client = await connect({ endpoints: own.addressOf("n2") });
-    await withinSomeLimit(async (timeoutMs) => {
-      const failed = client.producer().append({ value: "a" }, { timeoutMs });
-      await expect(failed).rejects.toMatchObject({
-        code: "CLUSTER_MISMATCH",
-        outcome: "failed",
-        message: expect.stringContaining(`another cluster answers at ${other.addressOf("n1")}`),
-      });
-    });
+    await withinSomeLimit(
+      (timeoutMs) => failureOf(client.producer().append({ value: "a" }, { timeoutMs })),
+      (error) =>
+        expect(error).toMatchObject({
+          code: "CLUSTER_MISMATCH",
+          outcome: "failed",
+          message: expect.stringContaining(`another cluster answers at ${other.addressOf("n1")}`),
+        }),
+    );
     expect(other.node("n1").nextOffset).toBe(0);
     expect(client.clusterId).toBe("c0ffee");
     expect(await client.offsets()).toMatchObject({ highWatermark: 0 });

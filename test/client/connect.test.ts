@@ -9,7 +9,7 @@ import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { codecs, connect, type LeaderInfo } from "../../src/index.ts";
 import type { Channel } from "../../src/wire/call-network.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
-import { until, withinSomeLimit } from "../support/until.ts";
+import { failureOf, until, withinSomeLimit } from "../support/until.ts";
 
 describe("connect", () => {
   it("succeeds when one member answers", async () => {
@@ -68,12 +68,15 @@ describe("connect", () => {
 
   it("succeeds when its own process was paused for longer than timeoutMs", async () => {
     await using cluster = await startFakeCluster(1);
-    await withinSomeLimit(async (timeoutMs) => {
-      const connecting = connect(cluster.addressOf("n1"), { timeoutMs });
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * timeoutMs);
-      await using client = await connecting;
-      expect(await client.offsets()).toEqual({ logStartOffset: 0, highWatermark: 0 });
-    });
+    await withinSomeLimit(
+      async (timeoutMs) => {
+        const connecting = connect(cluster.addressOf("n1"), { timeoutMs });
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * timeoutMs);
+        await using client = await connecting;
+        return await client.offsets();
+      },
+      (offsets) => expect(offsets).toEqual({ logStartOffset: 0, highWatermark: 0 }),
+    );
   });
 
   it.each([
@@ -145,14 +148,18 @@ describe("A client", () => {
     await using cluster = await startFakeCluster(1);
     const endpoints = cluster.addressOf("n1");
     cluster.node("n1").leaderId = undefined;
-    await withinSomeLimit(async (maxElapsedMs) => {
-      await using client = await connect({ endpoints, retry: { maxElapsedMs } });
-      await expect(client.producer().append({ value: "a" })).rejects.toMatchObject({
-        code: "NO_QUORUM",
-        outcome: "failed",
-        message: expect.stringContaining("no leader is known"),
-      });
-    });
+    await withinSomeLimit(
+      async (maxElapsedMs) => {
+        await using client = await connect({ endpoints, retry: { maxElapsedMs } });
+        return await failureOf(client.producer().append({ value: "a" }));
+      },
+      (error) =>
+        expect(error).toMatchObject({
+          code: "NO_QUORUM",
+          outcome: "failed",
+          message: expect.stringContaining("no leader is known"),
+        }),
+    );
   });
 
   it("ends running calls with CLOSED when it is closed, and refuses new ones", async () => {

@@ -9,7 +9,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { connect } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
-import { withinSomeLimit } from "../support/until.ts";
+import { failureOf, withinSomeLimit } from "../support/until.ts";
 
 afterEach(() => vi.unstubAllEnvs());
 
@@ -31,10 +31,10 @@ describe("A client that reaches only a follower", () => {
       message: expect.stringContaining(`the leader advertises ${hidden}, which cannot be reached`),
       hint: expect.stringContaining("advertise.client"),
     };
-    await withinSomeLimit(async (timeoutMs) => {
-      const append = client.producer().append({ value: "a" }, { timeoutMs });
-      await expect(append).rejects.toMatchObject(expected);
-    });
+    await withinSomeLimit(
+      (timeoutMs) => failureOf(client.producer().append({ value: "a" }, { timeoutMs })),
+      (error) => expect(error).toMatchObject(expected),
+    );
   });
 
   it("says so when all nodes advertise the address of one balancer", async () => {

@@ -108,14 +108,14 @@ describe("a client with more endpoints than members", () => {
     await once(silent.listen(0, "127.0.0.1"), "listening");
     onTestFinished(() => void silent.close());
     const endpoints = [...cluster.endpoints, `127.0.0.1:${(silent.address() as AddressInfo).port}`];
-    await withinSomeLimit(async (timeoutMs) => {
-      await using byOption = await connect(endpoints, { timeoutMs });
-      await using bySignal = await connect(endpoints, { signal: AbortSignal.timeout(timeoutMs) });
-      expect([byOption.clusterId, bySignal.clusterId]).toEqual([
-        client.clusterId,
-        client.clusterId,
-      ]);
-    });
+    await withinSomeLimit(
+      async (timeoutMs) => {
+        await using byOption = await connect(endpoints, { timeoutMs });
+        await using bySignal = await connect(endpoints, { signal: AbortSignal.timeout(timeoutMs) });
+        return [byOption.clusterId, bySignal.clusterId];
+      },
+      (ids) => expect(ids).toEqual([client.clusterId, client.clusterId]),
+    );
     await using patient = await connect(endpoints, CALL);
     expect(await patient.producer().append("b", CALL)).toMatchObject({ offset: 1 });
   });

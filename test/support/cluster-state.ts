@@ -1,6 +1,6 @@
 import { runBalsa } from "./cluster-commands.ts";
 import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { connect, type MemberStatus } from "../../src/index.ts";
+import { connect, LogError, type MemberStatus } from "../../src/index.ts";
 import type { Copy } from "./cluster-history.ts";
 import { eventually, LONG_RETRY } from "./until.ts";
 
@@ -12,7 +12,8 @@ export async function membersOf({
   try {
     await using client = await connect({ endpoints, tls, retry: false });
     return (await client.admin.status({ timeoutMs: 5000 })).members;
-  } catch {
+  } catch (thrown) {
+    if (!(thrown instanceof LogError)) throw thrown;
     return [];
   }
 }

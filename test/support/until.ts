@@ -43,17 +43,44 @@ export async function turns(count: number): Promise<void> {
 }
 
 /**
- * Runs a check that has a time limit, and repeats it with a longer limit after each failure. So the
- * check also passes on a slow machine.
+ * A command, or a call that ends with its last failure, mentions its time limit only in words. If a
+ * command finds no leader after its timeout, it reports that instead.
  */
-export async function withinSomeLimit(check: (limitMs: number) => Promise<void>): Promise<void> {
+const OUT_OF_TIME = /no answer within \d|the time allowed|\(gave up| in time: |no node leads: /;
+
+/** Returns whether an error, or the result of a command, says that a time limit has ended it. */
+function ranOutOfTime(outcome: unknown): boolean {
+  const { code, message, stderr, text } = Object(outcome) as Record<string, string | undefined>;
+  return code === "TIMEOUT" || OUT_OF_TIME.test(message ?? stderr ?? text ?? "");
+}
+
+/**
+ * Makes a call with a short time limit, and checks its result. On a slow machine the limit may end
+ * the call too early. Only then is the call repeated, with a longer limit.
+ */
+export async function withinSomeLimit<T>(
+  call: (limitMs: number) => Promise<T>,
+  check: (result: T) => void,
+): Promise<void> {
   for (let limitMs = 100; ; limitMs *= 4) {
+    const [outcome] = await Promise.allSettled([call(limitMs)]);
+    const isThrown = outcome.status === "rejected";
+
     try {
-      return await check(limitMs);
+      if (isThrown) throw outcome.reason;
+      return check(outcome.value);
     } catch (error) {
-      if (limitMs > 10_000) throw error;
+      if (limitMs > 10_000 || !ranOutOfTime(isThrown ? error : outcome.value)) throw error;
     }
   }
+}
+
+/** Resolves with the error of a call that must fail. */
+export function failureOf(call: Promise<unknown>): Promise<unknown> {
+  return call.then(
+    () => Promise.reject(new Error("the call has succeeded, but it must fail")),
+    (error: unknown) => error,
+  );
 }
 
 /** The retry options for a client whose nodes are killed. The test's own time limit ends a hang. */

@@ -1,3 +1,4 @@
+import { LogError } from "../../../src/common/errors.ts";
 import type { Client, Log } from "../../../src/client/index.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
@@ -98,6 +99,7 @@ export class ServedCluster extends SmallCluster {
         probe.servedFromMs = beganMs;
         probe.waitsSinceMs = probe.lastError = undefined;
       } catch (error) {
+        if (!(error instanceof LogError)) throw error;
         probe.lastError = error;
       }
       await program.sleep(PAUSE_MS);

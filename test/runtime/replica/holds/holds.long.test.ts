@@ -246,10 +246,10 @@ describe("retention.keep.unprocessed", () => {
       source.maintenance.retentionStatus(undefined, (log) => log === visible)[0]?.explanation;
     expect(whyFor("other")).toBe('the group "secret" of the log other has not processed offset 2');
     expect(whyFor("default")).toBe("a group has not processed offset 2");
-    expect(source.problems()).toMatchObject([{ kind: "retentionHeld" }]);
+    expect(source.reports.problems()).toMatchObject([{ kind: "retentionHeld" }]);
     await seek("secret", 6);
     await simulation.runFor(3000);
-    expect(source.problems()).toEqual([]);
+    expect(source.reports.problems()).toEqual([]);
   });
 
   it("begins a new queue after a trim that was ordered before its hold", async () => {

@@ -1,5 +1,5 @@
 import { Control } from "./mutants/control.ts";
-import { type Hunt, hunt, type Outcome } from "./mutants/hunt.ts";
+import { type Hunt, hunt, type HuntResult } from "./mutants/hunt.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { type MutantsOptions, parseMutantsOptions, USAGE } from "./mutants/options.ts";
 import { asJson, asList, asMarkdown, asText, summaryLine, summaryOf } from "./mutants/report.ts";
@@ -20,9 +20,9 @@ async function patrolled(options: MutantsOptions, seedRun: string): Promise<Cont
 }
 
 /** Searches for several bugs at a time. Returns the outcomes in the order of the list. */
-async function huntAll(options: MutantsOptions, how: Hunt): Promise<readonly Outcome[]> {
+async function huntAll(options: MutantsOptions, how: Hunt): Promise<readonly HuntResult[]> {
   const { mutants, jobs } = options;
-  const outcomes = new Map<Mutant, Outcome>();
+  const outcomes = new Map<Mutant, HuntResult>();
   const left = mutants.values();
   const work = async (): Promise<void> => {
     for (const mutant of left) {

@@ -165,6 +165,9 @@ describe("words", () => {
       "a registry's host: where packages come from is the user's choice",
       "https://registry.npm.example/",
     ],
+    ["the word for this is maintenance", "// The upkeep runs later."],
+    ["a segment is sealed; a payload is encrypted", "cipher.sealName(name);"],
+    ["the word for this is corrupt", "const damagedEntries = [];"],
     ["white space at the end of the line", "const a = 1; "],
   ])("are caught: %s", (sentence, line) => {
     expectOne(bannedWords([file("a.ts", "", line)]), `a.ts:2 ${sentence}`);

@@ -5,7 +5,7 @@ import type { SeedReport } from "./seed-report.ts";
 import type { MutantBuilder } from "./builder.ts";
 
 /** The result for one mutant. */
-export type Outcome = {
+export type HuntResult = {
   readonly mutant: Mutant;
   readonly cpuSeconds: number;
   readonly seeds: number;
@@ -27,7 +27,7 @@ export interface Hunt {
  * Runs seeds with the bug until a check fails that passes in the same seed without the bug, and in
  * all other seeds without it.
  */
-export async function hunt(mutant: Mutant, how: Hunt): Promise<Outcome> {
+export async function hunt(mutant: Mutant, how: Hunt): Promise<HuntResult> {
   const { builder, control } = how;
   const built = await builder.build(mutant);
   if (built.kind === "stale") return { ...built, mutant, cpuSeconds: 0, seeds: 0 };
@@ -55,7 +55,7 @@ export async function hunt(mutant: Mutant, how: Hunt): Promise<Outcome> {
 }
 
 /** The bug is found if a test fails with it and passes without it. No seed runs. */
-async function judgeByTest(mutant: Mutant, file: string, how: Hunt): Promise<Outcome> {
+async function judgeByTest(mutant: Mutant, file: string, how: Hunt): Promise<HuntResult> {
   const failing = await how.builder.failingTests(mutant, file);
   const found = failing.map((message) => ({ check: file, name: file, message }));
   const outcome = { mutant, cpuSeconds: 0, seeds: 0 };

@@ -1,14 +1,14 @@
-import type { Outcome } from "./hunt.ts";
+import type { HuntResult } from "./hunt.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** The command that repeats a finding in seconds. */
-export function reproduction(outcome: Outcome): string {
+export function reproduction(outcome: HuntResult): string {
   if (outcome.kind !== "found") return "";
   return `npm run tool -- mutants --only ${outcome.mutant.name} --seed ${outcome.report.seed}`;
 }
 
 /** One mutant as an object for `--json`. */
-export function asJson(outcome: Outcome): Readonly<Record<string, unknown>> {
+export function asJson(outcome: HuntResult): Readonly<Record<string, unknown>> {
   const { mutant, kind, cpuSeconds, seeds } = outcome;
   const { name, id = name, title, source } = mutant;
   const base = { id, name, title, source, outcome: kind, cpuSeconds: round(cpuSeconds), seeds };
@@ -19,7 +19,7 @@ export function asJson(outcome: Outcome): Readonly<Record<string, unknown>> {
 }
 
 /** One mutant as text: which check found it, and how to repeat that. */
-export function asText(outcome: Outcome): string {
+export function asText(outcome: HuntResult): string {
   const { mutant, cpuSeconds } = outcome;
   const head = `${mutant.name}: ${mutant.title} (${mutant.source}), ${round(cpuSeconds)} s`;
   return `${head}\n${details(outcome)
@@ -27,7 +27,7 @@ export function asText(outcome: Outcome): string {
     .join("")}`;
 }
 
-function details(outcome: Outcome): readonly string[] {
+function details(outcome: HuntResult): readonly string[] {
   switch (outcome.kind) {
     case "found": {
       const [first] = outcome.report.found;
@@ -44,7 +44,7 @@ function details(outcome: Outcome): readonly string[] {
 }
 
 /** The table of `--markdown`. */
-export function asMarkdown(outcomes: readonly Outcome[]): string {
+export function asMarkdown(outcomes: readonly HuntResult[]): string {
   return [
     "| name | bug (source) | found by | seed | CPU time |",
     "|---|---|---|---|---|",
@@ -52,7 +52,7 @@ export function asMarkdown(outcomes: readonly Outcome[]): string {
   ].join("\n");
 }
 
-function markdownRow(outcome: Outcome): string {
+function markdownRow(outcome: HuntResult): string {
   const { mutant, cpuSeconds } = outcome;
   const found = outcome.kind === "found";
   const cells = [
@@ -65,7 +65,7 @@ function markdownRow(outcome: Outcome): string {
   return `| ${cells.join(" | ")} |`;
 }
 
-function checksOf(outcome: Extract<Outcome, { kind: "found" }>): string {
+function checksOf(outcome: Extract<HuntResult, { kind: "found" }>): string {
   return [...new Set(outcome.report.found.map(({ name }) => name))].join(", ");
 }
 
@@ -80,7 +80,7 @@ export interface Summary {
   readonly mostCpuSeconds: number;
 }
 
-export function summaryOf(outcomes: readonly Outcome[]): Summary {
+export function summaryOf(outcomes: readonly HuntResult[]): Summary {
   const found = outcomes.filter(({ kind }) => kind === "found");
   const missed = outcomes.filter(({ kind }) => kind !== "found").map(({ mutant }) => mutant);
   const seconds = found.map(({ cpuSeconds }) => cpuSeconds).sort((a, b) => a - b);
@@ -94,7 +94,7 @@ export function summaryOf(outcomes: readonly Outcome[]): Summary {
   };
 }
 
-export function summaryLine(outcomes: readonly Outcome[]): string {
+export function summaryLine(outcomes: readonly HuntResult[]): string {
   const { found, total, missedNames, medianCpuSeconds, mostCpuSeconds } = summaryOf(outcomes);
   const times = `median ${medianCpuSeconds} s, at most ${mostCpuSeconds} s`;
   const missed = missedNames.length === 0 ? "" : `; missed: ${missedNames.join(", ")}`;

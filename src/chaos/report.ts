@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { NamedLog } from "../common/log-id.ts";
-import { type Outcome, outcomeOf, type Verdict, type Violation } from "../sim/checkers/index.ts";
+import { type RunVerdict, outcomeOf, type Verdict, type Violation } from "../sim/checkers/index.ts";
 import { titleOf } from "../sim/checkers/named-logs.ts";
 import type { NamedLogRecord, ReadLog, RunRecord } from "../sim/observations/history.ts";
 import { nodeFileSystem } from "../storage/node-file-system.ts";
@@ -52,7 +52,7 @@ export interface ChaosReport {
   /** The checks that every run requires but that this run could not make. */
   readonly unchecked: readonly string[];
   /** The verdict is `unknown` if no violation was found but `unchecked` is not empty. */
-  readonly verdict: Outcome;
+  readonly verdict: RunVerdict;
   /** The directory with history, data and logs; null if nothing was kept. */
   readonly kept: string | null;
 }
@@ -74,7 +74,7 @@ interface LogReport extends NamedLog {
   readonly deleted: boolean;
   readonly acknowledged: number;
   readonly records: number;
-  readonly verdict: Outcome;
+  readonly verdict: RunVerdict;
 }
 
 export function reportOf(
@@ -148,7 +148,7 @@ function logReportOf(
   };
 }
 
-const VERDICTS: Readonly<Record<Outcome, string>> = {
+const VERDICTS: Readonly<Record<RunVerdict, string>> = {
   kept: "every promise was kept",
   violated: "A PROMISE WAS BROKEN",
   unknown: "unknown: nothing was found, but not everything could be checked",

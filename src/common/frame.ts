@@ -89,12 +89,12 @@ export const COMPACTED_FLAG = 1;
 export const ENCRYPTED_FLAG = 2;
 
 /** Encrypts the payloads of frames while they are written. */
-export interface PayloadSealer {
+export interface PayloadEncryptor {
   /**
    * Writes `payload` encrypted into the rest of `frame`, whose header is complete except for chain
    * and checksums: {@link headerIdentity} is authenticated with it.
    */
-  seal(frame: Uint8Array, payload: Uint8Array): void;
+  encrypt(frame: Uint8Array, payload: Uint8Array): void;
 }
 
 /** Returns the bytes of a header that identify the entry: all but the chain and the checksums. */
@@ -149,9 +149,12 @@ function chainOf(view: DataView, at: number, previousChain: number): number {
   return crc32Short(view, at + PAYLOAD_CRC_AT, HEADER_CRC_AT - PAYLOAD_CRC_AT, head);
 }
 
-/** Returns the size of a frame with this payload, which is larger if `sealer` encrypts it. */
-export function encodedLength(payload: Uint8Array, sealer: PayloadSealer | undefined): number {
-  return FRAME_HEADER_BYTES + payload.length + (sealer === undefined ? 0 : ENCRYPTION_BYTES);
+/** Returns the size of a frame with this payload, which is larger if `encryptor` encrypts it. */
+export function encodedLength(
+  payload: Uint8Array,
+  encryptor: PayloadEncryptor | undefined,
+): number {
+  return FRAME_HEADER_BYTES + payload.length + (encryptor === undefined ? 0 : ENCRYPTION_BYTES);
 }
 
 /**
@@ -165,15 +168,15 @@ export function encodeFrameInto(
   stamp: FrameStamp,
   payload: Uint8Array,
   previousChain: number,
-  sealer?: PayloadSealer,
+  encryptor?: PayloadEncryptor,
 ): number {
   const { producer, flags = 0 } = stamp;
-  const end = at + encodedLength(payload, sealer);
+  const end = at + encodedLength(payload, encryptor);
   const payloadLength = end - at - FRAME_HEADER_BYTES;
 
   view.setUint8(at, FRAME_VERSION);
   view.setUint8(at + 1, ENTRY_TYPES.indexOf(stamp.type) + 1);
-  view.setUint16(at + 2, sealer === undefined ? flags : flags | ENCRYPTED_FLAG, true);
+  view.setUint16(at + 2, encryptor === undefined ? flags : flags | ENCRYPTED_FLAG, true);
   view.setUint32(at + 4, payloadLength, true);
   writeU64(view, at + 8, stamp.index);
   writeU64(view, at + 16, stamp.term);
@@ -185,8 +188,8 @@ export function encodeFrameInto(
   writeU64(view, at + 56, producer === undefined ? 0 : producer.id);
   writeU64(view, at + 64, producer === undefined ? 0 : producer.sequence);
 
-  if (sealer === undefined) into.set(payload, at + FRAME_HEADER_BYTES);
-  else sealer.seal(into.subarray(at, end), payload);
+  if (encryptor === undefined) into.set(payload, at + FRAME_HEADER_BYTES);
+  else encryptor.encrypt(into.subarray(at, end), payload);
   const payloadCrc = crc32At(view, at + FRAME_HEADER_BYTES, payloadLength);
   view.setUint32(at + PAYLOAD_CRC_AT, payloadCrc, true);
 
@@ -202,11 +205,11 @@ export function encodeFrame(
   stamp: FrameStamp,
   payload: Uint8Array,
   previousChain: number,
-  sealer?: PayloadSealer,
+  encryptor?: PayloadEncryptor,
 ): Frame {
-  const bytes = Buffer.allocUnsafe(encodedLength(payload, sealer));
+  const bytes = Buffer.allocUnsafe(encodedLength(payload, encryptor));
   const view = viewOf(bytes);
-  encodeFrameInto(bytes, view, 0, stamp, payload, previousChain, sealer);
+  encodeFrameInto(bytes, view, 0, stamp, payload, previousChain, encryptor);
   return { header: readHeader(view, 0), bytes };
 }
 

@@ -64,6 +64,7 @@ export const TRACE_EVENT_NAMES = [
   "snapshot.damaged",
   "compaction.started",
   "compaction.finished",
+  // In published names, "upkeep" means log maintenance and "damaged" means corrupt.
   "upkeep.delayed",
   "keys.rebuilding",
   "append.rejected",

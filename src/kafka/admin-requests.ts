@@ -20,12 +20,12 @@ const LONGEST_CHANGE_MS = 30_000;
  */
 const MAX_TOPICS_IN_REQUEST = MAX_LOGS + MAX_MEMBERS;
 
-export interface Outcome {
+export interface AdminResult {
   readonly error: KafkaCode;
   readonly message: string | null;
 }
 
-export const DONE: Outcome = { error: "NONE", message: null };
+export const DONE: AdminResult = { error: "NONE", message: null };
 
 /** A scope that is aborted when the request times out or its client disconnects. */
 export class RequestScope extends Scope {
@@ -60,7 +60,7 @@ export async function administer(
   call: KafkaCall,
   scope: RequestScope,
   change: () => Promise<void>,
-): Promise<Outcome> {
+): Promise<AdminResult> {
   let result = "OK";
   try {
     checkTopic(name, "admin", call);
@@ -109,7 +109,7 @@ export function votersOf(log: LogApi): readonly string[] {
   return log.status().raft?.configuration.membership.voters ?? [];
 }
 
-export function refusalIfTooMany(names: readonly unknown[]): Outcome | undefined {
+export function refusalIfTooMany(names: readonly unknown[]): AdminResult | undefined {
   if (names.length <= MAX_TOPICS_IN_REQUEST) return undefined;
   return { error: "POLICY_VIOLATION", message: `a cluster has at most ${MAX_LOGS} topics` };
 }
@@ -118,7 +118,11 @@ export function refusalIfTooMany(names: readonly unknown[]): Outcome | undefined
  * Converts an exception into the error code and message of a Kafka response.
  * @param elsewhere the code that replaces NOT_LEADER_OR_FOLLOWER, and makes the client retry
  */
-export function outcomeOf({ node }: KafkaContext, thrown: unknown, elsewhere: KafkaCode): Outcome {
+export function outcomeOf(
+  { node }: KafkaContext,
+  thrown: unknown,
+  elsewhere: KafkaCode,
+): AdminResult {
   const code = kafkaCodeOf(thrown, node.defaultLog);
   return { error: code === "NOT_LEADER_OR_FOLLOWER" ? elsewhere : code, message: textOf(thrown) };
 }

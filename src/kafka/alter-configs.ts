@@ -12,7 +12,7 @@ import type { LogSettings } from "../statemachine/settings.ts";
 import {
   administer,
   askLeader,
-  type Outcome,
+  type AdminResult,
   RequestScope,
   textOf,
   refusalIfTooMany,
@@ -63,7 +63,7 @@ async function alterAll(
   resources: readonly Resource[],
   validateOnly: boolean,
   call: KafkaCall,
-): Promise<{ resources: (Outcome & Omit<Resource, "settings">)[] }> {
+): Promise<{ resources: (AdminResult & Omit<Resource, "settings">)[] }> {
   using scope = new RequestScope(context, call, LONGEST_CHANGE_MS);
   const answers = resources.map(async (resource) => {
     const { name, type } = resource;
@@ -83,8 +83,8 @@ async function alterAll(
 function refusalOf(
   { name, settings, type }: Resource,
   all: readonly Resource[],
-): Outcome | undefined {
-  const invalid = (message: string): Outcome => ({ error: "INVALID_REQUEST", message });
+): AdminResult | undefined {
+  const invalid = (message: string): AdminResult => ({ error: "INVALID_REQUEST", message });
   if (type !== RESOURCE.topic) {
     return invalid(
       "only the settings of topics can be changed; a node reads its own from its configuration",

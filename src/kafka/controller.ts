@@ -6,7 +6,12 @@
 import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { leaderIn } from "../runtime/node-api.ts";
-import { askLeader, type LeaderCall, type Outcome, type RequestScope } from "./admin-requests.ts";
+import {
+  askLeader,
+  type LeaderCall,
+  type AdminResult,
+  type RequestScope,
+} from "./admin-requests.ts";
 import { knownClusterVersion } from "./cluster-version.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 
@@ -44,7 +49,7 @@ export function notController({ node }: KafkaContext): LogError {
  * Collects the results for all topics. If one is `NOT_CONTROLLER`, it also closes the connection,
  * so that librdkafka looks up the controller again.
  */
-export async function collectTopicResults<T extends Outcome>(
+export async function collectTopicResults<T extends AdminResult>(
   { session }: KafkaCall,
   answers: readonly Promise<T>[],
 ): Promise<{ topics: T[] }> {

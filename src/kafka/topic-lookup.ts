@@ -11,7 +11,7 @@ import { partitionOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import { grants } from "../runtime/config/rights.ts";
 import { namedLogs } from "../service/logs.ts";
-import { type Outcome, outcomeOf, RequestScope } from "./admin-requests.ts";
+import { type AdminResult, outcomeOf, RequestScope } from "./admin-requests.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 import { checkTopic } from "./partitions.ts";
 
@@ -23,11 +23,14 @@ const TIMEOUT_MS = 1500;
 const FIRST_PAUSE_MS = 5;
 const LAST_PAUSE_MS = 100;
 
-const UNKNOWN: Outcome = { error: "UNKNOWN_TOPIC_OR_PARTITION", message: "there is no such topic" };
-const NOT_KNOWN_YET: Outcome = { error: "LEADER_NOT_AVAILABLE", message: null };
+const UNKNOWN: AdminResult = {
+  error: "UNKNOWN_TOPIC_OR_PARTITION",
+  message: "there is no such topic",
+};
+const NOT_KNOWN_YET: AdminResult = { error: "LEADER_NOT_AVAILABLE", message: null };
 
 /** The logs of a topic in the order of their partitions, or the reason why there are none. */
-export type FoundTopic = readonly LogRef[] | Outcome;
+export type FoundTopic = readonly LogRef[] | AdminResult;
 
 type Topics = ReadonlyMap<string, readonly LogRef[]>;
 
@@ -157,7 +160,7 @@ class TopicLookup {
    * checks are spread over turns of the event loop, because creating an error is slow, and one
    * request may name a thousand invalid topics.
    */
-  #refusal(name: string, need: "admin" | "any"): Promise<Outcome | undefined> {
+  #refusal(name: string, need: "admin" | "any"): Promise<AdminResult | undefined> {
     return this.#context.budgets.turns
       .run(() => checkTopic(name, need, this.#call))
       .then(

@@ -1,5 +1,5 @@
 import { shown, type Task } from "./lab.ts";
-import type { Outcome, StudentCode } from "./student-code.ts";
+import type { CallResult, StudentCode } from "./student-code.ts";
 
 /** A call whose result the contract does not allow. */
 export interface Mistake {
@@ -12,7 +12,7 @@ export interface Mistake {
 
 export interface JudgedCall {
   /** `returned` only with a value of the right type. */
-  readonly outcome: Outcome;
+  readonly outcome: CallResult;
   readonly mistake: Mistake | undefined;
 }
 
@@ -38,7 +38,7 @@ export function judgeCall(
   return { outcome, mistake: { call, problem, printed: outcome.printed } };
 }
 
-function withResultType({ returns }: Task, outcome: Outcome): Outcome {
+function withResultType({ returns }: Task, outcome: CallResult): CallResult {
   if (outcome.kind !== "returned" || returns.includes(outcome.value)) return outcome;
   const problem = `returned ${shown(outcome.value)}, which is not ${returns.text}`;
   return { kind: "threw", problem, printed: outcome.printed };

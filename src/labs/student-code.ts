@@ -14,7 +14,7 @@ export interface Compiled {
   readonly map: string;
 }
 
-export type Outcome = { readonly printed: readonly string[] } & (
+export type CallResult = { readonly printed: readonly string[] } & (
   | { readonly kind: "returned"; readonly value: unknown }
   | { readonly kind: "blank" | "threw" | "endless"; readonly problem: string }
 );
@@ -49,7 +49,7 @@ export class StudentCode {
   }
 
   /** Runs what stands outside the functions. */
-  load(): Outcome {
+  load(): CallResult {
     const { code, file } = this.#compiled;
     return this.#run(() => new Script(code, { filename: file }).runInContext(this.#context));
   }
@@ -59,12 +59,12 @@ export class StudentCode {
   }
 
   /** @param args makes the arguments, for each attempt */
-  call(name: string, args: () => unknown[]): Outcome {
+  call(name: string, args: () => unknown[]): CallResult {
     const called = this.#module.exports[name] as (...values: unknown[]) => unknown;
     return this.#run(() => called(...args()));
   }
 
-  #run(call: () => unknown): Outcome {
+  #run(call: () => unknown): CallResult {
     const printed: string[] = [];
     this.#printed = printed;
     try {

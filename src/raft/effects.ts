@@ -4,8 +4,8 @@ import type { Message, ReceivedMessage } from "./messages.ts";
 import type { Configuration, EntryId, HardState, RejectReason, Role } from "./types.ts";
 
 /**
- * Everything that the core can ask its runner to do. The runner carries out the effects in list
- * order. The comments below are instructions to the runner.
+ * Everything that the core can ask its runtime to do. The runtime carries out the effects in list
+ * order. The comments below are instructions to the runtime.
  */
 export type Effect =
   /**

@@ -45,7 +45,7 @@ type PaperEvent =
        */
       readonly committed?: LogIndex | undefined;
       /** Entries up to this index are committed, though some may have to be applied again. */
-      readonly settled?: LogIndex | undefined;
+      readonly knownCommit?: LogIndex | undefined;
     }
   /**
    * The deadline of the last `setDeadline` has passed. With `early`, the deadline is only near and
@@ -170,7 +170,7 @@ type DistrustEvent =
   | { readonly type: "termConfirmed"; readonly term: Term }
   /**
    * Reports whether `peer` runs on the disk that the cluster knows. If not, it is a non-voter. The
-   * runner also reports this for the node itself, whenever a configuration names it.
+   * runtime also reports this for the node itself, whenever a configuration names it.
    */
   | { readonly type: "peerAdmitted"; readonly peer: NodeId; readonly admitted: boolean }
   /** This node's disk has lost something that the node had acknowledged: it no longer votes. */

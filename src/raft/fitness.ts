@@ -2,7 +2,7 @@
  * A node's *unfitness* is the set of problems that would make it a poor leader. Each problem is one
  * bit, and a worse problem has a higher bit. So the node with the lower number is the *fitter* one,
  * and a problem that two nodes share does not decide between them. The bits are part of the
- * protocol, whose field for them is `handicap`.
+ * protocol.
  */
 export const UNFIT_CAUSES = {
   slowDisk: { bit: 1, text: "has a slow disk" },

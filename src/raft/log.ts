@@ -57,7 +57,10 @@ export class RaftLog {
     return this.#syncedIndex;
   }
 
-  /** The index of the first corrupt entry. The entry has a term, but does not count as stored. */
+  /**
+   * The index of the first *faulty* entry. That is the state of a corrupt entry in the core: it has
+   * a term, but does not count as stored.
+   */
   get firstFaulty(): LogIndex | undefined {
     return this.#firstFaulty;
   }

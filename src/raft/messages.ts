@@ -74,7 +74,8 @@ export interface AppendEntriesResult {
   /** Set if readers are waiting at the follower, so that the leader reports commits at once. */
   readonly readersWait?: true | undefined;
   /**
-   * The problems that would make the follower a poor leader (`fitness.ts`), apart from `diskLow`.
+   * The follower's unfitness (`fitness.ts`), apart from `diskLow`. The field has the name that it
+   * has on the wire, in protobuf and in Maelstrom's JSON.
    */
   readonly handicap?: number | undefined;
 }

@@ -88,7 +88,7 @@ export class Raft {
   }
 
   /**
-   * Handles one event at the monotonic time `nowMs`. @returns what the runner must do, in order.
+   * Handles one event at the monotonic time `nowMs`. @returns what the runtime must do, in order.
    * @throws AssertionError when an invariant is broken: the node must stop.
    */
   step(nowMs: number, event: RaftEvent): readonly Effect[] {
@@ -169,7 +169,7 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "readRequested":
       return requestRead(state, event.requestId);
 
-    // Beyond the paper: flow control, idle logs, faulty disks and changes of the leader.
+    // Beyond the paper: flow control, idle logs, disk faults and changes of the leader.
     case "firstElectionDue":
       return campaignFirst(state);
     case "termConfirmed":
@@ -232,7 +232,7 @@ const NOTHING_ON_DISK: OnDisk = {
 
 /** The state of a node before its first step. */
 function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftState {
-  const { committed = ZERO_INDEX, settled = ZERO_INDEX } = onDisk;
+  const { committed = ZERO_INDEX, knownCommit = ZERO_INDEX } = onDisk;
   const log = new RaftLog(onDisk.log, onDisk.firstFaulty, config.membership);
 
   const peers = new Map<NodeId, Peer>();
@@ -264,7 +264,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     confirmedTerm: hardState.currentTerm,
     commitIndex,
     appliedIndex: commitIndex,
-    settledIndex: larger(commitIndex, settled),
+    committedAtStart: larger(commitIndex, knownCommit),
     installing: undefined,
     voteBackoffMs: VOTE_BACKOFF.firstMs,
     armedMs: undefined,
@@ -310,7 +310,7 @@ function receive(state: RaftState, from: NodeId, message: ReceivedMessage): void
 
 /**
  * Whether a node that this log does not name yet may send such a message. That node may be a
- * candidate or the leader under a newer configuration. The runner refuses nodes of other clusters.
+ * candidate or the leader under a newer configuration. The runtime refuses nodes of other clusters.
  */
 function comesFromNewMember({ type }: ReceivedMessage): boolean {
   return type === "RequestVote" || type === "AppendEntries" || type === "InstallSnapshot";

@@ -1,5 +1,5 @@
 /**
- * A core with nothing to do rests: it has no deadline and sends no heartbeats. The runner watches
+ * A core with nothing to do rests: it has no deadline and sends no heartbeats. The runtime watches
  * the other nodes meanwhile, and the next event wakes the core (docs/internals/raft.md).
  */
 import type { NodeId } from "../common/brand.ts";

@@ -85,7 +85,7 @@ export interface LeaderState {
   ready: boolean;
   /** The replication progress of each peer. */
   readonly followers: Map<NodeId, Progress>;
-  /** The progress of removed peers, kept because the runner still answers effects for them. */
+  /** The progress of removed peers, kept because the runtime still answers effects for them. */
   readonly removed: Map<NodeId, Progress>;
   readonly reads: ReadRounds;
   readonly uncommitted: UncommittedBytes;
@@ -155,12 +155,12 @@ export interface RaftState {
   commitIndex: LogIndex;
   appliedIndex: LogIndex;
   /** An index that was known to be committed at the start. A leader brings commitIndex up to it. */
-  readonly settledIndex: LogIndex;
+  readonly committedAtStart: LogIndex;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
   /** The longest time for the next election in which this node votes (`slow-disks.ts`). */
   voteBackoffMs: number;
-  /** The deadline last requested from the runner, until it has passed. */
+  /** The deadline last requested from the runtime, until it has passed. */
   armedMs: number | undefined;
 }
 
@@ -183,8 +183,8 @@ export function leaderIdOf(state: RaftState): NodeId | undefined {
  * Returns the last index that this node knows to be committed. After a start that is more than
  * commitIndex, which waits for a leader.
  */
-export function knownCommit({ commitIndex, log, settledIndex }: RaftState): LogIndex {
-  return larger(larger(commitIndex, settledIndex), log.configurations.committedIndex);
+export function knownCommit({ commitIndex, log, committedAtStart }: RaftState): LogIndex {
+  return larger(larger(commitIndex, committedAtStart), log.configurations.committedIndex);
 }
 
 /** Deletes the entries from `from` on. Every cut of the log's end passes this check. */

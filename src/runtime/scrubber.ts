@@ -116,7 +116,7 @@ class Round {
       const hasEnded = partEnded && (this.#inCompacted || compacted.segments().length === 0);
       if (partEnded) this.#inCompacted = !hasEnded;
       if (hasEnded && this.#bytes > 0 && !this.#isStopped) {
-        tracer.detail("scrub.passed", { bytes: this.#bytes, faulty: log.faulty.length });
+        tracer.detail("scrub.passed", { bytes: this.#bytes, faulty: log.corrupt.length });
         this.#bytes = 0;
       }
       return { bytes, hasEnded };

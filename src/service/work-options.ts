@@ -14,7 +14,7 @@ import {
   WORKER_DEFAULTS,
 } from "../common/limits.ts";
 import { DEFAULT_LOG, isLogId, type LogId } from "../common/log-id.ts";
-import type { Outcome, WorkerOptions } from "../runtime/replica/queues/queues-api.ts";
+import type { ReportedOutcome, WorkerOptions } from "../runtime/replica/queues/queues-api.ts";
 import type { JobOutcome, JoinQueue } from "../wire/messages/log-messages.ts";
 import { countNewRecords } from "../wire/records/record-batch.ts";
 
@@ -64,7 +64,7 @@ export function workerOptionsOf(join: JoinQueue, sourceId: LogId): WorkerOptions
 }
 
 /** @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE */
-export function outcomeOf(sent: JobOutcome): Outcome {
+export function outcomeOf(sent: JobOutcome): ReportedOutcome {
   const { error, giveUp: givesUp = false, id, letterOffset, results, retryAfterMs } = sent;
   if (id === null) {
     throw new LogError("INVALID_ARGUMENT", "an outcome has no id", {

@@ -2,7 +2,11 @@ import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
 import { bytesOf } from "../runtime/replica/queues/job-records.ts";
-import type { Outcome, WorkerSession, WorkerStream } from "../runtime/replica/queues/queues-api.ts";
+import type {
+  ReportedOutcome,
+  WorkerSession,
+  WorkerStream,
+} from "../runtime/replica/queues/queues-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   Job,
@@ -167,7 +171,7 @@ class WorkStream implements WorkerStream {
     if (isHeartbeat && !this.isCongested) this.#nextMessage(ANSWER_BYTES);
   }
 
-  #checked(sent: JobOutcome): Outcome {
+  #checked(sent: JobOutcome): ReportedOutcome {
     const outcome = outcomeOf(sent);
     if (outcome.results === undefined) return outcome;
     if (!this.#hasSource) {

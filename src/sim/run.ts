@@ -5,7 +5,7 @@ import { Workload } from "./clients/workload.ts";
 import { createSimulation } from "./cluster/create-simulation.ts";
 import {
   CORRUPTION_FAULTS,
-  DAMAGE_BESIDE_NEW_DISK,
+  CORRUPTION_BESIDE_NEW_DISK,
   SNAPSHOT_CORRUPTION,
 } from "./faults/corruption-faults.ts";
 import { parseMix } from "./faults/mixes.ts";
@@ -72,7 +72,7 @@ const ELECTIONS_PER_FAULT = 8;
  */
 const RANDOM_FAULTS_SHARE = 1 / 3;
 
-const LOG_CORRUPTION = [...CORRUPTION_FAULTS, DAMAGE_BESIDE_NEW_DISK];
+const LOG_CORRUPTION = [...CORRUPTION_FAULTS, CORRUPTION_BESIDE_NEW_DISK];
 
 /** A process that ended itself and stayed down. */
 interface Halt {

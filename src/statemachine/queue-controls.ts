@@ -23,7 +23,10 @@ export interface QueueSettings {
   readonly rate?: { readonly jobs: number; readonly perMs: number } | undefined;
 }
 
-/** A user's text in a control entry. It is encrypted if the records of the log are encrypted. */
+/**
+ * A user's text in a control entry. It is encrypted if the records of the log are encrypted.
+ * The stored format calls the encrypted form `sealed`.
+ */
 export type StoredText = string | { readonly sealed: string };
 
 /** A worker, with the options that a later leader needs if the worker does not come back. */

@@ -209,7 +209,7 @@ export interface RecordLocation {
 }
 
 /** An entry whose bytes are corrupt and whose identity is known (docs/internals/repair.md). */
-export interface FaultyEntry extends EntryId {
+export interface CorruptEntry extends EntryId {
   readonly chain: number;
   readonly file: string;
   /** Position of the frame in the file. */
@@ -232,8 +232,8 @@ export interface LogListener {
   persisted(last: EntryId): void;
   /** A write or sync failed, or corruption cannot be repaired. The process must stop. */
   failed(error: FatalError): void;
-  /** A read or the scrubber has found corrupt entries. The log's `faulty` already lists them. */
-  corruptionFound(entries: readonly FaultyEntry[]): void;
+  /** A read or the scrubber has found corrupt entries. The log's `corrupt` already lists them. */
+  corruptionFound(entries: readonly CorruptEntry[]): void;
   /** A file of a sealed segment was written again from intact or repaired entries. */
   segmentRebuilt(segment: SegmentStatus, what: string): void;
   segmentRolled(segment: SegmentStatus): void;

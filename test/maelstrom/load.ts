@@ -3,7 +3,7 @@ import { eventually } from "../support/until.ts";
 import type { Body, Workbench } from "./workbench.ts";
 
 /** How an answer is to be taken: an operation may have happened although nobody says so. */
-export type Outcome = "ok" | "failed" | "unknown";
+export type RequestResult = "ok" | "failed" | "unknown";
 
 /** Definite errors that mean "not now"; the others are answers of the state machine. */
 const FAILED: ReadonlySet<unknown> = new Set([11, 14]);
@@ -14,7 +14,7 @@ const ANSWERS: ReadonlySet<unknown> = new Set([20, 22]);
 export interface Exchange {
   readonly invokedMs: number;
   readonly completedMs: number;
-  readonly outcome: Outcome;
+  readonly outcome: RequestResult;
   /** Absent when nobody answered. */
   readonly answer: Body | undefined;
   readonly client: string;
@@ -26,7 +26,7 @@ export abstract class Load {
   readonly workbench: Workbench;
   /** Answers that were neither an `_ok` nor an error this load may meet. */
   readonly strange: Body[] = [];
-  readonly counts: Record<Outcome, number> = { ok: 0, failed: 0, unknown: 0 };
+  readonly counts: Record<RequestResult, number> = { ok: 0, failed: 0, unknown: 0 };
   readonly #random: Random;
   readonly #name: string;
   readonly #clients: Promise<void>[] = [];
@@ -72,7 +72,7 @@ export abstract class Load {
     return { invokedMs, completedMs, outcome, answer, client, node };
   }
 
-  #outcomeOf(type: string, answer: Body | undefined): Outcome {
+  #outcomeOf(type: string, answer: Body | undefined): RequestResult {
     if (answer === undefined) return "unknown";
     if (answer["type"] === `${type}_ok`) return "ok";
     const { code } = answer;

@@ -89,7 +89,7 @@ describe("a message that no correct member sends", () => {
       prev: { index: LogIndex(0), term: Term(0) },
       runs: [{ term: Term(1), count: 4 }],
     };
-    raft.step(0, { type: "started", hardState, log, settled: LogIndex(3) });
+    raft.step(0, { type: "started", hardState, log, knownCommit: LogIndex(3) });
     const message = append(3, "n3", { prev: [2, 1], terms: [3] });
     expect(raft.step(0, { type: "received", from: "n3", message })).toMatchObject([
       { type: "refuseMessage", reason: expect.stringContaining("3@1 is committed here") as string },

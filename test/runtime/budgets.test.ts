@@ -30,7 +30,7 @@ function scrubberBench() {
   };
   const add = (name: string, mibs: number, compactedMibs = 0) => {
     const log = testReplicaContext({
-      log: { scrub: part(name, mibs), faulty: [] },
+      log: { scrub: part(name, mibs), corrupt: [] },
       compacted: {
         scrub: part(`${name} compacted`, compactedMibs),
         segments: () => Array<SegmentStatus>(compactedMibs),

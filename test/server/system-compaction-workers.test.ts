@@ -117,9 +117,9 @@ describe("compaction on worker threads", () => {
   it("reports corruption as it would without a thread", async () => {
     const prefix = await open("a");
     const [segment] = source.segments;
-    const damaged = Uint8Array.from(content);
-    damaged[95] = (damaged[95] ?? 0) ^ 1;
-    await writeFile(`${data}/a/log/${segment?.file}`, damaged);
+    const corrupted = Uint8Array.from(content);
+    corrupted[95] = (corrupted[95] ?? 0) ^ 1;
+    await writeFile(`${data}/a/log/${segment?.file}`, corrupted);
     await expect(compactAll(prefix, source)).rejects.toMatchObject({
       code: "CORRUPT",
       message: expect.stringContaining("byte 0") as string,

@@ -12,9 +12,9 @@ import { byTier } from "../support/seed.ts";
 /** Every leader draws the same random value. */
 const withOneRandomValue: SimulationOptions["ports"] = (_nodeId, ports) => {
   const { encryption } = ports;
-  const sealer = encryption?.sealer.bind(encryption);
-  if (encryption !== undefined && sealer !== undefined) {
-    encryption.sealer = (keyId) => sealer(keyId, { next: () => 0.5 });
+  const encryptor = encryption?.encryptor.bind(encryption);
+  if (encryption !== undefined && encryptor !== undefined) {
+    encryption.encryptor = (keyId) => encryptor(keyId, { next: () => 0.5 });
   }
   return ports;
 };

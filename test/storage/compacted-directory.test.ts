@@ -46,12 +46,16 @@ describe("dump of a compacted log", () => {
 
   it("shows the manifest, and continues after a corrupt frame", async () => {
     const manifest = (await describedFiles(disk.mount(), "data")).at(-1);
-    expect(manifest).toMatchObject({ path: MANIFEST, damage: undefined, manifest: { index: 27 } });
+    expect(manifest).toMatchObject({
+      path: MANIFEST,
+      corruption: undefined,
+      manifest: { index: 27 },
+    });
     disk.flip(MANIFEST, 30);
     disk.flip(COMPACTED, 150);
     const [corrupt, ...others] = await describedFiles(disk.mount(), MANIFEST);
     expect(corrupt?.manifest).toBeUndefined();
-    expect(corrupt?.damage).toMatch(/does not match its SHA-256$/);
+    expect(corrupt?.corruption).toMatch(/does not match its SHA-256$/);
     expect(others).toEqual([]);
     const frames = await framesOf(COMPACTED);
     expect(frames.filter(({ fault }) => fault !== undefined)).toMatchObject([{ position: 148 }]);

@@ -109,12 +109,12 @@ describe("a data directory", () => {
 
 describe("an identity", () => {
   it.each(IDENTITY_FILES)("is repaired when %s is corrupt or absent", async (file) => {
-    const damaged = await usedDisk();
-    damaged.flip(file, 40);
+    const corrupted = await usedDisk();
+    corrupted.flip(file, 40);
     const absent = await usedDisk();
     absent.remove(file);
     for (const [disk, what] of [
-      [damaged, "was corrupt at byte 12"],
+      [corrupted, "was corrupt at byte 12"],
       [absent, "was absent"],
     ] as const) {
       const directory = await open(disk);

@@ -207,18 +207,18 @@ describe("offline commands on a log whose prefix was deleted", () => {
     const [eight, twelve, ...others] = await describedFiles(disk.mount(), "data");
     expect(others).toEqual([]);
     expect(eight).toMatchObject({ path: CHECKPOINT_8, checkpoint: undefined });
-    expect(eight?.damage).toMatch(/^byte 67: /);
+    expect(eight?.corruption).toMatch(/^byte 67: /);
     expect(twelve?.checkpoint?.start.last.index).toBe(12);
     expect(await describedFiles(disk.mount(), CHECKPOINT_8)).toEqual([eight]);
   });
 
   it("rebuilds the index of its first segment, including the header", async () => {
     for (const kind of ["start", "repair"]) {
-      const damaged = disk.fork();
-      flip(damaged, `${FIRST}.index`, 20);
-      flip(damaged, `${FIRST}.log`, damaged.readFile(`${FIRST}.log`).length - 1);
-      if (kind === "repair") await repairDataDirectory(damaged.mount(), "data", { apply: true });
-      const { log } = await openLog(damaged.mount());
+      const corrupted = disk.fork();
+      flip(corrupted, `${FIRST}.index`, 20);
+      flip(corrupted, `${FIRST}.log`, corrupted.readFile(`${FIRST}.log`).length - 1);
+      if (kind === "repair") await repairDataDirectory(corrupted.mount(), "data", { apply: true });
+      const { log } = await openLog(corrupted.mount());
       expect(log.start.last.index).toBe(8);
       expect(log.tail.last.index).toBe(14);
     }

@@ -85,7 +85,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const { directory = {}, log, compacted, state, validation = {}, time = {}, ...others } = given;
   const { post = () => undefined, raft = {}, ...rest } = others;
   const node = testContext(rest);
-  const nothing = { faulty: [], segments: () => [], start: { last: { index: LogIndex(0) } } };
+  const nothing = { corrupt: [], segments: () => [], start: { last: { index: LogIndex(0) } } };
   const nothingCompacted = { corruption: [], segments: () => [], upTo: { index: LogIndex(0) } };
   const marks = { isAlone: node.members.peers.length === 0 };
   const context = {

@@ -7,7 +7,7 @@ export const MAX_SHRINK_RUNS = 1_000;
 /** Limits shrinking by runs, not by time, so that every machine finds the same counterexample. */
 const boundedShrinking: fc.Plugin<unknown> = () => {
   let runsLeft = Number.POSITIVE_INFINITY;
-  const note = <Outcome>(outcome: Outcome): Outcome => {
+  const note = <Result>(outcome: Result): Result => {
     const failed = outcome !== null && !fc.PreconditionFailure.isFailure(outcome);
     if (failed) runsLeft = Math.min(runsLeft, MAX_SHRINK_RUNS);
     return outcome;

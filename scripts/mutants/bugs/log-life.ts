@@ -331,7 +331,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/appends/proposals.ts",
-        find: "    this.#sealer = undefined;\n",
+        find: "    this.#encryptor = undefined;\n",
         replace: "",
       },
       {
@@ -351,8 +351,8 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/compaction/run.ts",
-        find: ".sealer(keyId, encryption.random);",
-        replace: ".sealer(keyId, { next: () => 1 / (order.index + 1) });",
+        find: ".encryptor(keyId, encryption.random);",
+        replace: ".encryptor(keyId, { next: () => 1 / (order.index + 1) });",
       },
     ],
     simulation: { faults: "encrypted", fixed: COMPACTED },

@@ -236,8 +236,8 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "storage/log/sealer.ts",
-        find: "    const settled = Math.min(this.#contents.committed, this.#contents.durable);\n",
-        replace: "    const settled = this.#contents.durable;\n",
+        find: "    const lastSafe = Math.min(this.#contents.committed, this.#contents.durable);\n",
+        replace: "    const lastSafe = this.#contents.durable;\n",
       },
     ],
   },

@@ -156,7 +156,7 @@ async function* itemsIn(
  * because the file covers all earlier entries.
  */
 function wholeFile(found: SnapshotFile): DumpItem {
-  const { kind, path: file, bytes, damage: fault, checkpoint, manifest } = found;
+  const { kind, path: file, bytes, corruption: fault, checkpoint, manifest } = found;
   const parts = checkpoint && imageParts(checkpoint.state);
   const state = parts && Buffer.from(parts.json).toString();
   const rowBytes = parts?.rows.length || undefined;

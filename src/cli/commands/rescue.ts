@@ -6,7 +6,7 @@ import type { LogChoice } from "../../runtime/rescue/log-rescue.ts";
 import { type NamedLogPlan, Rescue, type RescuePlan } from "../../runtime/rescue/rescue.ts";
 import type { Survivor } from "../../runtime/rescue/survivors.ts";
 import { namedLogPath } from "../../storage/disk/layout.ts";
-import type { FaultyEntry } from "../../storage/types.ts";
+import type { CorruptEntry } from "../../storage/types.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
@@ -221,7 +221,7 @@ function keptText({ best, firstOffset, log, missing, remote }: LogChoice): strin
 function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string): readonly string[] {
   const { cutAt, nextOffset, repaired, unreadable } = log;
   const [first] = unreadable;
-  const place = ({ file, index, position }: FaultyEntry) =>
+  const place = ({ file, index, position }: CorruptEntry) =>
     `entry ${index} of ${logText} (${file}, byte ${position}) is corrupt in every directory`;
 
   const lines: string[] = [];

@@ -69,6 +69,7 @@ interface Row {
   readonly index: number | null;
   readonly bytes: number;
   /** A description of the known corruption, or an empty string if there is none. */
+  /** The corruption, under its key in the JSON output. Empty if the file is intact. */
   readonly damage: string;
 }
 
@@ -80,9 +81,9 @@ interface Listing {
 
 async function filesIn(directory: string): Promise<Listing> {
   const files = await snapshotFiles(nodeFileSystem, directory);
-  const rows = files.map(({ path, kind, index = null, bytes, damage = "" }) => {
+  const rows = files.map(({ path, kind, index = null, bytes, corruption = "" }) => {
     const file = path.slice(path.lastIndexOf("/") + 1);
-    return { kind, file, index, bytes, damage };
+    return { kind, file, index, bytes, damage: corruption };
   });
   return { rows, lines: [`${directory}: ${summaryOf(rows)}`] };
 }
@@ -153,8 +154,8 @@ export const info = defineCommand({
         "one is written when a segment is sealed; `balsa segments roll` ends the active one",
       );
     }
-    if (found.damage !== undefined) {
-      throw new Failure(EXIT.corruption, "CORRUPT", `${found.path}: ${found.damage}`);
+    if (found.corruption !== undefined) {
+      throw new Failure(EXIT.corruption, "CORRUPT", `${found.path}: ${found.corruption}`);
     }
 
     const { checkpoint, manifest } = found;
@@ -249,8 +250,8 @@ const NEXT =
   "docs/guide/troubleshooting.md says what to do about a corrupt checkpoint or compacted file";
 
 function verdictOn(path: string, files: readonly SnapshotFile[]) {
-  const damaged = files.flatMap(({ path: file, damage }) =>
-    damage === undefined ? [] : [{ file, what: damage }],
+  const damaged = files.flatMap(({ path: file, corruption }) =>
+    corruption === undefined ? [] : [{ file, what: corruption }],
   );
   const ok = damaged.length === 0;
   return { path, ok, files: files.length, bytes: bytesOf(files), damaged };

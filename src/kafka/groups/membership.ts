@@ -33,7 +33,7 @@ import {
   failureOf,
   knownTopics,
   mayUse,
-  type Outcome,
+  type GroupResult,
   protocolTypeOf,
   requireAccepted,
   subscribedTopics,
@@ -188,7 +188,7 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
 
 /** Handles Heartbeat. Its answer tells a member that it must join again. */
 export const heartbeat: Handler<typeof HEARTBEAT> = (context, request, call) =>
-  asMember(context, request, call, (coordinator): Outcome => {
+  asMember(context, request, call, (coordinator): GroupResult => {
     requireAccepted(coordinator.decide({ type: "heartbeat", ...request }));
     return { error: "NONE" };
   });
@@ -227,7 +227,7 @@ async function asMember<Response>(
   request: MemberIdentity,
   call: KafkaCall,
   answer: (coordinator: RunningCoordinator, topics: Topics) => Response | Promise<Response>,
-): Promise<Response | Outcome> {
+): Promise<Response | GroupResult> {
   try {
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, request.group, call);

@@ -25,7 +25,7 @@ import {
   coordinatorOf,
   failureOf,
   knownTopics,
-  type Outcome,
+  type GroupResult,
   protocolTypeOf,
   requireAccepted,
   subscribedTopics,
@@ -39,7 +39,7 @@ const MAX_COMMIT_METADATA = 4096;
 const GROUPS_AT_ONCE = 16;
 
 /** Clients report these codes and do not retry. Above all, they do not jump to another offset. */
-const REFUSALS: Readonly<Record<CommitRefusal, Outcome>> = {
+const REFUSALS: Readonly<Record<CommitRefusal, GroupResult>> = {
   stopped: {
     error: "POLICY_VIOLATION",
     message: "a restore or a rescue has lost records that the group had read, so it needs a seek",
@@ -54,7 +54,7 @@ const REFUSALS: Readonly<Record<CommitRefusal, Outcome>> = {
   },
 };
 
-const EARLIER_TOPIC: Outcome = {
+const EARLIER_TOPIC: GroupResult = {
   error: "UNKNOWN_TOPIC_OR_PARTITION",
   message: "the topic was created again: fetch the group's offsets before this commit",
 };
@@ -62,7 +62,7 @@ const EARLIER_TOPIC: Outcome = {
 /**
  * A partition of a request after validation. `id` is its log's id, and is absent if it is refused.
  */
-type Checked = Outcome & { readonly index: number; readonly id?: LogId };
+type Checked = GroupResult & { readonly index: number; readonly id?: LogId };
 type FetchedGroup = ResponseOf<typeof OFFSET_FETCH>["groups"][number];
 type AskedGroup = RequestOf<typeof OFFSET_FETCH>["groups"][number];
 
@@ -168,7 +168,7 @@ export const offsetDelete: Handler<typeof OFFSET_DELETE> = async (context, reque
 };
 
 /** A consumer may keep its state in the metadata, so it must not continue without it. */
-const KEY_MISSING: Outcome = {
+const KEY_MISSING: GroupResult = {
   error: "POLICY_VIOLATION",
   message: "the node lacks the key of the position's metadata; `balsa check` names it",
 };

@@ -11,7 +11,7 @@ import { notCoordinator, type RunningCoordinator } from "./coordination.ts";
 import type { GroupView, MemberView, Verdict } from "./events.ts";
 
 /** An error code for the client, and a message that explains it in the node's diagnostic output. */
-export interface Outcome {
+export interface GroupResult {
   readonly error: KafkaCode;
   readonly message?: string;
 }
@@ -119,7 +119,7 @@ export function unknownGroup(): KafkaError {
 }
 
 /** Converts an exception from a group request into an error code and a message. */
-export function failureOf(thrown: unknown, context: KafkaContext, group: string): Outcome {
+export function failureOf(thrown: unknown, context: KafkaContext, group: string): GroupResult {
   const cause = messageOf(thrown);
   return { error: groupCodeOf(thrown, context), message: `the group ${group}: ${cause}` };
 }
@@ -133,7 +133,7 @@ export async function confirmedFailure(
   thrown: unknown,
   context: KafkaContext,
   group: string,
-): Promise<Outcome> {
+): Promise<GroupResult> {
   const failure = failureOf(thrown, context, group);
   if (!DISMISSALS.has(failure.error)) return failure;
   const stored = context.coordination.running?.store(group) ?? Promise.reject(notCoordinator());

@@ -1,11 +1,11 @@
 // Finds the step that is to blame for a failure. The run has been shrunk, so each of its crashes
 // is needed, and comes at the first moment that is fatal.
 import type { DiskStep } from "../../common/scene/disk-recording.ts";
-import type { DiskDamage } from "./outcomes.ts";
+import type { DiskLoss } from "./outcomes.ts";
 import { type Blame, isCrash, isSync } from "./story.ts";
 
 /** The oldest change that a power cut has lost or torn. */
-export interface Harm extends DiskDamage {
+export interface Harm extends DiskLoss {
   /** The place of the change among the steps, or -1 if it is not shown. */
   readonly changeAt: number;
   readonly crashAt: number;

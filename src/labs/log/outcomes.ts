@@ -8,7 +8,7 @@ import { type PendingFileChange, pendingChangesOf } from "../../sim/disk/sim-dis
 const LIMITS = { grainBytes: 2, maxTears: 16, maxSubsetOf: 3 };
 
 /** How a crash ends: by a kill, or by a power cut with this policy. */
-export type Outcome = CrashPolicy | "kill";
+export type CrashKind = CrashPolicy | "kill";
 
 /** The outcome with this number keeps the cache. */
 export const KILL = 0;
@@ -16,14 +16,14 @@ export const KILL = 0;
 export const ALL_LOST = 1;
 
 /** What a power cut did to a change that was not synced. */
-export interface DiskDamage {
+export interface DiskLoss {
   readonly operation: OperationRecord;
   readonly text: string;
   readonly isName: boolean;
 }
 
 export interface Outcomes {
-  readonly all: readonly Outcome[];
+  readonly all: readonly CrashKind[];
   /** So many come first and tear nothing: each change is either lost or kept. */
   readonly untorn: number;
 }
@@ -44,7 +44,7 @@ export function outcomesOf(directory: SimDirectory): Outcomes {
 }
 
 /** Lists what the outcome destroys, oldest first. */
-export function damageOf(directory: SimDirectory, outcome: Outcome): DiskDamage[] {
+export function lossesOf(directory: SimDirectory, outcome: CrashKind): DiskLoss[] {
   if (outcome === "kill") return [];
   const pending = pendingOf(directory);
   const names = pending

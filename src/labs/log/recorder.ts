@@ -3,7 +3,7 @@ import { pictureOf } from "../../sim/disk/directory-picture.ts";
 import type { OperationRecord } from "../../sim/disk/operations.ts";
 import type { SimDirectory } from "../../sim/disk/sim-directory.ts";
 import { blameOf, type Harm } from "./blame.ts";
-import type { DiskDamage, Outcome } from "./outcomes.ts";
+import type { DiskLoss, CrashKind } from "./outcomes.ts";
 import { storyOf } from "./story.ts";
 
 /** A call of the log shows so many looks at the disk, and so many changes. */
@@ -41,7 +41,7 @@ export class Recorder {
     this.#harms = this.#harms.filter(({ crashAt }) => crashAt < length);
   }
 
-  crashed(outcome: Outcome, harms: readonly DiskDamage[], left: SimDirectory): void {
+  crashed(outcome: CrashKind, harms: readonly DiskLoss[], left: SimDirectory): void {
     const [first] = harms;
     if (first !== undefined) {
       const { number, label } = first.operation;

@@ -6,7 +6,7 @@ import {
   type CrashPoint,
   type RunOptions,
 } from "./incarnation.ts";
-import { damageOf } from "./outcomes.ts";
+import { lossesOf } from "./outcomes.ts";
 import { Violation } from "./rules.ts";
 import type { Step } from "./steps.ts";
 
@@ -70,7 +70,7 @@ export class Runner {
       const boot = moment.crashed(step.outcome);
       const outcome = moment.outcomes.all[step.outcome] ?? "kill";
       recorder?.rewind(moment.recorded);
-      recorder?.crashed(outcome, damageOf(moment.directory, outcome), boot.directory);
+      recorder?.crashed(outcome, lossesOf(moment.directory, outcome), boot.directory);
 
       incarnation = this.boot(boot);
       moments = incarnation.open();

@@ -1,6 +1,6 @@
 import { shrinkSteps } from "../shrink.ts";
 import type { CrashPoint } from "./incarnation.ts";
-import { damageOf } from "./outcomes.ts";
+import { lossesOf } from "./outcomes.ts";
 import type { Counterexample, Runner } from "./runner.ts";
 import type { Crash, Step } from "./steps.ts";
 
@@ -77,7 +77,7 @@ function mildestFirst(moments: readonly CrashPoint[]): Crash[] {
     const stride = 6 * Math.floor((all.length - untorn) / TEARS / 6) + 5;
     return all.flatMap((policy, outcome) => {
       if (outcome >= untorn && outcome % stride !== 0) return [];
-      const harm = damageOf(directory, policy).length + (outcome >= untorn ? 0.5 : 0);
+      const harm = lossesOf(directory, policy).length + (outcome >= untorn ? 0.5 : 0);
       return [{ harm, crash: { type: "crash", moment: back, outcome } as const }];
     });
   });

@@ -18,7 +18,7 @@ const MIN_DELAY_MS = 2;
 export const MAX_DELAY_MS = 10;
 const MAX_LATE_MS = 400;
 /** An unreliable network loses this share of the messages, and repeats and delays as many. */
-const FAULTY_SHARE = 0.1;
+const FAULT_SHARE = 0.1;
 const MAX_MESSAGES_PER_SECOND = 20_000;
 
 /** The links between the nodes of a lab. */
@@ -106,7 +106,7 @@ export class Network {
   }
 
   #fails(): boolean {
-    return this.isUnreliable && this.#random.next() < FAULTY_SHARE;
+    return this.isUnreliable && this.#random.next() < FAULT_SHARE;
   }
 
   #isCut({ from, to }: Packet): boolean {

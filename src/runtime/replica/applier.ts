@@ -214,11 +214,11 @@ export class Applier {
    */
   #target(): { readonly index: LogIndex; readonly term: Term | undefined } {
     const { index, term } = this.#committed;
-    const faulty = this.#context.log.faulty.find(
+    const corrupt = this.#context.log.corrupt.find(
       (entry) => entry.index > this.#context.state.appliedIndex,
     );
-    if (faulty === undefined || faulty.index > index) return { index, term };
-    return { index: LogIndex(faulty.index - 1), term: undefined };
+    if (corrupt === undefined || corrupt.index > index) return { index, term };
+    return { index: LogIndex(corrupt.index - 1), term: undefined };
   }
 
   /**

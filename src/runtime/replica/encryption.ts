@@ -220,7 +220,7 @@ function nameOf({ byteLength, chunks }: FrameRun): string {
  * Decrypts entries for the readers of a log. The readers take turns, so that many readers block
  * the event loop no longer than one does. Readers of the same entries share the result.
  */
-export class RunDecrypter implements Holder {
+export class RunDecryptor implements Holder {
   readonly #budget: Budget;
   readonly #encryption: PayloadCipher | undefined;
   readonly #scheduler: Pick<Scheduler, "defer">;

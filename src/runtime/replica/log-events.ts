@@ -1,6 +1,6 @@
 import type { FatalError } from "../../common/errors.ts";
 import type { EntryId } from "../../raft/index.ts";
-import type { FaultyEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
+import type { CorruptEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { LogContext } from "../context.ts";
 import type { Tracer } from "../tracer.ts";
 import { AppendMoments } from "./append-moments.ts";
@@ -29,7 +29,7 @@ export class LogEvents implements LogListener {
     this.#context.fail(error);
   }
 
-  corruptionFound(entries: readonly FaultyEntry[]): void {
+  corruptionFound(entries: readonly CorruptEntry[]): void {
     traceCorrupt(this.#context.tracer, entries);
     this.replica?.corruptionFound();
   }
@@ -51,7 +51,7 @@ export class LogEvents implements LogListener {
   }
 }
 
-export function traceCorrupt(tracer: Tracer, entries: readonly FaultyEntry[]): void {
+export function traceCorrupt(tracer: Tracer, entries: readonly CorruptEntry[]): void {
   for (const { index, term: ofTerm, file, position } of entries) {
     tracer.trace("entry.damaged", { index, ofTerm, file, position });
   }

@@ -29,7 +29,7 @@ export async function openReplica(
   const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
   const recovered = await recoverReplica(node, directory, marks.isAlone, events, repairFile);
   const { log, restored } = recovered;
-  traceCorrupt(node.tracer, log.faulty);
+  traceCorrupt(node.tracer, log.corrupt);
 
   const remote = remoteLogOf(node, directory, restored.state);
   checkKeys(node, recovered);

@@ -75,7 +75,7 @@ export class ReplicaReports {
     const { core, log, state } = this.#context;
     return {
       // The core does not know of every corrupt entry, so the first one is taken from the log.
-      raft: { ...core.status(), firstFaulty: log.faulty[0]?.index },
+      raft: { ...core.status(), firstFaulty: log.corrupt[0]?.index },
       corruption: this.#context.unrepaired.status(),
       voter: this.#context.validation.marks.ownDiskIsVoter,
       logStartOffset: this.#parts.reader.logStartOffset,

@@ -202,9 +202,9 @@ export class Replica implements ReplicaApi {
       type: "started",
       hardState: { currentTerm, votedFor },
       log: { ...log.terms(), configurations, unread },
-      firstFaulty: log.faulty[0]?.index,
+      firstFaulty: log.corrupt[0]?.index,
       committed: this.#restored.committed?.index,
-      settled: log.knownCommit,
+      knownCommit: log.knownCommit,
     });
 
     this.snapshotReceiver.start();

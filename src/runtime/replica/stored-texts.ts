@@ -47,7 +47,7 @@ export function storedText(
 ): CursorText {
   const keyId = state.encryptionKeys.at(-1)?.keyId;
   if (keyId === undefined || encryption === undefined) return { encrypted: false, text };
-  return { encrypted: true, text: encryption.sealName(keyId, random, text, hash) };
+  return { encrypted: true, text: encryption.encryptName(keyId, random, text, hash) };
 }
 
 /**
@@ -59,7 +59,7 @@ export function plainText(
   { encrypted, text }: CursorText,
   hash: string,
 ): string | undefined {
-  return encrypted ? encryption?.openName(text, hash) : text;
+  return encrypted ? encryption?.decryptName(text, hash) : text;
 }
 
 /**
@@ -102,7 +102,7 @@ export class QueueTexts {
     this.#hash = hash;
   }
 
-  seal(text: string): StoredText {
+  encrypt(text: string): StoredText {
     const { encryption, random, state } = this.#context;
     const keyId = state.encryptionKeys.at(-1)?.keyId;
     if (keyId === undefined || encryption === undefined) return text;
@@ -110,7 +110,7 @@ export class QueueTexts {
     const known = this.#recent.get(key);
     if (known !== undefined) return known;
     if (this.#recent.size >= RECENT_TEXTS) this.#recent.clear();
-    const stored = { sealed: encryption.sealName(keyId, random, text, this.#hash) };
+    const stored = { sealed: encryption.encryptName(keyId, random, text, this.#hash) };
     this.#recent.set(key, stored);
     return stored;
   }
@@ -123,12 +123,12 @@ export class QueueTexts {
 
   /** Returns the plain form of a text, or else names the key that this node lacks. */
   show(text: StoredText): string {
-    return typeof text === "string" ? text : (this.open(text) ?? unreadableText(text.sealed));
+    return typeof text === "string" ? text : (this.decrypt(text) ?? unreadableText(text.sealed));
   }
 
   /** Returns the plain form of a text, or undefined if this node lacks the key. */
-  open(text: StoredText): string | undefined {
+  decrypt(text: StoredText): string | undefined {
     if (typeof text === "string") return text;
-    return this.#context.encryption?.openName(text.sealed, this.#hash);
+    return this.#context.encryption?.decryptName(text.sealed, this.#hash);
   }
 }

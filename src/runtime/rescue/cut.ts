@@ -13,7 +13,7 @@ import {
 import { checkControl, type LogState } from "../../statemachine/log-state.ts";
 import { exists, readWhole, removeIfPresent, replaceFile } from "../../storage/disk/files.ts";
 import { join } from "../../storage/disk/layout.ts";
-import type { FaultyEntry } from "../../storage/types.ts";
+import type { CorruptEntry } from "../../storage/types.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import type { OpenedLog } from "./opened-log.ts";
 
@@ -21,7 +21,7 @@ import type { OpenedLog } from "./opened-log.ts";
 export const CUT_FILE = "rescue-cut";
 
 export interface Cut {
-  readonly at: FaultyEntry;
+  readonly at: CorruptEntry;
   /** The end of the log before the cut. */
   readonly last: EntryId;
   readonly nextOffset: Offset;
@@ -36,7 +36,7 @@ export interface Cut {
 }
 
 /** Reads what a cut before `at` would remove. */
-export async function planCut({ log }: OpenedLog, at: FaultyEntry): Promise<Cut> {
+export async function planCut({ log }: OpenedLog, at: CorruptEntry): Promise<Cut> {
   const { last, nextOffset } = log.tail;
   const controls: Control[] = [];
   const objects: string[] = [];

@@ -14,7 +14,7 @@ import { SegmentFiles } from "../../storage/log/segment-files.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
 import { isIntact } from "../../storage/snapshots/checkpoints.ts";
-import type { Checkpoint, FaultyEntry, SegmentStatus, StampInput } from "../../storage/types.ts";
+import type { Checkpoint, CorruptEntry, SegmentStatus, StampInput } from "../../storage/types.ts";
 import { controlEntry, membersEntry } from "../offline-entries.ts";
 import { checkpointBefore } from "../replica/checkpoints/checkpoints.ts";
 import { carriedControls, type Cut, planCut, saveCut, unfinishedCut } from "./cut.ts";
@@ -24,11 +24,11 @@ import { type LogPlace, type OpenedLog, openLog, stateAtEnd, unlessCorrupt } fro
 export interface RescuedLog {
   readonly nextOffset: Offset;
   /** The corrupt entries that are repaired from an intact copy in another directory. */
-  readonly repaired: readonly FaultyEntry[];
+  readonly repaired: readonly CorruptEntry[];
   /** The corrupt entries of which no directory has an intact copy. */
-  readonly unreadable: readonly FaultyEntry[];
+  readonly unreadable: readonly CorruptEntry[];
   /** The unreadable entry at which the log is truncated, because no leader could start with it. */
-  readonly cutAt: FaultyEntry | undefined;
+  readonly cutAt: CorruptEntry | undefined;
 }
 
 /** A log that has been repaired as far as the surviving copies allow. */
@@ -47,11 +47,11 @@ export interface RepairedLog {
  */
 export async function repairEntries(
   opened: OpenedLog,
-  corrupt: readonly FaultyEntry[],
+  corrupt: readonly CorruptEntry[],
   others: readonly WriteAheadLog[],
 ): Promise<RepairedLog> {
-  const repaired: FaultyEntry[] = [];
-  const unreadable: FaultyEntry[] = [];
+  const repaired: CorruptEntry[] = [];
+  const unreadable: CorruptEntry[] = [];
   for (const entry of corrupt) {
     const isRepaired = await repairFrom(others, opened.log, entry);
     (isRepaired ? repaired : unreadable).push(entry);
@@ -69,7 +69,7 @@ export async function repairEntries(
   if (unreadable.some(({ index }) => index !== cutAt?.index)) await checkpointSealed(opened);
 
   const { committed, state } = await stateAtEnd(opened);
-  const unapplied = [...log.faulty, ...unreadable].find(
+  const unapplied = [...log.corrupt, ...unreadable].find(
     ({ index }) => index > committed && index <= log.tail.last.index,
   );
   if (unapplied !== undefined) throw cannotApply(opened, unapplied);
@@ -146,7 +146,7 @@ export async function requireCompactedLog({ data, place, ports }: OpenedLog): Pr
   );
 }
 
-function cannotApply({ place }: OpenedLog, entry: FaultyEntry): FatalError {
+function cannotApply({ place }: OpenedLog, entry: CorruptEntry): FatalError {
   const { name } = place.identity.log ?? {};
   const without =
     name === undefined ? "" : `; or move ${place.path} away, which gives up this copy of ${name}`;
@@ -158,7 +158,7 @@ function cannotApply({ place }: OpenedLog, entry: FaultyEntry): FatalError {
   );
 }
 
-function corruptText({ identity, path }: LogPlace, { file, index }: FaultyEntry): string {
+function corruptText({ identity, path }: LogPlace, { file, index }: CorruptEntry): string {
   const name = identity.log?.name ?? DEFAULT_LOG_NAME;
   return (
     `${join(join(path, LOG_DIRECTORY), file)}: entry ${index} of the log ${name} is corrupt, ` +
@@ -171,7 +171,10 @@ function corruptText({ identity, path }: LogPlace, { file, index }: FaultyEntry)
  * because a leader cannot start with such an entry. A sealed segment may keep a corrupt entry:
  * readers stop there, but the log continues.
  */
-function lostEnd(log: WriteAheadLog, unreadable: readonly FaultyEntry[]): FaultyEntry | undefined {
+function lostEnd(
+  log: WriteAheadLog,
+  unreadable: readonly CorruptEntry[],
+): CorruptEntry | undefined {
   const open = log.segments().filter(({ state }) => state !== "sealed");
   return unreadable.find(({ file }) => open.some((segment) => segment.file === file));
 }
@@ -183,8 +186,8 @@ function lostEnd(log: WriteAheadLog, unreadable: readonly FaultyEntry[]): Faulty
  */
 async function unsealBefore(
   opened: OpenedLog,
-  entry: FaultyEntry,
-  unreadable: readonly FaultyEntry[],
+  entry: CorruptEntry,
+  unreadable: readonly CorruptEntry[],
 ): Promise<void> {
   const { data, log, place, ports } = opened;
   const sealed = log.segments().findLast(({ state }) => state === "sealed");
@@ -229,7 +232,7 @@ async function giveUpCommit(opened: OpenedLog, from: LogIndex): Promise<void> {
 async function repairFrom(
   others: readonly WriteAheadLog[],
   log: WriteAheadLog,
-  entry: FaultyEntry,
+  entry: CorruptEntry,
 ): Promise<boolean> {
   const { index } = entry;
   for (const other of others) {

@@ -8,7 +8,7 @@ import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
 import { readRecordPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
-import type { DiskIdentity, FaultyEntry, KnownDisks } from "../../storage/types.ts";
+import type { DiskIdentity, CorruptEntry, KnownDisks } from "../../storage/types.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import { conflictOf } from "../replica/conflict.ts";
 import { missingCheckpoint } from "../replica/repair/checkpoint-repair.ts";
@@ -31,7 +31,7 @@ export interface SurvivingLog {
   readonly committed: LogIndex;
   /** The time at which the newest record was appended, or undefined if there is no record. */
   readonly newestRecordMs: number | undefined;
-  readonly corrupt: readonly FaultyEntry[];
+  readonly corrupt: readonly CorruptEntry[];
   /** The corrupt files of the compacted log. */
   readonly corruptFiles: readonly string[];
   /** Whether the checkpoint at the start of the log is corrupt or absent. New nodes need it. */
@@ -155,15 +155,15 @@ async function describe(
   const voters = data.identity.current.cluster?.voters ?? [];
 
   const compacted = await snapshotFiles(fileSystem, path, true);
-  const isCorrupt = ({ damage, kind }: SnapshotFile) =>
-    damage !== undefined && kind !== "checkpoint";
+  const isCorrupt = ({ corruption, kind }: SnapshotFile) =>
+    corruption !== undefined && kind !== "checkpoint";
 
   return {
     last,
     nextOffset,
     committed: Math.max(committed, log.knownCommit) as LogIndex,
     newestRecordMs: await newestRecordMs(log),
-    corrupt: log.faulty,
+    corrupt: log.corrupt,
     corruptFiles: compacted.filter(isCorrupt).map((file) => file.path),
     lacksCheckpoint: missingCheckpoint(log, data.checkpoints) !== undefined,
     currentTerm: Term(Math.max(data.hardState.current.currentTerm, last.term)),

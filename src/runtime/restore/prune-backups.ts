@@ -97,7 +97,7 @@ export async function planPruning(
 class Substitutes {
   readonly #place: BackupPlace;
   readonly #backups: readonly Backup[];
-  readonly #faultyLogs = new Map<Backup, readonly string[]>();
+  readonly #flawedLogs = new Map<Backup, readonly string[]>();
   readonly #found: FoundFiles = new Map();
 
   constructor(place: BackupPlace, backups: readonly Backup[]) {
@@ -106,18 +106,18 @@ class Substitutes {
   }
 
   /**
-   * Returns the last complete backup before a faulty one, and the last complete copy of each faulty
+   * Returns the last complete backup before a flawed one, and the last complete copy of each flawed
    * log. If a log has no such copy, all its copies are returned, because each may have a part.
    */
   async of(backup: Backup): Promise<readonly Backup[]> {
-    const faulty = await this.#faultyIn(backup);
-    if (faulty.length === 0) return [];
+    const flawed = await this.#flawedIn(backup);
+    if (flawed.length === 0) return [];
 
     const older = this.#backups.slice(0, this.#backups.indexOf(backup));
     const complete = await this.#last(older, (ids) => ids.length === 0);
     const found = complete === undefined ? [] : [complete];
 
-    for (const id of faulty) {
+    for (const id of flawed) {
       const copies = older.filter((one) => logOf(one, id));
       const last = await this.#last(copies, (ids) => !ids.includes(id));
       found.push(...(last === undefined ? copies : [last]));
@@ -131,17 +131,17 @@ class Substitutes {
 
   async #last(
     backups: readonly Backup[],
-    accepts: (faulty: readonly string[]) => boolean,
+    accepts: (flawed: readonly string[]) => boolean,
   ): Promise<Backup | undefined> {
     for (const backup of backups.toReversed()) {
-      if (accepts(await this.#faultyIn(backup))) return backup;
+      if (accepts(await this.#flawedIn(backup))) return backup;
     }
     return undefined;
   }
 
   /** Returns the ids of the logs that are missing, incomplete or corrupt in a backup. */
-  async #faultyIn(backup: Backup): Promise<readonly string[]> {
-    const known = this.#faultyLogs.get(backup);
+  async #flawedIn(backup: Backup): Promise<readonly string[]> {
+    const known = this.#flawedLogs.get(backup);
     if (known !== undefined) return known;
 
     const ids: string[] = [];
@@ -159,7 +159,7 @@ class Substitutes {
       }
     }
 
-    this.#faultyLogs.set(backup, ids);
+    this.#flawedLogs.set(backup, ids);
     return ids;
   }
 }

@@ -68,7 +68,7 @@ const nonces = defineCheck({
  * The outcome of a run. `unknown` means that no violation was found, but not everything could be
  * checked.
  */
-export type Outcome = "kept" | "violated" | "unknown";
+export type RunVerdict = "kept" | "violated" | "unknown";
 
 /**
  * Returns the reasons why a run proves nothing even if no check failed. The list is empty for a
@@ -83,7 +83,7 @@ export function uncheckedIn(record: RunRecord): readonly string[] {
 export function outcomeOf(run: {
   readonly violations: readonly Violation[];
   readonly unchecked: readonly string[];
-}): Outcome {
+}): RunVerdict {
   if (run.violations.length > 0) return "violated";
   return run.unchecked.length > 0 ? "unknown" : "kept";
 }

@@ -99,11 +99,11 @@ function checkElections({ faults, timing, trace }: RunRecord, found: Findings): 
   const each = timing?.electionsPerFault;
   if (faults === undefined || each === undefined) return;
   const steps = faults.filter(({ kind }) => kind === "past").length;
-  const allstalls = each * (faults.length - steps + 1) + ELECTIONS_PER_PAST_STEP * steps;
+  const allowed = each * (faults.length - steps + 1) + ELECTIONS_PER_PAST_STEP * steps;
   for (const what of ["won", "started"] as const) {
     const count = trace.filter(({ event }) => event === `election.${what}`).length;
-    if (count <= allstalls) continue;
-    const limit = `at most ${allstalls} may be`;
+    if (count <= allowed) continue;
+    const limit = `at most ${allowed} may be`;
     found.add(`${count} elections are ${what}, with ${faults.length} faults; ${limit}`);
   }
 }

@@ -21,7 +21,7 @@ const STEP_LIMIT_MS = 10_000;
 const WORKER_LIMIT_MS = 20_000;
 /**
  * The time within which a Kafka client must make progress. It is long, because these clients ask a
- * random node who leads, and often pick the faulty node.
+ * random node who leads, and often pick the failing node.
  */
 const KAFKA_LIMIT_MS = 20_000;
 const FLOODING_PRODUCERS = 4;

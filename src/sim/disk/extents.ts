@@ -1,6 +1,6 @@
 import { type Random, randomInteger } from "../../common/ports.ts";
 
-/** What a faulty disk returns in place of an *extent*, which is a contiguous range of bytes. */
+/** What a failing disk returns in place of an *extent*, which is a contiguous range of bytes. */
 export const EXTENT_FILLS = ["zeros", "garbage"] as const;
 export type ExtentFill = (typeof EXTENT_FILLS)[number];
 

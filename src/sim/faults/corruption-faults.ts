@@ -13,14 +13,14 @@ import { type FaultInjection, type FaultKind, pick } from "./nemesis.ts";
 import { withBackup } from "./operator-backup.ts";
 import { canStopAll, outage, shuffled } from "./outage.ts";
 
-export const DAMAGE_BESIDE_NEW_DISK: FaultKind = {
+export const CORRUPTION_BESIDE_NEW_DISK: FaultKind = {
   name: "damage-beside-new-disk",
   weight: 30,
   changesMembers: true,
   inject: corruptBesideNewDisk,
 };
 
-export const DAMAGE_BESIDE_LAGGARD: FaultKind = {
+export const CORRUPTION_BESIDE_LAGGARD: FaultKind = {
   name: "damage-beside-laggard",
   weight: 2,
   inject: corruptBesideLaggard,
@@ -34,7 +34,7 @@ export const CORRUPTION_FAULTS: readonly FaultKind[] = [
   { name: "bit-rot", weight: 3, inject: corruptFile },
   { name: "missing-file", weight: 1, inject: removeFile },
   { name: "truncated-file", weight: 1, inject: truncateFile },
-  DAMAGE_BESIDE_LAGGARD,
+  CORRUPTION_BESIDE_LAGGARD,
   ...JOURNAL_CORRUPTION,
 ];
 

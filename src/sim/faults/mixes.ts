@@ -3,8 +3,8 @@ import type { FaultPattern } from "../observations/round-record.ts";
 import { CLIENT_FAULTS } from "./client-faults.ts";
 import {
   CORRUPTION_FAULTS,
-  DAMAGE_BESIDE_LAGGARD,
-  DAMAGE_BESIDE_NEW_DISK,
+  CORRUPTION_BESIDE_LAGGARD,
+  CORRUPTION_BESIDE_NEW_DISK,
   SNAPSHOT_CORRUPTION,
 } from "./corruption-faults.ts";
 import { DISK_FAULTS, FULL_DISK_FAULTS, LATE_SYNC, STUCK_DISK_FAULTS } from "./disk-faults.ts";
@@ -134,7 +134,11 @@ export const FAULT_MIXES = {
   damage: { kinds: [...PROCESS_FAULTS, ...CORRUPTION_FAULTS, ...SNAPSHOT_CORRUPTION] },
   /** Entries are corrupted while all nodes are down, and the members change in between. */
   outages: {
-    kinds: [{ ...DAMAGE_BESIDE_LAGGARD, weight: 20 }, DAMAGE_BESIDE_NEW_DISK, ...MEMBER_CHANGES],
+    kinds: [
+      { ...CORRUPTION_BESIDE_LAGGARD, weight: 20 },
+      CORRUPTION_BESIDE_NEW_DISK,
+      ...MEMBER_CHANGES,
+    ],
     features: ["members"],
     isLight: true,
   },
@@ -235,7 +239,7 @@ type FaultMix = keyof typeof FAULT_MIXES;
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...EVERY_KIND,
   ANY_COPY,
-  DAMAGE_BESIDE_NEW_DISK,
+  CORRUPTION_BESIDE_NEW_DISK,
   THROTTLE,
   ...PERMANENT_FAULTS,
   ...OVERLOAD_TRIGGERS,

@@ -27,7 +27,7 @@ export interface ExtentFault extends Extent {
  */
 const FILE_GRID = { parts: 4, lengths: [1, 2, 4] };
 /**
- * Like `FILE_GRID`, for the journal file. A torn write can damage at most 2 of the file's 16 parts.
+ * Like `FILE_GRID`, for the journal file. A torn write can affect at most 2 of the file's 16 parts.
  * Each range here covers at least 3 parts, so that recovery cannot mistake it for a torn write.
  */
 const JOURNAL_GRID = { parts: 16, lengths: [3, 4, 9, 15, 16] };

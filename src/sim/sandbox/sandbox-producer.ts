@@ -27,7 +27,7 @@ interface OpenAppend {
   resolved?: AppendRecord["resolved"];
 }
 
-type Outcome = Pick<AppendRecord, "outcome" | "index" | "offset" | "code" | "resolved">;
+type AppendResult = Pick<AppendRecord, "outcome" | "index" | "offset" | "code" | "resolved">;
 
 /**
  * A program that uses the production producer. The producer reports only the final outcome of an
@@ -139,7 +139,7 @@ export class ObservedProducer {
     return [...this.#open].find((append) => append.sequence === sequence);
   }
 
-  #tell({ number, sentMs, to }: OpenAppend, outcome: Outcome): void {
+  #tell({ number, sentMs, to }: OpenAppend, outcome: AppendResult): void {
     const timeMs = this.#program.process.nowMs;
     this.#scene.emit({ kind: "append", timeMs, sentMs, number, to, ...outcome });
   }

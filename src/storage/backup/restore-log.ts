@@ -289,7 +289,7 @@ export async function restoreLog(
   });
 
   const { last, nextOffset } = restored.tail;
-  if (restored.faulty.length > 0 || last.index !== end.index || nextOffset !== end.offset) {
+  if (restored.corrupt.length > 0 || last.index !== end.index || nextOffset !== end.offset) {
     throw new FatalError("corruption", `${log}: the log differs from the backup; check the disk`);
   }
 

@@ -5,7 +5,7 @@ import {
   encodedLength,
   encodeFrameInto,
   type FrameHeader,
-  type PayloadSealer,
+  type PayloadEncryptor,
   viewOf,
 } from "../../common/frame.ts";
 import { byteLengthOf, type File, type FileSystem } from "../disk/file-system.ts";
@@ -33,22 +33,22 @@ export class UnfinishedFiles {
   readonly #paths = new Map<string, number>();
   readonly #maxBytes: number;
   #bytes = 0;
-  readonly #newSealer: () => PayloadSealer | undefined;
+  readonly #newEncryptor: () => PayloadEncryptor | undefined;
   #made = 0;
 
   /**
-   * @param newSealer Creates the encryptor for one file, or returns undefined for no encryption.
+   * @param newEncryptor Creates the encryptor for one file, or returns undefined for no encryption.
    */
   constructor(
     fileSystem: FileSystem,
     directory: string,
     index: LogIndex,
-    newSealer: () => PayloadSealer | undefined = () => undefined,
+    newEncryptor: () => PayloadEncryptor | undefined = () => undefined,
     maxBytes = Number.POSITIVE_INFINITY,
   ) {
     this.#maxBytes = maxBytes;
     this.#fileSystem = fileSystem;
-    this.#newSealer = newSealer;
+    this.#newEncryptor = newEncryptor;
     this.#directory = directory;
     this.#index = index;
   }
@@ -57,7 +57,7 @@ export class UnfinishedFiles {
     const path = join(this.#directory, unfinishedName(baseOffset, this.#index, ++this.#made));
     const file = await this.#fileSystem.open(path, "create");
     this.#paths.set(path, 0);
-    return new CompactedWriter(file, baseOffset, this.#newSealer());
+    return new CompactedWriter(file, baseOffset, this.#newEncryptor());
   }
 
   has(path: string): boolean {
@@ -184,7 +184,7 @@ const FIRST_INDEX_ENTRIES = 64;
 class CompactedWriter {
   readonly #file: File;
   readonly #baseOffset: Offset;
-  readonly #sealer: PayloadSealer | undefined;
+  readonly #encryptor: PayloadEncryptor | undefined;
   readonly #hash = createHash("sha256");
   readonly #chunks: Uint8Array[] = [];
   #slab: Uint8Array = new Uint8Array(0);
@@ -201,9 +201,9 @@ class CompactedWriter {
   #first: FrameHeader | undefined;
   #last: FrameHeader | undefined;
 
-  constructor(file: File, baseOffset: Offset, sealer: PayloadSealer | undefined) {
+  constructor(file: File, baseOffset: Offset, encryptor: PayloadEncryptor | undefined) {
     this.#file = file;
-    this.#sealer = sealer;
+    this.#encryptor = encryptor;
     this.#baseOffset = baseOffset;
   }
 
@@ -222,7 +222,7 @@ class CompactedWriter {
 
   /** Adds `recordCount` records of the frame `source`, starting with record number `skip`. */
   add(source: FrameHeader, skip: number, recordCount: number, payload: Uint8Array): void {
-    const length = encodedLength(payload, this.#sealer);
+    const length = encodedLength(payload, this.#encryptor);
     if (this.#used + length > this.#slab.length) this.#newSlab(length);
 
     const { producer } = source;
@@ -248,7 +248,7 @@ class CompactedWriter {
       },
       payload,
       this.#chain,
-      this.#sealer,
+      this.#encryptor,
     );
 
     this.#used += length;

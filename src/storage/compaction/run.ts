@@ -74,14 +74,20 @@ export async function runCompaction(
     cipher: ports.encryption.cipher.forLog(order.logId),
   };
 
-  const newSealer = () => {
+  const newEncryptor = () => {
     const { keyId } = order;
     if (keyId === undefined) return undefined;
-    if (encryption !== undefined) return encryption.cipher.sealer(keyId, encryption.random);
+    if (encryption !== undefined) return encryption.cipher.encryptor(keyId, encryption.random);
     throw missingKey(keyId);
   };
 
-  const files = new UnfinishedFiles(ports.fileSystem, directory, order.index, newSealer, maxBytes);
+  const files = new UnfinishedFiles(
+    ports.fileSystem,
+    directory,
+    order.index,
+    newEncryptor,
+    maxBytes,
+  );
   const covers = [...task.covers, coverOf(task)];
   try {
     const merger = new Merger({ ...ports, encryption }, { ...task, covers }, limiter, files);

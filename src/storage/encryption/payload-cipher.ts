@@ -5,7 +5,7 @@ import {
   headerBaseOffsetAt,
   headerIdentity,
   headerIndexAt,
-  type PayloadSealer,
+  type PayloadEncryptor,
   viewOf,
   writeU64,
 } from "../../common/frame.ts";
@@ -96,12 +96,12 @@ export class PayloadCipher {
     return [...this.#keys.values()];
   }
 
-  /** Creates the sealer that encrypts the batches of one leadership or one compacted file. */
-  sealer(keyId: string, random: Random): PayloadSealer {
+  /** Creates the encryptor for the batches of one leadership or one compacted file. */
+  encryptor(keyId: string, random: Random): PayloadEncryptor {
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
     const cipherKeyOf = (value: Uint8Array) => this.#derive(key, value, PAYLOAD_PURPOSE);
-    return new RandomValueSealer(keyId, cipherKeyOf, random, this.#functions);
+    return new RandomValueEncryptor(keyId, cipherKeyOf, random, this.#functions);
   }
 
   /**
@@ -126,24 +126,24 @@ export class PayloadCipher {
    * Encrypts a name as base64 text, for use in entries and checkpoints. Decrypting it requires the
    * same `hash`, which is the hash by which the log looks the name up.
    */
-  sealName(keyId: string, random: Random, name: string, hash: string): string {
+  encryptName(keyId: string, random: Random, name: string, hash: string): string {
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
     const plain = Buffer.from(name);
     const randomValue = Buffer.from(randomHex(random, RANDOM_BYTES), "hex");
-    const sealed = Buffer.alloc(plain.length + TAG_BYTES);
+    const encrypted = Buffer.alloc(plain.length + TAG_BYTES);
     // Each name gets its own derived key, so the nonce may always be 0.
     const cipherKey = this.#derive(key, randomValue, NAME_PURPOSE);
     const header = Buffer.from(hash, "hex");
-    this.#functions.encrypt(sealed, { key: cipherKey, nonce: nonceOf(0), header }, plain);
-    return Buffer.concat([Buffer.from(keyId, "hex"), randomValue, sealed]).toString("base64");
+    this.#functions.encrypt(encrypted, { key: cipherKey, nonce: nonceOf(0), header }, plain);
+    return Buffer.concat([Buffer.from(keyId, "hex"), randomValue, encrypted]).toString("base64");
   }
 
   /**
    * Decrypts a name. Returns undefined if the key is missing or the name was not encrypted for
    * `hash`.
    */
-  openName(text: string, hash: string): string | undefined {
+  decryptName(text: string, hash: string): string | undefined {
     const bytes = Buffer.from(text, "base64");
     const key = this.#keys.get(bytes.subarray(0, KEY_ID_BYTES).toString("hex"));
     if (key === undefined || bytes.length < BATCH_AT + TAG_BYTES) return undefined;
@@ -198,12 +198,12 @@ function altered(index: number): LogError {
 }
 
 /**
- * A sealer that never uses a nonce twice with the same key, whatever its caller does. It keeps a
+ * An encryptor that never uses a nonce twice with the same key, whatever its caller does. It has a
  * random value only while the offsets increase. If an offset repeats, because the log was
- * truncated, it draws a new value. Each sealer draws its own values, so a restart or a copied disk
+ * truncated, it draws a new value. Each one draws its own values, so a restart or a copied disk
  * cannot reuse one.
  */
-class RandomValueSealer implements PayloadSealer {
+class RandomValueEncryptor implements PayloadEncryptor {
   readonly #keyId: Uint8Array;
   readonly #cipherKeyOf: (randomValue: Uint8Array) => Uint8Array;
   readonly #random: Random;
@@ -224,7 +224,7 @@ class RandomValueSealer implements PayloadSealer {
     this.#random = random;
   }
 
-  seal(frame: Uint8Array, batch: Uint8Array): void {
+  encrypt(frame: Uint8Array, batch: Uint8Array): void {
     const offset = headerBaseOffsetAt(viewOf(frame), 0);
     if (this.#offset === undefined || offset <= this.#offset) this.#renew();
     this.#offset = offset;

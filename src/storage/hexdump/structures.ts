@@ -322,7 +322,7 @@ export async function* snapshotStructuresIn(
 /** Yields a checkpoint or manifest (header and body), and then its SHA-256 checksum. */
 async function* summed(
   fileSystem: FileSystem,
-  { path: file, damage: fault, ...found }: SnapshotFile,
+  { path: file, corruption: fault, ...found }: SnapshotFile,
 ): AsyncIterable<Structure> {
   const kind = found.kind === "manifest" ? "manifest" : "checkpoint";
   const fields = kind === "manifest" ? MANIFEST_FIELDS : CHECKPOINT_FIELDS;

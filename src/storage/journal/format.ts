@@ -82,7 +82,7 @@ export interface SlotHeader {
   readonly part: number;
   /**
    * The most slots that the next journal record may have. It tells recovery how many slots a torn
-   * write can have damaged. Earlier releases write 0.
+   * write can have affected. Earlier releases write 0.
    */
   readonly nextSlots: number;
   /**

@@ -193,8 +193,8 @@ export class JournalRing {
   }
 
   /**
-   * Chooses the maximum number of slots for the next journal record. A torn write cannot damage
-   * more slots than that, so recovery treats any damage beyond those slots as corruption.
+   * Chooses the maximum number of slots for the next journal record. A torn write cannot affect
+   * more slots than that, so recovery treats invalid bytes beyond those slots as corruption.
    */
   #announce(recordSlots: number, waitingSlots: number): number {
     this.#recent.push(recordSlots);

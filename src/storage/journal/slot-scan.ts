@@ -24,13 +24,13 @@ type Found = SlotHeader | "blank" | "corrupt" | "zeros" | "garbage";
 
 /**
  * The result of checking both copies of every slot in the journal. The result says where the
- * journal ends and what is damaged, but does not include the log entries.
+ * journal ends and what is invalid, but does not include the log entries.
  */
 export interface SlotScan {
   /** The newest slot that has an intact copy. */
   readonly newest: SlotHeader;
   /**
-   * The file positions of the slot copies that a torn write may have damaged, where the slot's
+   * The file positions of the slot copies that a torn write may have affected, where the slot's
    * other copy is intact.
    */
   readonly brokenCopies: readonly number[];
@@ -129,7 +129,7 @@ function slotsFromNewestRecord(newest: SlotHeader, copies: readonly Found[]): re
  *
  * The journal ends at the first slot that is not written. If one copy of that slot is old or blank,
  * the slot's write never completed. If both copies are invalid, the cause is unknown, so the slots
- * that a torn write cannot have touched are checked. If one of them has serious damage (two invalid
+ * that a torn write cannot have touched are checked. If one has a serious fault (two invalid
  * copies, zeros or garbage), the slot at the end counts as corrupt. Otherwise it counts as torn.
  *
  * A crash may also tear an erasure, which overwrites deleted entries. An erasure does not touch the
@@ -144,7 +144,7 @@ function judge(newest: SlotHeader, slots: readonly SlotState[]): SlotScan {
   const beyond = slots.slice(reach);
 
   // If the newest record is complete, a torn slot at the end of the journal belongs to the next
-  // write. That write began only after the newest record was durable, so any damage in the newest
+  // write. That write began only after the newest record was durable, so any fault in the newest
   // record is corruption.
   const untorn = isWhole ? [...slots.slice(0, recordSlots), ...beyond] : beyond;
   const hasWiderCorruption = untorn.some((slot) => slot.isOverwritten || isDestroyed(slot));

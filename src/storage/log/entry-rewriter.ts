@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import type { Frame } from "../../common/frame.ts";
 import { deferred } from "../../common/promises.ts";
 import type { EntryId } from "../../raft/index.ts";
-import type { FaultyEntry, EntryPresence } from "../types.ts";
+import type { CorruptEntry, EntryPresence } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
 import type { LogHalt } from "./log-halt.ts";
@@ -37,7 +37,7 @@ export class EntryRewriter {
   }
 
   /** Repairs those corrupt entries whose frames are still in memory. */
-  repairFromMemory(entries: readonly FaultyEntry[]): void {
+  repairFromMemory(entries: readonly CorruptEntry[]): void {
     for (const { index } of entries) {
       const run = this.#contents.cache.read(index, 1, index);
       if (run !== undefined) this.repair(Buffer.concat(run.chunks)).catch(this.#halt.fail);
@@ -98,7 +98,7 @@ export class EntryRewriter {
     }
   }
 
-  async #verified(segment: Segment, entry: FaultyEntry, bytes: Uint8Array): Promise<Frame> {
+  async #verified(segment: Segment, entry: CorruptEntry, bytes: Uint8Array): Promise<Frame> {
     const { index, term, chain } = entry;
     const indexEntry = await this.#reader.indexEntry(segment, index);
     const before = (index - 1) as LogIndex;
@@ -124,7 +124,7 @@ export class EntryRewriter {
    * Overwrites the frame in place, between appends. This is safe because no read uses the bytes of
    * a corrupt entry.
    */
-  async #repairOpen(segment: OpenSegment, entry: FaultyEntry, frame: Frame): Promise<void> {
+  async #repairOpen(segment: OpenSegment, entry: CorruptEntry, frame: Frame): Promise<void> {
     const { faults, segments } = this.#contents;
     const { index, position } = entry;
     const done = deferred<void>();

@@ -10,7 +10,7 @@ import {
 } from "../../common/frame.ts";
 import { CorruptionError } from "../disk/corruption.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
-import type { FaultyEntry, FrameRun } from "../types.ts";
+import type { CorruptEntry, FrameRun } from "../types.ts";
 import type { IndexEntry } from "./index-entry.ts";
 import { IndexEntryCorruption, type IndexEntryPages } from "./index-pages.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
@@ -124,7 +124,7 @@ export class FrameReader {
       const last = corrupt === undefined ? upTo : ((corrupt - 1) as LogIndex);
       const { cuts, repairs } = this.#contents;
 
-      let found: FaultyEntry | undefined;
+      let found: CorruptEntry | undefined;
       try {
         const read = await this.lookUp(() => this.#readFile(segment, from, maxBytes, last, trail));
         if ("chunks" in read) return read;
@@ -180,7 +180,7 @@ export class FrameReader {
     maxBytes: number,
     upTo: LogIndex,
     trail?: LookupTrail,
-  ): Promise<FrameRun | FaultyEntry> {
+  ): Promise<FrameRun | CorruptEntry> {
     const last = Math.min(upTo, segment.lastIndex) as LogIndex;
     assert(first <= last, "a run holds at least one frame");
 
@@ -271,7 +271,7 @@ function intactRun(
 }
 
 /** The error for a read that begins at a corrupt entry. */
-function corruptError({ file, position, index, term }: FaultyEntry): LogError {
+function corruptError({ file, position, index, term }: CorruptEntry): LogError {
   return new LogError(
     "CORRUPT",
     `${file}: byte ${position} (entry ${index}, term ${term}) is corrupt; ` +

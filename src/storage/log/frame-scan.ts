@@ -240,11 +240,11 @@ function wordsOf(fault: FoundFault["fault"]): string {
   return fault === "end" ? "the file ends before it" : FAULT_WORDS[fault];
 }
 
-export type WalkResult = FoundFrames | FoundFaulty;
+export type WalkResult = FoundFrames | FoundCorrupt;
 
 /** An entry whose frame is corrupt, but whose index entry or header still identifies it. */
-export interface FoundFaulty {
-  readonly kind: "faulty";
+export interface FoundCorrupt {
+  readonly kind: "corrupt";
   readonly indexEntry: IndexEntry;
   readonly what: string;
   /** The reason why the frame must have been durable. */
@@ -319,7 +319,7 @@ export class SegmentWalk extends FrameWalk {
     return found.kind === "frames" ? found : this.#judge(found);
   }
 
-  async #judge(found: FoundFault): Promise<FoundFaulty | FoundLost | undefined> {
+  async #judge(found: FoundFault): Promise<FoundCorrupt | FoundLost | undefined> {
     const { position, index, fault, what } = found;
     const proof = await this.#source.proof(index, position);
     const indexEntry = proof === undefined ? undefined : await this.#source.indexEntryOf(index);
@@ -362,7 +362,7 @@ export class SegmentWalk extends FrameWalk {
     }
 
     this.pass(identity, identity.offset, identity.length);
-    return { kind: "faulty", indexEntry: identity, what, proof };
+    return { kind: "corrupt", indexEntry: identity, what, proof };
   }
 
   #continues(indexEntry: IndexEntry): boolean {

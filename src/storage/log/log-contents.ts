@@ -4,7 +4,7 @@ import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { FrameBlock, FrameHeader } from "../../common/frame.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
-import type { FaultyEntry, LogEnd, LogStart, LogTail, SegmentRef } from "../types.ts";
+import type { CorruptEntry, LogEnd, LogStart, LogTail, SegmentRef } from "../types.ts";
 import { startBehind, tailBehind } from "./log-tail.ts";
 import type { SealedSegment } from "./sealed-segment.ts";
 import { segmentHolding } from "./search.ts";
@@ -38,7 +38,7 @@ export class LogContents {
   /** Counts repairs. An entry that was corrupt when read may have been repaired since. */
   repairs = 0;
   /** Called when entries are found to be corrupt. */
-  onCorrupt: (entries: readonly FaultyEntry[]) => void = () => undefined;
+  onCorrupt: (entries: readonly CorruptEntry[]) => void = () => undefined;
   /** Called when corrupt entries are intact again. */
   onRepaired: () => void = () => undefined;
 
@@ -47,13 +47,13 @@ export class LogContents {
     start: LogStart,
     segments: readonly Segment[],
     terms: TermRuns,
-    faulty: readonly FaultyEntry[],
+    corrupt: readonly CorruptEntry[],
     cacheBytes: number,
   ) {
     this.start = start;
     this.segments = new SegmentList(segments);
     this.terms = terms;
-    this.faults = new FaultSet(faulty);
+    this.faults = new FaultSet(corrupt);
     this.tail = this.#currentTail();
     this.durable = this.tail.last.index;
     this.cache = new TailCache(this.durable, this.tail.chain, cacheBytes);
@@ -140,7 +140,7 @@ export class LogContents {
   }
 
   /** Records corrupt entries. Ignores those that have left the log or are already recorded. */
-  foundCorrupt(entries: readonly FaultyEntry[]): void {
+  foundCorrupt(entries: readonly CorruptEntry[]): void {
     const fresh = entries.filter(
       (entry) => entry.index > this.start.last.index && this.faults.add(entry),
     );
@@ -331,21 +331,21 @@ export class SegmentList {
 
 /** The corrupt entries of the log. */
 export class FaultSet {
-  readonly #byIndex = new Map<LogIndex, FaultyEntry>();
+  readonly #byIndex = new Map<LogIndex, CorruptEntry>();
   /** The entries sorted by index. Every change clears this cache. */
-  #sorted: readonly FaultyEntry[] | undefined;
+  #sorted: readonly CorruptEntry[] | undefined;
 
-  constructor(entries: readonly FaultyEntry[] = []) {
+  constructor(entries: readonly CorruptEntry[] = []) {
     for (const entry of entries) this.add(entry);
   }
 
   /** All corrupt entries, lowest index first. */
-  get all(): readonly FaultyEntry[] {
+  get all(): readonly CorruptEntry[] {
     this.#sorted ??= [...this.#byIndex.values()].sort((a, b) => a.index - b.index);
     return this.#sorted;
   }
 
-  get(index: LogIndex): FaultyEntry | undefined {
+  get(index: LogIndex): CorruptEntry | undefined {
     return this.#byIndex.get(index);
   }
 
@@ -354,7 +354,7 @@ export class FaultSet {
   }
 
   /** Adds an entry. Returns false if the set already had it. */
-  add(entry: FaultyEntry): boolean {
+  add(entry: CorruptEntry): boolean {
     if (this.#byIndex.has(entry.index)) return false;
     this.#byIndex.set(entry.index, entry);
     this.#sorted = undefined;

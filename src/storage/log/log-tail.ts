@@ -12,7 +12,7 @@ import {
   type FrameHeader,
   type FrameStamp,
   headerChainAt,
-  type PayloadSealer,
+  type PayloadEncryptor,
   payloadOf,
   viewOf,
 } from "../../common/frame.ts";
@@ -97,7 +97,7 @@ type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
  * checksums and chain. The timestamp is `nowWallMs`, or the tail's if that is later. It can
  * decrease only at an entry that starts a time period, which always starts a segment too.
  *
- * The frames share one allocation, so they can be written and sent without copying. `sealer`
+ * The frames share one allocation, so they can be written and sent without copying. `encryptor`
  * encrypts only data entries, because every node must read the other entries.
  */
 export function stampBlock(
@@ -106,12 +106,12 @@ export function stampBlock(
   term: Term,
   nowWallMs: number,
   inputs: readonly StampInput[],
-  sealer?: PayloadSealer,
+  encryptor?: PayloadEncryptor,
 ): FrameBlock {
-  const sealerOf = (type: EntryType) => (type === "data" ? sealer : undefined);
+  const encryptorOf = (type: EntryType) => (type === "data" ? encryptor : undefined);
 
   let byteLength = 0;
-  for (const { type, payload } of inputs) byteLength += encodedLength(payload, sealerOf(type));
+  for (const { type, payload } of inputs) byteLength += encodedLength(payload, encryptorOf(type));
   const bytes = Buffer.allocUnsafe(byteLength);
   const view = viewOf(bytes);
 
@@ -120,7 +120,7 @@ export function stampBlock(
   let at = 0;
 
   for (const { type, payload, recordCount, producer } of inputs) {
-    const length = encodedLength(payload, sealerOf(type));
+    const length = encodedLength(payload, encryptorOf(type));
     const startsPeriod = isTimePeriod(type, payload);
     if (startsPeriod) stamp.timestamp = nowWallMs;
     if (startsPeriod || startsSegment(end, settings, length, stamp.timestamp, recordCount > 0)) {
@@ -134,7 +134,7 @@ export function stampBlock(
     stamp.type = type;
     stamp.recordCount = recordCount;
     stamp.producer = producer;
-    end.chain = encodeFrameInto(bytes, view, at, stamp, payload, end.chain, sealerOf(type));
+    end.chain = encodeFrameInto(bytes, view, at, stamp, payload, end.chain, encryptorOf(type));
 
     end.segmentBytes += length;
     end.segmentHasRecords ||= recordCount > 0;

@@ -4,7 +4,7 @@ import { removeDeflated } from "../compression/compressed-file.ts";
 import { copyBytes } from "../disk/files.ts";
 import { corruptionAt } from "../disk/corruption.ts";
 import type { File } from "../disk/file-system.ts";
-import type { FaultyEntry, LogListener } from "../types.ts";
+import type { CorruptEntry, LogListener } from "../types.ts";
 import { SegmentWalk } from "./frame-scan.ts";
 import {
   encodeIndexHeader,
@@ -75,14 +75,14 @@ export class SealedRepair {
    * Rebuilds the index entries of a segment, unless that was done since they were found corrupt.
    * @returns entries whose frames were found to be corrupt.
    */
-  rebuildIndexEntries(found: IndexEntryCorruption): Promise<readonly FaultyEntry[]> {
+  rebuildIndexEntries(found: IndexEntryCorruption): Promise<readonly CorruptEntry[]> {
     return this.exclusively(() => this.#rebuildIndexEntries(found));
   }
 
   /**
    * Replaces the corrupt frame of `entry`. Frames that arrive during one rewrite share the next.
    */
-  async putBack(entry: FaultyEntry, frame: Frame): Promise<void> {
+  async putBack(entry: CorruptEntry, frame: Frame): Promise<void> {
     const { faults, segments } = this.#contents;
     const segmentOfEntry = () => {
       const segment = faults.get(entry.index) === entry ? segments.holding(entry.index) : undefined;
@@ -132,35 +132,35 @@ export class SealedRepair {
     this.#patches.delete(segment.stem);
 
     const write = () => rebuildLog(this.#files, segment, this.#indexEntries, patches);
-    const faulty = await write().catch(async (thrown: unknown) => {
+    const corrupt = await write().catch(async (thrown: unknown) => {
       if (!(thrown instanceof IndexEntryCorruption)) throw thrown;
       await this.#rebuildIndexEntries(thrown);
       return write();
     });
 
-    const left = new Set(faulty.map(({ index }) => index));
+    const left = new Set(corrupt.map(({ index }) => index));
     const fixed = [...patches.keys()].filter((index) => !left.has(index));
     this.#contents.repaired(fixed);
-    this.#contents.foundCorrupt(faulty);
+    this.#contents.foundCorrupt(corrupt);
     segment.storedBytes = undefined;
 
     const what = fixed.length === 0 ? why : `entries ${fixed.join(", ")} put back`;
     this.#listener.segmentRebuilt(
       segment.status(),
-      faulty.length === 0 ? `${what}; equal to the footer's SHA-256` : what,
+      corrupt.length === 0 ? `${what}; equal to the footer's SHA-256` : what,
     );
   }
 
   async #rebuildIndexEntries({
     segment,
     version,
-  }: IndexEntryCorruption): Promise<readonly FaultyEntry[]> {
+  }: IndexEntryCorruption): Promise<readonly CorruptEntry[]> {
     const done = this.#indexEntries.version(segment) !== version;
     if (done || !this.#contents.segments.holds(segment)) return [];
-    const faulty = await rebuildIndex(this.#files, segment);
+    const corrupt = await rebuildIndex(this.#files, segment);
     this.#indexEntries.forget(segment);
     this.#listener.segmentRebuilt(segment.status(), "index entries written again from the frames");
-    return faulty;
+    return corrupt;
   }
 }
 
@@ -176,10 +176,10 @@ async function rebuildLog(
   segment: SealedSegment,
   indexEntries: IndexEntryPages,
   patches: ReadonlyMap<LogIndex, Frame>,
-): Promise<readonly FaultyEntry[]> {
+): Promise<readonly CorruptEntry[]> {
   const path = files.logPath(segment.stem);
   const old = await files.fileSystem.open(path, "read");
-  const faulty: FaultyEntry[] = [];
+  const corrupt: CorruptEntry[] = [];
 
   try {
     await files.replace(path, async (file) => {
@@ -200,7 +200,7 @@ async function rebuildLog(
         } else {
           await copyBytes(old, file, position, position + length);
           statistics.break();
-          faulty.push(faultyEntry(segment, found.indexEntry));
+          corrupt.push(corruptEntry(segment, found.indexEntry));
         }
       }
 
@@ -216,14 +216,14 @@ async function rebuildLog(
         );
       }
 
-      if (faulty.length > 0) await copyBytes(old, file, frameBytes, await old.size());
+      if (corrupt.length > 0) await copyBytes(old, file, frameBytes, await old.size());
       else await file.write([await footerOf(old, segment, statistics)], frameBytes);
     });
   } finally {
     await old.close();
   }
 
-  return faulty;
+  return corrupt;
 }
 
 /** Computes the footer from the frames. If the old footer is intact, the two must be equal. */
@@ -271,7 +271,7 @@ function walkSealed(
   return new SegmentWalk({ log, end, start, indexEntryOf, proof });
 }
 
-function faultyEntry({ stem }: SealedSegment, indexEntry: IndexEntry): FaultyEntry {
+function corruptEntry({ stem }: SealedSegment, indexEntry: IndexEntry): CorruptEntry {
   const { index, term, chain, position } = indexEntry;
   return { index, term, chain, file: `${stem}.log`, position };
 }
@@ -286,7 +286,7 @@ function faultyEntry({ stem }: SealedSegment, indexEntry: IndexEntry): FaultyEnt
 export async function rebuildIndex(
   files: SegmentFiles,
   segment: SealedSegment,
-): Promise<readonly FaultyEntry[]> {
+): Promise<readonly CorruptEntry[]> {
   const { fileSystem } = files;
   const { start, firstIndex } = segment;
   const path = files.indexPath(segment.stem);
@@ -300,7 +300,7 @@ export async function rebuildIndex(
   }
 
   const log = await fileSystem.open(files.logPath(segment.stem), "read");
-  const faulty: FaultyEntry[] = [];
+  const corrupt: CorruptEntry[] = [];
   try {
     await files.replace(path, async (file) => {
       await file.write([encodeIndexHeader(start)], 0);
@@ -309,9 +309,9 @@ export async function rebuildIndex(
       let at = INDEX_HEADER_BYTES;
       for (let found = await walk.next(); found !== undefined; found = await walk.next()) {
         const entries: IndexEntry[] = [];
-        if (found.kind === "faulty") {
+        if (found.kind === "corrupt") {
           entries.push(found.indexEntry);
-          faulty.push(faultyEntry(segment, found.indexEntry));
+          corrupt.push(corruptEntry(segment, found.indexEntry));
         } else {
           let { position } = found;
           for (const { header, bytes } of found.frames.frames()) {
@@ -329,7 +329,7 @@ export async function rebuildIndex(
     await log.close();
   }
 
-  return faulty;
+  return corrupt;
 }
 
 function encodeIndexEntries(

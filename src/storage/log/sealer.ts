@@ -51,11 +51,11 @@ export class Sealer {
     if (this.#stopped) return undefined;
 
     const { segments } = this.#contents;
-    const settled = Math.min(this.#contents.committed, this.#contents.durable);
+    const lastSafe = Math.min(this.#contents.committed, this.#contents.durable);
     for (const segment of segments.unsealed) {
       const { files } = segment;
       const next = (segment.lastIndex + 1) as LogIndex;
-      if (files === undefined || next > settled) return undefined;
+      if (files === undefined || next > lastSafe) return undefined;
       if (this.#isWhole(segment)) return { segment, files };
       // A segment that lost its footer waits for its corrupt entries to be repaired, but does not
       // delay later segments.

@@ -112,7 +112,7 @@ export class OpenSegment {
   }
 
   /** Adds a corrupt entry, of which only the index entry is known. */
-  appendFaulty(indexEntry: IndexEntry): void {
+  appendCorrupt(indexEntry: IndexEntry): void {
     this.indexEntries.append(indexEntry, indexEntry.offset, indexEntry.length);
     if (indexEntry.recordCount === 0) this.#addNonData(indexEntry.index, indexEntry.length);
     // A running digest would lack this entry's bytes, so it must be recomputed from the file.

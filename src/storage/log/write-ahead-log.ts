@@ -7,7 +7,7 @@ import type { LogJournal } from "../journal/log-journal.ts";
 import type { LookupTrail } from "../lookup-trail.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type {
-  FaultyEntry,
+  CorruptEntry,
   FrameRun,
   LogEnd,
   LogListener,
@@ -160,7 +160,7 @@ export class WriteAheadLog {
    * `durable`. A read stops before a corrupt entry, and a read that begins at one rejects with
    * CORRUPT.
    */
-  get faulty(): readonly FaultyEntry[] {
+  get corrupt(): readonly CorruptEntry[] {
     return this.#contents.faults.all;
   }
 

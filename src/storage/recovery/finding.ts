@@ -7,7 +7,8 @@ import { IDENTITY_FILE, nameOf } from "../disk/layout.ts";
 /**
  * The kinds of problem that `verify` reports.
  *
- * - `damaged`: Bytes that were once durable are not what was written.
+ * - `damaged`: Bytes that were once durable are not what was written. This is the published name
+ *   for corruption.
  * - `absent`: A file that must exist does not.
  * - `torn`: A write was interrupted or is in progress. Nothing that was acknowledged is lost, and
  *   the next start repairs it.

@@ -161,7 +161,7 @@ export interface SnapshotFile {
   readonly index: LogIndex | undefined;
   readonly bytes: number;
   /** Why the file cannot be used. Undefined if the checks that were made found nothing wrong. */
-  readonly damage: string | undefined;
+  readonly corruption: string | undefined;
   readonly checkpoint?: Checkpoint | undefined;
   readonly manifest?: Manifest | undefined;
 }
@@ -198,7 +198,7 @@ export async function snapshotFiles(
         kind: "unfinished",
         index: undefined,
         bytes: await sizeOf(fileSystem, file),
-        damage: undefined,
+        corruption: undefined,
       });
     }
   }
@@ -249,8 +249,8 @@ async function describeCheckpoint(
 ): Promise<SnapshotFile> {
   const { bytes, found } = await readCheckpoint(fileSystem, path, index);
   const checkpoint = found.kind === "valid" ? found.checkpoint : undefined;
-  const damage = faultIn(found);
-  return { path, kind: "checkpoint", index, bytes: bytes.length, damage, checkpoint };
+  const corruption = faultIn(found);
+  return { path, kind: "checkpoint", index, bytes: bytes.length, corruption, checkpoint };
 }
 
 /** Describes a manifest and the files that it lists. */
@@ -263,18 +263,20 @@ async function describeManifest(
   const content = await readWhole(fileSystem, manifest);
   const decoded = decodeManifest(content);
   const of = { path: manifest, kind: "manifest", index, bytes: content.length } as const;
-  if (decoded === "version") return [{ ...of, damage: "a version that is not known here" }];
-  if (decoded === "corrupt") return [{ ...of, damage: "byte 0: it does not match its SHA-256" }];
+  if (decoded === "version") return [{ ...of, corruption: "a version that is not known here" }];
+  if (decoded === "corrupt") {
+    return [{ ...of, corruption: "byte 0: it does not match its SHA-256" }];
+  }
 
-  const damage =
+  const corruption =
     decoded.index === index ? undefined : `it is the manifest of entry ${decoded.index}`;
   const files = decoded.files.map(async (file): Promise<SnapshotFile> => {
     const { name, bytes, lastIndex } = file;
     const path = join(directoryOf(manifest), name);
-    const damage = await corruptionOf(fileSystem, path, file, deep);
-    return { path, kind: "compacted", index: lastIndex, bytes, damage };
+    const corruption = await corruptionOf(fileSystem, path, file, deep);
+    return { path, kind: "compacted", index: lastIndex, bytes, corruption };
   });
-  return [{ ...of, damage, manifest: decoded }, ...(await Promise.all(files))];
+  return [{ ...of, corruption, manifest: decoded }, ...(await Promise.all(files))];
 }
 
 /**

@@ -19,7 +19,7 @@ import { TermRuns } from "../log/term-runs.ts";
 import { WriteAheadLog } from "../log/write-ahead-log.ts";
 import type { CheckpointStore } from "../snapshots/checkpoints.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
-import type { Checkpoint, FaultyEntry, HardStateRecord, LogListener, LogStart } from "../types.ts";
+import type { Checkpoint, CorruptEntry, HardStateRecord, LogListener, LogStart } from "../types.ts";
 import { takeFromJournal } from "./journal-recovery.ts";
 import { type Inventory, takeInventory } from "./inventory.ts";
 import {
@@ -94,11 +94,11 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
   let recovered = await recover();
 
   const { left } = options;
-  const { all: faulty } = recovered.faults;
+  const { all: corrupt } = recovered.faults;
   if (left !== undefined && (await takeFromJournal(left, recovered, notes))) {
     // Frames from the journal are recovered like any other frames that lack index entries.
     recovered = await recover();
-    for (const entry of faulty) recovered.faults.add(entry);
+    for (const entry of corrupt) recovered.faults.add(entry);
   }
 
   return new WriteAheadLog(recovered, disk, listener, checkpoints, options.journal);
@@ -114,7 +114,7 @@ interface RecoveryOptions extends SegmentScanOptions {
 /**
  * Brings the log from whatever a crash left to a state in which everything is durable. It first
  * scans all segments, and halts without changing a byte if it cannot continue. Then it repairs.
- * Corrupt entries whose index, term and chain are still known stay in the log, marked as faulty.
+ * Corrupt entries whose index, term and chain are still known stay in the log, to be repaired.
  */
 async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
   const { fileSystem, directory, manifest, notes } = options;
@@ -129,15 +129,15 @@ async function recoverLog(options: RecoveryOptions): Promise<LogContents> {
     const lastSealed = parts.findLast((part) => part.kind === "sealed");
     if (lastSealed !== undefined) await writeFooterAgain(options, lastSealed);
 
-    const faulty: FaultyEntry[] = [];
+    const corrupt: CorruptEntry[] = [];
     for (const part of parts) {
-      if (part.kind === "sealed") await repairSealed(options, part, faulty);
-      else await repairOpen(options, part, part === parts.at(-1), opened, faulty);
+      if (part.kind === "sealed") await repairSealed(options, part, corrupt);
+      else await repairOpen(options, part, part === parts.at(-1), opened, corrupt);
     }
 
     const segments = parts.map(segmentOf);
     await dropEmptyActive(options, segments);
-    return contentsOf(options, parts, segments, faulty);
+    return contentsOf(options, parts, segments, corrupt);
   } catch (thrown) {
     for (const file of opened) await file.close().catch(() => undefined);
     throw thrown;
@@ -227,10 +227,10 @@ async function writeFooterAgain(
 async function repairSealed(
   { disk, notes }: RecoveryOptions,
   { segment, index }: SealedPart,
-  faulty: FaultyEntry[],
+  corrupt: CorruptEntry[],
 ): Promise<void> {
   if (index) return;
-  faulty.push(...(await rebuildIndex(disk, segment)));
+  corrupt.push(...(await rebuildIndex(disk, segment)));
   notes.push(`${disk.indexPath(segment.stem)} was absent; rebuilt from the frames`);
 }
 
@@ -239,7 +239,7 @@ async function repairOpen(
   part: OpenPart,
   active: boolean,
   opened: File[],
-  faulty: FaultyEntry[],
+  corrupt: CorruptEntry[],
 ): Promise<void> {
   const { scan, log } = part;
   let { index } = part;
@@ -252,7 +252,7 @@ async function repairOpen(
   await repairSegment(scan, files, active, notes);
   if (part.index === undefined) await disk.syncNames();
   scan.segment.state = active ? "active" : "closed";
-  for (const { what: _, ...entry } of scan.faulty) faulty.push(entry);
+  for (const { what: _, ...entry } of scan.corrupt) corrupt.push(entry);
 }
 
 /**
@@ -284,7 +284,7 @@ async function repairSegment(
 
   // If the index header was corrupt, acknowledged frames may also lack index entries, and a crash
   // while such a frame is rewritten could lose it. So they are not rewritten then. An index entry
-  // too many costs less, because its entry would only be marked as faulty.
+  // too many costs less, because its entry would only be marked as corrupt.
   if (active && proven < count && indexEntries.headerFault === undefined) {
     const first = (segment.firstIndex + proven) as LogIndex;
     const from = segment.indexEntries.indexEntry(first).position;
@@ -298,7 +298,7 @@ async function repairSegment(
   }
 
   await repairIndexEntries(scan, files, notes);
-  for (const { index, term, position, what } of scan.faulty) {
+  for (const { index, term, position, what } of scan.corrupt) {
     notes.push(
       `${files.log.path}: byte ${position} (entry ${index}, term ${term}): ${what}; ` +
         "the node requests the entry from the others",
@@ -382,11 +382,11 @@ function contentsOf(
   options: RecoveryOptions,
   parts: readonly Part[],
   segments: Segment[],
-  faulty: FaultyEntry[],
+  corrupt: CorruptEntry[],
 ): LogContents {
   const start = startOf(options, segments);
   const terms = termsOf(start, parts);
-  const contents = new LogContents(start, segments, terms, faulty, options.cacheBytes);
+  const contents = new LogContents(start, segments, terms, corrupt, options.cacheBytes);
   contents.committedAtStart = knownCommitOf(contents, parts, options.committed);
   contents.savedCommit = contents.committedAtStart;
   return contents;

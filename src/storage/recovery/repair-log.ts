@@ -101,7 +101,7 @@ async function repairLeftovers(
  * rewritten before their index entries.
  */
 function reportActive(repair: OfflineRepair, part: OpenPart): void {
-  reportFaulty(repair, part);
+  reportCorrupt(repair, part);
   const { log, scan } = part;
   const { path: indexPath } = scan.indexEntries;
   const fault = indexFault(part);
@@ -122,7 +122,7 @@ async function repairClosed(
   part: OpenPart,
   laterSealed: boolean,
 ): Promise<void> {
-  reportFaulty(repair, part);
+  reportCorrupt(repair, part);
 
   const { log, scan } = part;
   const { path: indexPath } = scan.indexEntries;
@@ -133,14 +133,14 @@ async function repairClosed(
   }
 
   const rest = scan.logBytes - scan.segment.indexEntries.frameBytes;
-  if (laterSealed && scan.faulty.length === 0) await repairFooter(repair, part);
+  if (laterSealed && scan.corrupt.length === 0) await repairFooter(repair, part);
   else if (rest > 0) {
     repair.report("start", log.path, `${rest} bytes of an unfinished footer are cut off`);
   }
 }
 
-function reportFaulty(repair: OfflineRepair, { log, scan }: OpenPart): void {
-  for (const { position: byte, index, term, what } of scan.faulty) {
+function reportCorrupt(repair: OfflineRepair, { log, scan }: OpenPart): void {
+  for (const { position: byte, index, term, what } of scan.corrupt) {
     repair.report("peers", log.path, what, { byte, index, term });
   }
 }

@@ -29,7 +29,7 @@ import {
   type SegmentFileName,
 } from "../log/segment-files.ts";
 import { OpenSegment } from "../log/segment.ts";
-import type { FaultyEntry } from "../types.ts";
+import type { CorruptEntry } from "../types.ts";
 import { isSameEntry, type SegmentEvidence, walkSegment } from "./segment-rules.ts";
 
 /**
@@ -43,7 +43,7 @@ export interface SegmentScan {
   readonly indexEntries: IndexEntryScan;
   readonly logBytes: number;
   /** The entries whose frames are corrupt. `segment` knows them only from their index entries. */
-  readonly faulty: readonly (FaultyEntry & { readonly what: string })[];
+  readonly corrupt: readonly (CorruptEntry & { readonly what: string })[];
 }
 
 interface ScanSource extends Pick<SegmentEvidence, "nextFirstIndex" | "previousIsSealed"> {
@@ -68,7 +68,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
 
   const logBytes = await log.size();
   const walk = walkSegment(log, logBytes, { ...source, indexEntries });
-  const faulty: (FaultyEntry & { readonly what: string })[] = [];
+  const corrupt: (CorruptEntry & { readonly what: string })[] = [];
   for (let found = await walk.next(); found !== undefined; found = await walk.next()) {
     if (found.kind === "frames") {
       segment.appendBlock(found.frames, 0, found.frames.count);
@@ -76,8 +76,8 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
       segment.digest = undefined;
     } else {
       const { index, term, chain, position } = found.indexEntry;
-      segment.appendFaulty(found.indexEntry);
-      faulty.push({ index, term, chain, file: `${stem}.log`, position, what: found.what });
+      segment.appendCorrupt(found.indexEntry);
+      corrupt.push({ index, term, chain, file: `${stem}.log`, position, what: found.what });
     }
   }
 
@@ -98,7 +98,7 @@ export async function scanSegment(source: ScanSource): Promise<SegmentScan> {
     );
   }
 
-  return { segment, indexEntries, logBytes, faulty };
+  return { segment, indexEntries, logBytes, corrupt };
 }
 
 /**

@@ -57,7 +57,7 @@ interface Progress<Cluster extends ExploredCluster> extends Exploration<Cluster>
   hasResultThatExpires: boolean;
 }
 
-interface Outcome {
+interface RunResult {
   readonly run: ExploredRun;
   readonly failure: { readonly thrown: unknown; readonly explain: () => string } | undefined;
 }
@@ -207,7 +207,7 @@ async function runWithCrash<Cluster extends ExploredCluster>(
   exploration: Progress<Cluster>,
   crash: string,
   first: ExploredRun,
-): Promise<Outcome> {
+): Promise<RunResult> {
   const { hasResultThatExpires, options, warnings } = exploration;
   const defaultMs = hasResultThatExpires ? 0 : RECOVERY_MS;
   const wait = { pauses: first.pauses, recoveryMs: options.recoveryMs ?? defaultMs };
@@ -302,7 +302,7 @@ async function repeat<Cluster extends ExploredCluster>(
 async function runTest<Cluster extends ExploredCluster>(
   { create, options: { nodes = 3, seed = 1 }, test, warnings }: Progress<Cluster>,
   plan: RunPlan,
-): Promise<Outcome> {
+): Promise<RunResult> {
   const run = new ExploredRun(plan);
   const cluster = await create(nodes, seed, run);
 

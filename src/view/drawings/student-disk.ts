@@ -13,7 +13,7 @@ import { type Bar, bytesText, type Part } from "./bar.ts";
 interface Write {
   readonly range: ByteRange;
   readonly step: number;
-  /** How to draw the damage. It is set only if the step is a power cut that corrupted the bytes. */
+  /** How to draw the bytes. It is set only if the step is a power cut that corrupted them. */
   readonly harm?: Omit<Part, "range"> | undefined;
 }
 
@@ -100,14 +100,14 @@ function carriedOver(before: DiskState, after: DirectoryPicture, isPowerCut: boo
 }
 
 /**
- * Records the bytes that a power cut has corrupted, so that they are drawn as damaged until they
+ * Records the bytes that a power cut has corrupted, so that they are drawn as corrupt until they
  * are overwritten.
  */
 function harmed(before: DiskState, after: DiskState, step: number): DiskState {
   let state = after;
   for (const file of after.files) {
     const origin = originOf(file, before, after);
-    for (const { range, ...harm } of origin ? damageOf(origin, file) : []) {
+    for (const { range, ...harm } of origin ? corruptParts(origin, file) : []) {
       if (range[0] < file.size) state = written(state, file.name, { range, step, harm });
     }
   }
@@ -214,7 +214,7 @@ function byteOf({ hex }: FilePicture, byte: number): string | undefined {
 
 /**
  * Returns the bars that show the files after a power cut. They are the given `bars`, with remarks
- * that describe each file's damage, plus one bar for each file that was lost.
+ * that describe each file's corruption, plus one bar for each file that was lost.
  */
 function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: DirectoryPicture): Bar[] {
   const origins = after.files.map((file) => originOf(file, before, after));
@@ -225,10 +225,10 @@ function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: Directory
       return { ...bar, remarks: [isOlder ? "the older file is back" : "the removed file is back"] };
     }
 
-    const damage = damageOf(origin, file);
-    const remarks = damage.map(({ range, title }) => `${bytesText(range)}: ${title}`);
+    const corruption = corruptParts(origin, file);
+    const remarks = corruption.map(({ range, title }) => `${bytesText(range)}: ${title}`);
     if (origin.name !== file.name) remarks.unshift(`its rename to ${origin.name} is lost`);
-    const lost = damage.filter(({ tone }) => tone === "lost");
+    const lost = corruption.filter(({ tone }) => tone === "lost");
     return { ...bar, parts: [...bar.parts, ...lost], remarks };
   });
 
@@ -243,7 +243,7 @@ function leftBy(before: DirectoryPicture, bars: readonly Bar[], after: Directory
   return byName([...left, ...gone]);
 }
 
-function damageOf(origin: FilePicture, file: FilePicture): Part[] {
+function corruptParts(origin: FilePicture, file: FilePicture): Part[] {
   const parts: Part[] = [];
   const add = (range: ByteRange, tone: Part["tone"], label: string, title = label): void =>
     void parts.push({ range, tone, label, title });

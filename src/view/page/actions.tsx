@@ -127,7 +127,7 @@ export function NodeActions({ viewer, node }: Props) {
   );
 }
 
-/** The buttons that damage a node's disk, so that its next start has something to recover from. */
+/** The buttons that corrupt a node's disk, so that its next start has something to recover from. */
 export function DiskActions({ viewer, node }: Props) {
   const view = viewer.history.at(node, viewer.nowMs) ?? {};
   // Repeat the Start button here, because the drawing of a torn write hides the node's usual

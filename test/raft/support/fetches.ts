@@ -32,7 +32,7 @@ export function replyOf(asked: TestNode, { disk, nodeId: to }: TestNode): Reply 
 }
 
 /**
- * Repairs like a runner: asks all running nodes, and gets their answers at once or later. A leader
+ * Repairs like the runtime: asks all running nodes and gets answers at once or later. A leader
  * that asks for an entry that its follower has truncated gets a snapshot instead.
  */
 export class Fetches {

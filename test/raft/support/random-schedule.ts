@@ -187,13 +187,13 @@ export class RandomSchedule {
     if (this.#wiped || disk.synced.length === 0) return;
     const at = disk.synced.length - 1 - (choice % Math.min(5, disk.synced.length));
     if (disk.prev.index > at) return;
-    let damaged = 1;
+    let corrupted = 1;
     for (const other of disks.values()) {
       if (other !== disk && [other.synced[at], other.entries[at]].some((e) => other.isFaulty(e))) {
-        damaged++;
+        corrupted++;
       }
     }
-    if (damaged > (disks.size - 1) / 2) return;
+    if (corrupted > (disks.size - 1) / 2) return;
     this.#rotted = true;
     this.#cluster.rot(id, at + 1);
   }

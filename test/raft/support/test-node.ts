@@ -62,7 +62,7 @@ export interface TestNodeOptions {
   readonly checked?: boolean | undefined;
 }
 
-/** The runner finds the configurations in the content that it received. */
+/** The runtime finds the configurations in the content that it received. */
 function withConfigurations(
   message: ReceivedMessage,
   values: readonly string[],
@@ -151,12 +151,12 @@ export class TestNode {
   }
 
   start(): void {
-    const { checkpoint: committed, firstFaulty, hardState, knownCommit: settled } = this.disk;
+    const { checkpoint: committed, firstFaulty, hardState, knownCommit } = this.disk;
     this.committed = committed;
     this.applied = committed;
     this.#firstFaulty = firstFaulty;
     const log = this.disk.terms();
-    this.step({ type: "started", hardState, log, firstFaulty, committed, settled });
+    this.step({ type: "started", hardState, log, firstFaulty, committed, knownCommit });
     for (const peer of membersOf(this.status.configuration.membership)) {
       if (peer !== this.nodeId) this.#admitted.set(peer, true);
     }
@@ -259,7 +259,7 @@ export class TestNode {
     }
   }
 
-  /** Delivers the next event of its disk or its runner. @returns whether there was any. */
+  /** Delivers the next event of its disk or its runtime. @returns whether there was any. */
   settle(): boolean {
     const disk = (): boolean => this.syncHardState() || this.syncLog();
     return this.answerSent() || this.answerTransfer() || disk() || this.apply();

@@ -32,7 +32,7 @@ function trims(from: number, to: number): FrameBlock {
 }
 
 function applierOf(offsetAfter: WriteAheadLog["offsetAfter"] = () => Offset(1000)) {
-  const log = { faulty: [] as { index: LogIndex }[], offsetAfter, segments: () => [] };
+  const log = { corrupt: [] as { index: LogIndex }[], offsetAfter, segments: () => [] };
   const captured: string[] = [];
   const state = new LogState();
   const checkpoints = {
@@ -99,10 +99,10 @@ describe("an applier whose log is corrupt", () => {
       once(control);
     };
     applier.appending(trims(2, 2));
-    log.faulty = [{ index: LogIndex(2) }];
+    log.corrupt = [{ index: LogIndex(2) }];
     applier.commit(LogIndex(3), Term(1));
     expect(state.appliedIndex).toBe(1);
-    log.faulty = [];
+    log.corrupt = [];
     applier.repaired(trims(2, 2).frame(0));
     expect(state.appliedIndex).toBe(3);
     expect(applied).toEqual([2]);
@@ -111,10 +111,10 @@ describe("an applier whose log is corrupt", () => {
   // The log repairs from memory without asking a peer, so no answer wakes the applier.
   it("continues when the log has repaired itself", () => {
     const { applier, log, state } = applierOf();
-    log.faulty = [{ index: LogIndex(2) }];
+    log.corrupt = [{ index: LogIndex(2) }];
     applier.commit(LogIndex(3), Term(1));
     expect(state.appliedIndex).toBe(1);
-    log.faulty = [];
+    log.corrupt = [];
     applier.resume();
     expect(state.appliedIndex).toBe(3);
   });
@@ -123,10 +123,10 @@ describe("an applier whose log is corrupt", () => {
 describe("an applier with more entries than it may hold", () => {
   /** Returns an applier with room for two entries, whose log returns four entries per read. */
   function smallApplier(corrupt = new Set<number>()) {
-    const faulty: { index: number }[] = [];
+    const reported: { index: number }[] = [];
     const read = vi.fn<(from: number, bytes: number, upTo: number) => unknown>((from, _, upTo) => {
       if (corrupt.has(from)) {
-        faulty.push({ index: from });
+        reported.push({ index: from });
         return Promise.reject(new LogError("CORRUPT", "the entry is corrupt"));
       }
       const index = Math.min(upTo, from + 3);
@@ -135,7 +135,7 @@ describe("an applier with more entries than it may hold", () => {
     const state = new LogState();
     const apply = vi.spyOn(state, "apply");
     const limits = { ...NODE_LIMITS, unappliedBytes: 1000 };
-    const log = { faulty, read, offsetAfter: () => Offset(1000) };
+    const log = { corrupt: reported, read, offsetAfter: () => Offset(1000) };
     const context = testReplicaContext({ log, state, options: { limits } });
     const captured: number[] = [];
     const steps: string[] = [];
@@ -146,7 +146,7 @@ describe("an applier with more entries than it may hold", () => {
     );
     const applied = () => apply.mock.calls.map(([{ header }]) => header.index);
     applier.appending(trims(1, 10));
-    return { applier, applied, captured, faulty, read, steps };
+    return { applier, applied, captured, reported, read, steps };
   }
   const ALL = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 
@@ -172,12 +172,12 @@ describe("an applier with more entries than it may hold", () => {
 
   it("waits at a corrupt one, and applies it once after the repair", async () => {
     const corrupt = new Set([5]);
-    const { applier, applied, faulty } = smallApplier(corrupt);
+    const { applier, applied, reported } = smallApplier(corrupt);
     applier.commit(LogIndex(10), Term(1));
     await setImmediate();
     expect(applied()).toEqual([1, 2, 3, 4]);
     corrupt.clear();
-    faulty.pop();
+    reported.pop();
     applier.repaired(trims(5, 5).frame(0));
     await setImmediate();
     expect(applied()).toEqual(ALL);

@@ -8,7 +8,7 @@ import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import { isSampled } from "../../support/sample.ts";
 
 /** One node's copies of entries in a sealed and in the active segment are corrupt. */
-function damaged(image: ClusterImage): RestartedCluster {
+function corrupted(image: ClusterImage): RestartedCluster {
   const cluster = new RestartedCluster(image, 9);
   for (const { file, position } of entriesOf(image, "across")) {
     cluster.host("n1").disk.flip(file, position + 100);
@@ -18,7 +18,7 @@ function damaged(image: ClusterImage): RestartedCluster {
 
 /** Counts the disk operations of the corrupt node until its log is repaired. */
 async function operationsOfRepair(image: ClusterImage): Promise<number> {
-  const cluster = damaged(image);
+  const cluster = corrupted(image);
   const { simulation } = cluster;
   cluster.start();
   const rebuilt = () => simulation.trace.some(({ event }) => event === "segment.rebuilt");
@@ -41,7 +41,7 @@ describe("power loss during a repair", () => {
     for (let at = 1; at <= operations; at++) {
       if (!isSampled(at)) continue;
       const fate = fates[at % fates.length] ?? (() => ALL_LOST);
-      const cluster = damaged(image);
+      const cluster = corrupted(image);
       const { simulation } = cluster;
       const host = cluster.host("n1");
       let label = "";

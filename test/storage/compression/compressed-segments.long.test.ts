@@ -67,7 +67,7 @@ describe("a compressed segment", () => {
     await eachByte(made, PATH, (verdict) => {
       expectWhole(verdict, made);
       if (verdict.kind === "halt") return;
-      const lost = JSON.stringify(verdict.faulty.map(({ index }) => index as number));
+      const lost = JSON.stringify(verdict.corrupt.map(({ index }) => index as number));
       seen.add(lost);
       expect([...allowed, "[]"]).toContain(lost);
     });
@@ -87,7 +87,7 @@ describe("a compressed segment", () => {
     expect(heard.rebuilt.join()).toMatch(/the last head is corrupt/);
     expect(Buffer.from(disk.readFile(PATH))).toEqual(plain);
     expect(log.segments()[0]?.storedBytes).toBeUndefined();
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
   });
 });
 
@@ -102,10 +102,10 @@ async function compressAndTake(mount: FileSystem, path = PATH): Promise<void> {
 
 async function expectAll(disk: SimDisk, made: Made): Promise<void> {
   const { log, data } = await openLog(inflating(disk));
-  expect(log.faulty).toEqual([]);
+  expect(log.corrupt).toEqual([]);
   expect(await readAll(log)).toEqual(bytesOf(made.frames));
   await scrubRound(log);
-  expect(log.faulty).toEqual([]);
+  expect(log.corrupt).toEqual([]);
   expect(disk.files().filter((path) => path.endsWith(".deflate"))).toEqual([]);
   await data.close();
   disk.kill();
@@ -179,13 +179,13 @@ describe("compressing a segment of a running log", () => {
     if (result.kind !== "done") throw new Error(result.kind);
     disk.flip(PATH, 100);
     await scrubRound(log);
-    expect(log.faulty.map(({ index }) => index)).toEqual([1]);
+    expect(log.corrupt.map(({ index }) => index)).toEqual([1]);
     const mended = log.repair(frameAt(frames, 1));
     const taken = log.takeDeflated(nameOf(PATH), result.storedBytes);
     await Promise.all([mended, taken]);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     await scrubRound(log);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     expect(await readAll(log)).toEqual(bytesOf(frames));
     append(log, 9, entries(2));
   });

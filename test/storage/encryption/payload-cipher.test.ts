@@ -36,7 +36,7 @@ function stampAt(offset: number): FrameStamp {
 }
 
 function encrypted(offset: number, random: Random = seededRandom(1)): Frame {
-  return encodeFrame(stampAt(offset), BATCH, 55, cipher.sealer(newId, random));
+  return encodeFrame(stampAt(offset), BATCH, 55, cipher.encryptor(newId, random));
 }
 
 /** The values that determine the cipher's key and nonce: key id, random value and offset. */
@@ -59,20 +59,20 @@ describe("an encrypted payload", () => {
     const logs = [undefined, "1-00000000000000aa", "2-00000000000000aa"];
     for (const logId of logs) {
       const own = cipher.forLog(logId);
-      const { bytes } = encodeFrame(stampAt(1), BATCH, 0, own.sealer(newId, seededRandom(1)));
-      const name = own.sealName(newId, seededRandom(1), "billing", "ab");
+      const { bytes } = encodeFrame(stampAt(1), BATCH, 0, own.encryptor(newId, seededRandom(1)));
+      const name = own.encryptName(newId, seededRandom(1), "billing", "ab");
       expect(Buffer.from(own.open(bytes))).toEqual(BATCH);
-      expect(aesCipher([NEW]).forLog(logId).openName(name, "ab")).toBe("billing");
+      expect(aesCipher([NEW]).forLog(logId).decryptName(name, "ab")).toBe("billing");
       for (const other of logs.filter((one) => one !== logId)) {
         expect(() => own.forLog(other).open(bytes)).toThrow("is not what was encrypted");
-        expect(own.forLog(other).openName(name, "ab")).toBeUndefined();
+        expect(own.forLog(other).decryptName(name, "ab")).toBeUndefined();
       }
     }
   });
 
   it("may hold the largest batch", () => {
     const batch = new Uint8Array(MAX_BATCH_BYTES).fill(7);
-    const { bytes } = encodeFrame(stampAt(1), batch, 0, cipher.sealer(oldId, seededRandom(1)));
+    const { bytes } = encodeFrame(stampAt(1), batch, 0, cipher.encryptor(oldId, seededRandom(1)));
     expect(decodeFrame(bytes, 0, 0)).toBeTypeOf("object");
     expect(cipher.open(bytes)).toHaveLength(MAX_BATCH_BYTES);
   });
@@ -88,8 +88,8 @@ describe("an encrypted payload", () => {
   });
 
   it("decrypts with any chain and checksums, which follow from the other fields", () => {
-    const { bytes } = encodeFrame(stampAt(3), BATCH, 1, cipher.sealer(newId, seededRandom(1)));
-    const other = encodeFrame(stampAt(3), BATCH, 2, cipher.sealer(newId, seededRandom(1)));
+    const { bytes } = encodeFrame(stampAt(3), BATCH, 1, cipher.encryptor(newId, seededRandom(1)));
+    const other = encodeFrame(stampAt(3), BATCH, 2, cipher.encryptor(newId, seededRandom(1)));
     other.bytes.set(bytes.subarray(88), 88);
     expect(Buffer.from(cipher.open(other.bytes))).toEqual(BATCH);
   });
@@ -127,17 +127,17 @@ describe("an encrypted payload", () => {
 
 describe("a nonce", () => {
   it("is new for every entry of a leadership", () => {
-    const sealer = cipher.sealer(newId, seededRandom(1));
-    const seal = (offset: number) => encodeFrame(stampAt(offset), BATCH, 0, sealer);
-    const nonces = [0, 1, 5, 6].map((offset) => nonceIn(seal(offset)));
+    const encryptor = cipher.encryptor(newId, seededRandom(1));
+    const encrypt = (offset: number) => encodeFrame(stampAt(offset), BATCH, 0, encryptor);
+    const nonces = [0, 1, 5, 6].map((offset) => nonceIn(encrypt(offset)));
     expect(new Set(nonces).size).toBe(4);
     expect(new Set(nonces.map((nonce) => nonce.split(" ")[0])).size).toBe(1);
   });
 
   it("is not reused when a truncated offset is written again", () => {
-    const sealer = cipher.sealer(newId, seededRandom(1));
+    const encryptor = cipher.encryptor(newId, seededRandom(1));
     const offsets = [0, 1, 2, 1, 2, 2, 0, 1];
-    const nonces = offsets.map((at) => nonceIn(encodeFrame(stampAt(at), BATCH, 0, sealer)));
+    const nonces = offsets.map((at) => nonceIn(encodeFrame(stampAt(at), BATCH, 0, encryptor)));
     expect(new Set(nonces).size).toBe(offsets.length);
   });
 

@@ -37,7 +37,7 @@ import { isSampled } from "../../support/sample.ts";
 vi.setConfig({ testTimeout: 1_200_000 });
 
 describe("a flipped byte", () => {
-  it("makes one entry of a sealed .log file faulty, or its footer is rebuilt", async () => {
+  it("makes one entry of a sealed .log file corrupt, or its footer is rebuilt", async () => {
     const made = await threeSegments(2);
     await eachByte(made, `${FIRST}.log`, (verdict, byte, harmed) => {
       const entry = Math.floor(byte / FRAME_BYTES) + 1;
@@ -47,7 +47,7 @@ describe("a flipped byte", () => {
     });
   });
 
-  it("makes one entry of the last sealed .log file faulty, or its footer is rebuilt", async () => {
+  it("makes one entry of the last sealed .log file corrupt, or its footer is rebuilt", async () => {
     const made = await threeSegments(1);
     await eachByte(made, `${FIRST}.log`, (verdict, byte, harmed) => {
       const entry = Math.floor(byte / FRAME_BYTES) + 1;
@@ -57,7 +57,7 @@ describe("a flipped byte", () => {
     });
   });
 
-  it("makes one entry of the active .log file faulty", async () => {
+  it("makes one entry of the active .log file corrupt", async () => {
     const made = await oneSegment();
     await eachByte(made, `${FIRST}.log`, (verdict, byte, harmed) => {
       expect(faultyOf(verdict)).toEqual([Math.floor(byte / FRAME_BYTES) + 1]);
@@ -78,7 +78,7 @@ describe("a flipped byte", () => {
     }
   });
 
-  it("makes one entry of a closed .log file faulty", async () => {
+  it("makes one entry of a closed .log file corrupt", async () => {
     const made = await threeSegments(0);
     await eachByte(made, `${LOG}/00000000000000000008.log`, (verdict, byte) => {
       expect(faultyOf(verdict)).toEqual([Math.floor(byte / FRAME_BYTES) + 5]);

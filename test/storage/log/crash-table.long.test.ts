@@ -273,7 +273,7 @@ describe.each([
     const encrypted =
       (act: Act): Act =>
       (tracked) => {
-        tracked.sealer = cipher.sealer(cipher.keyIds[0] ?? "", seededRandom(1));
+        tracked.encryptor = cipher.encryptor(cipher.keyIds[0] ?? "", seededRandom(1));
         return act(tracked);
       };
     const act = encrypted(async (tracked) => {

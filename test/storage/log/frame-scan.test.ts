@@ -81,7 +81,7 @@ async function storyOf(bytes: Uint8Array, known?: Known): Promise<string> {
   for (let found = await walk.examine(); found !== undefined; found = await walk.examine()) {
     if (found.kind === "frames") {
       story.push(...found.frames.frames().map(({ header }) => String(header.index)));
-    } else if (found.kind === "faulty") {
+    } else if (found.kind === "corrupt") {
       story.push(`${found.indexEntry.index} corrupt (${found.what}; ${found.proof})`);
     } else {
       story.push(`lost at ${found.fault.index} (${found.error.message}; ${found.proof})`);

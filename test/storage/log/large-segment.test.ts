@@ -35,7 +35,7 @@ describe("the recovery of a segment with many entries", () => {
     });
     const { data, log, notes } = await openLog(watched);
     expect([...buffers].map(({ byteLength }) => byteLength)).toEqual([indexBytes(WINDOW_SLOTS)]);
-    expect(log.faulty.map(({ index }) => index)).toEqual(corrupt);
+    expect(log.corrupt.map(({ index }) => index)).toEqual(corrupt);
     expect(notes).toContainEqual(expect.stringContaining("added 1 missing index entries"));
     await data.close();
   });

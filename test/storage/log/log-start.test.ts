@@ -153,9 +153,9 @@ describe("deleting a prefix", () => {
     const opened = await openLog(disk.mount());
     const { log } = opened;
     await log.scrub(1 << 20);
-    expect(log.faulty.map(({ index }) => index)).toEqual([1]);
+    expect(log.corrupt.map(({ index }) => index)).toEqual([1]);
     await drop(opened, 4);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     expect(opened.heard.failures).toEqual([]);
   });
 
@@ -167,7 +167,7 @@ describe("deleting a prefix", () => {
     disk.put(`${LOG}/${file}`, bytes);
     const opened = await openLog(disk.mount());
     expect(opened.log.segments()[0]?.state).toBe("closed");
-    expect(opened.log.faulty.length).toBe(1);
+    expect(opened.log.corrupt.length).toBe(1);
     expect((await drop(opened, 4)).length).toBe(1);
     opened.log.committed(LogIndex(14));
     await opened.data.close();
@@ -239,7 +239,7 @@ describe("reads while a prefix is deleted", () => {
     const found = await answer;
     if (found instanceof Error) expect(found).toMatchObject({ code: "OFFSET_TRIMMED" });
     expect(opened.heard.failures).toEqual([]);
-    expect(opened.log.faulty).toEqual([]);
+    expect(opened.log.corrupt).toEqual([]);
     await opened.data.close();
   });
 

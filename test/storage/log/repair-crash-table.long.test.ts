@@ -30,7 +30,7 @@ interface Told {
 async function mend(fileSystem: FileSystem, told: Told, { frames }: Made): Promise<void> {
   const { log, data: directory } = await openLog(fileSystem);
   await scrubRound(log);
-  for (const { index } of log.faulty) {
+  for (const { index } of log.corrupt) {
     await log.repair(frameAt(frames, index));
     told.repaired.add(index);
   }
@@ -41,7 +41,7 @@ async function mend(fileSystem: FileSystem, told: Told, { frames }: Made): Promi
 
 /**
  * Stops the repair before and after every disk operation, with every state that a crash may leave.
- * The node must start, entries that were reported as repaired must be intact, the others faulty
+ * The node must start, entries that were reported as repaired must be intact, the others corrupt
  * with their identity, and a second repair must restore all of them.
  */
 async function survivesEveryCrash(
@@ -77,7 +77,7 @@ async function expectRepairable(disk: SimDisk, made: Made, told: Told): Promise<
     if (told.repaired.has(index)) expect(bytes).toBeDefined();
     if (bytes !== undefined) expect(bytes.equals(frameAt(frames, index))).toBe(true);
   }
-  await Promise.all(log.faulty.map(({ index }) => log.repair(frameAt(frames, index))));
+  await Promise.all(log.corrupt.map(({ index }) => log.repair(frameAt(frames, index))));
   expect((await readAll(log)).equals(bytesOf(frames))).toBe(true);
   log.committed(committed as LogIndex);
   await heard.until(
@@ -96,7 +96,7 @@ async function bytesAt(log: WriteAheadLog, index: number): Promise<Buffer | unde
     return Buffer.concat(run.chunks);
   } catch (thrown) {
     if (!(thrown instanceof LogError)) throw thrown;
-    expect(log.faulty.map((entry) => entry.index)).toContain(index);
+    expect(log.corrupt.map((entry) => entry.index)).toContain(index);
     return undefined;
   }
 }

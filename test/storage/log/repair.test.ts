@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { LogIndex, Term } from "../../../src/common/brand.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { WriteAheadLog } from "../../../src/storage/log/write-ahead-log.ts";
-import type { FaultyEntry } from "../../../src/storage/types.ts";
+import type { CorruptEntry } from "../../../src/storage/types.ts";
 import { ROLL_REQUEST } from "../../../src/storage/log/log-tail.ts";
 import {
   FIRST,
@@ -28,7 +28,7 @@ import {
   readAll,
 } from "./support/log-bench.ts";
 
-const indexes = (entries: readonly FaultyEntry[]) => entries.map(({ index }) => index);
+const indexes = (entries: readonly CorruptEntry[]) => entries.map(({ index }) => index);
 
 async function read(log: WriteAheadLog, index: number): Promise<Buffer> {
   const run = await log.read(index as LogIndex, 1, index as LogIndex);
@@ -49,12 +49,12 @@ describe("repair", () => {
   it("writes an entry of the active segment in place, durably", async () => {
     const made = await oneSegment();
     const { log, data: directory } = await corrupt(made, [2, 4]);
-    expect(indexes(log.faulty)).toEqual([2, 4]);
+    expect(indexes(log.corrupt)).toEqual([2, 4]);
     await log.repair(frameAt(made.frames, 4));
-    expect(indexes(log.faulty)).toEqual([2]);
+    expect(indexes(log.corrupt)).toEqual([2]);
     expect(await read(log, 4)).toEqual(Buffer.from(frameAt(made.frames, 4)));
     await log.repair(frameAt(made.frames, 2));
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     expect(made.disk.pendingChanges()).toEqual([]);
     await directory.close();
   });
@@ -63,12 +63,12 @@ describe("repair", () => {
     const made = await threeSegments(2);
     const before = logFiles(made.disk);
     const { log, heard } = await corrupt(made, [1, 3]);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     await scrubRound(log);
-    expect(indexes(log.faulty)).toEqual([1, 3]);
+    expect(indexes(log.corrupt)).toEqual([1, 3]);
     const gaveBack = [3, 1].map((index) => log.repair(frameAt(made.frames, index)));
     await Promise.all(gaveBack);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     expect(logFiles(made.disk)).toEqual(before);
     expect(heard.rebuilt.join()).toMatch(/put back; equal to the footer's SHA-256/);
     expect(made.disk.files().filter((path) => path.endsWith(".repair"))).toEqual([]);
@@ -79,7 +79,7 @@ describe("repair", () => {
     const { log } = await corrupt(made, [1, 3]);
     await scrubRound(log);
     await log.repair(frameAt(made.frames, 1));
-    expect(indexes(log.faulty)).toEqual([3]);
+    expect(indexes(log.corrupt)).toEqual([3]);
     expect(await read(log, 1)).toEqual(Buffer.from(frameAt(made.frames, 1)));
     await expect(read(log, 3)).rejects.toMatchObject({ code: "CORRUPT" });
   });
@@ -88,9 +88,9 @@ describe("repair", () => {
     const made = await threeSegments(2);
     const { log, heard } = await corrupt(made, [1, 3]);
     await expect(read(log, 1)).rejects.toMatchObject({ code: "CORRUPT" });
-    expect(indexes(log.faulty)).toEqual([1]);
+    expect(indexes(log.corrupt)).toEqual([1]);
     await log.repair(frameAt(made.frames, 1));
-    expect(indexes(log.faulty)).toEqual([3]);
+    expect(indexes(log.corrupt)).toEqual([3]);
     expect(indexes(heard.corruption)).toEqual([1, 3]);
   });
 
@@ -107,7 +107,7 @@ describe("repair", () => {
     await mended;
   });
 
-  it("does nothing for an entry that is not faulty", async () => {
+  it("does nothing for an entry that is not corrupt", async () => {
     const made = await oneSegment();
     const { log } = await openLog(made.disk.mount());
     const { operationCount } = made.disk;
@@ -133,7 +133,7 @@ describe("repair", () => {
     ]) {
       await expect(log.repair(bytes)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     }
-    expect(indexes(log.faulty)).toEqual([2]);
+    expect(indexes(log.corrupt)).toEqual([2]);
   });
 
   it("keeps the order of appends and cuts", async () => {
@@ -145,7 +145,7 @@ describe("repair", () => {
     const frames = append(log, 9, [data(1), data(2)], LARGE_SEGMENTS);
     await Promise.all([first, last]);
     await heard.until(() => heard.durable === 5);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     const wanted = bytesOf([...made.frames.slice(0, 3), ...frames]);
     expect((await readAll(log)).equals(wanted)).toBe(true);
   });
@@ -191,7 +191,7 @@ describe("repair", () => {
     expect(indexes(heard.corruption)).toEqual([3]);
     await heard.until(() => heard.rebuilt.length > 0);
     await scrubRound(log);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     expect(Buffer.from(disk.readFile(`${FIRST}.log`).subarray(0, 4 * FRAME_BYTES))).toEqual(
       bytesOf(frames.slice(0, 4)),
     );
@@ -230,7 +230,7 @@ describe("a log with corrupt entries", () => {
     await first.data.close();
     made.disk.kill();
     const { log } = await openLog(made.disk.mount());
-    expect(indexes(log.faulty)).toEqual([4]);
+    expect(indexes(log.corrupt)).toEqual([4]);
     await log.repair(frameAt(made.frames, 4));
     expect((await readAll(log)).equals(bytesOf([...made.frames, ...more]))).toBe(true);
   });
@@ -239,14 +239,14 @@ describe("a log with corrupt entries", () => {
     for (const from of [2, 3, 4]) {
       const made = await threeSegments(0);
       const { log, heard } = await corrupt(made, [3, 6, 9]);
-      expect(indexes(log.faulty)).toEqual([3, 6, 9]);
+      expect(indexes(log.corrupt)).toEqual([3, 6, 9]);
       log.truncateSuffix(from as LogIndex);
-      expect(indexes(log.faulty)).toEqual(from > 3 ? [3] : []);
+      expect(indexes(log.corrupt)).toEqual(from > 3 ? [3] : []);
       append(log, 2, [data(77)]);
       await heard.until(() => heard.durable === from);
       made.disk.kill();
       const again = await openLog(made.disk.mount());
-      expect(indexes(again.log.faulty)).toEqual(from > 3 ? [3] : []);
+      expect(indexes(again.log.corrupt)).toEqual(from > 3 ? [3] : []);
       expect(again.log.tail.last).toEqual({ index: from, term: 2 });
     }
   });
@@ -256,7 +256,7 @@ describe("a log with corrupt entries", () => {
     const { log } = await corrupt(made, [2, 10]);
     const run = await log.read(1 as LogIndex, 1 << 20, 10 as LogIndex);
     expect(run.last.index).toBe(1);
-    expect(indexes(log.faulty)).toEqual([10]);
+    expect(indexes(log.corrupt)).toEqual([10]);
     await expect(read(log, 2)).rejects.toMatchObject({ code: "CORRUPT" });
     expect((await log.read(3 as LogIndex, 1 << 20, 10 as LogIndex)).last.index).toBe(4);
     const listed: number[] = [];
@@ -320,7 +320,7 @@ describe("the scrubber", () => {
         await scrubRound(log, 50_000);
         await scrubRound(log, 50_000);
         expect(heard.corruption.length + heard.rebuilt.length).toBe(1);
-        for (const { index } of log.faulty) await log.repair(frameAt(frames, index));
+        for (const { index } of log.corrupt) await log.repair(frameAt(frames, index));
         const whole = Buffer.from(disk.readFile(`${LOG}/${file}`));
         expect(whole.equals(harmed.readFile(`${LOG}/${file}`))).toBe(true);
       }

@@ -59,6 +59,6 @@ describe("entries that arrive during a write", () => {
     await heard.until(() => heard.durable === 1);
     disk.kill();
     const again = (await openLog(disk.mount())).log;
-    expect([again.tail.last.index, again.knownCommit, again.faulty]).toEqual([1, 1, []]);
+    expect([again.tail.last.index, again.knownCommit, again.corrupt]).toEqual([1, 1, []]);
   });
 });

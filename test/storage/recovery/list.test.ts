@@ -42,7 +42,9 @@ describe("the files of snapshots", () => {
       "manifest",
       "compacted",
     ]);
-    expect(all.map(({ damage }) => damage).filter((damage) => damage !== undefined)).toEqual([]);
+    expect(
+      all.map(({ corruption }) => corruption).filter((corruption) => corruption !== undefined),
+    ).toEqual([]);
     expect(all[0]?.checkpoint?.start.last.index).toBe(source.lastIndex);
     expect(await snapshotFiles(fileSystem, SNAPSHOTS, true)).toEqual(all);
     expect(await snapshotFiles(fileSystem, checkpoint)).toEqual([all[0]]);
@@ -56,8 +58,8 @@ describe("the files of snapshots", () => {
       const { disk, fileSystem: other } = await directory();
       disk.flip(path, 40);
       const found = await snapshotFiles(other, "data", true);
-      const damaged = found.filter(({ damage }) => damage !== undefined);
-      expect(damaged.map((one) => one.path)).toEqual([path]);
+      const corrupted = found.filter(({ corruption }) => corruption !== undefined);
+      expect(corrupted.map((one) => one.path)).toEqual([path]);
     }
   });
 
@@ -67,7 +69,7 @@ describe("the files of snapshots", () => {
     const lost = all.find(({ kind }) => kind === "compacted")?.path ?? "";
     await fileSystem.unlink(lost);
     const [found] = (await snapshotFiles(fileSystem, "data")).filter(({ path }) => path === lost);
-    expect(found?.damage).toBe("its manifest names it and it is absent");
+    expect(found?.corruption).toBe("its manifest names it and it is absent");
   });
 
   it("are refused for a path that is not a data directory", async () => {

@@ -83,7 +83,7 @@ describe("an offline repair", () => {
       "peers 9",
     ]);
     expect(logFiles(made.disk)).toEqual(before);
-    expect((await look(made.disk, made)).kind).toBe("faulty");
+    expect((await look(made.disk, made)).kind).toBe("corrupt");
   });
 
   it("leaves the repair of the active segment to the next start", async () => {
@@ -180,5 +180,5 @@ async function expectHelp(made: Made, harm: (disk: SimDisk) => void): Promise<vo
   const verdict = await look(disk, made);
   const kinds = new Set(found.map(({ kind }) => kind));
   expect(verdict.kind === "halt").toBe(kinds.has("stuck"));
-  expect(verdict.kind === "faulty").toBe(kinds.has("peers"));
+  expect(verdict.kind === "corrupt").toBe(kinds.has("peers"));
 }

@@ -33,7 +33,7 @@ interface Started {
   /** Why the node halts; absent when it runs. */
   readonly halted: string | undefined;
   /** Entries that are kept out until another node gives their bytes back: `file:byte (index)`. */
-  readonly faulty: readonly string[];
+  readonly corrupt: readonly string[];
   /** Where the end of a `.log` file was cut off as never acknowledged: `file:byte`. */
   readonly cut: readonly string[];
   /** Where a footer was cut off: an unfinished one, or one that a corrupt index does not prove. */
@@ -49,7 +49,7 @@ async function start(disk: SimDisk): Promise<Started> {
   for (const path of disk.files().filter((name) => name.endsWith(".log"))) {
     lengths.set(path, (await readWhole(fileSystem, path)).length);
   }
-  const none = { faulty: [], cut: [], footers: [], notes: [] };
+  const none = { corrupt: [], cut: [], footers: [], notes: [] };
   try {
     const directory = await openDataDirectory(fileSystem, "data", {
       nodeId: "n1",
@@ -80,10 +80,10 @@ async function start(disk: SimDisk): Promise<Started> {
       });
     const [cut, footers] = [cutAs("never acknowledged"), cutAs("an unfinished footer")];
     // `verify` names the place where a file ends too early once, not each entry behind it.
-    const faulty = log.faulty
+    const corrupt = log.corrupt
       .filter(({ file, position }) => position <= (lengths.get(`data/log/${file}`) ?? 0))
       .map(({ file, position, index }) => `data/log/${file}:${position} (${index})`);
-    return { halted: undefined, faulty, cut, footers, notes };
+    return { halted: undefined, corrupt, cut, footers, notes };
   } catch (thrown) {
     if (!(thrown instanceof FatalError)) throw thrown;
     return { ...none, halted: thrown.message };
@@ -108,18 +108,18 @@ async function verify(disk: SimDisk): Promise<readonly VerifyFinding[]> {
 /** Where `verify` and a start of the same directory disagree; absent where they agree. */
 async function disagreement(disk: SimDisk): Promise<string | undefined> {
   const findings = await verify(disk);
-  const { halted, faulty, cut, footers, notes } = await start(disk);
+  const { halted, corrupt, cut, footers, notes } = await start(disk);
   const said = findings.map(({ kind, file, byte, what }) => `${kind} ${file}:${byte} ${what}`);
-  const differs = (what: string) =>
-    `${what}\n  verify: ${said.join("; ")}\n  start: ${halted ?? [...faulty, ...notes].join("; ")}`;
+  const started = halted ?? [...corrupt, ...notes].join("; ");
+  const differs = (what: string) => `${what}\n  verify: ${said.join("; ")}\n  start: ${started}`;
   if (halted !== undefined) {
     const named = findings.some((one) => isCorruption(one) && halted.includes(one.file));
     return named ? undefined : differs("a start halts");
   }
   const frames = findings.filter(({ file }) => /\/log\/.*\.log$/.test(file));
-  const corrupt = frames.filter((one) => isCorruption(one) && one.index !== undefined);
-  const corruptPlaces = corrupt.map(({ file, byte, index }) => `${file}:${byte} (${index})`);
-  if (corruptPlaces.join() !== faulty.join()) return differs("other entries are corrupt");
+  const entries = frames.filter((one) => isCorruption(one) && one.index !== undefined);
+  const corruptPlaces = entries.map(({ file, byte, index }) => `${file}:${byte} (${index})`);
+  if (corruptPlaces.join() !== corrupt.join()) return differs("other entries are corrupt");
   const torn = frames.filter(({ kind, byte }) => kind === "torn" && byte !== undefined);
   const tornPlaces = torn.map(({ file, byte }) => `${file}:${byte}`);
   const tornFrames = tornPlaces.filter((place) => !footers.includes(place));
@@ -130,7 +130,7 @@ async function disagreement(disk: SimDisk): Promise<string | undefined> {
     ({ kind, file }) =>
       !/disks\.[01]$/.test(file) && !(kind === "torn" && /\.index$|\/journal$/.test(file)),
   );
-  const clean = faulty.length + notes.length === 0;
+  const clean = corrupt.length + notes.length === 0;
   const agree = clean ? others.length === 0 : findings.length > 0;
   return agree ? undefined : differs("only one finds something");
 }

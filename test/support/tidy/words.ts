@@ -16,6 +16,15 @@ const BANNED: readonly { readonly pattern: RegExp; readonly sentence: string }[]
       /\b(p?npx|bunx|npm (exec|x)|(p?npm|yarn|bun) (dlx|add|i|install))( -\S+)* balsa(?![\w/-])/,
     sentence: "this can fetch a stranger's package named balsa; name the file or the program",
   },
+  {
+    pattern: /(?<![\w-])upkeep(?![\w-]|\.delayed|")/,
+    sentence: "the word for this is maintenance",
+  },
+  {
+    pattern: /PayloadSealer|\bseal(Name|Payload|Text)/,
+    sentence: "a segment is sealed; a payload is encrypted",
+  },
+  { pattern: /([fF]aulty|[dD]amaged)Entr/, sentence: "the word for this is corrupt" },
   { pattern: /[ \t]+$/, sentence: "white space at the end of the line" },
 ];
 

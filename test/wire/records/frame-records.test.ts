@@ -87,10 +87,10 @@ describe("raw frames", () => {
 
   it("are refused when any byte is changed or missing", () => {
     const bytes = Buffer.concat([frame(4, 10, ["a", "b"]), frame(5, 12, ["c"])]);
-    const expectCorrupt = (damaged: Uint8Array, what: string): void => {
+    const expectCorrupt = (corrupted: Uint8Array, what: string): void => {
       let thrown: unknown;
       try {
-        recordsOf(damaged);
+        recordsOf(corrupted);
       } catch (error) {
         thrown = error;
       }
@@ -98,9 +98,9 @@ describe("raw frames", () => {
       expect((thrown as LogError).code, what).toBe("CORRUPT");
     };
     for (let at = 0; at < bytes.length; at++) {
-      const damaged = Buffer.from(bytes);
-      damaged.writeUInt8(damaged.readUInt8(at) ^ 0x40, at);
-      expectCorrupt(damaged, `byte ${at}`);
+      const corrupted = Buffer.from(bytes);
+      corrupted.writeUInt8(corrupted.readUInt8(at) ^ 0x40, at);
+      expectCorrupt(corrupted, `byte ${at}`);
     }
     const first = frame(4, 10, ["a", "b"]).length;
     for (let length = 1; length < bytes.length; length++) {

@@ -1,7 +1,7 @@
 import { assert } from "../../../common/assert.ts";
 import type { LogIndex, Term } from "../../../common/brand.ts";
 import { copyError, LogError } from "../../../common/errors.ts";
-import type { FrameBlock, PayloadSealer } from "../../../common/frame.ts";
+import type { FrameBlock, PayloadEncryptor } from "../../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
 import { deferred } from "../../../common/promises.ts";
 import type { Effect, EntryId, RejectReason } from "../../../raft/index.ts";
@@ -84,7 +84,7 @@ export class ProposalQueue {
   /** True while the first gathered append waits for the key index on the disk. */
   #isLoading = false;
   /** Encrypts the records while this node leads. Undefined if the log has no key yet. */
-  #sealer: PayloadSealer | undefined;
+  #encryptor: PayloadEncryptor | undefined;
 
   /** @param gate confirms that this node still leads */
   constructor(context: ReplicaContext, gate: ReadGate, indexes: KeyIndexes) {
@@ -133,7 +133,7 @@ export class ProposalQueue {
       group = emptyGroup();
     };
 
-    const isEncrypted = this.#sealer !== undefined;
+    const isEncrypted = this.#encryptor !== undefined;
     const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
     for (const [at, append] of taken.entries()) {
       // When disks are full, the Raft core accepts a group of entries only if all of them help to
@@ -224,7 +224,7 @@ export class ProposalQueue {
       last.term,
       this.#stampMs(accepted, last),
       accepted,
-      this.#sealer,
+      this.#encryptor,
     );
 
     this.#context.budgets.lowDisk.take(frames.bytes.length);
@@ -232,7 +232,7 @@ export class ProposalQueue {
     assert(frames.header(0).index === first, "the core and the log agree on the next index");
 
     for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
-      if (type === "control") this.#sealWith(keyNamedIn(payload));
+      if (type === "control") this.#encryptWith(keyNamedIn(payload));
       const { index, baseOffset, timestamp } = frames.header(at);
       onStamp?.(timestamp);
       this.#queue.stamped(settle, index, baseOffset);
@@ -338,9 +338,9 @@ export class ProposalQueue {
   }
 
   /** Everything that is stamped from now on is encrypted with this key. */
-  #sealWith(keyId: string | undefined): void {
+  #encryptWith(keyId: string | undefined): void {
     const { encryption, random } = this.#context;
-    if (keyId !== undefined) this.#sealer = encryption?.sealer(keyId, random);
+    if (keyId !== undefined) this.#encryptor = encryption?.encryptor(keyId, random);
   }
 
   #coresEntry(source: "noop" | "endOfChange" | "leader"): ProposedEntry {
@@ -382,7 +382,7 @@ export class ProposalQueue {
     if (leader.role === "leader") return;
     this.#open = false;
     this.#beginning.steppedDown();
-    this.#sealer = undefined;
+    this.#encryptor = undefined;
     this.#fences.clear();
     if (led) this.#abandon(leader.lost(), leader.refusal());
   }
@@ -423,8 +423,8 @@ export class ProposalQueue {
     const keyId = this.#context.state.encryptionKeys.at(-1)?.keyId;
     // A node that lacks the key is about to halt. Until then it must not write plain records.
     if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
-    // The sealer exists already if this leader has stamped an entry that names the key.
-    if (this.#sealer === undefined) this.#sealWith(keyId);
+    // The encryptor exists already if this leader has stamped an entry that names the key.
+    if (this.#encryptor === undefined) this.#encryptWith(keyId);
 
     this.#open = true;
     this.#admission.begin();

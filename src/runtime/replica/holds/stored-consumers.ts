@@ -99,7 +99,7 @@ export class StoredConsumers implements SiblingLog {
     for (const queue of state.queues.all()) {
       const { definition } = queue;
       if ((definition.source ?? log.id) !== source) continue;
-      const name = () => new QueueTexts(context, definition.hash).open(definition.name);
+      const name = () => new QueueTexts(context, definition.hash).decrypt(definition.name);
       found.push({ kind: "queue", log, offset: oldestJob(queue, start), name });
     }
 

@@ -224,7 +224,7 @@ export class Cleaner {
     const kept = new Set(intact.slice(-2).map(({ index }) => index));
     kept.add(firstCheckpoint(log, store) ?? log.start.last.index);
     kept.add(compacted.upTo.index);
-    for (const entry of log.faulty) {
+    for (const entry of log.corrupt) {
       kept.add(intact.find(({ index }) => index >= entry.index)?.index ?? entry.index);
     }
 

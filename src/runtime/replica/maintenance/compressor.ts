@@ -86,9 +86,9 @@ export class Compressor {
     const { log, options } = this.#context;
     if (all) return [];
     const directory = join(options.dataDirectory, LOG_DIRECTORY);
-    const { faulty } = log;
+    const { corrupt } = log;
     const isIntact = ({ firstIndex, lastIndex }: SegmentStatus) =>
-      !faulty.some(({ index }) => index >= firstIndex && index <= lastIndex);
+      !corrupt.some(({ index }) => index >= firstIndex && index <= lastIndex);
 
     return log
       .segments()

@@ -8,7 +8,7 @@ import type {
   StoredText,
 } from "../../../statemachine/queue-controls.ts";
 import type { OpenJob } from "../../../statemachine/open-jobs.ts";
-import type { Outcome, WorkerOptions } from "./queues-api.ts";
+import type { ReportedOutcome, WorkerOptions } from "./queues-api.ts";
 
 /** After this many crashes of its workers, a job is a *suspect*: it may be what kills them. */
 const SUSPICIOUS_CRASHES = 2;
@@ -16,7 +16,7 @@ const SUSPICIOUS_CRASHES = 2;
 const CRASH_ERROR = "its worker ended or fell silent";
 
 /** What the job's handler has requested: no further attempt, or a retry after a given delay. */
-type HandlerRequest = Pick<Outcome, "givesUp" | "retryAfterMs">;
+type HandlerRequest = Pick<ReportedOutcome, "givesUp" | "retryAfterMs">;
 
 /**
  * Returns the next step of a job whose handler has failed or timed out. Only these failures count

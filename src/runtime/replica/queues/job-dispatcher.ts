@@ -19,7 +19,7 @@ import { WorkerPool } from "./worker-pool.ts";
 import { JobRecords } from "./job-records.ts";
 import { deletedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../stored-texts.ts";
-import type { Outcome, QueueCommand, SourceReader } from "./queues-api.ts";
+import type { ReportedOutcome, QueueCommand, SourceReader } from "./queues-api.ts";
 import { planRound } from "./round.ts";
 
 /** The pause after the log has refused an entry, unless the error asks for a longer one. */
@@ -45,7 +45,7 @@ interface RunningCommand {
   readonly done: Deferred<number>;
 }
 
-const NO_OUTCOMES: ReadonlySet<Outcome> = new Set();
+const NO_OUTCOMES: ReadonlySet<ReportedOutcome> = new Set();
 
 /** The parts of the replica that a dispatcher uses. */
 export interface JobDispatcherPorts {
@@ -234,7 +234,7 @@ export class JobDispatcher {
       roundJobs: this.#roundJobs,
       random,
       sinceMs: (job) => this.pool.sinceMs(job),
-      seal: (text) => this.#texts.seal(text),
+      encrypt: (text) => this.#texts.encrypt(text),
     });
 
     if (deal === undefined && results.length === 0) {

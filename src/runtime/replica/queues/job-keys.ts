@@ -36,10 +36,10 @@ export class JobKeys {
     this.#queue = queue;
     this.#texts = texts;
     const { definition, secret: stored = "" } = queue;
-    const secret = texts.isExposed(stored) ? "" : (texts.open(stored) ?? "");
+    const secret = texts.isExposed(stored) ? "" : (texts.decrypt(stored) ?? "");
     const needsNew = definition.byKey && secret === "";
     this.#secret = needsNew ? randomHex(random, SECRET_BYTES) : secret;
-    this.#storedSecret = needsNew ? texts.seal(this.#secret) : stored;
+    this.#storedSecret = needsNew ? texts.encrypt(this.#secret) : stored;
   }
 
   /**
@@ -59,9 +59,9 @@ export class JobKeys {
     const { secret: stored = "" } = this.#queue;
     // The same secret gets another ciphertext after a change of the encryption key.
     if (this.#compared?.stored !== stored) {
-      this.#compared = { stored, isSet: this.#texts.open(stored) === this.#secret };
+      this.#compared = { stored, isSet: this.#texts.decrypt(stored) === this.#secret };
     }
-    return this.#compared.isSet ? undefined : this.#texts.seal(this.#secret);
+    return this.#compared.isSet ? undefined : this.#texts.encrypt(this.#secret);
   }
 
   hashOf(job: JobKey): number {

@@ -4,7 +4,7 @@ import type { Holder } from "../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../statemachine/queues.ts";
 import type { JobId } from "../../../wire/messages/log-messages.ts";
 import { Lease } from "../lease.ts";
-import type { Outcome, WorkerOptions, WorkerStream } from "./queues-api.ts";
+import type { ReportedOutcome, WorkerOptions, WorkerStream } from "./queues-api.ts";
 
 /**
  * How long a worker keeps its jobs after its stream has broken. That is enough to connect again, so
@@ -37,7 +37,7 @@ export class JoinedWorker {
    */
   readonly delivered: Map<number, Delivery>;
   /** The outcomes that the worker has reported and the leader has not answered, oldest first. */
-  outcomes: Outcome[] = [];
+  outcomes: ReportedOutcome[] = [];
   /** Undefined while the worker is not connected. */
   stream: WorkerStream | undefined;
   /** Set once the worker should get no more jobs. Its stream ends when its jobs have ended. */
@@ -69,7 +69,7 @@ export class JoinedWorker {
     return this.stream?.isCongested === false && !this.isLost && this.stopping === undefined;
   }
 
-  heard(outcomes: readonly Outcome[], nowMs: number): void {
+  heard(outcomes: readonly ReportedOutcome[], nowMs: number): void {
     this.#lease.renew(nowMs);
     this.#heardMs = nowMs;
     for (const outcome of outcomes) {
@@ -149,7 +149,7 @@ export class JoinedWorker {
    * Tells the worker which of its jobs are now closed, and which were taken away from it.
    * @param committed the outcomes that the latest round has committed
    */
-  answer(queue: Queue, committed: ReadonlySet<Outcome>): void {
+  answer(queue: Queue, committed: ReadonlySet<ReportedOutcome>): void {
     const closed: JobId[] = [];
     const taken: JobId[] = [];
     this.outcomes = this.outcomes.filter((outcome) => {
@@ -200,6 +200,6 @@ function isSame(one: JobId | undefined, other: JobId): boolean {
 }
 
 /** Returns an upper bound of the bytes that an outcome adds to the log. */
-export function bytesOf({ error = "", results }: Outcome): number {
+export function bytesOf({ error = "", results }: ReportedOutcome): number {
   return OUTCOME_OVERHEAD_BYTES + ESCAPED_BYTES * error.length + (results?.payload.length ?? 0);
 }

@@ -114,7 +114,7 @@ export interface WorkerSession {
    * Renews the worker's lease and takes its outcomes. It gets no job before the first call.
    * @param stops whether the worker wants no more jobs
    */
-  heard(outcomes: readonly Outcome[], stops: boolean): void;
+  heard(outcomes: readonly ReportedOutcome[], stops: boolean): void;
   /** Called when the stream is no longer congested. */
   drained(): void;
   /**
@@ -125,7 +125,7 @@ export interface WorkerSession {
 }
 
 /** What a worker reports about a job. A job without `error` has succeeded. */
-export interface Outcome {
+export interface ReportedOutcome {
   readonly id: JobId;
   readonly error: string | undefined;
   readonly results: Pick<AppendBatch, "payload" | "recordCount"> | undefined;

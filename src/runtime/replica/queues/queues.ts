@@ -197,7 +197,7 @@ export class Queues implements QueuesApi {
     // This check may be outdated when the new entry is applied: another worker may have created the
     // same queue, or the log may have reached its limits for queues. The entry is then ignored.
     if (state.queues.find(hash) === undefined && window <= state.queues.room(isLarge)) {
-      const storedName = new QueueTexts(this.#context, hash).seal(name);
+      const storedName = new QueueTexts(this.#context, hash).encrypt(name);
       const queue = { hash, name: storedName, source, byKey, window };
       const result = await this.#consumers.whileHeld([{ source, offset }], ([start = 0]) => {
         const logStartOffset = Offset(Math.max(start, offsets.logStartOffset));
@@ -269,7 +269,7 @@ export class Queues implements QueuesApi {
 
     return {
       queue,
-      name: texts.open(queue.definition.name),
+      name: texts.decrypt(queue.definition.name),
       workers: present.map(({ delivered, holder, options: { name, places } }) => {
         const failing = dispatcher?.pool.health.isReportedFailing(holder.id) === true;
         return {

@@ -40,5 +40,5 @@ export interface RoundInput extends Moment {
   readonly random: Random;
   /** Returns the time at which a job was assigned to its worker, on the same clock as `nowMs`. */
   sinceMs(job: OpenJob): number;
-  seal(text: string): StoredText;
+  encrypt(text: string): StoredText;
 }

@@ -19,7 +19,7 @@ import { JobOpener } from "./job-opener.ts";
 import { JobPicker } from "./job-picker.ts";
 import type { KnownRecords } from "./job-records.ts";
 import { JobAssigner } from "./job-assigner.ts";
-import type { Outcome } from "./queues-api.ts";
+import type { ReportedOutcome } from "./queues-api.ts";
 import { bytesOf, type JoinedWorker } from "./joined-worker.ts";
 import type { RoundInput } from "./round-input.ts";
 
@@ -49,7 +49,7 @@ export interface Round {
    */
   readonly deal: Deal | undefined;
   /** The job outcomes, as reported by workers, that these entries record. */
-  readonly outcomes: ReadonlySet<Outcome>;
+  readonly outcomes: ReadonlySet<ReportedOutcome>;
   /** The time at which the leader should plan again, because there may be something to do then. */
   readonly dueMs: number;
 }
@@ -62,7 +62,7 @@ class RoundPlanner {
   readonly #input: RoundInput;
   readonly #queue: Queue;
   readonly #results: AppendBatch[] = [];
-  readonly #outcomes = new Set<Outcome>();
+  readonly #outcomes = new Set<ReportedOutcome>();
   readonly #close: Partial<Record<CloseReason, number[]>> = {};
   readonly #closed = new Set<number>();
   readonly #letterEnds = new Map<LogId, number>();
@@ -134,10 +134,10 @@ class RoundPlanner {
     return this.#unstored.size >= MAX_UNSTORED_RESULTS || !worker.hasFewOutcomes;
   }
 
-  #record(outcome: Outcome, job: OpenJob, worker: JoinedWorker): void {
+  #record(outcome: ReportedOutcome, job: OpenJob, worker: JoinedWorker): void {
     const { error, results } = outcome;
     this.#outcomes.add(outcome);
-    if (error !== undefined) return this.#fail(job, this.#input.seal(error), worker, outcome);
+    if (error !== undefined) return this.#fail(job, this.#input.encrypt(error), worker, outcome);
     if (job.step === "bury") return this.#bury(job, outcome, worker);
 
     this.#input.health.finished(worker.holder.id, job);
@@ -152,7 +152,7 @@ class RoundPlanner {
     }
   }
 
-  #fail(job: OpenJob, error: StoredText, worker: JoinedWorker, outcome?: Outcome): void {
+  #fail(job: OpenJob, error: StoredText, worker: JoinedWorker, outcome?: ReportedOutcome): void {
     const { health, random, room } = this.#input;
     const { holder, options } = worker;
     const release = withJitter(afterFailure(job, error, options, outcome), options, random);
@@ -165,7 +165,7 @@ class RoundPlanner {
     this.#release(isKept ? release : { ...release, error: UNKEPT_ERROR });
   }
 
-  #bury(job: OpenJob, { letterOffset = 0 }: Outcome, { holder }: JoinedWorker): void {
+  #bury(job: OpenJob, { letterOffset = 0 }: ReportedOutcome, { holder }: JoinedWorker): void {
     this.#closeAs("deadLetters", job);
     // Remember the end offset of the dead-letter log to which the worker has written the job. Look
     // that log up in the worker's current options, because a worker may choose another dead-letter

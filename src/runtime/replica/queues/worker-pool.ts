@@ -11,7 +11,7 @@ import type { JobRecords } from "./job-records.ts";
 import type { JobSchedule } from "./job-schedule.ts";
 import { truncatedQueue, tooManyWorkers, trimmedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../stored-texts.ts";
-import type { JoiningWorker, Outcome, WorkerSession } from "./queues-api.ts";
+import type { JoiningWorker, ReportedOutcome, WorkerSession } from "./queues-api.ts";
 import { jobsByWorker, skipsTrimmed } from "./round.ts";
 import { earlierDeliveries, idOf, JoinedWorker } from "./joined-worker.ts";
 
@@ -144,7 +144,7 @@ export class WorkerPool {
    * Tells each worker which of its jobs have ended.
    * @param committed the outcomes that have just been committed
    */
-  answer(committed: ReadonlySet<Outcome>): void {
+  answer(committed: ReadonlySet<ReportedOutcome>): void {
     for (const worker of this.all()) worker.answer(this.#queue, committed);
   }
 
@@ -173,7 +173,7 @@ export class WorkerPool {
   }
 
   /** Triggers the failpoint `job.finished` for each successful job among the committed outcomes. */
-  reachFinished(committed: ReadonlySet<Outcome>): void {
+  reachFinished(committed: ReadonlySet<ReportedOutcome>): void {
     if (this.#context.failpoint === undefined) return;
     for (const { error, id } of committed) {
       if (error === undefined) this.#failpoint("job.finished", id);

@@ -4,7 +4,7 @@ import { timeText } from "../../../common/event-text.ts";
 import { LostFileError } from "../../../storage/disk/file-system.ts";
 import { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
-import { RunDecrypter } from "../encryption.ts";
+import { RunDecryptor } from "../encryption.ts";
 import { MAX_SKEW_MS } from "../log-time.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, awaitHighWatermark } from "./high-watermark-waiters.ts";
@@ -29,7 +29,7 @@ export class LogReader {
   /** Holds linearizable reads until they may be served. */
   readonly gate: ReadGate;
   readonly #context: ReplicaContext;
-  readonly #decrypter: RunDecrypter;
+  readonly #decryptor: RunDecryptor;
   readonly #source: RecordSource;
   readonly #waiters: HighWatermarkWaiters;
   readonly #trimListeners = new Set<() => void>();
@@ -46,7 +46,7 @@ export class LogReader {
   constructor(context: ReplicaContext) {
     const { core, scheduler, state } = context;
     this.#context = context;
-    this.#decrypter = new RunDecrypter(context);
+    this.#decryptor = new RunDecryptor(context);
     this.#source = new RecordSource(context);
     this.#waiters = new HighWatermarkWaiters(state.highWatermark);
     this.gate = new ReadGate(core, scheduler);
@@ -224,7 +224,7 @@ export class LogReader {
         encryption === undefined &&
         state.encryptionKeys.length === 0 &&
         compacted.segments().every(({ keyId }) => keyId === undefined);
-      const run = isPlain ? found.run : await this.#decrypter.decrypt(found.run);
+      const run = isPlain ? found.run : await this.#decryptor.decrypt(found.run);
 
       const { nextOffset, deletionsDroppedTo = Offset(0) } = found;
       return { run, nextOffset, compactedTo, deletionsDroppedTo, logStartOffset, highWatermark };
@@ -273,7 +273,7 @@ export class LogReader {
   close(): void {
     this.gate.close();
     this.#waiters.close();
-    this.#decrypter.release();
+    this.#decryptor.release();
   }
 
   #reportReaders(waiting: boolean): void {

@@ -91,7 +91,7 @@ async function mayReplaceLog(
   const { log } = context;
   if (last.index <= log.knownCommit || termAt(log.terms(), last.index) === last.term) return false;
   // The term of a corrupt entry proves nothing.
-  if (log.faulty.some(({ index }) => index >= last.index)) return false;
+  if (log.corrupt.some(({ index }) => index >= last.index)) return false;
   // If the cluster has lost committed entries, this log or the peer's belongs to another history.
   if (conflictOf(context) !== undefined || last.term < log.tail.last.term) return false;
 

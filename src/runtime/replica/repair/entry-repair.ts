@@ -3,7 +3,7 @@ import { LogError } from "../../../common/errors.ts";
 import { decodeFrame, type Frame } from "../../../common/frame.ts";
 import { deferred } from "../../../common/promises.ts";
 import { configurationIn } from "../../../statemachine/members.ts";
-import type { FaultyEntry } from "../../../storage/types.ts";
+import type { CorruptEntry } from "../../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../../transport/peer-transport.ts";
 import type { Applier } from "../applier.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -36,9 +36,9 @@ export class EntryRepair {
   /** Entries that are being fetched from the remote store. */
   readonly #fetching = new Set<LogIndex>();
   /** Entries that are corrupt in the remote store, too. */
-  readonly #corruptInStore = new WeakSet<FaultyEntry>();
+  readonly #corruptInStore = new WeakSet<CorruptEntry>();
   /** The round in which each entry was last requested. */
-  readonly #askedIn = new WeakMap<FaultyEntry, number>();
+  readonly #askedIn = new WeakMap<CorruptEntry, number>();
   readonly #changed: () => void;
   #round = 0;
   #running = false;
@@ -60,7 +60,7 @@ export class EntryRepair {
   start(): void {
     this.#reportFaulty();
     this.askAgain();
-    if (this.#running || this.#stopped || this.#context.log.faulty.length === 0) return;
+    if (this.#running || this.#stopped || this.#context.log.corrupt.length === 0) return;
     this.#running = true;
     this.#run().catch(this.#context.fail);
   }
@@ -101,9 +101,9 @@ export class EntryRepair {
       // The log may also have written back an entry that it had in memory.
       this.#applier.resume();
 
-      if (log.faulty.length === 0) break;
-      const isInVain = entries.every((entry) => log.faulty.includes(entry));
-      if (isInVain && log.faulty.every((entry) => this.#askedIn.has(entry))) await this.#pause();
+      if (log.corrupt.length === 0) break;
+      const isInVain = entries.every((entry) => log.corrupt.includes(entry));
+      if (isInVain && log.corrupt.every((entry) => this.#askedIn.has(entry))) await this.#pause();
     }
 
     this.#running = false;
@@ -113,12 +113,12 @@ export class EntryRepair {
    * Returns the entries for the next round: first the entry that blocks the log, then those that
    * have waited longest since their last request.
    */
-  #nextEntries(): readonly FaultyEntry[] {
+  #nextEntries(): readonly CorruptEntry[] {
     const { log, unrepaired } = this.#context;
     const { firstFaulty } = unrepaired;
-    const rank = (entry: FaultyEntry) =>
+    const rank = (entry: CorruptEntry) =>
       entry === firstFaulty ? -1 : (this.#askedIn.get(entry) ?? 0);
-    const entries = log.faulty.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_ENTRIES_AT_ONCE);
+    const entries = log.corrupt.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_ENTRIES_AT_ONCE);
     this.#round++;
     for (const entry of entries) this.#askedIn.set(entry, this.#round);
     return entries;
@@ -128,7 +128,7 @@ export class EntryRepair {
    * Requests an entry from all peers at once. Resolves when the first intact copy has been written,
    * or when all peers have answered.
    */
-  #repair(entry: FaultyEntry): Promise<void> {
+  #repair(entry: CorruptEntry): Promise<void> {
     const { transport, members, leader, nodeId, fail } = this.#context;
     const { index, term, chain } = entry;
     // The corrupt entry may change the membership, so the leader may not be a known member.
@@ -154,11 +154,11 @@ export class EntryRepair {
   }
 
   async #noteSearch(
-    entry: FaultyEntry,
+    entry: CorruptEntry,
     answers: readonly (readonly [NodeId, FetchAnswer | undefined])[],
   ): Promise<void> {
     const { log, remote, unrepaired, validation } = this.#context;
-    if (this.#stopped || !log.faulty.includes(entry)) return;
+    if (this.#stopped || !log.corrupt.includes(entry)) return;
 
     const unanswered: string[] = [];
     const deniedBy: NodeId[] = [];
@@ -181,7 +181,7 @@ export class EntryRepair {
   }
 
   /** Repairs an entry from the remote store, which may have a copy of its segment. */
-  async #repairFromStore(entry: FaultyEntry): Promise<boolean> {
+  async #repairFromStore(entry: CorruptEntry): Promise<boolean> {
     const { log, remote } = this.#context;
     const { index } = entry;
     if (!remote.holdsEntry(index) || this.#fetching.has(index)) return false;
@@ -204,10 +204,10 @@ export class EntryRepair {
   }
 
   /** Handles a peer's answer. Returns true if the entry is intact again or has left the log. */
-  async #use(entry: FaultyEntry, peer: NodeId, answer: FetchAnswer): Promise<boolean> {
+  async #use(entry: CorruptEntry, peer: NodeId, answer: FetchAnswer): Promise<boolean> {
     const { core, log, tracer } = this.#context;
     const { index, term } = entry;
-    if (this.#stopped || !log.faulty.some((one) => one.index === index)) return true;
+    if (this.#stopped || !log.corrupt.some((one) => one.index === index)) return true;
 
     if (answer.kind === "dontHave") {
       const missing = { peer, term: answer.term, entry: { index, term } };

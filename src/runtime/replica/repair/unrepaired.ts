@@ -10,7 +10,7 @@ import type { LogDirectory } from "../../../storage/log-directory.ts";
 import { LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
-import type { FaultyEntry, RecordLocation } from "../../../storage/types.ts";
+import type { CorruptEntry, RecordLocation } from "../../../storage/types.ts";
 import type { ClusterMembers } from "../../cluster-members.ts";
 import type { DiskMarks } from "../../peers/disk-marks.ts";
 import type { CorruptionStatus } from "../replica-api.ts";
@@ -48,7 +48,7 @@ interface Parts {
  */
 export class UnrepairedCorruption {
   readonly #parts: Parts;
-  readonly #searches = new WeakMap<FaultyEntry, FailedSearch>();
+  readonly #searches = new WeakMap<CorruptEntry, FailedSearch>();
   /** True if every other node has answered that it cannot supply the corrupt compacted files. */
   areFilesLost = false;
 
@@ -60,14 +60,14 @@ export class UnrepairedCorruption {
    * Records the latest search for the entry. `search` is undefined if a copy or a snapshot is on
    * its way.
    */
-  searched(entry: FaultyEntry, search: FailedSearch | undefined): void {
+  searched(entry: CorruptEntry, search: FailedSearch | undefined): void {
     if (search === undefined) this.#searches.delete(entry);
     else this.#searches.set(entry, search);
   }
 
   /** The lowest corrupt entry that consensus has to wait for. */
-  get firstFaulty(): FaultyEntry | undefined {
-    return this.#parts.log.faulty.find((entry) => !this.#isSetAside(entry));
+  get firstFaulty(): CorruptEntry | undefined {
+    return this.#parts.log.corrupt.find((entry) => !this.#isSetAside(entry));
   }
 
   /** Whether this node can neither commit nor acknowledge, and no repair is under way. */
@@ -88,14 +88,14 @@ export class UnrepairedCorruption {
    * Returns the most serious corruption. Undefined if there is none, or its repair is under way.
    */
   status(): CorruptionStatus | undefined {
-    const entry = this.#stopping ?? this.#parts.log.faulty.find((one) => this.#searches.has(one));
+    const entry = this.#stopping ?? this.#parts.log.corrupt.find((one) => this.#searches.has(one));
     return entry === undefined ? this.#statusOfFiles() : this.#statusOf(entry);
   }
 
   /** Returns the error for a read that begins at the corrupt entry `index`. */
   async entryError(index: LogIndex, cause: LogError): Promise<LogError> {
     const { log, marks, remote } = this.#parts;
-    const entry = log.faulty.find((one) => one.index === index);
+    const entry = log.corrupt.find((one) => one.index === index);
     let search = entry && this.#searches.get(entry);
     // If there is nobody to ask, even the first reader gets the final error and need not retry.
     if (entry && !search && marks.isAlone && !remote.holdsEntry(index)) {
@@ -125,7 +125,7 @@ export class UnrepairedCorruption {
     });
   }
 
-  get #stopping(): FaultyEntry | undefined {
+  get #stopping(): CorruptEntry | undefined {
     const entry = this.firstFaulty;
     return entry !== undefined && this.#searches.has(entry) ? entry : undefined;
   }
@@ -135,7 +135,7 @@ export class UnrepairedCorruption {
   }
 
   /** Whether the log continues without the entry. */
-  #isSetAside(entry: FaultyEntry): boolean {
+  #isSetAside(entry: CorruptEntry): boolean {
     return this.#searches.has(entry) && this.#isCovered(entry);
   }
 
@@ -143,7 +143,7 @@ export class UnrepairedCorruption {
    * Whether a checkpoint covers the entry. Then it is committed and no start applies it again, so
    * only readers and nodes that lack it need its bytes.
    */
-  #isCovered({ index }: FaultyEntry): boolean {
+  #isCovered({ index }: CorruptEntry): boolean {
     const { directory, state } = this.#parts;
     return directory.checkpoints
       .list()
@@ -152,12 +152,12 @@ export class UnrepairedCorruption {
       );
   }
 
-  #statusOf(entry: FaultyEntry): CorruptionStatus {
+  #statusOf(entry: CorruptEntry): CorruptionStatus {
     const search = this.#searches.get(entry) as FailedSearch;
     return this.#describe(entry, search);
   }
 
-  #describe(entry: FaultyEntry, search: FailedSearch): CorruptionStatus {
+  #describe(entry: CorruptEntry, search: FailedSearch): CorruptionStatus {
     const { index, file, position } = entry;
     const { unanswered, records } = search;
     const path = `${this.#folder(LOG_DIRECTORY)}${file}`;
@@ -189,16 +189,16 @@ export class UnrepairedCorruption {
   }
 
   /** Whether the entry is not known to be committed, and no majority of the voters stored it. */
-  #mayBeCut({ index }: FaultyEntry, { deniedBy }: FailedSearch): boolean {
+  #mayBeCut({ index }: CorruptEntry, { deniedBy }: FailedSearch): boolean {
     const { core, log, members, unread } = this.#parts;
     // Only a leader can cut off the entry. With two voters there will be none, because this node
     // may not campaign and the other node's log is too short.
-    const mayCampaign = !log.faulty.some((one) => unread.includes(one.index));
+    const mayCampaign = !log.corrupt.some((one) => unread.includes(one.index));
     if (!mayCampaign && members.voters.length === 2) return false;
     return core.mayDiscard(index, deniedBy);
   }
 
-  #endOfSegment({ index }: FaultyEntry): Offset {
+  #endOfSegment({ index }: CorruptEntry): Offset {
     const { log } = this.#parts;
     const segment = log.segments().find(({ lastIndex }) => lastIndex >= index);
     return segment?.nextOffset ?? log.tail.nextOffset;

@@ -197,8 +197,8 @@ export class SnapshotReceiver {
 
   /** Whether this log has all entries up to `index`, committed and intact. */
   #holds({ index }: EntryId): boolean {
-    const [faulty] = this.#context.log.faulty;
-    const isIntact = faulty === undefined || faulty.index > index;
+    const [corrupt] = this.#context.log.corrupt;
+    const isIntact = corrupt === undefined || corrupt.index > index;
     return index <= this.#context.core.status().commitIndex && isIntact;
   }
 

@@ -8,7 +8,7 @@ import { FileBar, Legend } from "./file-bar.tsx";
 import { Stepper, type Steps, useSteps } from "./stepper.tsx";
 
 /**
- * The most steps and files that are shown. A student's faulty log may produce thousands of steps
+ * The most steps and files that are shown. A student's incorrect log may produce thousands of steps
  * and hundreds of files.
  */
 const LISTED_STEPS = 400;

@@ -8,7 +8,7 @@ import type { LogNode } from "../../../../src/runtime/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 
-type Outcome = AppendAck | LogError;
+type AckOrError = AppendAck | LogError;
 
 const KEYED = {
   cleanupPolicy: "compact",
@@ -23,7 +23,7 @@ function put(
   key: string,
   value: string | undefined,
   ifOffset?: number | null,
-): Promise<Outcome> {
+): Promise<AckOrError> {
   const bytes = value === undefined ? undefined : Buffer.from(value);
   const payload = encodeRecordBatch([{ key: Buffer.from(key), value: bytes, headers: [] }]);
   const lastKeyOffset = typeof ifOffset === "number" ? Offset(ifOffset) : ifOffset;
@@ -31,7 +31,7 @@ function put(
   return new Promise((settle) => node.defaultLog.replica().proposals.append(batch, settle));
 }
 
-function offsetOf(outcome: Outcome): number {
+function offsetOf(outcome: AckOrError): number {
   if (outcome instanceof LogError) throw outcome;
   return outcome.offset;
 }
@@ -178,7 +178,7 @@ describe("compare and set", () => {
 async function patiently(
   cluster: SmallCluster,
   ...change: Parameters<typeof put>
-): Promise<Outcome> {
+): Promise<AckOrError> {
   for (;;) {
     const outcome = await cluster.result(put(...change));
     if (!(outcome instanceof LogError && outcome.retryable)) return outcome;

@@ -13,7 +13,7 @@ import type { LogNode } from "../../../../src/runtime/node.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 
-type Outcome = AppendAck | LogError;
+type AckOrError = AppendAck | LogError;
 
 /** A program that appends under a name, at whichever node leads. */
 class Program {
@@ -34,12 +34,12 @@ class Program {
   }
 
   /** Sends an append to a node, without waiting for its outcome. */
-  send(node: LogNode, sequence: number, count = 1, expected?: Expectation): Promise<Outcome> {
+  send(node: LogNode, sequence: number, count = 1, expected?: Expectation): Promise<AckOrError> {
     const { id = 0, epoch = 0 } = this.#opened ?? {};
     return send(node, { id, epoch, sequence }, count, expected);
   }
 
-  async append(sequence: number, count = 1, expected?: Expectation): Promise<Outcome> {
+  async append(sequence: number, count = 1, expected?: Expectation): Promise<AckOrError> {
     const leader = await this.#cluster.leader();
     const { id = 0, epoch = 0 } = this.#opened ?? {};
     leader.defaultLog.replica().proposals.openProducer(id, epoch);
@@ -52,7 +52,7 @@ function send(
   producer: ProducerStamp | undefined,
   recordCount: number,
   expected?: Expectation,
-): Promise<Outcome> {
+): Promise<AckOrError> {
   const records = Array.from({ length: recordCount }, (_, at) => ({
     key: undefined,
     value: Buffer.from(`${producer?.sequence ?? "-"} ${at}`),

@@ -10,7 +10,7 @@ import { byTier } from "../../../support/seed.ts";
 
 const KEY_FILES = /\/keys\//;
 
-describe("the key index on a faulty disk", () => {
+describe("the key index on a failing disk", () => {
   it("is right after a power loss at each kind of its disk operations", async () => {
     const cluster = await IndexedCluster.with(1);
     const { simulation } = cluster;

@@ -41,7 +41,7 @@ function cleanerOf(context: ReplicaContext): Cleaner {
 }
 
 function cleanerWith(checkpoints: TurnsOfCheckpoints): Cleaner {
-  const log = { faulty: [], segments: () => [], start: { last: { index: LogIndex(3) } } };
+  const log = { corrupt: [], segments: () => [], start: { last: { index: LogIndex(3) } } };
   return cleanerOf(testReplicaContext({ log, directory: { checkpoints } }));
 }
 
@@ -95,7 +95,7 @@ function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {}
       segments: () => segments,
       start,
       logStartOffset: Offset(0),
-      faulty: [],
+      corrupt: [],
       terms: () => ({ prev: start.last, runs: [{ term: 1, count: 100_000 }] }),
       truncatePrefix: (to: LogIndex) => {
         const gone = segments.splice(

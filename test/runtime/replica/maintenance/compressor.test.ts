@@ -9,7 +9,7 @@ import type {
   CompressionResult,
   CompressionTask,
 } from "../../../../src/storage/compaction/compress.ts";
-import type { FaultyEntry, SegmentStatus } from "../../../../src/storage/types.ts";
+import type { CorruptEntry, SegmentStatus } from "../../../../src/storage/types.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { segmentsOf } from "./segments.ts";
 
@@ -24,7 +24,7 @@ const NOTHING_COMPACTED = {
 
 /** Six segments of ten entries: four sealed, one closed, one active. */
 class FakeLog {
-  readonly faulty: FaultyEntry[] = [];
+  readonly corrupt: CorruptEntry[] = [];
   readonly taken: string[] = [];
   all: SegmentStatus[] = segmentsOf(6).map((one, at) =>
     at === 4 ? { ...one, state: "closed" } : one,
@@ -99,7 +99,7 @@ describe("the compression of cold files", () => {
     const [, second, third] = log.all;
     await untilDone({ upTo: 0 as LogIndex, all: true });
     expect(names()).toEqual([]);
-    log.faulty.push({ index: third?.lastIndex } as FaultyEntry);
+    log.corrupt.push({ index: third?.lastIndex } as CorruptEntry);
     await untilDone({ upTo: log.all[0]?.lastIndex as LogIndex, all: false });
     expect(names()).toEqual([second?.file]);
   });

@@ -28,7 +28,7 @@ function trimFrame(index: number): Frame {
 
 /** Every entry is a trim; sealed segments of three, and nobody has read their bytes before. */
 export class ControlLog {
-  faulty: readonly { readonly index: LogIndex }[] = [];
+  corrupt: readonly { readonly index: LogIndex }[] = [];
   start = { last: { index: LogIndex(0), term: Term(0) } };
   readonly tail: { readonly last: { readonly index: LogIndex; readonly term: Term } };
   /** Corruption that is met when it is read. */
@@ -87,7 +87,7 @@ export class ControlLog {
       await Promise.resolve();
       if (at !== this.rotten) yield trimFrame(at);
       else {
-        if (!this.repairedAtOnce) this.faulty = [{ index: LogIndex(at) }];
+        if (!this.repairedAtOnce) this.corrupt = [{ index: LogIndex(at) }];
         leftOut?.(LogIndex(at));
       }
     }

@@ -111,12 +111,12 @@ describe("a reader of the log", () => {
 /** A node with encrypted entries of one record each; reads go from an offset to the end. */
 function encryptedBench() {
   const encryption = aesCipher([testKey(1)]);
-  const sealer = encryption.sealer(encryption.keyIds[0] ?? "", seededRandom(1));
+  const encryptor = encryption.encryptor(encryption.keyIds[0] ?? "", seededRandom(1));
   const frames = Array.from({ length: 100 }, (_, offset) => {
     const place = { index: LogIndex(offset + 1), baseOffset: Offset(offset), term: Term(1) };
     const entry = { type: "data", recordCount: 1, producer: undefined } as const;
     const stamp = { ...place, ...entry, segmentFirstIndex: LogIndex(1), timestamp: 0 };
-    return encodeFrame(stamp, Buffer.from(`secret ${offset}`), 0, sealer).bytes;
+    return encodeFrame(stamp, Buffer.from(`secret ${offset}`), 0, encryptor).bytes;
   });
   const open = encryption.open.bind(encryption);
   let opened = 0;

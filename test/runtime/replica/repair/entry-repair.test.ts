@@ -7,7 +7,7 @@ import type { RaftEvent } from "../../../../src/raft/index.ts";
 import { EntryRepair } from "../../../../src/runtime/replica/repair/entry-repair.ts";
 import type { Leadership } from "../../../../src/runtime/replica/leadership.ts";
 import { encodeMembers } from "../../../../src/statemachine/members.ts";
-import type { FaultyEntry } from "../../../../src/storage/types.ts";
+import type { CorruptEntry } from "../../../../src/storage/types.ts";
 import type { FetchAnswer } from "../../../../src/transport/peer-transport.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { until } from "../../../support/until.ts";
@@ -34,7 +34,7 @@ function frameAt(index: number, text = "intact"): Frame {
   return encodeFrame(stamp, new TextEncoder().encode(text), index);
 }
 
-function faultyAt(index: number): FaultyEntry {
+function corruptAt(index: number): CorruptEntry {
   const { chain } = frameAt(index).header;
   return { index: LogIndex(index), term: Term(2), chain, file: "0.log", position: 0 };
 }
@@ -49,24 +49,24 @@ class Bench {
   readonly traced: string[] = [];
   readonly repair: EntryRepair;
   readonly leader: Leadership;
-  faulty: FaultyEntry[];
+  corrupt: CorruptEntry[];
   asked = 0;
   /** The corrupt entry was truncated, and another one in its place is corrupt. */
   refuses = false;
   answer: (peer: string, index: number) => Promise<FetchAnswer>;
 
   constructor(indexes: readonly number[], answer: Bench["answer"]) {
-    this.faulty = indexes.map(faultyAt);
+    this.corrupt = indexes.map(corruptAt);
     this.answer = answer;
-    const faulty = () => this.faulty;
+    const corrupt = () => this.corrupt;
     const log = {
-      get faulty() {
-        return faulty();
+      get corrupt() {
+        return corrupt();
       },
       repair: (bytes: Uint8Array) => {
         if (this.refuses) return Promise.reject(new LogError("INVALID_ARGUMENT", "another entry"));
         const index = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(8, true));
-        this.faulty = this.faulty.filter((entry) => entry.index !== index);
+        this.corrupt = this.corrupt.filter((entry) => entry.index !== index);
         return Promise.resolve();
       },
       locateEntry: () => Promise.resolve(undefined),
@@ -105,7 +105,7 @@ describe("the repair of corrupt entries", () => {
       Promise.resolve(peer === "n3" ? have(frameAt(index)) : dontHave),
     );
     bench.repair.start();
-    await until(() => bench.faulty.length === 0);
+    await until(() => bench.corrupt.length === 0);
     expect(bench.repaired.toSorted((a, b) => a - b)).toEqual([4, 9]);
     await until(() => bench.firstFaulty.at(-1) === undefined);
     expect(bench.firstFaulty[0]).toBe(4);
@@ -116,7 +116,7 @@ describe("the repair of corrupt entries", () => {
     const stamp = { ...frameAt(4).header, type: "config" as const, recordCount: 0 };
     const frame = encodeFrame(stamp, encodeMembers(membership), 4);
     const bench = new Bench([4], (peer) => Promise.resolve(peer === "n4" ? have(frame) : dontHave));
-    bench.faulty = [{ ...faultyAt(4), chain: frame.header.chain }];
+    bench.corrupt = [{ ...corruptAt(4), chain: frame.header.chain }];
     bench.leader.update("follower", Term(3), "n4");
     bench.repair.start();
     await until(() => bench.repaired.length === 1);
@@ -129,7 +129,7 @@ describe("the repair of corrupt entries", () => {
     bench.repair.start();
     await until(() => bench.asked > 6);
     expect(bench.repaired).toEqual([]);
-    expect(bench.faulty).toHaveLength(1);
+    expect(bench.corrupt).toHaveLength(1);
     bench.answer = () => Promise.resolve(have(frameAt(4)));
     await until(() => bench.repaired.length === 1);
   });
@@ -151,7 +151,7 @@ describe("the repair of corrupt entries", () => {
     await until(() => missing().length >= 2);
     const entry = { index: 4, term: 2 };
     expect(missing()[0]).toEqual({ type: "entryMissing", peer: "n2", term: 3, entry });
-    expect(bench.faulty).toHaveLength(1);
+    expect(bench.corrupt).toHaveLength(1);
     bench.repair.stop();
   });
 
@@ -186,7 +186,7 @@ describe("the repair of corrupt entries", () => {
       peer === "n2" ? silent : Promise.resolve(have(frameAt(index))),
     );
     bench.repair.start();
-    await until(() => bench.faulty.length === 0);
+    await until(() => bench.corrupt.length === 0);
   });
 
   it("continues if the entry was truncated and its replacement is corrupt too", async () => {

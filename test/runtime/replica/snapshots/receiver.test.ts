@@ -7,7 +7,7 @@ import { ContentSource } from "../../../../src/runtime/replica/snapshots/sender.
 import { SimDisk } from "../../../../src/sim/disk/index.ts";
 import { fileInMemory, type StagedFile } from "../../../../src/storage/compaction/types.ts";
 import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
-import type { Checkpoint, FaultyEntry } from "../../../../src/storage/types.ts";
+import type { Checkpoint, CorruptEntry } from "../../../../src/storage/types.ts";
 import type { SnapshotSink, SnapshotSource } from "../../../../src/transport/peer-transport.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
 import { turns, until } from "../../../support/until.ts";
@@ -28,7 +28,7 @@ function bench(disk = new SimDisk()) {
   const raft = { currentTerm: Term(4), commitIndex: LogIndex(2) };
   const installed: StagedFile[] = [];
   let onInstall = () => Promise.resolve();
-  const faulty: FaultyEntry[] = [];
+  const corrupt: CorruptEntry[] = [];
   const step = (what: string) => Promise.resolve(void steps.push(what));
   const compacted = {
     upTo: { index: LogIndex(0), nextOffset: Offset(0) },
@@ -44,9 +44,9 @@ function bench(disk = new SimDisk()) {
       };
     },
   };
-  const log: Pick<WriteAheadLog, "faulty" | "replacePrefix" | "reset" | "start"> = {
+  const log: Pick<WriteAheadLog, "corrupt" | "replacePrefix" | "reset" | "start"> = {
     start: someCheckpoint(0).start,
-    faulty,
+    corrupt,
     reset: ({ last }, recorded) => step(`log.reset ${last.index} ${recorded?.compactedTo}`),
     replacePrefix: ({ last }, taken, recorded) => {
       steps.push(`log.replacePrefix ${last.index} ${recorded?.compactedTo}`);
@@ -87,7 +87,7 @@ function bench(disk = new SimDisk()) {
       void steps.push(`restore ${start.last.index}${keepSuffix ? ", what follows stays" : ""}`),
   );
   const holdInstall = (until: Promise<void>) => (onInstall = () => until);
-  const seen = { steps, posted, failed, disk, space, raft, installed, faulty };
+  const seen = { steps, posted, failed, disk, space, raft, installed, corrupt };
   return { receiver, compacted, core, ...seen, holdInstall };
 }
 
@@ -240,10 +240,10 @@ describe("the snapshot receiver", () => {
   });
 
   it("keeps the entries after the snapshot when it replaces corrupt ones", async () => {
-    const { receiver, posted, raft, faulty, steps } = bench();
+    const { receiver, posted, raft, corrupt, steps } = bench();
     raft.commitIndex = LogIndex(12);
     const place = { chain: 5, file: "0.log", position: 0 };
-    faulty.push({ index: LogIndex(4), term: Term(1), ...place });
+    corrupt.push({ index: LogIndex(4), term: Term(1), ...place });
     const source = sourceOf(someCheckpoint(9));
     await send(await receiver.offered("n1", source.offer), source);
     receiver.install({ last: source.offer.last, keepSuffix: true });
@@ -256,10 +256,10 @@ describe("the snapshot receiver", () => {
   });
 
   it("keeps its own compacted files when they reach further", async () => {
-    const { receiver, compacted, posted, faulty, steps } = bench();
+    const { receiver, compacted, posted, corrupt, steps } = bench();
     compacted.upTo.index = LogIndex(15);
     const place = { chain: 5, file: "0.log", position: 0 };
-    faulty.push({ index: LogIndex(4), term: Term(1), ...place });
+    corrupt.push({ index: LogIndex(4), term: Term(1), ...place });
     const source = sourceOf(someCheckpoint(9));
     await send(await receiver.offered("n1", source.offer), source);
     receiver.install({ last: source.offer.last, keepSuffix: true });

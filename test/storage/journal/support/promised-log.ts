@@ -77,7 +77,7 @@ export class PromisedLog extends Heard {
     }
     const strangers = this.#frames.filter(({ header }) => !appended.has(header.chain));
     expect(strangers.map(({ header }) => header.index)).toEqual([]);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     this.#term = log.tail.last.term + 1;
     this.promise = {
       states: [this.#upTo(this.last)],

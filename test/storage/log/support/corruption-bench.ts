@@ -5,7 +5,7 @@ import type { Frame } from "../../../../src/common/frame.ts";
 import type { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
 import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
-import type { FaultyEntry, SegmentStatus } from "../../../../src/storage/types.ts";
+import type { CorruptEntry, SegmentStatus } from "../../../../src/storage/types.ts";
 import {
   append,
   bytesOf,
@@ -60,17 +60,17 @@ export async function oneSegment(count = 4): Promise<Made> {
 export type Verdict =
   | { readonly kind: "halt"; readonly message: string }
   | {
-      readonly kind: "clean" | "faulty";
+      readonly kind: "clean" | "corrupt";
       /** The outcome is decided by the first round of reading and scrubbing. */
-      readonly faulty: readonly FaultyEntry[];
+      readonly corrupt: readonly CorruptEntry[];
       readonly bytes: Buffer;
       readonly notes: readonly string[];
       readonly rebuilt: readonly string[];
     };
 
 /**
- * Opens the log and reads all of it: every entry is the one that was appended, or is faulty and
- * keeps its identity. Then the faulty ones are given back, and all must be as it was: in memory,
+ * Opens the log and reads all of it: every entry is the one that was appended, or is corrupt and
+ * keeps its identity. Then the corrupt ones are given back, and all must be as it was: in memory,
  * on the disk, after a restart, and to the scrubber.
  */
 export async function look(
@@ -81,19 +81,19 @@ export async function look(
     const { log, notes, heard, data: directory } = await openLog(mount(disk));
     await readEach(log, frames);
     await scrubRound(log);
-    const { faulty } = log;
-    for (const { index, term, chain, position } of faulty) {
+    const { corrupt } = log;
+    for (const { index, term, chain, position } of corrupt) {
       const header = frames[index - 1]?.header;
       expect({ index, term, chain }).toMatchObject({ term: header?.term, chain: header?.chain });
       expect(position).toBe(positionOf(frames, index));
       expect((await log.possession({ index, term, chain })).kind).toBe("haveFaulty");
     }
     for await (const { header } of log.nonDataFrames()) expect(header.type).not.toBe("data");
-    await Promise.all(faulty.map(({ index }) => log.repair(frameAt(frames, index))));
-    expect(log.faulty).toEqual([]);
+    await Promise.all(corrupt.map(({ index }) => log.repair(frameAt(frames, index))));
+    expect(log.corrupt).toEqual([]);
     const bytes = await readAll(log, 200);
     await scrubRound(log);
-    expect(log.faulty).toEqual([]);
+    expect(log.corrupt).toEqual([]);
     log.committed(committed as LogIndex);
     const waits = ({ state, lastIndex }: SegmentStatus) =>
       state === "closed" && lastIndex < committed;
@@ -102,8 +102,8 @@ export async function look(
     await directory.close();
     disk.kill();
     await expectRepaired(disk, mount(disk), bytes);
-    const kind = faulty.length === 0 ? "clean" : "faulty";
-    return { kind, faulty, bytes, notes, rebuilt: heard.rebuilt };
+    const kind = corrupt.length === 0 ? "clean" : "corrupt";
+    return { kind, corrupt, bytes, notes, rebuilt: heard.rebuilt };
   } catch (thrown) {
     if (!(thrown instanceof FatalError)) throw thrown;
     expect(["corruption", "config"]).toContain(thrown.kind);
@@ -120,7 +120,7 @@ async function readEach(log: WriteAheadLog, frames: readonly Frame[]): Promise<v
     } catch (thrown) {
       if (!(thrown instanceof LogError)) throw thrown;
       expect(thrown.code).toBe("CORRUPT");
-      expect(log.faulty.map((entry) => entry.index)).toContain(index);
+      expect(log.corrupt.map((entry) => entry.index)).toContain(index);
     }
   }
 }
@@ -128,7 +128,7 @@ async function readEach(log: WriteAheadLog, frames: readonly Frame[]): Promise<v
 async function expectRepaired(disk: SimDisk, mount: FileSystem, bytes: Buffer): Promise<void> {
   const again = await openLog(mount, new Heard());
   expect(again.notes).toEqual([]);
-  expect(again.log.faulty).toEqual([]);
+  expect(again.log.corrupt).toEqual([]);
   expect((await readAll(again.log, 200)).equals(bytes)).toBe(true);
   await scrubRound(again.log);
   expect(again.heard.corruption).toEqual([]);
@@ -191,9 +191,9 @@ export function placeOf(verdict: Verdict): string {
   return verdict.kind === "halt" ? verdict.message : `${verdict.kind}, no halt`;
 }
 
-/** Which entries were found faulty; a halt is none of them. */
+/** Which entries were found corrupt; a halt is none of them. */
 export function faultyOf(verdict: Verdict): readonly number[] | string {
-  return verdict.kind === "halt" ? verdict.message : verdict.faulty.map(({ index }) => index);
+  return verdict.kind === "halt" ? verdict.message : verdict.corrupt.map(({ index }) => index);
 }
 
 /** Whether all is as if nothing had happened. */

@@ -1,6 +1,6 @@
 import { Term } from "../../../../src/common/brand.ts";
 import type { FatalError } from "../../../../src/common/errors.ts";
-import type { EntryType, Frame, PayloadSealer } from "../../../../src/common/frame.ts";
+import type { EntryType, Frame, PayloadEncryptor } from "../../../../src/common/frame.ts";
 import { type Scheduler, seededRandom } from "../../../../src/common/ports.ts";
 import type { EntryId } from "../../../../src/raft/types.ts";
 import { SimDisk, type Timing } from "../../../../src/sim/disk/index.ts";
@@ -9,7 +9,7 @@ import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
 import type { WriteAheadLog } from "../../../../src/storage/log/write-ahead-log.ts";
 import type {
   ClusterIdentity,
-  FaultyEntry,
+  CorruptEntry,
   LogListener,
   RollSettings,
   SegmentStatus,
@@ -33,7 +33,7 @@ export const LOG = "data/log";
 export class Heard implements LogListener {
   readonly persistedEntries: EntryId[] = [];
   readonly failures: FatalError[] = [];
-  readonly corruption: FaultyEntry[] = [];
+  readonly corruption: CorruptEntry[] = [];
   readonly rebuilt: string[] = [];
   readonly rolled: SegmentStatus[] = [];
   readonly sealed: SegmentStatus[] = [];
@@ -53,7 +53,7 @@ export class Heard implements LogListener {
     this.#wake();
   }
 
-  corruptionFound(entries: readonly FaultyEntry[]): void {
+  corruptionFound(entries: readonly CorruptEntry[]): void {
     this.corruption.push(...entries);
     this.#wake();
   }
@@ -180,9 +180,9 @@ export function append(
   inputs: readonly StampInput[],
   settings: RollSettings = SMALL_SEGMENTS,
   nowWallMs = 1_000,
-  sealer?: PayloadSealer,
+  encryptor?: PayloadEncryptor,
 ): readonly Frame[] {
-  const frames = stampFrames(log.tail, settings, Term(term), nowWallMs, inputs, sealer);
+  const frames = stampFrames(log.tail, settings, Term(term), nowWallMs, inputs, encryptor);
   log.append(frames);
   return frames;
 }

@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 import type { LogIndex } from "../../../../src/common/brand.ts";
-import type { Frame, PayloadSealer } from "../../../../src/common/frame.ts";
+import type { Frame, PayloadEncryptor } from "../../../../src/common/frame.ts";
 import type { Scheduler } from "../../../../src/common/ports.ts";
 import type { EntryId } from "../../../../src/raft/types.ts";
 import { ALL_LOST, type SimDisk } from "../../../../src/sim/disk/index.ts";
@@ -30,7 +30,7 @@ export class TrackedLog extends Heard {
   readonly #histories: (readonly Frame[])[] = [];
   #opened: OpenLog | undefined;
   /** Encrypts the appended entries. If undefined, they stay plain. */
-  sealer: PayloadSealer | undefined;
+  encryptor: PayloadEncryptor | undefined;
 
   constructor(before: readonly Frame[] = []) {
     super();
@@ -55,7 +55,7 @@ export class TrackedLog extends Heard {
   append(term: number, inputs: readonly StampInput[], settings = SMALL_SEGMENTS): void {
     this.#current = [
       ...this.#current,
-      ...append(this.log, term, inputs, settings, undefined, this.sealer),
+      ...append(this.log, term, inputs, settings, undefined, this.encryptor),
     ];
   }
 

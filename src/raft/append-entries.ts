@@ -43,6 +43,8 @@ export function recvAppendEntries(state: RaftState, from: NodeId, message: Appen
   const isNewCommit = committed > state.commitIndex;
   if (isNewCommit) commitTo(state, committed as LogIndex);
 
+  // Unlike in Figure 2, an answer reports only what is synced so far, and `acknowledgeDurable`
+  // reports the rest later. A new read round is answered at once, because reads may wait for it.
   if (newRound) acknowledge(state, leader);
   else if (message.entries.length > 0) acknowledgeAppend(state, leader, last);
   else if (!isNewCommit || hasNews(state, leader)) acknowledge(state, leader);

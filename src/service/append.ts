@@ -340,6 +340,7 @@ class AppendStream {
   }
 
   #endIfDone(): void {
+    // Even an empty append counts for some bytes, so the share is 0 only when all are answered.
     if (this.#ended || this.#share.bytes > 0 || this.#untaken.length > 0) return;
     if (this.#ending === undefined && !this.#inputEnded) return;
     this.#acks.flush();

@@ -441,7 +441,10 @@ class IncomingStream {
     whenOver(call, () => this.#end());
   }
 
-  /** Passes the request to the handler. Returns the reason if the request is invalid. */
+  /**
+   * Passes the request through the handler to `PeerMessages.received`. Returns the reason if the
+   * request is invalid. Results leave through `send`, and one result may answer several requests.
+   */
   #receive(request: Received<AppendEntriesRequest>): string | undefined {
     if (request instanceof LogError) return request.message;
     if (request.leaderId !== this.#peer) return "leader_id is not the sender";

@@ -100,6 +100,7 @@ export class Applier {
     for (let at = 0; at < frames.count; at++) {
       if (changesState(frames.header(at))) this.#changes.add(frames.frame(at));
     }
+    // If the last frame's segment began before these frames, none of them begins a segment.
     if (frames.header(frames.count - 1).segmentFirstIndex < frames.header(0).index) return;
     for (let at = 0; at < frames.count; at++) {
       const { index, segmentFirstIndex } = frames.header(at);

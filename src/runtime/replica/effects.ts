@@ -104,7 +104,11 @@ export class Effects implements Sender {
     }
   }
 
-  /** A follower appends the frames that it has received. A leader makes the frames here. */
+  /**
+   * The source "leader" means that this node is a follower and has received the frames. With any
+   * other source, this node leads and makes the frames here. When the log has synced them,
+   * `log-events.ts` posts `entriesPersisted` to the core.
+   */
   #appendEntries(
     effect: EffectOf<"appendEntries">,
     { frames: received, group = [] }: EventPayload,

@@ -130,6 +130,8 @@ function checkPlace(
     const held = log.endAt(index);
     // The entry was committed long ago. Only its term can be compared, and the core does that.
     if (held === undefined) continue;
+    // Another term is an ordinary Raft conflict, which the core handles. The chain is a checksum of
+    // the log up to this entry, so another chain with the same term breaks Log Matching.
     if (held.last.term !== term) break;
     if (held.chain !== chain) throw new DivergenceError({ index, term, chain });
 

@@ -146,7 +146,7 @@ export class Replica implements ReplicaApi {
     this.rolls = new Rolls(context, this.proposals);
     this.purges = new Purges(context, this.proposals, this.rolls);
 
-    const pins = new TransferPins((worthBytes) => maxPinnedBytes(context, worthBytes));
+    const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
     const tier = new RemoteTier(context, this, () => this.#cleaner.wake());
     this.#tier = tier;
     this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
@@ -556,7 +556,7 @@ export class Replica implements ReplicaApi {
   }
 }
 
-function maxPinnedBytes(context: ReplicaContext, worthBytes: number): number {
+function maxTransferPinBytes(context: ReplicaContext, worthBytes: number): number {
   const { segmentBytes } = withLongerSegments(settingsInForce(context), context.state);
   // The leader keeps old segments for a follower that is catching up. If the leader's disk is
   // nearly full, it keeps fewer of them, because room for appends matters more.

@@ -208,7 +208,7 @@ export class ProposalQueue {
 
   /**
    * Makes the frames for entries that the core has accepted. These are proposals, or an entry of
-   * the core itself.
+   * the core itself. To stamp an entry is to give it its index, term, offset and timestamp.
    */
   stamp(
     { source, first, last }: Extract<Effect, { type: "appendEntries" }>,
@@ -289,7 +289,11 @@ export class ProposalQueue {
     for (const { settle } of group) settle?.(refusal);
   }
 
-  /** @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED */
+  /**
+   * Accepts only this epoch of the producer from now on. The returned `barrier` is the log's next
+   * offset. A producer that reconnects looks below it for its unacknowledged appends.
+   * @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED
+   */
   openProducer(id: number, epoch: number): ProducerOpened {
     const { leader } = this.#context;
     if (!this.#open || leader.stoppedBy !== undefined) throw leader.refusal();

@@ -478,8 +478,8 @@ export class Cleaner {
 
   #isHeldTooMuch(): boolean {
     const { settings } = this.#context.state;
-    // Count only the segments that could be deleted as soon as they are compacted. Segments that a
-    // follower still needs would stay on disk even then.
+    // Count only the segments that could be deleted now if no compaction were running. Segments
+    // that are pinned for a follower do not count.
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.#pins;
     const waiting = this.plan().going.filter(({ lastIndex }) => lastIndex < pinnedFrom);
     return bytesOf(waiting) > this.#maxWaitingSegments * (settings ? segmentLimit(settings) : 0);

@@ -82,6 +82,8 @@ export function planDeletion<Pin extends PinLimit>(input: DeletionInput<Pin>): D
 /** Returns the segments that the snapshot covers, and that are trimmed, compacted or uploaded. */
 function candidatesOf(input: DeletionInput): readonly SegmentStatus[] {
   const { appliedIndex, parts, segments, snapshotIndex, uploadedTo } = input;
+  // Unlike in the paper, a snapshot alone frees no records, because its checkpoint has no copy of
+  // them. The snapshot entry only names the index up to which nodes may compact and delete.
   const covered = segments.slice(0, countCovered(segments, snapshotIndex, appliedIndex));
   return covered.filter((one) => isObsolete(parts, one) || one.lastIndex <= uploadedTo);
 }

@@ -52,7 +52,7 @@ function checksTable(): string {
 export const GENERATED: Readonly<Record<string, () => string | Promise<string>>> = {
   "docs/reference/config.md": settingsTables,
   "docs/reference/metrics.md": metricsTable,
-  "docs/internals/testing.md": checksTable,
+  "docs/reference/checks.md": checksTable,
 };
 
 const MARKED = /(<!-- npm run tool -- reference -->\n)[^]*?(<!-- end -->)/;

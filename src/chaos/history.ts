@@ -203,7 +203,7 @@ export async function keepHistory(
 }
 
 /**
- * Yields the lines of `history.ndjson`, without newlines (see docs/internals/testing.md). The lines
+ * Yields the lines of `history.ndjson`, without newlines (see docs/reference/chaos.md). The lines
  * of named logs come last and have the log's id in the field `of`.
  */
 export function* writeHistory(record: RunRecord, of?: LogId): Iterable<string> {

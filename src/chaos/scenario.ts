@@ -123,7 +123,7 @@ const schema = z.strictObject(
 const FORMAT = {
   schema,
   keys: [...Object.keys(schema.shape), ...Object.keys(faultSchema.shape)],
-  hint: `faults: ${NAMES.join(", ")} (docs/internals/testing.md)`,
+  hint: `faults: ${NAMES.join(", ")} (docs/reference/chaos.md)`,
 };
 
 /** @throws LogError if the text is not a valid scenario. The message says where the error is. */

@@ -473,7 +473,7 @@ export const BALSA: CommandGroup = {
     chaos: {
       summary: "Break real processes, links and disks under load, and check every promise",
       details:
-        "Scenarios are YAML files in cluster/chaos; docs/internals/testing.md has the faults.",
+        "Scenarios are YAML files in cluster/chaos; docs/reference/chaos.md has the faults.",
       commands: {
         run: {
           summary: "Break a cluster of real processes under load, and check what clients saw",
@@ -513,7 +513,7 @@ export const BALSA: CommandGroup = {
       summary: "Break simulated clusters and check every promise",
       details:
         "The nodes are the real ones; clock, network and disks are simulated from a seed.\n" +
-        "See docs/internals/testing.md.",
+        "See docs/reference/checks.md.",
       commands: {
         run: {
           summary: "Run one simulation, and check every promise",

@@ -39,7 +39,8 @@ export const RUN_ELSEWHERE: Exceptions = {
   "docs/guide/shipping-logs.md": { "pip install": PYTHON, "-F app.log": TERMINALS },
   "docs/guide/troubleshooting.md": { "balsa repair": FAULTS },
   "docs/guide/your-own-cluster.md": { "-- run\n": LAB_RUN, "--kills": LAB_RUN },
-  "docs/internals/testing.md": { "balsa sim search": FAULTS, "balsa chaos run": FAULTS },
+  "docs/internals/testing.md": { "balsa sim search": FAULTS },
+  "docs/reference/chaos.md": { "balsa chaos run": FAULTS },
   "docs/reference/kafka.md": { "balsa group list": PYTHON },
 };
 

@@ -85,6 +85,10 @@ describe("the page on testing", () => {
       expect(await folder.run(script)).toContain("every checked promise was kept");
     },
   );
+});
+
+describe("the page on chaos scenarios", () => {
+  const page = "docs/reference/chaos.md";
 
   it("has chaos runs on the local cluster and on their own nodes", async () => {
     const script = adapted(blockWith(page, "balsa chaos run"), {

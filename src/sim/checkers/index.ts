@@ -90,7 +90,7 @@ export function outcomeOf(run: {
 
 /**
  * The checks that compare the clients' results with the final log. Together they are exact
- * (docs/internals/testing.md).
+ * (docs/reference/checks.md).
  */
 export const HISTORY_CHECKS: readonly Check[] = [
   lost,

@@ -12,8 +12,7 @@ import { finalLog, withoutFinalLog } from "./final-log.ts";
  * The order of the log must explain the run: each operation takes effect between its call and its
  * answer. A batch that ends before offset `e` has the key (e, 0), a linearizable read that returned
  * high watermark `h` has (h, 1). The run is explained if and only if no operation was answered
- * before another with a smaller key began. One pass over the sorted keys checks it
- * (docs/internals/testing.md).
+ * before another with a smaller key began. One pass over the sorted keys checks it.
  */
 export const realTime = defineCheck({
   name: "real-time",

@@ -49,7 +49,7 @@ const EVERY_KIND = [
   ...JOURNAL_FAULTS,
 ];
 
-/** The faults that all nodes can have at once without data loss (docs/internals/testing.md). */
+/** The faults that all nodes can have at once without data loss. */
 const SHAREABLE = [
   ...ROUND_FAULTS,
   ...without(SAME_DISKS, "restart", "crash-in-first-start", "lasting-cut", "lasting-stuck-disk"),

@@ -358,7 +358,7 @@ export interface KnownMembers {
 
 /**
  * Everything that the checks need from a simulated or a real run. If a part is missing, `judge`
- * reports the checks that it had to skip (docs/internals/testing.md).
+ * reports the checks that it had to skip (docs/reference/checks.md).
  */
 export interface RunRecord {
   /** The voters that founded the cluster. The trace shows later members. */

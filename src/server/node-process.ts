@@ -104,10 +104,16 @@ export async function runNode(
   await hideDataFromGit(config.node.dataDirectory);
   await addDiskSize(metrics, config.node.dataDirectory);
 
-  const open: Closable[] = [lostFiles, compactionWorkers, node];
+  const open: Closable[] = [node];
   const close = async () => {
     await node.resign();
-    for (const part of open.toReversed()) await part.close();
+    try {
+      for (const part of open.toReversed()) await part.close();
+    } finally {
+      // A program may go on after its disk has failed, and must not keep these threads and timers.
+      await compactionWorkers.close();
+      await lostFiles.close();
+    }
   };
 
   try {

@@ -13,6 +13,7 @@ import { LogNode } from "../../src/runtime/node.ts";
 import { LogMaintenance } from "../../src/runtime/replica/maintenance/log-maintenance.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
 import { NodeJournal } from "../../src/storage/journal/node-journal.ts";
+import { LostFiles } from "../../src/server/lost-files.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { eventually } from "../support/until.ts";
 
@@ -185,7 +186,9 @@ describe("open()", () => {
       await this.close();
       throw new FatalError("io", "cannot sync");
     });
+    const endWatch = vi.spyOn(LostFiles.prototype, "close");
     await expect(log.close()).rejects.toMatchObject({ code: "UNAVAILABLE" });
+    expect(endWatch).toHaveBeenCalled();
     await (await open(folder)).close();
   });
 

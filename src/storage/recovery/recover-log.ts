@@ -98,6 +98,8 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
   if (left !== undefined && (await takeFromJournal(left, recovered, notes))) {
     // Frames from the journal are recovered like any other frames that lack index entries.
     recovered = await recover();
+    // The first pass may have found corrupt frames while it rebuilt the index of a sealed segment.
+    // That index exists now, so the second pass has not read those frames.
     for (const entry of corrupt) recovered.faults.add(entry);
   }
 
@@ -269,6 +271,8 @@ async function repairSegment(
 ): Promise<void> {
   const { segment, indexEntries, logBytes } = scan;
   const { frameBytes, count } = segment.indexEntries;
+  // `indexEntries` describes the `.index` file as it was found, and `segment.indexEntries` lists
+  // the entries that stay. The file proves that the first `proven` of them were synced.
   const proven = Math.min(indexEntries.proven, count);
 
   if (indexEntries.fileBytes > indexBytes(proven)) await files.index.truncate(indexBytes(proven));

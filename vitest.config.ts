@@ -3,6 +3,7 @@ import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vites
 import { ENGINE_FLAGS } from "./src/labs/engine-flags.ts";
 import { builtSource } from "./test/support/built-source.ts";
 import { failOnSkip, reportFailures } from "./test/support/ci-reporters.ts";
+import { ProgressReporter } from "./test/support/progress-reporter.ts";
 
 const longTestsIn = (folders: string): string => `test/{${folders}}/**/*.long.test.ts`;
 
@@ -101,7 +102,7 @@ export default defineConfig({
   test: {
     maxWorkers: 2,
     sequence: { sequencer: LongestFirst },
-    reporters: ["default", reportFailures, ...(mustRunAll ? [failOnSkip] : [])],
+    reporters: [new ProgressReporter(), reportFailures, ...(mustRunAll ? [failOnSkip] : [])],
     globalSetup: "test/global-setup.ts",
     // Vitest cannot see which source files a test loads from `dist/`.
     forceRerunTriggers: [`${import.meta.dirname}/{src,proto}/**`],

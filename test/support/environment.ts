@@ -28,6 +28,7 @@ export function isolate(environment: NodeJS.ProcessEnv, folder: string): void {
     AWS_CONFIG_FILE: join(folder, "no-aws-config"),
     AWS_SHARED_CREDENTIALS_FILE: join(folder, "no-aws-credentials"),
     AWS_EC2_METADATA_DISABLED: "true",
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: "true",
     TERM: "xterm",
     TZ: "UTC",
   });

@@ -1,5 +1,11 @@
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { parseFrom } from "../../../src/cli/records/read-position.ts";
+
+// The command tells its user how it has read a time.
+beforeEach(() => {
+  const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  return () => stderr.mockRestore();
+});
 
 describe("a position", () => {
   it.each([

@@ -4,7 +4,8 @@ import { NO_TOPIC_ID } from "./protocol/topics.ts";
 /**
  * Derives Kafka's topic id from the log id of partition 0, which consists of a sequence number and
  * a random part. Clients use topic ids to notice that a topic was deleted and created again. That
- * cannot happen to the default log, so it gets no topic id.
+ * cannot happen to the default log, so it gets no topic id. librdkafka accepts a lower number of
+ * partitions only together with another id.
  */
 export function topicIdOf(id: LogId): string {
   if (id === DEFAULT_LOG.id) return NO_TOPIC_ID;

@@ -1,3 +1,12 @@
+// When a log opens, these steps cannot wait:
+// - The names of a pair of state files are durable before that pair is written.
+// - The identity of a new log is durable before the hard state exists.
+// - After a restart, the second copy of a state file is rewritten before the first is overwritten.
+// - The disk marks record the start before the incarnation rises, which precedes any handshake.
+// - `log/` is created or recovered before the node relies on what it found there.
+// - The log records that the journal has none of its entries before a new journal starts.
+// - The disk marks of a peer are durable before that peer's answers count.
+// - The hard state names the first segment before a frame is written.
 import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { messageAbout } from "../common/log-hints.ts";

@@ -1,5 +1,12 @@
 // Cuts the power of three real nodes again and again, and judges each node's logs after each cut.
 // usage: CUTS=1 scripts/disk/with-disks node test/power-cuts/run.mjs COUNT [FIRST]
+//
+// A cut loses the page cache, and at random each block that no flush has covered. A node makes the
+// cut itself, a random number of disk calls after an operation has begun, so no seed repeats a run.
+//
+// Afterwards each node must start without help, report no corruption, and serve every acknowledged
+// record that was not trimmed or replaced. As a control, the same test must fail under `eatmydata`,
+// which turns syncs off.
 import { execFileSync } from "node:child_process";
 import { randomBytes, randomInt } from "node:crypto";
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";

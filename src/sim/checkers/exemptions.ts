@@ -1,3 +1,6 @@
+// A check computes the right answer by itself. These reports of a node are taken on trust: that its
+// disk is low, that it is unfit to lead, and its lists of segments and of unrepaired files. A fault
+// that stays, or that costs a disk, waits until the nodes report that they are ready.
 import { unreachable } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { type Exemption, EXEMPTIONS } from "../observations/fault-kinds.ts";

@@ -122,7 +122,8 @@ function fullDisk(injection: FaultInjection): void {
 
 /**
  * Returns true if the node is creating its journal or its list of logs. It has just seen enough
- * room for that, and the write takes all the space that the fault leaves.
+ * room for that, and the write takes all the space that the fault leaves. A real journal takes only
+ * 16 MiB of the last 128 MiB.
  */
 export function createsLargeFile({ simulation }: FaultInjection, { disk }: SimHost): boolean {
   const lists = disk.files().filter((path) => path.includes(LOG_LIST_FILE));
@@ -136,6 +137,10 @@ export function createsLargeFile({ simulation }: FaultInjection, { disk }: SimHo
  * free space. The node could write two of them before it next measures the free space, and so fill
  * its disk. Seed 62930191 of the fault mix `everything` shows this. With a key index, each segment
  * also gets a file of keys (seed 91000055, with a past).
+ *
+ * A real node keeps extra room for states above 64 KiB. Two checkpoints of each of 256 smaller
+ * states take at most 32 MiB, a quarter of the mark below which its disk counts as low. The
+ * simulated mark can be as small as 68 KiB.
  */
 function hasLargeState({ simulation }: FaultInjection, { disk }: SimHost): boolean {
   const sizesOf = (ending: string): readonly number[] =>

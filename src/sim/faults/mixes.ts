@@ -144,7 +144,10 @@ export const FAULT_MIXES = {
   },
   /** A disk is set back to a copy whose age all other voters must notice. */
   restores: { kinds: [OLDER_START], isLight: true },
-  /** A disk is set back to any copy, so that the history may fork. */
+  /**
+   * A disk is set back to any copy, so that the history may fork. Only `committed-kept`,
+   * `old-copies` and `exceptions` judge such a run.
+   */
   forks: { kinds: [ANY_COPY], isLight: true },
   /** Every simulation has log maintenance, and nodes lose or miss parts of the log. */
   life: { kinds: [...MAINTENANCE_FAULTS, ...PROCESSES, ...NETWORK_FAULTS] },
@@ -157,7 +160,10 @@ export const FAULT_MIXES = {
    * The faults of `all`, on nodes that move old segments to a remote store, which fails as well.
    */
   remote: { kinds: [...REMOTE_STORE_FAULTS, ...ALL], features: ["remote storage"] },
-  /** The log changes from compaction to remote storage and back. */
+  /**
+   * The log changes from compaction to remote storage and back. It has no other writers than the
+   * operator, and no consumers.
+   */
   policies: {
     kinds: [...REMOTE_STORE_FAULTS, ...PROCESSES, ...NETWORK_FAULTS],
     switchesPolicy: true,
@@ -194,7 +200,9 @@ export const FAULT_MIXES = {
   "one-log": { kinds: EVERY_KIND, drawn: FEATURES.filter((feature) => feature !== "logs") },
   /**
    * Named logs are created, used and deleted while the faults of `all` occur. In most runs the
-   * members change too.
+   * members change too. Each log is judged as if it were the only one. A deleted log has no files,
+   * so only its trace is judged. Trims, timestamps, limits and the timing of elections are judged
+   * in the default log alone.
    */
   logs: {
     kinds: [...LOG_FAULTS, ...MEMBER_CHANGES, ...TRANSFERS, ...ALL],
@@ -203,20 +211,35 @@ export const FAULT_MIXES = {
   },
   /** Several logs share a journal that fills up, is corrupted, and is replayed after crashes. */
   journal: { kinds: [...JOURNAL_FAULTS, ...JOURNAL_CORRUPTION, ...PROCESSES], features: ["logs"] },
-  /** Workers do the jobs of a queue while they fail, and while leaders fail and hand over. */
+  /**
+   * Workers do the jobs of a queue while they fail, and while leaders fail and hand over. The mix
+   * leaves out a restored source, the budget of open jobs, and delays or rates across a jump of a
+   * clock.
+   */
   queues: {
     kinds: [...CLIENT_FAULTS, ...TRANSFERS, ...PROCESSES, ...NETWORK_FAULTS, ...MAINTENANCE_FAULTS],
     features: ["queues"],
     drawn: ["compaction", "encryption", "logs"],
   },
-  /** Kafka clients work while they fail, and while leaders and coordinators fail and hand over. */
+  /**
+   * Kafka clients work while they fail, and while leaders and coordinators fail and hand over. The
+   * mix leaves out compression, groups with several topics, and batches that are sent again in a
+   * new epoch.
+   *
+   * Kafka's writes and reads know a topic only by its name, so the port cannot keep the promise
+   * `own-log`. The simulator therefore sends no such request to a node that might mistake the topic
+   * for another log of the same name.
+   */
   kafka: {
     kinds: [...CLIENT_FAULTS, ...TRANSFERS, ...SAME_DISKS, ...MAINTENANCE_FAULTS],
     features: ["kafka"],
     partitionsShare: 0.5,
     drawn: ["compaction", "encryption", "logs"],
   },
-  /** Random faults that destroy no disk are followed by one permanent fault. */
+  /**
+   * Random faults that destroy no disk are followed by one permanent fault. Under it, Balsa's
+   * clients have their default options.
+   */
   lasting: {
     kinds: [...SAME_DISKS, ...TRANSFERS, ...PERMANENT_FAULTS],
     features: ["small limits"],
@@ -224,11 +247,15 @@ export const FAULT_MIXES = {
   },
   /**
    * Nodes with limited CPU serve a steady load on many logs, and must recover from one disturbance.
+   * The costs are not real: each message, file call, timer and step takes a fixed time.
    */
   overload: { kinds: OVERLOAD_TRIGGERS, features: ["logs"] },
-  /** One fault hits all nodes at once. */
+  /** One fault hits all nodes at once. Only the elections of the default log are measured. */
   shared: { kinds: SHAREABLE, pattern: "shared", drawn: ROUND_FEATURES },
-  /** One fault hits the same node again and again, and the cluster recovers in between. */
+  /**
+   * One fault hits the same node again and again, and the cluster recovers in between. Only the
+   * recoveries of the default log are measured.
+   */
   repeated: { kinds: REPEATABLE, pattern: "repeated", drawn: ROUND_FEATURES },
   /** Each of these faults targets one rare case that random faults hardly ever reach. */
   aimed: { kinds: [LATE_SYNC, STALE_REPAIR_ANSWER, SNAPSHOT_AGAIN, POWER_LOSS_AFTER_INSTALLATION] },

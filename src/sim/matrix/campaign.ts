@@ -1,3 +1,10 @@
+// `balsa sim matrix` corrupts the disks of a stopped cluster systematically. It tries all 4096 ways
+// to corrupt four entries on three nodes. It also corrupts every byte of one node's files, and cuts
+// these files to every length. An entry that is intact on some node must be repaired. An entry that
+// is intact nowhere must be neither cut off nor served. `--image journaled` corrupts the journal of
+// killed nodes, and `--extents` overwrites parts of files with zeros and garbage. The node may
+// halt, but it may never open a log without its newest entries. The matrix never flips both copies
+// of the journal's newest record, because that looks like a torn write.
 import { type ClusterImage, prepareImage } from "./cluster-image.ts";
 import {
   MATRIX_VARIANTS,

@@ -1,8 +1,8 @@
 /** Behaviour of a node that is a violation, unless a fault of that node explains it. */
 export type Exemption =
-  /** The node halts because its disk has no space. */
+  /** The node halts because its disk has no space. It cannot foresee a sudden loss of all space. */
   | "ENOSPC halt"
-  /** The node halts because a call to its disk has failed. */
+  /** The node halts because a call to its disk has failed. It must not go on after that. */
   | "I/O halt"
   /** The node halts for any reason but a broken invariant. */
   | "any halt"
@@ -14,7 +14,10 @@ export type Exemption =
   | "lost entries"
   /** The node counts its starts from an earlier number. */
   | "lost hard state"
-  /** Shortly after the fault, the node takes longer to step down as leader. */
+  /**
+   * Shortly after the fault, the node takes longer to step down as leader. No read or commit relies
+   * on that timeout.
+   */
   | "late step-down";
 
 const LOST_DISK: readonly Exemption[] = ["lost entries", "lost hard state"];

@@ -13,6 +13,7 @@ const VALUE_START = /(?<![\w.-])[\w.-]+\|/g;
 /**
  * Waits for `max.compaction.lag.ms`, and then searches the members' disks for values of the default
  * log that compaction should have removed. Returns undefined if the run does not use that setting.
+ * The search reads plain bytes, so it finds no encrypted values.
  */
 export async function searchAfterLag(
   simulation: Simulation,

@@ -20,6 +20,10 @@ export interface SharedDisk extends FileSystem {
  * Wraps a file system for use by many logs at once. Syncs wait in a queue, in which the syncs of
  * votes go first. Logs keep some files open for writing. At most `maxOpenFiles` of these keep their
  * descriptor while idle, and the others are reopened on demand.
+ *
+ * Node.js runs file calls on four threads, which share one queue. There, the sync of a vote would
+ * wait behind those of all other logs. Its election would time out, and the next one would cause
+ * more syncs. The default log does not wait here, because all other logs depend on it.
  */
 export function sharedDisk(
   beneath: FileSystem,

@@ -31,6 +31,17 @@ interface WrittenRecord extends SlotRange {
  * Tracks which log entries are still in the journal. When a log deletes entries, this class
  * schedules their copies in the journal to be overwritten. Otherwise a deleted value would stay in
  * the file until the journal, which is a ring buffer, wraps around.
+ *
+ * An erasure has three writes, and each is durable before the next begins:
+ *
+ * 1. An empty record releases the slots, and announces their erasure.
+ * 2. Each of the slots becomes an empty record, and keeps its sequence number. A blank slot would
+ *    look like the end of the journal if an extent destroyed all newer slots.
+ * 3. The next record, which may be empty, ends the erasure.
+ *
+ * While the announcement is the newest record, bad copies in its slots count as torn. An erasure
+ * never touches the place of the next record, so a torn erasure cannot look like a corrupt end, and
+ * it never excuses one. After a crash, the start deletes the whole file.
  */
 export class Erasures {
   readonly #ring: JournalRing;

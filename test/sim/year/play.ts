@@ -1,3 +1,21 @@
+// A year runs an operator's commands on a simulated cluster, one at a time and in a random order.
+// They write, delete, trim and compact, change settings, members and keys, and make, verify and
+// prune backups. Each half of the year ends with a restore, or with a rescue from some of the
+// present and former disks. Both are also tried out in between, beside the cluster. Meanwhile bytes
+// get corrupt and reads fail: on a node, in the remote store, in a backup, or in a surviving
+// directory.
+//
+// A model knows only what the commands have answered. It demands that:
+//
+// - What a restore or a rescue says that it kept can be read, also after two more starts.
+// - Every loss was named. A backup that passes `verify` is restored whole, and `prune` leaves such
+//   a backup.
+// - Deleted and replaced values leave the files in time, and all records and commits that the
+//   settings keep are there.
+//
+// A node gets a fault only while all others run. Encrypted files are not searched for erased
+// values, and a log that a rescue calls corrupt is not read. After a backup, an erasure gets 30
+// more seconds.
 import { DEFAULT_LOG_NAME } from "../../../src/common/log-id.ts";
 import { stepByStep } from "../../../src/sim/virtual-time.ts";
 import { backUp, prune, verify } from "./backups.ts";

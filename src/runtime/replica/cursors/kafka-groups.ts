@@ -46,6 +46,13 @@ const EXPIRY_BATCH = 256;
 /**
  * Keeps the positions of Kafka's groups. A group has one cursor for each log that it reads. These
  * share the hash of the group's name, and each names its log as the source, even the default log.
+ *
+ * Every ten minutes, the coordinator deletes the positions in deleted logs, and those that have not
+ * been written for eight days. Some clients commit only positions that have moved. So while a group
+ * has members or fetches its positions, the coordinator writes these positions again once a day. An
+ * idle group thus stays for at least seven days. Nothing expires in a coordinator's first day, so
+ * that consumers can come back after a restore or a long downtime. A stopped position never
+ * expires.
  */
 export class KafkaGroups implements KafkaGroupsApi {
   readonly #context: ReplicaContext;

@@ -29,6 +29,16 @@ type State = Pick<LogState, "highWatermark" | "isPurgeOutdated" | "period" | "pu
  * compact its log up to that snapshot, even if this frees little space
  * (docs/internals/log-maintenance.md#purges). The schedule follows from the replicated state, so a
  * new leader continues the old leader's schedule.
+ *
+ * - A node purges whenever its compacted log ends before the newest purge, even if it compacts to a
+ *   later snapshot. Every compacted log that reaches a purge is therefore purged, also one that
+ *   came from another node or from a backup.
+ * - A purge is repeated if a later entry lowers a setting that it obeyed. Checkpoints do not record
+ *   that, so a leader that knows the purge only from a checkpoint repeats it once.
+ * - The leader does not wait for slow followers.
+ * - A node that has missed a purge counts the age of tombstones from it all the same.
+ * - A node deletes the rest of an interrupted snapshot transfer when a purge has passed it. A
+ *   running transfer keeps its files, because a slow follower would otherwise never catch up.
  */
 export class Purges {
   readonly #context: Context;

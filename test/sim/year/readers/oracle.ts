@@ -1,4 +1,8 @@
 // The right answer to each read. It follows from a plain array of the records that were sent.
+//
+// The records are regular, as those of programs are: they have equal sizes, keys in rotation, and
+// batches that exceed a segment. Readers begin directly after a start, an election, a new policy, a
+// received snapshot or a restore, and often during appends.
 import { demand, type ToldLog, type ToldRecord } from "../model.ts";
 
 /** A record as a reader has delivered it. A reader leaves out the fields that it never has. */

@@ -472,8 +472,7 @@ export const BALSA: CommandGroup = {
     },
     chaos: {
       summary: "Break real processes, links and disks under load, and check every promise",
-      details:
-        "Scenarios are YAML files in cluster/chaos; docs/reference/chaos.md has the faults.",
+      details: "Scenarios are YAML files in cluster/chaos; docs/reference/chaos.md has the faults.",
       commands: {
         run: {
           summary: "Break a cluster of real processes under load, and check what clients saw",

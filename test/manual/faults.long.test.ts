@@ -70,14 +70,12 @@ describe("the guide to faults", () => {
   });
 });
 
-describe("the page on testing", () => {
-  const page = "docs/internals/testing.md";
-
+describe("the pages on testing and on chaos scenarios", () => {
   // test/cli/sim.long.test.ts has a search, a run and the filters of its trace.
   it.each(byTier([], ["balsa sim search"]))(
     "writes and reads a trace after `%s`",
     async (words) => {
-      const script = adapted(blockWith(page, words), {
+      const script = adapted(blockWith("docs/internals/testing.md", words), {
         "--seeds 2000": "--seeds 1 --duration 2s",
         "--seed 42": "--seed 42 --duration 5s",
       });
@@ -85,13 +83,9 @@ describe("the page on testing", () => {
       expect(await folder.run(script)).toContain("every checked promise was kept");
     },
   );
-});
-
-describe("the page on chaos scenarios", () => {
-  const page = "docs/reference/chaos.md";
 
   it("has chaos runs on the local cluster and on their own nodes", async () => {
-    const script = adapted(blockWith(page, "balsa chaos run"), {
+    const script = adapted(blockWith("docs/reference/chaos.md", "balsa chaos run"), {
       "run leader-kills": "run leader-kills --seed 1 --duration 3s",
       "--duration 10m": "--seed 1 --duration 3s",
     });

@@ -1,11 +1,14 @@
 import { expect, it } from "vitest";
 import { SmallCluster } from "../../support/small-cluster.ts";
 
-it.each([
-  ["compaction", { cleanupPolicy: "compact" }],
-  ["retention", { retentionBytes: 2048 }],
-] as const)("A segment without records is deleted by %s like the others", async (why, settings) => {
-  const cluster = await SmallCluster.started(1, settings);
+// The seed decides whether the empty segment goes before or after the first compaction.
+const CASES = [1, 2, 3].flatMap((seed) => [
+  ["compaction", seed, { cleanupPolicy: "compact" }] as const,
+  ["retention", seed, { retentionBytes: 2048 }] as const,
+]);
+
+it.each(CASES)("An empty segment is deleted by %s too (seed %i)", async (why, seed, settings) => {
+  const cluster = await SmallCluster.started(seed, settings);
   const leader = await cluster.leadingLog();
   await cluster.append("key", "x".repeat(4000));
   expect(leader.status().segments[0]?.nextOffset).toBe(0);

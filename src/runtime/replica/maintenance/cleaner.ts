@@ -201,15 +201,20 @@ export class Cleaner {
 
   #traceDeleted(gone: readonly SegmentStatus[], logStartOffset: Offset): void {
     const together = { segments: gone.length, totalBytes: bytesOf(gone) };
-    for (const [at, { file, lastIndex, baseOffset, nextOffset, bytes }] of gone.entries()) {
-      const isRemote = lastIndex > this.#context.compacted.upTo.index;
-      const kept = isRemote ? "local retention" : "compaction";
-      // A segment without records may end at the log's start although nothing was trimmed.
-      const isTrimmed = nextOffset <= logStartOffset && (isRemote || baseOffset < logStartOffset);
-      const why = isTrimmed ? "retention" : kept;
+    for (const [at, segment] of gone.entries()) {
+      const { file, lastIndex, bytes } = segment;
+      const why = this.#whyDeleted(segment, logStartOffset);
       const facts = { file, lastIndex, bytes, why, ordinal: at + 1, ...together };
       this.#context.tracer.trace("segment.deleted", facts);
     }
+  }
+
+  #whyDeleted({ baseOffset, lastIndex, nextOffset }: SegmentStatus, logStart: Offset): string {
+    if (baseOffset < logStart && nextOffset <= logStart) return "retention";
+    if (lastIndex <= this.#context.compacted.upTo.index) return "compaction";
+    if (nextOffset > logStart) return "local retention";
+    // An empty segment at the log's start waits for neither a trim nor a compaction.
+    return this.#compacts ? "compaction" : "retention";
   }
 
   /**

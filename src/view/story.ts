@@ -215,6 +215,32 @@ function testItemOf(
 
 const EFFECTS: ReadonlySet<string> = new Set(["world.kill", "world.paused"]);
 
+/** A pre-vote after a pause of this length is no longer a repetition. */
+const REPEATS_WITHIN_MS = 10_000;
+
+/** Sums up the pre-votes of a node that is cut off, which would push all else out of the story. */
+class RepeatedPreVotes {
+  readonly #seen = new Map<string, { readonly count: number; readonly timeMs: number }>();
+
+  /** Returns the text to tell for the next event, or an empty one to leave it out. */
+  shorten({ event, facts, node, timeMs }: EventRecord, text: string): string {
+    // After an action, such as a kill, the reader wants to see its effects.
+    if (event.startsWith("world.") && text !== "") this.#seen.clear();
+    const asks = event === "preVote.started";
+    if (!asks && facts["preVote"] !== true) return text;
+
+    const key = JSON.stringify([node, facts["standingFor"], text]);
+    const last = this.#seen.get(key);
+    const count = last && timeMs - last.timeMs < REPEATS_WITHIN_MS ? last.count + 1 : 1;
+    this.#seen.set(key, { count, timeMs });
+
+    if (count === 1) return text;
+    return asks && count === 2
+      ? `keeps asking who would vote for it in term ${String(facts["standingFor"])}`
+      : "";
+  }
+}
+
 /** Returns the items of the story, oldest first. */
 export function storyOf(history: SceneHistory): readonly StoryItem[] {
   const items: StoryItem[] = [];
@@ -242,6 +268,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     return item;
   };
 
+  const preVotes = new RepeatedPreVotes();
   let fired: EventRecord | undefined;
   for (const event of history.events) {
     const { timeMs, node } = event;
@@ -252,7 +279,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
       continue;
     }
 
-    const text = textOf(event, ledTerms.get(node));
+    const text = preVotes.shorten(event, textOf(event, ledTerms.get(node)));
     const isTurn = event.event === "election.won";
     if (isTurn) ledTerms.set(node, event.term);
     if (event.event === "leader.steppedDown") ledTerms.delete(node);
@@ -371,7 +398,7 @@ function plural(text: string): string {
   if (text.startsWith(REPORT)) return text.replace(REPORT, "report: ");
   return text
     .replace(VERBS, (verb) => PLURALS[verb] ?? verb.slice(0, -1))
-    .replace(/(?<=^ask who would vote for )it\b/, "them")
+    .replace(/(?<= who would vote for )it\b/, "them")
     .replace(": it has no such entry", ": they have no such entry")
     .replace(/\bitself\b/, "themselves")
     .replace(/\bits (?=log|disk|leader|election|own)/g, "their ");

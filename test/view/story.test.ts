@@ -56,3 +56,23 @@ describe("the story of a leader that is isolated and comes back", () => {
     expect(headlineOf(history, 9900)).toMatch(/^n[13] leads term 2\./);
   });
 });
+
+it.each([
+  [{ verb: "isolate", node: "n3" }, 0],
+  [{ verb: "cut", node: "n2", to: "n3" }, 2],
+] as const)("Repeated pre-votes are summed up after each %o", async (fault, refusals) => {
+  const history = new SceneHistory();
+  const actions = [
+    { atMs: 5000, ...fault },
+    { atMs: 12_000, verb: "reconnect" },
+    { atMs: 15_000, ...fault },
+  ] as const;
+  await new Sandbox({ seed: 1, nodes: 3, actions }, (record) => history.add(record)).runTo(22_000);
+
+  const texts = storyOf(history).flatMap(({ timeMs, text }) =>
+    (timeMs > 5000 && timeMs < 12_000) || timeMs > 15_000 ? [text] : [],
+  );
+  const asks = ["asks", "keeps asking"].map((verb) => `${verb} who would vote for it in term 2`);
+  expect(texts.filter((text) => text.includes("who would"))).toEqual([...asks, ...asks]);
+  expect(texts.filter((text) => text.startsWith("would not"))).toHaveLength(refusals);
+});

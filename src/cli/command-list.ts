@@ -103,7 +103,7 @@ export const BALSA: CommandGroup = {
       load: async () => (await import("./commands/get.ts")).get,
     },
     log: {
-      summary: "More logs in one cluster",
+      summary: "Create, list and delete named logs",
       details:
         "Each log has its own offsets, leader, settings, groups and rights. Commands mean the\n" +
         "default log, unless --log or $BALSA_LOG names another: `balsa append --log orders hi`.",
@@ -436,7 +436,7 @@ export const BALSA: CommandGroup = {
       load: async () => (await import("./commands/wait.ts")).wait,
     },
     check: {
-      summary: "Is all well? And: may this node be stopped? For people, scripts and Nagios",
+      summary: "Check whether the cluster is healthy, or whether a node may be stopped",
       load: async () => (await import("./commands/check.ts")).check,
     },
     context: {
@@ -497,7 +497,7 @@ export const BALSA: CommandGroup = {
       load: async () => (await import("./commands/verify.ts")).verify,
     },
     repair: {
-      summary: "Repair the data directory of a stopped node, as far as its own bytes allow",
+      summary: "Repair the data directory of a stopped node without help from other nodes",
       load: async () => (await import("./commands/repair.ts")).repair,
     },
     rescue: {

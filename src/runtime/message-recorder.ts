@@ -39,8 +39,8 @@ export class MessageRecorder {
   readonly #node: NodeId;
   readonly #clock: Clock;
   readonly #withHeartbeats: boolean;
-  /** The last index that this node has acknowledged. An answer that repeats it says nothing new. */
-  #matchIndex: number | undefined;
+  /** What this node last answered: mostly a match index. A repetition says nothing new. */
+  #lastAnswer: number | "installing" | undefined;
   /** Why each candidate was last refused. The core traces that before it sends the answer. */
   readonly #refusals = new Map<NodeId, TraceFacts[string]>();
 
@@ -49,7 +49,7 @@ export class MessageRecorder {
     this.#node = node;
     this.#clock = clock;
     this.#withHeartbeats = withHeartbeats;
-    this.#matchIndex = durableIndex;
+    this.#lastAnswer = durableIndex;
   }
 
   /** @param run the entries of an AppendEntries, unless it is a heartbeat */
@@ -63,7 +63,7 @@ export class MessageRecorder {
     const { candidateId, lastIndex, ofTerm, reason, to, totalBytes, unanswered } = facts;
     if (event === "vote.refused") this.#refusals.set(String(candidateId), reason);
     // Another entry will take the same index, so its acknowledgement must be shown again.
-    if (event === "log.truncated") this.#matchIndex = undefined;
+    if (event === "log.truncated") this.#lastAnswer = undefined;
 
     if (typeof to !== "string") return;
     if (event === "snapshot.sending") {
@@ -107,9 +107,14 @@ export class MessageRecorder {
       return { success: false, reason: "term is older" };
     }
 
-    const isNews = matchIndex !== this.#matchIndex;
-    this.#matchIndex = matchIndex;
-    return isNews || this.#withHeartbeats ? { success: true, matchIndex } : undefined;
+    const answer = raft.installing === undefined ? matchIndex : "installing";
+    if (answer === this.#lastAnswer && !this.#withHeartbeats) return undefined;
+    this.#lastAnswer = answer;
+
+    // During an installation the core drops all entries, although its answer names no conflict.
+    return answer === "installing"
+      ? { success: false, matchIndex, reason: "installing a snapshot" }
+      : { success: true, matchIndex };
   }
 
   #voteFacts(to: NodeId, { preVote, voteGranted }: RequestVoteResult): TraceFacts {

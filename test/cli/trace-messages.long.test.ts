@@ -21,9 +21,10 @@ it("trace --messages counts the lines that it drops, and goes on without a node"
   }
   await watching.says("dropped 7 lines");
   watching.child.kill("SIGINT");
-  const { code, stdout } = await watching.finished;
+  const { code, stderr, stdout } = await watching.finished;
   const lines = stdout.toString().trimEnd().split("\n");
   expect(code).toBe(130);
+  expect(stderr).toContain("its last ones may be missing");
   expect(lines).toHaveLength(RECORDED_MESSAGES);
   expect(JSON.parse(lines[0] ?? "")).toMatchObject({ from: "n1", to: "n2", ...message });
 });
@@ -67,4 +68,19 @@ it("trace --messages drops lines while its reader does not read, and says how ma
   }
   watching.child.stdout?.resume();
   await watching.says("dropped 9 lines");
+});
+
+it("trace --messages explains the refusal `outranked`", async () => {
+  await using cluster = await startFakeCluster(3);
+  const env = { BALSA_ENDPOINTS: cluster.addresses.join(",") };
+  const watching = new RunningBalsa(["trace", "--messages"], { env });
+  onTestFinished(() => void watching.child.kill("SIGKILL"));
+  await watching.says("watching the messages that n1, n2, n3 send");
+
+  const printed = new Promise((resolve) => watching.child.stdout?.once("data", resolve));
+  const recorder = cluster.node("n3").tracer.watchMessages(false, 0);
+  const refusal = { term: Term(1), preVote: true, voteGranted: false };
+  recorder.traced("vote.refused", Term(1), { candidateId: "n2", reason: "outranked" });
+  recorder.sent("n2", { type: "RequestVoteResult", ...refusal }, {} as RaftStatus);
+  expect(String(await printed)).toContain("reason=outranked (both ask at once with equal logs");
 });

@@ -79,6 +79,10 @@ it("balsa why says what then happens on real nodes", async () => {
   await cluster.kill("n2");
   await says("default", "entry 1 --node n3", /^n3 is unreachable/);
   await says("default", "segment 0 --node n3", /^n3 is unreachable/);
+  await eventually("a word that names no segment is refused", async () => {
+    const { stderr } = await run("default", ["why", "segment", "nonsense"]);
+    return stderr.includes('"nonsense" is not the file or base offset of a segment');
+  });
   await says("default", "entry 1", /^It is committed.*Whether n2 and n3 did is not known/s);
   await says("orders", "leader n1", /^It asks for votes, and has too few/);
   await says("orders", "read n1", /^No node that answers leads/);

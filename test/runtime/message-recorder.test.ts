@@ -81,3 +81,20 @@ it("An answer is shown if it rejects an old leader, or confirms a replaced entry
     { from: "n3", to: "n2", success: true, matchIndex: 7 },
   ]);
 });
+
+it("A follower that installs a snapshot says once that it takes no entries", () => {
+  const recorder = new MessageRecorder("n3", systemClock, false, 7);
+  const rest = { term: Term(2), conflict: undefined, readRound: 0, diskLow: false };
+  const answer = (index: number, installing?: RaftStatus["installing"]) => {
+    const result = { type: "AppendEntriesResult", matchIndex: LogIndex(index), ...rest } as const;
+    recorder.sent("n2", result, { leaderId: "n2", installing } as RaftStatus);
+  };
+  const snapshot = { index: LogIndex(30), term: Term(2), keepSuffix: false };
+  answer(0, snapshot);
+  answer(0, snapshot);
+  answer(30);
+  expect(recorder.messages.after(0).map(({ facts }) => facts)).toEqual([
+    { from: "n3", to: "n2", success: false, matchIndex: 0, reason: "installing a snapshot" },
+    { from: "n3", to: "n2", success: true, matchIndex: 30 },
+  ]);
+});

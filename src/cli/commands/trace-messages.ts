@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LogError } from "../../common/errors.ts";
 import { printable } from "../../common/printable.ts";
 import type { TraceFacts } from "../../common/trace.ts";
+import { refusalText } from "../../view/vote-refusals.ts";
 import { callNode, NodeConnections } from "../../wire/grpc/calls.ts";
 import type { TraceResponse } from "../../wire/messages/log-messages.ts";
 import { logService } from "../../wire/protos.ts";
@@ -165,7 +166,9 @@ class WatchedNode {
   #failed(error: LogError): void {
     if (error.code === "LOG_NOT_FOUND") throw error;
     if (error.code !== this.failure?.code) {
-      say(`warning: the messages that ${this.name} sends are not shown: ${error.message}`);
+      // A killed node loses what it has recorded since the last request.
+      const lost = this.#recordingId === undefined ? "" : ", and its last ones may be missing";
+      say(`warning: the messages that ${this.name} sends are not shown${lost}: ${error.message}`);
     }
     this.failure = error;
     if (error.code !== "UNAVAILABLE") return;
@@ -231,6 +234,9 @@ class Printer {
     const { time, from, to, type, ...fields } = line;
     const [clock, facts] = [clockText(time), factsText(fields)];
     if (format === "simple") return [clock, from, to, type, facts].map(printable).join("\t");
-    return printable(`${clock} ${from} → ${to} ${type} ${facts}`);
+
+    // This tie-break is not in the Raft paper, so its name alone tells a reader nothing.
+    const note = line["reason"] === "outranked" ? ` (${refusalText("outranked", to)})` : "";
+    return printable(`${clock} ${from} → ${to} ${type} ${facts}${note}`);
   }
 }

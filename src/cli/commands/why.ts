@@ -162,7 +162,12 @@ function segmentNamed(name: string, node: string, history: SceneHistory): string
   const found =
     segments.find((segment) => segment.file === file) ??
     segments.findLast(({ baseOffset }) => baseOffset === offset);
-  return found?.file ?? file;
+  if (found !== undefined) return found.file;
+
+  // A well-formed name may be that of a deleted segment.
+  if (/^\d+(?:$|[-._])/.test(file)) return file;
+  const cause = `"${name}" is not the file or base offset of a segment`;
+  throw invalidValue("[what]", cause, "`balsa segments list` shows the segments");
 }
 
 /**

@@ -68,7 +68,8 @@ export interface Client extends Log, AsyncDisposable {
   on(event: "leader", listener: (leader: LeaderInfo) => void): Client;
   /**
    * Lets all workers finish their jobs. Then it flushes and closes all producers, leaves all
-   * groups, and ends all tails and connections.
+   * groups, and ends all tails and connections. It does not wait for the body of a group's loop.
+   * To let that finish, first abort the group's `signal` and await the loop.
    */
   close(): Promise<void>;
 }

@@ -74,8 +74,5 @@ export const NOT_RUN: Exceptions = {
   "docs/internals/testing.md": {
     "tool -- search": "It takes minutes and up to 6 GiB. The long tests search the small bounds.",
   },
-  "docs/reference/kafka.md": {
-    "kafka-clients": "It downloads Kafka and clients in four languages.",
-  },
   "docs/reference/maelstrom.md": { "maelstrom test": "It needs Maelstrom and a JDK." },
 };

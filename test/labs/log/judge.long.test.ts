@@ -19,7 +19,7 @@ async function failureOf(text: string, part: Part, scenario?: string) {
 }
 
 const guide = readFileSync("docs/guide/log-lab.md", "utf8");
-const table = readFileSync("docs/reference/log-mistakes.md", "utf8");
+const table = readFileSync("test/labs/log/README.md", "utf8");
 
 const FUNCTIONS: Readonly<Record<Part, readonly string[]>> = {
   records: ["append", "read", "nextOffset"],

@@ -17,6 +17,8 @@ import { eventually, LONG_RETRY } from "../support/until.ts";
 
 // The release writes its files in each run, so they are never old enough to expire.
 const RELEASE = { commit: "58ebfe4e", clusterVersion: 5 };
+/** From this release on, a remote object does not list the earlier ones. */
+const WITH_SHORT_LISTS = { commit: "bdace309", clusterVersion: 12 };
 const KEYS = 40;
 const ROUNDS = 5;
 const RECORDS = KEYS * ROUNDS;
@@ -57,18 +59,21 @@ const LOGS = [
 type Log = (typeof LOGS)[number];
 
 /** The first tier has each kind and each way of storing, and compaction of encrypted records. */
-const TRIED = byTier(LOGS.slice(0, 3), LOGS);
+const TRIED = [
+  ...byTier(LOGS.slice(0, 3), LOGS).map((log) => ({ ...RELEASE, ...log })),
+  ...byTier([], [{ ...WITH_SHORT_LISTS, ...LOGS[1] }]),
+];
 
-describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (log) => {
+describe.each(TRIED)("a log of release $commit, $kind and $stored", (log) => {
   it("opens completely after a kill and from a backup, and is upgraded", async () => {
-    const release = new PreviousRelease(RELEASE.commit);
+    const release = new PreviousRelease(log.commit);
     const old = await release.library();
     await using cluster = await nodesIn("nodes", log);
     await cluster.startAll(release.program);
     await using client = await old.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     await fill(client, old, log);
     // The members are stored in the same way in each kind of log.
-    const hasTwo = byTier(log === LOGS[0], true);
+    const hasTwo = byTier(log === TRIED[0], true);
     if (hasTwo) await changeMembers(client, cluster, release);
     await maintained(client, old, cluster, log);
 
@@ -100,7 +105,7 @@ describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (l
     const remote = ["--remote-storage-location", join(folder, "store")];
     await verifyData(cluster, ...remote);
     await cluster.startAll();
-    await opensWhole(cluster, { ...backedUp, records: [...backedUp.records, last] });
+    await opensWhole(cluster, log, { ...backedUp, records: [...backedUp.records, last] });
     await using reader = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     expect(await rolesOf(reader)).toEqual(members);
     await stopHealthy(cluster);
@@ -110,7 +115,7 @@ describe.each(TRIED)(`a log of release ${RELEASE.commit}, $kind and $stored`, (l
     await runBalsa("restore", backups, "--data-dir", join(folder, "restored"), "--nodes", "n1");
     await using restored = await nodesIn("restored", log);
     await restored.startAll();
-    await opensWhole(restored, backedUp);
+    await opensWhole(restored, log, backedUp);
     await stopHealthy(restored);
     await verifyData(restored, ...remote);
     expect(readdirSync(join(folder, "store")).length > 0).toBe(log.kind === "remote");
@@ -225,13 +230,17 @@ async function rolesOf(client: Client) {
  * Checks that the current program has `expected` before and after `balsa upgrade`, and that the
  * named producer and the group work.
  */
-async function opensWhole(cluster: ProcessCluster, expected: object): Promise<void> {
+async function opensWhole(
+  cluster: ProcessCluster,
+  release: typeof RELEASE,
+  expected: object,
+): Promise<void> {
   const versions = async () => [
     ...new Set((await membersOf(cluster)).map((n) => n.clusterVersion)),
   ];
   await balsaAt(cluster, "wait", "--for", "healthy");
   await untilSettled(cluster);
-  expect(await versions()).toEqual([RELEASE.clusterVersion]);
+  expect(await versions()).toEqual([release.clusterVersion]);
   for (const address of cluster.endpoints) {
     expect(await contentsOf(present, cluster, address)).toMatchObject(expected);
   }

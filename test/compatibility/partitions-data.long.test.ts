@@ -12,6 +12,7 @@ import { BilledOrders } from "../support/billed-orders.ts";
 import { membersOf, stopHealthy, verifyData } from "../support/cluster-state.ts";
 import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
 import { Reminders } from "../support/reminders.ts";
+import { byTier } from "../support/seed.ts";
 
 const RELEASE = { commit: "1a9a60fe", clusterVersion: 9 };
 
@@ -59,8 +60,13 @@ describe(`partitions and jobs for later of release ${RELEASE.commit}`, () => {
 
 /** The rolling upgrade of tier one has this data only for the last release. */
 const LATER = RELEASES.slice(0, -1).filter((one) => one.clusterVersion > RELEASE.clusterVersion);
+/** Tier one takes the last release of each cluster version. */
+const TRIED = byTier(
+  LATER.filter((one, at) => one.clusterVersion !== LATER[at + 1]?.clusterVersion),
+  LATER,
+);
 
-describe.each(LATER)("partitions, queues and Kafka groups of release $commit", ({ commit }) => {
+describe.each(TRIED)("partitions, queues and Kafka groups of release $commit", ({ commit }) => {
   it("continue after a kill, with the client of that release", async () => {
     const release = new PreviousRelease(commit);
     const old = await release.library();

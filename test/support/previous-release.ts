@@ -18,6 +18,7 @@ export const RELEASES = [
   { commit: "50c5a4a1", clusterVersion: 10 },
   { commit: "9aa2f0c4", clusterVersion: 11 },
   { commit: "2fdcd24d", clusterVersion: 11 },
+  { commit: "bdace309", clusterVersion: 12 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -9,6 +9,8 @@ interface DirectTarget<Request, Response> {
   readonly logId: LogId;
   /** Returns the request, or an error if the caller is bound to another cluster. */
   readonly admit: (request: Received<Request>) => Received<Request>;
+  /** Set if the responses hold none of the node's bytes, so that they need no copy. */
+  readonly sharesResponses?: boolean;
   /** Schedules the delivery of requests. */
   readonly later: (deliver: () => void) => void;
 }
@@ -22,7 +24,7 @@ export interface DirectListener<Response> extends ClientListener<Response> {
 
 /**
  * A call within the process. Each side hears the other a moment later, so none is re-entered. The
- * codecs check every message, and give each side bytes of its own.
+ * codecs check the messages, and give each side bytes of its own.
  */
 export class DirectCall<Request, Response> implements ServerDuplex<Request, Response> {
   readonly logId: LogId;
@@ -90,8 +92,10 @@ export class DirectCall<Request, Response> implements ServerDuplex<Request, Resp
   write(response: Response, written?: () => void): boolean {
     if (this.#isOver) return true;
 
-    const { method } = this.#target;
-    const copy = method.responseDeserialize(method.responseSerialize(response));
+    const { method, sharesResponses } = this.#target;
+    const copy = sharesResponses
+      ? response
+      : method.responseDeserialize(method.responseSerialize(response));
     queueMicrotask(() => {
       if (this.cancelled) return;
       if (this.#client.offer !== undefined) return this.#client.offer(copy, written);

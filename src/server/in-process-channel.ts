@@ -116,6 +116,7 @@ class SwitchingStream implements ClientStream<Request> {
       method: logService().AppendStream,
       logId: DEFAULT_LOG.id,
       admit: this.#own.admit,
+      sharesResponses: true,
       later: queueMicrotask,
     };
     this.#direct = new DirectCall(target, {

@@ -262,7 +262,7 @@ function strategyNotices(
   settings: LogSettings,
 ): readonly ConfigProblem[] {
   const origin = given.get("log.compaction.strategy")?.origin ?? "default";
-  // A file from `config print` lists the default strategy beside the policy, and is no mistake.
+  // A file from `config print` lists the default strategy beside the policy, which is correct.
   const hasPolicy = given.get("log.cleanup.policy")?.origin !== "default";
   const isListed = hasPolicy && isDefaultSetting(settings, "compactionStrategy");
   const message = strategyNote(settings);

@@ -88,6 +88,20 @@ describe("A watch from a time", () => {
     expect(await firstKey(0)).toBe("b");
   });
 
+  it("begins up to the time of the log's first record, also after a second compaction", async () => {
+    const { client, cluster, firstKey, times, view } = await compacted("a", "-a", "b");
+    await view.put("b", "2");
+    await client.admin.triggerSnapshot();
+    await cluster.until(async () => (await cluster.read()).length === 1);
+    await cluster.stop("n1");
+    await cluster.restart("n1");
+
+    const firstMs = Math.min(...times);
+    expect(await firstKey(firstMs - 86_400_000)).toBe("b");
+    expect(await firstKey(firstMs)).toBe("b");
+    await expect(firstKey(firstMs + 1)).rejects.toMatchObject(LIST_AGAIN);
+  });
+
   it("is stricter than a tail, which begins at the next record", async () => {
     const { client, times } = await compacted("a", "-a", "b");
     await using tail = client.tail({ from: { timestamp: Math.min(...times) } });

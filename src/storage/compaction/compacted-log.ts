@@ -531,7 +531,7 @@ export class CompactedLog {
   #taskOf(order: CompactionRequest, segments: readonly SegmentStatus[]): CompactionTask {
     const { directory, logDirectory } = this.#options;
     const { offsetMapBytes = DEFAULT_OFFSET_MAP_BYTES, bytesPerSecond = 0 } = this.#options;
-    const { files, index, cleanTo, covers } = this.#manifest;
+    const { files, index, cleanTo, covers, firstTimestamp } = this.#manifest;
 
     const [first, last] = [segments[0], segments.at(-1)];
     assert(order.index > index, "a snapshot to compact to is newer than the last one");
@@ -558,6 +558,7 @@ export class CompactedLog {
       cleanTo,
       covers,
       deletionsDroppedTo: deletionsDroppedTo(this.#manifest),
+      firstTimestamp,
       offsetMapBytes,
       bytesPerSecond,
     };

@@ -26,6 +26,7 @@ export interface CompactionTask {
   readonly cleanTo: Offset;
   readonly covers: readonly CompactionPoint[];
   readonly deletionsDroppedTo: Offset;
+  readonly firstTimestamp?: number | undefined;
   /**
    * The most memory that the offset map may use. If the keys need more, there are more passes.
    */

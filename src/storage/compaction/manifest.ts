@@ -66,6 +66,8 @@ export interface Manifest {
   readonly covers: readonly CompactionPoint[];
   /** Manifests of older versions lack this field, so read it with {@link deletionsDroppedTo}. */
   readonly deletionsDroppedTo?: Offset;
+  /** The time of the record at offset 0. It is unknown if an older version has dropped that one. */
+  readonly firstTimestamp?: number | undefined;
   /** The files in ascending order. Their offset ranges do not overlap. */
   readonly files: readonly CompactedFile[];
 }
@@ -116,8 +118,8 @@ const MANIFEST_COUNTS = ["index", "nextOffset", "cleanTo", "logStartOffset"] as 
 
 function isManifest(body: unknown): body is Manifest {
   if (!isPlainObject(body) || !hasCounts(body, MANIFEST_COUNTS)) return false;
-  const { covers, deletionsDroppedTo: droppedTo = 0, files } = body;
-  if (!isCount(droppedTo)) return false;
+  const { covers, deletionsDroppedTo: droppedTo = 0, files, firstTimestamp = 0 } = body;
+  if (!isCount(droppedTo) || !isCount(firstTimestamp)) return false;
   if (!Array.isArray(covers) || !Array.isArray(files)) return false;
   return covers.every(isCover) && files.every(isFile);
 }

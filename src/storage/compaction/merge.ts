@@ -69,6 +69,7 @@ export class Merger {
   readonly #limiter: RateLimiter;
   readonly #files: UnfinishedFiles;
   #deletionsDroppedTo: Offset;
+  #firstTimestamp: number | undefined;
 
   constructor(ports: RunPorts, task: CompactionTask, limiter: RateLimiter, files: UnfinishedFiles) {
     this.#ports = ports;
@@ -81,6 +82,11 @@ export class Merger {
   /** The value of `deletionsDroppedTo` for the manifest, including the merges so far. */
   get deletionsDroppedTo(): Offset {
     return this.#deletionsDroppedTo;
+  }
+
+  /** The time of the record at offset 0, if a merge has read it. */
+  get firstTimestamp(): number | undefined {
+    return this.#firstTimestamp;
   }
 
   /**
@@ -285,6 +291,7 @@ export class Merger {
             throw new FileCorruption(input.path, position + at, "the frame miscounts its records");
           }
 
+          if (frame.header.baseOffset === 0) this.#firstTimestamp = frame.header.timestamp;
           const going = visit({ header: frame.header, payload, records });
           if (!(going === true || (going !== false && (await going)))) return;
         }

@@ -101,6 +101,7 @@ export async function runCompaction(
       logStartOffset: Math.min(order.logStartOffset, nextOffset) as Offset,
       covers: pruned(covers, order),
       deletionsDroppedTo: merger.deletionsDroppedTo,
+      firstTimestamp: task.firstTimestamp ?? merger.firstTimestamp,
       files: await nameFiles(files, merged.outputs, order),
     };
     await writeManifest(ports.fileSystem, directory, manifest);

@@ -123,7 +123,8 @@ export class LogReader {
   }
 
   async requireDeletions(timestamp: number, offset: Offset): Promise<void> {
-    if (await this.#source.hasDeletionsSince(timestamp, offset)) return;
+    const { periods } = this.#context.state;
+    if (await this.#source.hasDeletionsSince(timestamp, offset, periods)) return;
     throw new LogError(
       "OFFSET_TRIMMED",
       `a watch from ${timeText(timestamp)} may miss a deletion: compaction has dropped ` +

@@ -200,15 +200,23 @@ export class RecordSource {
   }
 
   /**
-   * Whether all tombstones that compaction has dropped are known to be older than `timestamp`.
-   * Their own times are gone, so the proof is a later snapshot or record that is older too.
+   * Whether a watch from `timestamp` is sure to need no tombstone that compaction has dropped.
+   * Their own times are gone, so the proof is a later snapshot or record that is older than it.
    * @param offset the first offset stamped at or after `timestamp`
    */
-  async hasDeletionsSince(timestamp: number, offset: Offset): Promise<boolean> {
+  async hasDeletionsSince(
+    timestamp: number,
+    offset: Offset,
+    periods: readonly TimePeriod[],
+  ): Promise<boolean> {
     const manifest = this.#usableCompacted?.manifest;
     if (manifest === undefined) return true;
     const droppedTo = deletionsDroppedTo(manifest);
     if (droppedTo <= this.#state.logStartOffset) return true;
+
+    // No key is known before the first record. If a clock was reset, other records may be older.
+    const starts = [manifest.firstTimestamp ?? 0, ...periods.map((period) => period.timestamp)];
+    if (timestamp <= Math.min(...starts)) return true;
 
     const cover = manifest.covers.find(({ nextOffset }) => nextOffset >= droppedTo);
     if (cover !== undefined && cover.timestamp < timestamp) return true;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { ProcessCluster } from "../../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../cluster-commands.ts";
 import { untilSettled } from "../cluster-state.ts";
-import { BALSA, balsa, type RunOptions } from "../../cli/run-balsa.ts";
+import { BALSA, balsa, RunningBalsa, type RunOptions } from "../../cli/run-balsa.ts";
 import { TemporaryCluster } from "../../cli/temporary-cluster.ts";
 import { eventually } from "../until.ts";
 import type { Surface } from "./surface.ts";
@@ -224,6 +224,25 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await run(WRITING_PARTITIONS);
   for (const address of addresses) await addPages(surface, address, REQUESTS_PARTITIONS);
   await run(READING_PARTITIONS);
+  if (!existsSync(join(root, "src/cli/commands/trace-messages.ts"))) return;
+  await addMessages(surface, { env, program: join(root, PROGRAM) });
+}
+
+/** Adds the lines that `trace --messages` prints for an append and its answer. */
+async function addMessages(surface: Surface, where: RunOptions): Promise<void> {
+  const watching = new RunningBalsa(["trace", "--messages", "--json", "--timeout", "4m"], where);
+  try {
+    await watching.says("watching the messages");
+    await balsa(["append", "-k", "a", "seven"], where);
+    await watching.says('"type":"AppendEntries"');
+    await watching.says('"success":true');
+  } finally {
+    watching.child.kill("SIGINT");
+  }
+
+  const { stdout } = await watching.finished;
+  for (const value of valuesIn(stdout.toString()))
+    surface.addKeys("json `trace --messages`", value);
 }
 
 /** Adds the answers of the commands that talk to the supervisor of the program in `root`. */

@@ -57,7 +57,6 @@ describe("the matrix of four entries on three nodes", () => {
       expect(counts.repaired + counts.safeHalts).toBe(patterns.length);
       expect(counts.safeHalts).toBeGreaterThan(patterns.length / 8);
     },
-    5 * 60_000,
   );
 });
 

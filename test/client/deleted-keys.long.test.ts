@@ -88,7 +88,7 @@ describe("A watch from a time", () => {
     expect(await firstKey(0)).toBe("b");
   });
 
-  it("begins up to the time of the log's first record, also after a second compaction", async () => {
+  it("begins before the log's first record, also after a second compaction", async () => {
     const { client, cluster, firstKey, times, view } = await compacted("a", "-a", "b");
     await view.put("b", "2");
     await client.admin.triggerSnapshot();
@@ -98,8 +98,9 @@ describe("A watch from a time", () => {
 
     const firstMs = Math.min(...times);
     expect(await firstKey(firstMs - 86_400_000)).toBe("b");
-    expect(await firstKey(firstMs)).toBe("b");
-    await expect(firstKey(firstMs + 1)).rejects.toMatchObject(LIST_AGAIN);
+    expect(await firstKey(firstMs - 1)).toBe("b");
+    // A reader that resumes at this time may know the deleted key.
+    await expect(firstKey(firstMs)).rejects.toMatchObject(LIST_AGAIN);
   });
 
   it("is stricter than a tail, which begins at the next record", async () => {

@@ -66,7 +66,7 @@ export interface Manifest {
   readonly covers: readonly CompactionPoint[];
   /** Manifests of older versions lack this field, so read it with {@link deletionsDroppedTo}. */
   readonly deletionsDroppedTo?: Offset;
-  /** The time of the record at offset 0. It is unknown if an older version has dropped that one. */
+  /** The time of the record at offset 0. A trim or an older version can leave it unknown. */
   readonly firstTimestamp?: number | undefined;
   /** The files in ascending order. Their offset ranges do not overlap. */
   readonly files: readonly CompactedFile[];

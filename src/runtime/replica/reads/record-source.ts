@@ -216,7 +216,7 @@ export class RecordSource {
 
     // No key is known before the first record. If a clock was reset, other records may be older.
     const starts = [manifest.firstTimestamp ?? 0, ...periods.map((period) => period.timestamp)];
-    if (timestamp <= Math.min(...starts)) return true;
+    if (timestamp < Math.min(...starts)) return true;
 
     const cover = manifest.covers.find(({ nextOffset }) => nextOffset >= droppedTo);
     if (cover !== undefined && cover.timestamp < timestamp) return true;

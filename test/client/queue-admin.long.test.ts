@@ -1,4 +1,4 @@
-import { describe, expect } from "vitest";
+import { describe, expect, onTestFinished } from "vitest";
 import { reasonOf } from "../../src/common/error-reasons.ts";
 import { nodeTooOld } from "../../src/wire/log-routing.ts";
 import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
@@ -9,6 +9,8 @@ const it = alsoOnOpen("say that a queue is stopped when its source is deleted");
 /** Returns a queue with order by key, whose job 0 is parked and holds back job 2. */
 async function start() {
   const cluster = await createTestCluster(3, { seed: 1 });
+  // The worker's pending call would keep the simulation running through all later tests.
+  onTestFinished(() => cluster.close());
   const client = await cluster.connect();
   const orders = await client.logs.create("orders");
   const bills = await client.logs.create("bills");

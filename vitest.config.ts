@@ -12,7 +12,7 @@ const SIMULATED = [
   longTestsIn("raft,runtime,sim,storage,view/sandbox"),
   "test/client/{election-at-every-step,lasting-faults,group-races,group-source}.long.test.ts",
   "test/client/{busy-group,group-batches,key-history,new-leader,read-ranges,topics}.long.test.ts",
-  "test/client/{pipelined-conditions,queue,queue-*,quiet-*,retry-budget}.long.test.ts",
+  "test/client/{giving-up,pipelined-conditions,queue,queue-*,quiet-*,retry-budget}.long.test.ts",
   "test/embedding/{replicated-state,state-faults}.long.test.ts",
   "test/kafka/!(port).long.test.ts",
   "test/service/{key-tail,sleeping-tails,unconfirmed}.long.test.ts",
@@ -56,6 +56,18 @@ const VERSIONS = [
   "test/transport/{grpc-peer-transport,tls-peers}.test.ts",
   "test/wire/{closed-connections,grpc/*,ports/*,records/json-records,tls/*}.test.ts",
 ];
+
+/**
+ * Simulated disks allocate many buffers. By default, each 64 MB of them cause a full collection,
+ * which also discards code that the next file needs. Older versions of Node lack the first flag.
+ */
+const FEW_COLLECTIONS = process.version.startsWith("v24.")
+  ? [
+      "--external-memory-accounted-in-global-limit",
+      "--initial-old-space-size=512",
+      "--no-flush-bytecode",
+    ]
+  : [];
 
 const MINUTE_MS = 60_000;
 
@@ -109,7 +121,10 @@ export default defineConfig({
     projects: [
       project("short", ["test/**/*.test.ts"], SHORT),
       // The files share processes, so that the simulator is optimized only once in each.
-      project("long:simulated", SIMULATED, { isolate: false }),
+      project("long:simulated", SIMULATED, {
+        isolate: false,
+        execArgv: [...ENGINE_FLAGS, ...FEW_COLLECTIONS],
+      }),
       project("long:graded", [GRADED]),
       project("long:system", SYSTEM, { exclude: SIMULATED }),
       project("long:power-cuts", [POWER_CUTS]),

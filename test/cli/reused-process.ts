@@ -7,8 +7,11 @@ import { fileURLToPath } from "node:url";
 import type { Finished, RunOptions } from "./run-balsa.ts";
 
 const SERVER = fileURLToPath(new URL("command-server.mjs", import.meta.url));
-/** A process gives a warning only once, so one that has given a warning is not used again. */
-const WARNING = /warning/i;
+/**
+ * A process gives some warnings only once, so one that has warned is not used again. The exception
+ * is a warning that `balsa why` gives each time, and that tests get while they poll.
+ */
+const WARNING = /warning(?!: \S+ does not answer at )/i;
 
 const idle: ChildProcess[] = [];
 

@@ -145,7 +145,7 @@ describe("any schedule in which the members change", () => {
         },
       });
     });
-    fc.assert(property, { numRuns: rounds(100) });
+    fc.assert(property, { numRuns: rounds(byTier(50, 100)) });
     expect(repairsWithPast).toBeGreaterThan(0);
   });
 
@@ -173,10 +173,11 @@ describe("any schedule in which the members change", () => {
         },
       });
     });
-    fc.assert(property, { numRuns: 200, seed: 1 });
-    expect(seen.changed).toBeGreaterThan(1_000);
-    expect(seen.joint).toBeGreaterThan(300);
-    expect(seen.refused).toBeGreaterThan(100);
-    expect(seen.truncated).toBeGreaterThan(10);
+    const numRuns = byTier(50, 200);
+    fc.assert(property, { numRuns, seed: 1 });
+    expect(seen.changed).toBeGreaterThan(5 * numRuns);
+    expect(seen.joint).toBeGreaterThan(1.5 * numRuns);
+    expect(seen.refused).toBeGreaterThan(numRuns / 2);
+    expect(seen.truncated).toBeGreaterThan(numRuns / 20);
   });
 });

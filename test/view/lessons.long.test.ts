@@ -70,8 +70,8 @@ const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | n
 
 /** In the other lessons a student only watches, so the run is the same at every pace. */
 const WITH_ACTIONS = COURSE.filter(({ steps }) => steps.some(({ solution }) => solution));
-/** In these lessons, retention, compaction or a cache can change what a slow reader finds. */
-const DEPEND_ON_PACE = ["partition", "matching", "reader", "lookup", "snapshot", "compaction"];
+/** Retention, compaction and a cache can change what a slow reader finds, as in these lessons. */
+const DEPEND_ON_PACE = ["partition", "lookup", "snapshot", "compaction"];
 const READ_SLOWLY = WITH_ACTIONS.filter(({ id }) => byTier(DEPEND_ON_PACE.includes(id), true));
 
 /** Checks that the snapshot replaces most entries, in the lessons that show what it saves. */

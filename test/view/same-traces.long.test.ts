@@ -10,11 +10,12 @@ import { runSimulation } from "../../src/sim/run.ts";
 import type { Scenario } from "../../src/sim/sandbox/scenario.ts";
 import { findChromium, openPage, serveFolder } from "./support/chromium.ts";
 import { sceneOf } from "./support/sandbox-scene.ts";
+import { byTier } from "../support/seed.ts";
 
 /** The test runs this one seed for each mix of faults. */
 const SEED = 1;
 /** A difference shows at the first use of a feature, so these runs are short. */
-const FAULTS_MS = 8000;
+const FAULTS_MS = byTier(3000, 8000);
 
 /** This script imitates a browser without `using`. Chromium's own symbols cannot be deleted. */
 const HIDE_DISPOSE_SYMBOLS = `{

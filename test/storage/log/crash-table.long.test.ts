@@ -16,7 +16,7 @@ import { testKey } from "../../support/encryption.ts";
 import { digestOf } from "./support/disk-digest.ts";
 import { TrackedLog, expectRecovery } from "./support/tracked-log.ts";
 import { data, LARGE_SEGMENTS, newDisk, other, PATIENT } from "./support/log-bench.ts";
-import { isSampled } from "../../support/sample.ts";
+import { isOneIn } from "../../support/sample.ts";
 import { fewOutcomes } from "../support/few-outcomes.ts";
 import { judged } from "./support/tracked-prefix.ts";
 import { byTier } from "../../support/seed.ts";
@@ -72,7 +72,7 @@ async function survivesCrashesOfRecovery(
       if (!isNew(seen, outcome.disk, tracked)) continue;
       const crash = `stopped ${label}; ${outcome.label}`;
       await judged(crash, expectRecovery(outcome.disk.fork(), tracked));
-      const isTried = (boundary: string) => isSampled(`${crash} ${boundary}`);
+      const isTried = (boundary: string) => isOneIn(16, `${crash} ${boundary}`);
       const recoveries = everyBoundary(() => undefined, reopen, outcome.disk, isTried);
       for await (const recovery of recoveries) {
         for (const end of fewOutcomes(recovery.disk, limits)) {
@@ -198,7 +198,7 @@ describe.each([
   });
 
   // The journal is empty when these cuts begin, so one of them is enough with it.
-  it.each(chosen === undefined ? [2, 5, 7, 9] : [7])(
+  it.each(chosen === undefined ? byTier([2, 5], [2, 5, 7, 9]) : [7])(
     "loses nothing when a suffix is cut across segments, from entry %i",
     async (from) => {
       await survivesEveryCrash(

@@ -21,6 +21,7 @@ import {
 } from "../compaction/support/compacted-log-bench.ts";
 import { SourceLog } from "../compaction/support/source-log.ts";
 import { counted, lines, verify } from "../support/written-disk.ts";
+import { isSampled } from "../../support/sample.ts";
 
 const SNAPSHOTS = "data/snapshots";
 const MANIFEST = `${SNAPSHOTS}/${"27".padStart(20, "0")}.manifest`;
@@ -73,6 +74,7 @@ describe("verify of a compacted log", () => {
   it("names file and byte, whichever byte is flipped", async () => {
     for (const file of [MANIFEST, COMPACTED]) {
       for (let at = 0; at < disk.readFile(file).length; at++) {
+        if (!isSampled(`${file} ${at}`)) continue;
         const flipped = disk.fork();
         flipped.flip(file, at);
         const found = await verify(flipped, MANIFEST);
@@ -93,6 +95,7 @@ describe("verify of a compacted log", () => {
   it("names the file, whatever length it is cut to", async () => {
     for (const file of [MANIFEST, COMPACTED]) {
       for (let length = 0; length < disk.readFile(file).length; length++) {
+        if (length > 0 && !isSampled(`${file} ${length}`)) continue;
         const cut = disk.fork();
         cut.cut(file, length);
         const [first] = await verify(cut, MANIFEST);

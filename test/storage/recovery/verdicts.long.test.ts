@@ -26,7 +26,7 @@ import { Heard } from "../log/support/log-bench.ts";
 import { byTier, SEED } from "../../support/seed.ts";
 
 /** `VERDICTS=all` runs every case (some minutes); otherwise a number of cases of each kind. */
-const { VERDICTS = byTier("15", "60"), VERDICTS_SEED = SEED } = process.env;
+const { VERDICTS = byTier("8", "60"), VERDICTS_SEED = SEED } = process.env;
 
 /** What a start, and one round of the scrubber after it, made of a directory. */
 interface Started {

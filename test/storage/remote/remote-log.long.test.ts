@@ -146,7 +146,12 @@ describe("a segment in the remote store", () => {
     expect(cache.bytes).toBeLessThanOrEqual(2 * BLOCK_BYTES);
     const kept = disk.files().filter((path) => path.startsWith("data/remote-cache/"));
     expect(kept.length).toBeGreaterThan(0);
-    for (const path of kept) for (let at = 0; at < 5000; at += 7) disk.flip(path, at);
+    for (const path of kept) {
+      // Each call of `flip` would copy the whole file.
+      const start = disk.readFile(path).subarray(0, 5000);
+      const flipped = start.map((byte, at) => (at % 7 === 0 ? byte ^ 1 : byte));
+      disk.patch(path, 0, flipped);
+    }
     const before = fetched.length;
     expect(await readFrom(log, 0, end)).toHaveLength(end);
     expect(fetched.length).toBeGreaterThan(before);

@@ -9,7 +9,7 @@ import type { ChaosReport } from "../../src/chaos/report.ts";
 import { judgeUnderLoad } from "../../src/chaos/run.ts";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";
 import { balsa, RunningBalsa } from "../cli/run-balsa.ts";
-import { byTier } from "../support/seed.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { TemporaryCluster } from "../cli/temporary-cluster.ts";
 
@@ -76,13 +76,16 @@ describe("balsa chaos run", () => {
     expect(processesOfScratch()).toEqual([]);
   });
 
-  it("changes members and wipes disks of its own nodes and finds no violation", async () => {
-    const words = "chaos run members --own --duration 10s --seed 1 --json".split(" ");
-    const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
-    expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
-    expect(reportIn(stdout)).toMatchObject({ verdict: "kept", violations: [] });
-    expect(reportIn(stdout).faults).toHaveProperty("remove");
-  });
+  // `member-faults.long.test.ts` injects the faults of this scenario into real nodes.
+  if (IS_SECOND_TIER) {
+    it("changes members and wipes disks of its own nodes and finds no violation", async () => {
+      const words = "chaos run members --own --duration 10s --seed 1 --json".split(" ");
+      const { code, stdout, stderr } = await balsa(words, { env: { TMPDIR: scratch } });
+      expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
+      expect(reportIn(stdout)).toMatchObject({ verdict: "kept", violations: [] });
+      expect(reportIn(stdout).faults).toHaveProperty("remove");
+    });
+  }
 
   it("injects faults into a running compacted cluster, and leaves it healthy", async () => {
     await using cluster = await TemporaryCluster.create();

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { FailpointCounter } from "../../src/common/moments.ts";
 import { OperatedCluster, valuesOf } from "../support/operated-cluster.ts";
+import { IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
 const ACKNOWLEDGED = valuesOf("acknowledged", 20);
@@ -87,58 +88,61 @@ describe("a corrupt entry in a cluster whose members have changed", () => {
 });
 
 describe("a restored disk", () => {
-  it("does not vote after its witness has replayed an older configuration", async () => {
-    await using cluster = await OperatedCluster.start({ size: 1 });
-    await cluster.add("n2");
-    const earlier = valuesOf("earlier", 1000, 400);
-    await cluster.append(earlier, "importer");
-    await cluster.add("n3");
-    await cluster.copy("n3");
-    await cluster.kill("n3");
-    await cluster.start("n3");
-    // n2 has a mark of this start once it has counted an acknowledgement of n3.
-    await using client = await cluster.connect();
-    await cluster.agreed();
-    await client.admin.transferLeadership("n2");
-    await cluster.agreed();
-    await cluster.kill("n2", "n3");
-    await cluster.start("n2");
-    await cluster.agreed();
-    await cluster.own.stop(["n2"]);
-    await cluster.start("n3");
-    await cluster.append(ACKNOWLEDGED);
-    await cluster.kill("n1", "n3");
+  // test/sim/faults/forgetful-disks.long.test.ts has these two histories.
+  if (IS_SECOND_TIER) {
+    it("does not vote after its witness has replayed an older configuration", async () => {
+      await using cluster = await OperatedCluster.start({ size: 1 });
+      await cluster.add("n2");
+      const earlier = valuesOf("earlier", 1000, 400);
+      await cluster.append(earlier, "importer");
+      await cluster.add("n3");
+      await cluster.copy("n3");
+      await cluster.kill("n3");
+      await cluster.start("n3");
+      // n2 has a mark of this start once it has counted an acknowledgement of n3.
+      await using client = await cluster.connect();
+      await cluster.agreed();
+      await client.admin.transferLeadership("n2");
+      await cluster.agreed();
+      await cluster.kill("n2", "n3");
+      await cluster.start("n2");
+      await cluster.agreed();
+      await cluster.own.stop(["n2"]);
+      await cluster.start("n3");
+      await cluster.append(ACKNOWLEDGED);
+      await cluster.kill("n1", "n3");
 
-    cluster.restore("n3");
-    await cluster.start("n2", "n3");
-    expect.soft(await roleOfRestored(cluster, "n3")).toBe("nonVoter");
-    await cluster.start("n1");
-    expect((await cluster.read()).slice(earlier.length)).toEqual(ACKNOWLEDGED);
-  });
+      cluster.restore("n3");
+      await cluster.start("n2", "n3");
+      expect.soft(await roleOfRestored(cluster, "n3")).toBe("nonVoter");
+      await cluster.start("n1");
+      expect((await cluster.read()).slice(earlier.length)).toEqual(ACKNOWLEDGED);
+    });
 
-  it("does not vote although it starts twice before it meets a later member", async () => {
-    await using cluster = await OperatedCluster.start({ size: 2 });
-    await using client = await cluster.connect();
-    await client.admin.transferLeadership("n1");
-    await cluster.agreed();
-    await cluster.copy("n2");
-    await cluster.add("n3");
-    await cluster.kill("n2");
-    await cluster.start("n2");
-    await cluster.agreed();
-    await cluster.own.stop(["n3"]);
-    await cluster.append(ACKNOWLEDGED);
-    await cluster.kill("n1", "n2");
+    it("does not vote although it starts twice before it meets a later member", async () => {
+      await using cluster = await OperatedCluster.start({ size: 2 });
+      await using client = await cluster.connect();
+      await client.admin.transferLeadership("n1");
+      await cluster.agreed();
+      await cluster.copy("n2");
+      await cluster.add("n3");
+      await cluster.kill("n2");
+      await cluster.start("n2");
+      await cluster.agreed();
+      await cluster.own.stop(["n3"]);
+      await cluster.append(ACKNOWLEDGED);
+      await cluster.kill("n1", "n2");
 
-    cluster.restore("n2");
-    cluster.joinOthers("n2");
-    await cluster.start("n2");
-    await cluster.kill("n2");
-    await cluster.start("n2", "n3");
-    expect.soft(await roleOfRestored(cluster, "n2")).toBe("nonVoter");
-    await cluster.start("n1");
-    expect(await cluster.read()).toEqual(ACKNOWLEDGED);
-  });
+      cluster.restore("n2");
+      cluster.joinOthers("n2");
+      await cluster.start("n2");
+      await cluster.kill("n2");
+      await cluster.start("n2", "n3");
+      expect.soft(await roleOfRestored(cluster, "n2")).toBe("nonVoter");
+      await cluster.start("n1");
+      expect(await cluster.read()).toEqual(ACKNOWLEDGED);
+    });
+  }
 
   it("that votes unnoticed does not make the last copy of committed records vanish", async () => {
     await using cluster = await OperatedCluster.start({ size: 3 });

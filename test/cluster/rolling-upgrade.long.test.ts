@@ -117,10 +117,11 @@ async function hasNewCheckpoint(cluster: ProcessCluster, nodeId: string): Promis
   return text?.includes(`"clusterVersion":${CLUSTER_VERSION}`) ?? false;
 }
 
-async function olderProgramEnds(cluster: ProcessCluster, program: string): Promise<void> {
-  cluster.start("n3", program);
+async function olderProgramEnds(cluster: ProcessCluster, nodeId: string, program: string) {
+  cluster.start(nodeId, program);
+  const refusal = new RegExp(`${nodeId} .*a newer version wrote it`, "s");
   await eventually("the older program has ended", () =>
-    cluster.casualties().some((told) => /n3 .*a newer version wrote it/s.test(told)),
+    cluster.casualties().some((told) => refusal.test(told)),
   );
 }
 
@@ -128,7 +129,9 @@ describe("a cluster of the first release with named logs", () => {
   it("refuses newer features until it is upgraded, and then the older program", async () => {
     const { commit, clusterVersion } = RELEASES[2];
     const { program } = new PreviousRelease(commit);
-    await using cluster = await ProcessCluster.create({ segmentBytes: SEGMENT_BYTES });
+    // The next test has nodes of two releases in one cluster.
+    const size = byTier(1, 3);
+    await using cluster = await ProcessCluster.create({ segmentBytes: SEGMENT_BYTES, size });
     await cluster.startAll(program);
     await using client = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
     const logs = ["default", "bills", "unused"];
@@ -154,9 +157,9 @@ describe("a cluster of the first release with named logs", () => {
       (await versions()).every((version) => version === CLUSTER_VERSION),
     );
     for (let at = 0; at < 4; at++) await client.producer().append({ value: "x".repeat(8000) });
-    await eventually("a checkpoint of the new version", () => hasNewCheckpoint(cluster, "n3"));
-    await cluster.kill("n3", "SIGTERM");
-    await olderProgramEnds(cluster, program);
+    await eventually("a checkpoint of the new version", () => hasNewCheckpoint(cluster, "n1"));
+    await cluster.kill("n1", "SIGTERM");
+    await olderProgramEnds(cluster, "n1", program);
   });
 });
 
@@ -197,8 +200,8 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
       const by = nodeId === "n2" ? library : present;
       await Promise.all([progress(...clients), (hasRound || IS_SECOND_TIER) && round(by)]);
     };
-    // The first tier has a round with one new node, with three, and after the way back.
-    for (const nodeId of cluster.nodeIds) await restart(nodeId, { hasRound: nodeId !== "n2" });
+    // The first tier has a round with three new nodes, and one after the way back.
+    for (const nodeId of cluster.nodeIds) await restart(nodeId, { hasRound: nodeId === "n3" });
     // The old release can still read everything, so one node is downgraded and upgraded again.
     await restart("n2", { program: previous.program, hasRound: true });
     if (hasNamedLogs) {
@@ -231,7 +234,7 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
       // Now the older program must not take part: it would not understand the log.
       await eventually("a checkpoint of the new version", () => hasNewCheckpoint(cluster, "n3"));
       await underLoad(clients, () => cluster.kill("n3", "SIGTERM"));
-      await olderProgramEnds(cluster, previous.program);
+      await olderProgramEnds(cluster, "n3", previous.program);
       await restart("n3");
     }
 

@@ -58,13 +58,9 @@ describe(`partitions and jobs for later of release ${RELEASE.commit}`, () => {
   });
 });
 
-/** The rolling upgrade of tier one has this data only for the last release. */
+/** Tier one has this data of the release above, and of the last one in the rolling upgrade. */
 const LATER = RELEASES.slice(0, -1).filter((one) => one.clusterVersion > RELEASE.clusterVersion);
-/** Tier one takes the last release of each cluster version. */
-const TRIED = byTier(
-  LATER.filter((one, at) => one.clusterVersion !== LATER[at + 1]?.clusterVersion),
-  LATER,
-);
+const TRIED = byTier([], LATER);
 
 describe.each(TRIED)("partitions, queues and Kafka groups of release $commit", ({ commit }) => {
   it("continue after a kill, with the client of that release", async () => {

@@ -7,10 +7,11 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, withCluster } from "../../scripts/support/cluster-commands.ts";
+import { withCluster } from "../../scripts/support/cluster-commands.ts";
 import { connect } from "../../src/index.ts";
 import { GuideFolder, waitForOutput } from "../manual/guide-folder.ts";
 import { adapted, blockWith } from "../manual/pages.ts";
+import { balsaAt } from "../support/cluster-commands.ts";
 import { checkExample } from "../support/example-program.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
@@ -89,7 +90,7 @@ describe("A Python example", () => {
       "cd squares\n": "cd squares\ncp ../Procfile ../n?.yaml .\n",
       '4-worker.py"': '4-worker.py" 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103 > printed 2>&1',
     });
-    const folder = await GuideFolder.create();
+    const folder = await GuideFolder.create({ oneNode: true });
     const activate = `. ${directory}/.venv/bin/activate`;
     try {
       await folder.run(["balsa cluster up --detach", activate, ...variables, commands].join("\n"));

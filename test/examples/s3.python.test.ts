@@ -76,7 +76,10 @@ describe("A cluster with an S3 bucket", () => {
   });
 
   it("serves its whole log from every node", async () => {
+    // In test/cluster/remote-storage.long.test.ts, three nodes share a store.
+    const size = byTier(1, 3);
     await using cluster = await ProcessCluster.start({
+      size,
       segmentBytes: "256KiB",
       settings: {
         "remote.storage.location": `s3://${BUCKET}/logs`,
@@ -90,7 +93,7 @@ describe("A cluster with an S3 bucket", () => {
     await eventually("each node has all records, and keeps a small part", async () => {
       // A follower that lags or does not answer has few segments, too.
       const members = (await membersOf(cluster)).filter((one) => one.highWatermark === lines);
-      return members.length === 3 && members.every(({ segments }) => segments.length < 6);
+      return members.length === size && members.every(({ segments }) => segments.length < 6);
     });
     for (const id of cluster.nodeIds) {
       const { records } = await copyOf(cluster, id);

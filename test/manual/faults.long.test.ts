@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { byTier } from "../support/seed.ts";
+import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, waitForOutput } from "./guide-folder.ts";
 import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
@@ -7,8 +7,8 @@ import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
 const KEPT = /^verdict +every promise was kept$/gm;
 const REPAIRED = /n3 entry \d+ is repaired, from n[12]$/m;
 
-/** In the first tier, `run-chaos.long.test.ts` runs these scenarios on their own nodes already. */
-const REPEATED = /^balsa chaos run (leader-kills|everything) .*--own.*\n/m;
+/** In the first tier, `run-chaos.long.test.ts` runs this scenario on its own nodes already. */
+const REPEATED = /^balsa chaos run leader-kills .*--own.*\n/m;
 const forTier = (script: string): string => byTier(script.replace(REPEATED, ""), script);
 const CHAOS_RUNS = byTier(1, 2);
 const BRIEFLY = byTier("--duration 2s --past none", "--duration 2s");
@@ -70,30 +70,30 @@ describe("the guide to faults", () => {
   });
 });
 
-describe("the pages on testing and on chaos scenarios", () => {
-  // test/cli/sim.long.test.ts has a search, a run and the filters of its trace.
-  it.each(byTier([], ["balsa sim search"]))(
-    "writes and reads a trace after `%s`",
-    async (words) => {
-      const script = adapted(blockWith("docs/internals/testing.md", words), {
+if (IS_SECOND_TIER) {
+  describe("the pages on testing and on chaos scenarios", () => {
+    // test/cli/sim.long.test.ts has a search, a run and the filters of its trace.
+    it("writes and reads a trace after a search", async () => {
+      const script = adapted(blockWith("docs/internals/testing.md", "balsa sim search"), {
         "--seeds 2000": "--seeds 1 --duration 2s",
         "--seed 42": "--seed 42 --duration 5s",
       });
       const folder = await GuideFolder.create();
       expect(await folder.run(script)).toContain("every checked promise was kept");
-    },
-  );
-
-  it("has chaos runs on the local cluster and on their own nodes", async () => {
-    const script = adapted(blockWith("docs/reference/chaos.md", "balsa chaos run"), {
-      "run leader-kills": "run leader-kills --seed 1 --duration 3s",
-      "--duration 10m": "--seed 1 --duration 3s",
     });
-    const folder = await GuideFolder.create();
-    const printed = await folder.run(`balsa cluster up --detach\n${forTier(script)}`);
-    expect(printed.match(KEPT)).toHaveLength(CHAOS_RUNS);
+
+    // `run-chaos.long.test.ts` has runs of both kinds.
+    it("has chaos runs on the local cluster and on their own nodes", async () => {
+      const script = adapted(blockWith("docs/reference/chaos.md", "balsa chaos run"), {
+        "run leader-kills": "run leader-kills --seed 1 --duration 3s",
+        "--duration 10m": "--seed 1 --duration 3s",
+      });
+      const folder = await GuideFolder.create();
+      const printed = await folder.run(`balsa cluster up --detach\n${script}`);
+      expect(printed.match(KEPT)).toHaveLength(2);
+    });
   });
-});
+}
 
 it("The manual's commands check the last disk of a cluster, and rescue its record", async () => {
   const page = "docs/guide/rescue.md";

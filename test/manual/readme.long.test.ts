@@ -1,12 +1,15 @@
 import { readFileSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
 import { describe, expect, it } from "vitest";
+import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, type Shell } from "./guide-folder.ts";
 import { adapted, blockWith } from "./pages.ts";
 
 const README = "README.md";
 const NODES = ["n1", "n2", "n3"];
+/** The other tests of the manual use bash, and so does `.ci/first-minutes`. */
+const SHELLS = ["zsh -f -i", ...byTier([], ["bash --norc -i"])];
 const CTRL_C = "\u0003";
 /** A shell turns bracketed paste on at its prompt, and off when it runs a command. */
 const PASTE = {
@@ -104,7 +107,7 @@ function commandsWith(words: string): string {
 }
 
 describe.runIf(process.platform === "linux")("The README runs in a real terminal", () => {
-  it.each(["bash --norc -i", "zsh -f -i"])("with `%s`, until a typed Ctrl-C", async (shell) => {
+  it.each(SHELLS)("with `%s`, until a typed Ctrl-C", async (shell) => {
     const folder = await builtClone();
     const first = await Terminal.open(folder, shell);
     first.paste(adapted(blockWith(README, "npm start"), { "npm install && ": "" }));

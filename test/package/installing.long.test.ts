@@ -105,7 +105,7 @@ beforeAll(async () => {
   await run(clone, "git", "init", "--quiet");
   await run(clone, "git", "config", "core.compression", "0");
   // npm packs this commit twice. In tier one it has only the program, which needs no other module.
-  await run(clone, "git", "add", ".", ...byTier([":!built", ":!docs", ":!src", ":!test"], []));
+  await run(clone, "git", "add", ".", ...byTier([":!built", ":!docs", ":!src"], []));
   if (!IS_SECOND_TIER) await run(clone, "git", "add", "built/bin", "built/.npmignore");
   const author = ["-c", "user.name=Test", "-c", "user.email=test@example.org"];
   await run(clone, "git", ...author, "commit", "--no-gpg-sign", "--no-verify", "-qm", "Balsa");
@@ -290,16 +290,16 @@ describe("a project with the package of a checkout that was not built", () => {
       renameSync(join(folder, "shop"), suite);
     });
 
-    // The tests of the guide below use node:test. Jest with jsdom has a realm of its own, too.
-    const PLAIN = [
+    // The tests of the guide below use node:test. The other cases have jsdom and threads, too.
+    const REPEATED = [
       ["node:test", "--test shop.test.mjs"],
       ["Jest", `${JEST} ${PATIENTLY}`],
+      ["Vitest's threads with jsdom", `${VITEST} ${PATIENTLY} --pool=threads --environment=jsdom`],
     ];
 
     it.each([
-      ...byTier([], PLAIN),
+      ...byTier([], REPEATED),
       ["Jest with jsdom", `${JEST} ${PATIENTLY} --env=jsdom`],
-      ["Vitest's threads with jsdom", `${VITEST} ${PATIENTLY} --pool=threads --environment=jsdom`],
       [
         "Vitest's vmThreads with happy-dom",
         `${VITEST} ${PATIENTLY} --pool=vmThreads --environment=happy-dom`,

@@ -3,7 +3,7 @@ import { appendFileSync, cpSync, existsSync, readFileSync, writeFileSync } from 
 import { basename, join } from "node:path";
 import { repositoryPath } from "../../scripts/support/repository-path.ts";
 import { USER_ENVIRONMENT } from "./environment.ts";
-import { IS_SECOND_TIER } from "./seed.ts";
+import { byTier, IS_SECOND_TIER } from "./seed.ts";
 
 /** This stands in for the build. Like the build, it fails if its tools are not installed. */
 const COPYING_BUILD = `import { cpSync } from "node:fs";
@@ -58,7 +58,14 @@ export function addAddresses(project: string): void {
 }
 
 function copyFiles(target: string): void {
-  const list = ["ls-files", "--cached", "--others", "--exclude-standard"];
+  // Neither a package nor an image has the tests.
+  const list = [
+    "ls-files",
+    "--cached",
+    "--others",
+    "--exclude-standard",
+    ...byTier([":!test"], []),
+  ];
   const files = execFileSync("git", list, { cwd: repositoryPath("."), encoding: "utf8" });
   for (const file of files.trimEnd().split("\n")) {
     if (existsSync(repositoryPath(file))) cpSync(repositoryPath(file), join(target, file));
@@ -80,5 +87,13 @@ function keepTools(target: string, isNeeded: (name: string) => boolean): void {
   const manifest = JSON.parse(readFileSync(path, "utf8"));
   const tools = Object.entries(manifest.devDependencies).filter(([name]) => isNeeded(name));
   writeFileSync(path, JSON.stringify({ ...manifest, devDependencies: Object.fromEntries(tools) }));
+
+  // An optional peer is installed with all its dependencies as long as the lock file has it.
+  const lockPath = join(target, "package-lock.json");
+  const lock = JSON.parse(readFileSync(lockPath, "utf8"));
+  for (const name of Object.keys(manifest.peerDependencies)) {
+    if (!isNeeded(name)) delete lock.packages[`node_modules/${name}`];
+  }
+  writeFileSync(lockPath, JSON.stringify(lock));
   addAddresses(target);
 }

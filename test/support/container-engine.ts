@@ -1,11 +1,13 @@
 import { execFile } from "node:child_process";
-import { mkdtemp, rm } from "node:fs/promises";
+import { createHash } from "node:crypto";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryPath } from "../../scripts/support/repository-path.ts";
 import { copyImageContext } from "./checkout.ts";
 import { USER_ENVIRONMENT } from "./environment.ts";
+import { IS_SECOND_TIER } from "./seed.ts";
 
 const run = promisify(execFile);
 
@@ -27,12 +29,33 @@ export async function engineAnswers(): Promise<boolean> {
   }
 }
 
-/** Builds the image of deploy/Dockerfile from this checkout. */
+/** Returns a label that changes with anything that the image is made of. */
+async function labelOfCheckout(): Promise<string> {
+  const hash = createHash("sha256").update(`${process.version} ${IS_SECOND_TIER}`);
+  hash.update(await readFile(repositoryPath("dist/.source-hash")));
+  for (const command of ["rev-parse", "diff"]) {
+    const options = { cwd: repositoryPath("."), maxBuffer: Infinity };
+    hash.update((await run("git", [command, "HEAD"], options)).stdout);
+  }
+  return `checkout=${hash.digest("hex")}`;
+}
+
+/** Builds the image of deploy/Dockerfile from this checkout, unless another test file has. */
 export async function buildImage(): Promise<void> {
+  const label = await labelOfCheckout();
+  const built = await run("docker", ["images", "--quiet", `--filter=label=${label}`, IMAGE]);
+  if (built.stdout !== "") return;
+
   const context = await mkdtemp(join(tmpdir(), "balsa-context-"));
   try {
     copyImageContext(context);
-    await dockerBuild(context, ["--tag", IMAGE, "--file", "deploy/Dockerfile", "."]);
+    await dockerBuild(context, [
+      "--tag",
+      IMAGE,
+      `--label=${label}`,
+      "--file=deploy/Dockerfile",
+      ".",
+    ]);
   } finally {
     await rm(context, { recursive: true, force: true });
   }

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -115,6 +115,9 @@ function build(commit: string, directory: string): void {
     stdio: "inherit",
   });
   for (const script of BUILD_STEPS.filter((path) => existsSync(join(directory, path)))) {
+    // No test reads the source maps, which take much of the bundler's time.
+    const path = join(directory, script);
+    writeFileSync(path, readFileSync(path, "utf8").replace("sourcemap: true", "sourcemap: false"));
     execFileSync(process.execPath, [script], { cwd: directory, stdio: "inherit" });
   }
 }

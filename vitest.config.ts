@@ -37,7 +37,7 @@ const MACOS = [
   "test/cli/cluster.long.test.ts",
   "test/cli/few-files.long.test.ts",
   "test/cli/supervisor/*.test.ts",
-  "test/server/*.test.ts",
+  "test/server/!(outside-certificates.long).test.ts",
   "test/storage/node-*.test.ts",
 ];
 

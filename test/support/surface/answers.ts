@@ -241,8 +241,9 @@ async function addMessages(surface: Surface, where: RunOptions): Promise<void> {
   }
 
   const { stdout } = await watching.finished;
-  for (const value of valuesIn(stdout.toString()))
+  for (const value of valuesIn(stdout.toString())) {
     surface.addKeys("json `trace --messages`", value);
+  }
 }
 
 /** Adds the answers of the commands that talk to the supervisor of the program in `root`. */

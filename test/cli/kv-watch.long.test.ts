@@ -8,9 +8,13 @@ it("kv watch asks for a new listing only if it missed a dropped deletion", async
   await using node = await SingleNode.start("--cleanup-policy", "compact", ...rules);
   await using client = await connect(node.address);
   const view = client.view({ codec: codecs.text });
-  const time = `@${new Date(Date.now() - 60_000).toISOString()}`;
+  const beforeFirst = `@${new Date(Date.now() - 60_000).toISOString()}`;
   await view.put("a", "1");
   await view.del("a");
+  let ofDeletion = "";
+  for await (const { timestamp } of client.tail({ from: { offset: 1 }, to: "end" })) {
+    ofDeletion = `@${new Date(timestamp).toISOString()}`;
+  }
   await view.put("b", "old");
   await view.put("b", "new");
   await client.admin.triggerSnapshot();
@@ -19,9 +23,11 @@ it("kv watch asks for a new listing only if it missed a dropped deletion", async
     return false;
   });
   const watch = (from: string) => node.balsa(["kv", "watch", "-o", from, "-n", "1"]);
-  for (const from of ["1", time]) {
+  for (const from of ["1", ofDeletion]) {
     const { code, stderr } = await watch(from);
     expect([code, stderr]).toEqual([3, expect.stringContaining("list them again")]);
   }
-  for (const from of ["0", "2"]) expect(String((await watch(from)).stdout)).toBe("put\tb\tnew\n");
+  for (const from of ["0", "2", beforeFirst]) {
+    expect(String((await watch(from)).stdout)).toBe("put\tb\tnew\n");
+  }
 });

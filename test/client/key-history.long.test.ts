@@ -3,8 +3,11 @@ import type { TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, type Log, type TailOptions } from "../../src/index.ts";
 import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
 
-// The exceptions call `trimmed`, which waits in simulated time.
-const it = alsoOnOpen("says that it may", "ends at once", "says so too", "begins at the start");
+/** These tests call `trimmed`, which waits in simulated time. */
+const TRIMMING = ["says that it may", "ends at once", "says so too", "begins at the start"];
+/** A process gives each warning only once, so this test cannot run twice. */
+const WARNING = "checks the first key of a batch";
+const it = alsoOnOpen(...TRIMMING, WARNING);
 
 const codec = codecs.text;
 

@@ -866,7 +866,8 @@ export interface OffsetsRequest {
   readonly withTime?: boolean | undefined;
   /**
    * Fail with OFFSET_TRIMMED if compaction may have dropped a tombstone that was stamped at or
-   * after at_timestamp. An older node ignores this.
+   * after at_timestamp, unless that time is known to precede the log's first record. An older node
+   * ignores this.
    */
   readonly needsDeletions?: boolean | undefined;
 }

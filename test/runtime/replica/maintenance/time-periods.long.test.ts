@@ -124,6 +124,29 @@ describe("a log whose clocks were 30 days ahead", () => {
       expect(await clocks.offsetAt(node, since)).toBeGreaterThanOrEqual(12);
     }
   });
+
+  it("refuses a watch that would miss a deletion stamped before its first record", async () => {
+    const clocks = await Clocks.started(24, {
+      cleanupPolicy: "compact",
+      deleteRetentionMs: 0,
+      snapshotMaxIntervalMs: 2000,
+      minCleanableDirtyRatio: 0,
+    });
+    await clocks.append("deleted", "0");
+    clocks.correct();
+    await clocks.until("a period starts", () => clocks.periods() === 1, 15_000);
+    await clocks.simulation.runFor(1000);
+    const since = clocks.today;
+    await clocks.append("deleted", undefined);
+    await clocks.fill(24);
+    await clocks.simulation.runFor(20_000);
+
+    const { reader } = (await clocks.leader()).defaultLog.replica();
+    const watchFrom = async (time: number) =>
+      reader.requireDeletions(time, await reader.offsetAtTime(time));
+    await expect(clocks.result(watchFrom(since))).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });
+    await expect(clocks.result(watchFrom(since - DAY_MS))).resolves.toBeUndefined();
+  });
 });
 
 describe("a record of a quiet log with retention.ms=100s", () => {

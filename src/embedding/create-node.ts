@@ -152,7 +152,7 @@ export async function createNode<Result>(
       snapshotEveryBytes: options.snapshotEveryBytes ?? SNAPSHOT_EVERY_BYTES,
       pieceBytes: PIECE_BYTES,
       fail: onFatal,
-      divergenceFile: new DivergenceFile(config.node.dataDirectory),
+      divergenceFile: new DivergenceFile(running.fileSystem, config.node.dataDirectory),
     });
 
     const close = async () => {

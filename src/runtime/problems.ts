@@ -29,6 +29,12 @@ export const PROBLEM_KINDS = {
       "stop the writers and copy every data directory; then choose one of the two histories " +
       "(docs/guide/troubleshooting.md#two-histories)",
   },
+  directoryMoved: {
+    severity: "critical",
+    fix:
+      "move it back, or restart on the directory that you mean: new records go only into the " +
+      "moved one",
+  },
   diskSlow: { severity: "warning", fix: "see what else uses this disk, or replace it" },
   diskStalled: { severity: "critical", fix: "repair or replace this disk" },
   fileCorrupt: { severity: "warning", fix: "start the other nodes: one of them may have the file" },

@@ -1,16 +1,24 @@
 import type { Cancel } from "../common/ports.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
 import { type Problem, problemsOf } from "../runtime/problems.ts";
+import { BareFileSystem } from "../storage/node-file-system.ts";
 import { FileWatch } from "../storage/node-file-watch.ts";
+import type { HeldFolder } from "../storage/node-held-folder.ts";
 import type { NodeLogger } from "./node-logger.ts";
 
 const INTERVAL_MS = 4000;
 
-/** Looks for lost files at intervals, and reports them as a problem of the node. */
+/** Looks at intervals for lost files and a moved directory, and reports them as problems. */
 export class LostFiles {
-  readonly watch: FileWatch = new FileWatch();
+  readonly watch: FileWatch;
+  readonly #folder: HeldFolder;
   problems: readonly Problem[] = [];
   #cancel: Cancel | undefined;
+
+  constructor(folder: HeldFolder) {
+    this.#folder = folder;
+    this.watch = new FileWatch(new BareFileSystem(folder));
+  }
 
   start(logger: NodeLogger): void {
     this.#cancel = backgroundScheduler.after(INTERVAL_MS, () => void this.#look(logger));
@@ -23,14 +31,21 @@ export class LostFiles {
   }
 
   async #look(logger: NodeLogger): Promise<void> {
+    const isMoved = await this.#folder.isMoved().catch(() => false);
     const [first, ...others] = await this.watch.findLost();
     if (this.#cancel === undefined) return;
 
     const files = others.length === 0 ? first : `${first} and ${others.length} more`;
     const cause = `another program has deleted, moved or replaced files of process ${process.pid}`;
-    const problems = problemsOf({ filesDeleted: files && `${cause}: ${files}` });
-    if (this.problems.length === 0) {
-      for (const lost of problems) logger.warn(`${lost.what}; ${lost.fix}`);
+    const moved = `another program has moved or replaced ${this.#folder.handle.path}`;
+    const problems = problemsOf({
+      filesDeleted: files && `${cause}: ${files}`,
+      // The path of a deleted directory leads nowhere too, but its files need other advice.
+      directoryMoved: isMoved && files === undefined ? moved : undefined,
+    });
+    const known = this.problems.map(({ kind }) => kind);
+    for (const lost of problems) {
+      if (!known.includes(lost.kind)) logger.warn(`${lost.what}; ${lost.fix}`);
     }
 
     this.problems = problems;

@@ -17,6 +17,9 @@ import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
 import type { Service } from "../service/server.ts";
+import type { FileSystem } from "../storage/disk/file-system.ts";
+import { bareFileSystem } from "../storage/node-file-system.ts";
+import { HeldFolder } from "../storage/node-held-folder.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import { NO_PEERS } from "../transport/no-peers.ts";
@@ -51,6 +54,8 @@ interface RunningNode {
   readonly service: Service["nodeService"];
   /** The configuration, with the client port that was really chosen. */
   readonly config: NodeConfig;
+  /** Reaches the files of the node's data directory, even if that is moved. */
+  readonly fileSystem: FileSystem;
   /** Hands over the leadership, and closes everything. */
   close(): Promise<void>;
 }
@@ -71,24 +76,38 @@ export async function runNode(
   const scheduler = guest ? backgroundScheduler : systemScheduler;
   const peers = guest ? undefined : await peerTransport(config, limits, access);
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
-  const compactionWorkers = new SystemCompactionWorkers(cleaningThreads(config), encryption?.keys);
+  const remoteStore = config.remoteStorage
+    ? await openRemoteStore(config.remoteStorage, !guest)
+    : undefined;
   const version = packageVersion();
   const metrics = processMetrics(version, access);
 
+  const { dataDirectory } = config.node;
+  await bareFileSystem.makeDirectory(dataDirectory);
+  const folder = await HeldFolder.open(dataDirectory);
+  const lostFiles = new LostFiles(folder);
+  const { fileSystem } = lostFiles.watch;
+  const threads = cleaningThreads(config);
+  const compactionWorkers = new SystemCompactionWorkers(threads, encryption?.keys, folder.handle);
+
+  // A program may go on after its disk has failed, and must not keep these threads and timers.
+  const releaseFolder = async () => {
+    await compactionWorkers.close();
+    await lostFiles.close();
+    await folder.close();
+  };
+
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
   const ports: PortsByName = {};
-  const lostFiles = new LostFiles();
   const node = await LogNode.start(nodeOptions, {
     clock: systemClock,
     scheduler,
     random: systemRandom,
-    fileSystem: measuredFileSystem(lostFiles.watch.fileSystem, systemClock, metrics),
+    fileSystem: measuredFileSystem(fileSystem, systemClock, metrics),
     transport: peers ?? NO_PEERS,
     compactionWorkers,
     encryption,
-    remoteStore: config.remoteStorage
-      ? await openRemoteStore(config.remoteStorage, !guest)
-      : undefined,
+    remoteStore,
     metrics,
     problems: () => [...access.problems, ...lostFiles.problems],
     trace: (event) => logger.trace(event),
@@ -96,13 +115,14 @@ export async function runNode(
     embedded,
     bringsSettings: guest?.bringsSettings,
     atMoment: failpointHook(ports),
+  }).catch(async (thrown: unknown) => {
+    await releaseFolder();
+    throw thrown;
   });
 
   if (embedded !== undefined) {
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);
   }
-  await hideDataFromGit(config.node.dataDirectory);
-  await addDiskSize(metrics, config.node.dataDirectory);
 
   const open: Closable[] = [node];
   const close = async () => {
@@ -110,20 +130,20 @@ export async function runNode(
     try {
       for (const part of open.toReversed()) await part.close();
     } finally {
-      // A program may go on after its disk has failed, and must not keep these threads and timers.
-      await compactionWorkers.close();
-      await lostFiles.close();
+      await releaseFolder();
     }
   };
 
   try {
+    await folder.reach(dataDirectory, hideDataFromGit);
+    await addDiskSize(metrics, dataDirectory);
     lostFiles.start(logger);
     held?.release();
 
     const hasClientPort = guest?.hasClientPort ?? true;
     const parts = { node, peers, access, limits, scheduler, metrics, logger, version };
     const service = await openPorts({ ...parts, config, settings, hasClientPort }, ports, open);
-    return { node, service, config, close };
+    return { node, service, config, fileSystem, close };
   } catch (thrown) {
     await close();
     throw thrown;

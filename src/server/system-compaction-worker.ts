@@ -3,22 +3,25 @@ import { sleep } from "../common/scope.ts";
 import { systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { compressFile, type CompressionResult } from "../storage/compaction/compress.ts";
 import { type CompactionResult, runCompaction } from "../storage/compaction/run.ts";
+import { inflatingFileSystem } from "../storage/compression/inflating-file-system.ts";
 import { aesCipher } from "../storage/encryption/aes-gcm.ts";
-import { nodeFileSystem } from "../storage/node-file-system.ts";
+import { BareFileSystem } from "../storage/node-file-system.ts";
+import { HeldFolder } from "../storage/node-held-folder.ts";
 import { batchCodec } from "../wire/records/record-batch.ts";
 import {
   failureOf,
   type FromWorker,
   type ToWorker,
   type Work,
+  type WorkerData,
 } from "./system-compaction-workers.ts";
 
 /**
  * This is the entry point of a worker thread, which runs the task of each message and answers it.
  */
-const keys = workerData as readonly Uint8Array[];
+const { folder, keys } = workerData as WorkerData;
 const ports = {
-  fileSystem: nodeFileSystem,
+  fileSystem: inflatingFileSystem(new BareFileSystem(folder && new HeldFolder(folder))),
   codec: batchCodec,
   encryption: { cipher: aesCipher(keys), random: systemRandom },
   pause: (delayMs: number): Promise<void> => sleep(systemScheduler, delayMs),

@@ -11,6 +11,7 @@ import type {
   CompressionResult,
   CompressionTask,
 } from "../storage/compaction/index.ts";
+import type { FolderHandle } from "../storage/node-held-folder.ts";
 import { breaksAtStart, WITHOUT_DEBUGGER } from "./debugger.ts";
 
 /** This relative path works from `src/server/`, `dist/server/` and `dist/bin/`. */
@@ -37,15 +38,16 @@ export class SystemCompactionWorkers implements CompactionWorkers {
   readonly #running = new Set<Job>();
   #closed = false;
 
-  readonly #keys: readonly Uint8Array[];
+  readonly #data: WorkerData;
 
   /**
    * @param threads the most that may run at once
    * @param keys that the records of this node may be encrypted with
+   * @param folder the data directory, which must stay open until `close` has resolved
    */
-  constructor(threads: number, keys: readonly Uint8Array[] = []) {
+  constructor(threads: number, keys: readonly Uint8Array[] = [], folder?: FolderHandle) {
     this.#threads = threads;
-    this.#keys = keys;
+    this.#data = { keys, folder };
   }
 
   run(task: CompactionTask, signal?: AbortSignal): Promise<CompactionResult> {
@@ -90,7 +92,7 @@ export class SystemCompactionWorkers implements CompactionWorkers {
     if (this.#all.size >= this.#threads) return undefined;
     // Flags can only be inherited or replaced as a whole, and the thread may need a loader's.
     const flags = breaksAtStart() ? { execArgv: [...WITHOUT_DEBUGGER] } : {};
-    const worker = new Worker(IMPORT_ENTRY, { eval: true, workerData: this.#keys, ...flags });
+    const worker = new Worker(IMPORT_ENTRY, { eval: true, workerData: this.#data, ...flags });
     // An idle thread does not keep the process running.
     worker.unref();
     this.#all.add(worker);
@@ -142,6 +144,12 @@ export class SystemCompactionWorkers implements CompactionWorkers {
 
 function closed(): LogError {
   return new LogError("CLOSED", "the node is stopping; the compaction was given up");
+}
+
+/** What a worker thread gets at its start. */
+export interface WorkerData {
+  readonly keys: readonly Uint8Array[];
+  readonly folder: FolderHandle | undefined;
 }
 
 /** The tasks of a worker thread. */

@@ -20,9 +20,12 @@ export interface DiskSize extends FreeSpace {
   readonly totalBytes: number;
 }
 
-/** Measures the file system that holds `directory`. */
-export async function diskSizeOf(directory: string): Promise<DiskSize> {
-  const stats = await fs.statfs(directory);
+/**
+ * Measures the file system that holds `directory`.
+ * @param reached The path by which this process finds the directory.
+ */
+export async function diskSizeOf(directory: string, reached = directory): Promise<DiskSize> {
+  const stats = await fs.statfs(reached);
   const blockBytes = await blockBytesOf(directory, stats);
   return {
     freeBytes: stats.bavail * blockBytes,

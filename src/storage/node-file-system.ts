@@ -1,4 +1,4 @@
-import callbacks, { constants } from "node:fs";
+import callbacks, { type BigIntStats, constants } from "node:fs";
 import fs from "node:fs/promises";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -8,15 +8,17 @@ import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import {
   byteLengthOf,
   codeOf,
+  type DirectoryLock,
   type File,
   type FileSystem,
   ioError,
   withFile,
 } from "./disk/file-system.ts";
 import { JOURNAL_FILE } from "./disk/layout.ts";
-import { diskSizeOf } from "./node-disk-space.ts";
+import { type DiskSize, diskSizeOf } from "./node-disk-space.ts";
+import type { HeldFolder } from "./node-held-folder.ts";
 import { failing } from "./node-io-error.ts";
-import { lockDirectory } from "./node-lock.ts";
+import { lockDirectory, lockFolder } from "./node-lock.ts";
 import { withoutIgnored } from "./disk/ignored-files.ts";
 
 /** The operations on file descriptors. Each runs in the thread pool. */
@@ -52,74 +54,116 @@ const FLAGS = { create: O_RDWR | O_CREAT | O_EXCL, write: O_RDWR, read: O_RDONLY
  */
 const O_SYNCED = process.platform === "linux" ? constants.O_DSYNC : 0;
 
-/** The real file system, without decompression. */
-export const bareFileSystem: FileSystem = {
-  open: openNodeFile,
+/**
+ * The real file system, without decompression. It reaches what lies in a folder that it has locked
+ * through that very folder, even if another folder has taken over its path.
+ */
+export class BareFileSystem implements FileSystem {
+  readonly #held: HeldFolder[];
 
-  async list(directory) {
-    try {
-      return withoutIgnored(await readDirectory(directory)).sort();
-    } catch (error) {
-      if (codeOf(error) === "ENOENT") return undefined;
-      return failing("list", directory, Promise.reject(error));
-    }
-  },
+  /** @param own A folder that the caller holds for as long as it uses this file system. */
+  constructor(own?: HeldFolder) {
+    this.#held = own === undefined ? [] : [own];
+  }
 
-  // A link whose target is missing still takes up its name.
-  exists: (at) => exists(at, fs.lstat),
+  async open(...[file, mode, writes]: Parameters<FileSystem["open"]>): Promise<NodeFile> {
+    const action = mode === "create" ? "create" : "open";
+    const flag = writes === "synced" ? O_SYNCED : 0;
+    const descriptor = await this.#call(action, file, (at) =>
+      openDescriptor(at, FLAGS[mode] | flag),
+    );
+    return path.basename(file) === JOURNAL_FILE
+      ? new NodeJournalFile(file, descriptor, flag !== 0, this)
+      : new NodeFile(file, descriptor, flag !== 0);
+  }
 
-  async makeDirectory(directory, root) {
-    const top = root && path.resolve(root);
-    const missing: string[] = [];
-    for (
-      let at = path.resolve(directory);
-      at !== top && !(await exists(at));
-      at = path.dirname(at)
-    ) {
-      missing.unshift(at);
-    }
+  async list(directory: string): Promise<readonly string[] | undefined> {
+    const names = await this.#call("list", directory, (at) => unlessAbsent(readDirectory(at)));
+    return names && withoutIgnored(names).sort();
+  }
 
-    for (const at of missing) {
-      const making = fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {
+  /** A link whose target is missing still takes up its name. */
+  async exists(name: string): Promise<boolean> {
+    return (await this.#call("look at", name, (at) => unlessAbsent(fs.lstat(at)))) !== undefined;
+  }
+
+  /** Describes the file or directory to which `name` leads, if there is one. */
+  stat(name: string): Promise<BigIntStats | undefined> {
+    return this.#call("look at", name, (at) => unlessAbsent(fs.stat(at, { bigint: true })));
+  }
+
+  async makeDirectory(directory: string, root?: string): Promise<void> {
+    const isRoot = root !== undefined && path.resolve(directory) === path.resolve(root);
+    if (isRoot || (await this.stat(directory)) !== undefined) return;
+
+    // The working directory may have been deleted, and then `.` is its own parent.
+    const parent = path.dirname(directory);
+    if (parent !== directory) await this.makeDirectory(parent, root);
+
+    await this.#call("create the directory", directory, (at) =>
+      fs.mkdir(at, { mode: DIRECTORY_MODE }).catch(async (error: unknown) => {
         // Another node may have created the directory meanwhile.
-        if (codeOf(error) !== "EEXIST" || !(await exists(at))) throw error;
-      });
-      await failing("create the directory", at, making);
-      await syncDirectory(path.dirname(at));
+        if (codeOf(error) !== "EEXIST" || !(await unlessAbsent(fs.stat(at)))) throw error;
+      }),
+    );
+    await this.syncDirectory(parent);
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.reach(to, (target) => this.#call("rename", from, (at) => fs.rename(at, target)));
+  }
+
+  unlink(file: string): Promise<void> {
+    return this.#call("remove", file, (at) => fs.unlink(at));
+  }
+
+  removeDirectory(directory: string): Promise<void> {
+    return this.#call("remove", directory, (at) => fs.rm(at, { recursive: true, force: true }));
+  }
+
+  async syncDirectory(directory: string): Promise<void> {
+    const descriptor = await this.#call("open", directory, (at) => openDescriptor(at, FLAGS.read));
+    try {
+      await failing("sync the directory", directory, descriptors.sync(descriptor));
+    } finally {
+      await descriptors.close(descriptor);
     }
-  },
+  }
 
-  async rename(from, to) {
-    await failing("rename", from, fs.rename(from, to));
-  },
+  freeSpace(directory: string): Promise<DiskSize> {
+    return this.#call("look at the space of", directory, (at) => diskSizeOf(directory, at));
+  }
 
-  async unlink(file) {
-    await failing("remove", file, fs.unlink(file));
-  },
+  async lock(directory: string): Promise<DirectoryLock> {
+    const own = this.#held.find(({ handle }) => handle.path === directory);
+    if (own !== undefined) return lockFolder(own);
 
-  async removeDirectory(directory) {
-    await failing("remove", directory, fs.rm(directory, { recursive: true, force: true }));
-  },
+    const { folder, release } = await lockDirectory(directory);
+    this.#held.push(folder);
+    return {
+      release: async () => {
+        if (this.#held.includes(folder)) this.#held.splice(this.#held.indexOf(folder), 1);
+        await release();
+      },
+    };
+  }
 
-  syncDirectory,
+  /** Runs `call` with the path by which the system finds `name`. */
+  reach<T>(name: string, call: (at: string) => Promise<T>): Promise<T> {
+    const folder = this.#held.find((held) => held.contains(name));
+    return folder === undefined ? call(name) : folder.reach(name, call);
+  }
 
-  freeSpace: (at) => failing("look at the space of", at, diskSizeOf(at)),
+  #call<T>(action: string, name: string, call: (at: string) => Promise<T>): Promise<T> {
+    return this.reach(name, (at) => failing(action, name, call(at)));
+  }
+}
 
-  lock: lockDirectory,
-};
+/** The file system of commands. A node has its own, because a process may run several nodes. */
+export const bareFileSystem: BareFileSystem = new BareFileSystem();
 
 /** The real file system, in which compressed files read as plain files. */
 export const nodeFileSystem: FileSystem = inflatingFileSystem(bareFileSystem);
-
-export async function openNodeFile(
-  ...[file, mode, writes]: Parameters<FileSystem["open"]>
-): Promise<NodeFile> {
-  const action = mode === "create" ? "create" : "open";
-  const flag = writes === "synced" ? O_SYNCED : 0;
-  const descriptor = openDescriptor(file, FLAGS[mode] | flag);
-  const Kind = path.basename(file) === JOURNAL_FILE ? NodeJournalFile : NodeFile;
-  return new Kind(file, await failing(action, file, descriptor), flag !== 0);
-}
 
 /**
  * Opens a file. If too many files are open, it tries again until one is closed, so that a read does
@@ -138,23 +182,11 @@ async function openDescriptor(file: string, flags: number): Promise<number> {
   }
 }
 
-async function exists(at: string, stat = fs.stat): Promise<boolean> {
-  try {
-    await stat(at);
-    return true;
-  } catch (error) {
-    if (codeOf(error) === "ENOENT") return false;
-    return failing("look at", at, Promise.reject(error));
-  }
-}
-
-async function syncDirectory(directory: string): Promise<void> {
-  const descriptor = await failing("open", directory, openDescriptor(directory, FLAGS.read));
-  try {
-    await failing("sync the directory", directory, descriptors.sync(descriptor));
-  } finally {
-    await descriptors.close(descriptor);
-  }
+function unlessAbsent<T>(call: Promise<T>): Promise<T | undefined> {
+  return call.catch((error: unknown) => {
+    if (codeOf(error) !== "ENOENT") throw error;
+    return undefined;
+  });
 }
 
 /**
@@ -181,10 +213,10 @@ export class NodeFile implements File {
   }
 
   /** Whether the file is still open, and its path leads to another file. */
-  async isReplaced(): Promise<boolean> {
+  async isReplaced(fileSystem: BareFileSystem): Promise<boolean> {
     const own = await descriptors.stat(this.#fd, { bigint: true });
-    const named = await fs.stat(this.path, { bigint: true });
-    return this.#open && own.ino !== named.ino;
+    const named = await fileSystem.stat(this.path);
+    return this.#open && own.ino !== named?.ino;
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {
@@ -266,11 +298,18 @@ const JOURNAL_PIECE_BYTES = 256 << 10;
  * and saves a third of the CPU time of later writes and syncs.
  */
 class NodeJournalFile extends NodeFile {
+  readonly #fileSystem: FileSystem;
+
+  constructor(path: string, fd: number, writesAreSynced: boolean, fileSystem: FileSystem) {
+    super(path, fd, writesAreSynced);
+    this.#fileSystem = fileSystem;
+  }
+
   override writeAndSync(chunks: readonly Uint8Array[], position: number): Promise<void> {
     if (byteLengthOf(chunks) <= JOURNAL_PIECE_BYTES) return super.writeAndSync(chunks, position);
     // The pieces are written through a second file descriptor, because the main descriptor syncs
     // after every write.
-    return withFile(bareFileSystem, this.path, "write", async (unsynced) => {
+    return withFile(this.#fileSystem, this.path, "write", async (unsynced) => {
       await writeInPieces(unsynced, chunks, position);
       await unsynced.sync();
     });

@@ -1,4 +1,3 @@
-import fs from "node:fs/promises";
 import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import {
   type File,
@@ -20,7 +19,7 @@ import {
   pairOf,
 } from "./disk/layout.ts";
 import { parseSegmentFileName } from "./log/segment-files.ts";
-import { bareFileSystem, type NodeFile, openNodeFile } from "./node-file-system.ts";
+import type { BareFileSystem, NodeFile } from "./node-file-system.ts";
 
 const STATE_FILES: ReadonlySet<string> = new Set([
   JOURNAL_FILE,
@@ -51,18 +50,24 @@ export class FileWatch {
   /** Lost files stay open until the node ends, because closing one would destroy its contents. */
   readonly #kept = new Set<NodeFile>();
 
-  readonly fileSystem: FileSystem = inflatingFileSystem(
-    withOverrides(bareFileSystem, {
-      open: (path, mode, writes) => this.#open(path, mode, writes),
-      unlink: (path) => this.#change([path], bareFileSystem.unlink(path)),
-      removeDirectory: (path) => this.#change([path], bareFileSystem.removeDirectory(path)),
-      rename: async (from, to) => {
-        await this.#change([from, to], bareFileSystem.rename(from, to));
-        if (isWatched(to)) this.#watch(to).state = "present";
-      },
-      forget: (path) => this.#folders.get(directoryOf(path))?.files.delete(nameOf(path)),
-    }),
-  );
+  readonly #bare: BareFileSystem;
+  readonly fileSystem: FileSystem;
+
+  constructor(bare: BareFileSystem) {
+    this.#bare = bare;
+    this.fileSystem = inflatingFileSystem(
+      withOverrides(bare, {
+        open: (path, mode, writes) => this.#open(path, mode, writes),
+        unlink: (path) => this.#change([path], bare.unlink(path)),
+        removeDirectory: (path) => this.#change([path], bare.removeDirectory(path)),
+        rename: async (from, to) => {
+          await this.#change([from, to], bare.rename(from, to));
+          if (isWatched(to)) this.#watch(to).state = "present";
+        },
+        forget: (path) => this.#folders.get(directoryOf(path))?.files.delete(nameOf(path)),
+      }),
+    );
+  }
 
   /** Returns the paths of the lost files. A folder that has not changed costs one `stat`. */
   async findLost(): Promise<readonly string[]> {
@@ -82,15 +87,16 @@ export class FileWatch {
   }
 
   async #inspect(directory: string, folder: WatchedFolder): Promise<void> {
-    const stats = await fs.stat(directory).catch(() => undefined);
-    const version = stats && `${stats.ino} ${stats.ctimeMs}`;
+    const stats = await this.#bare.stat(directory).catch(() => undefined);
+    const version = stats && `${stats.ino} ${stats.ctimeNs}`;
     // Each version is listed twice, because two changes in one tick of the clock have one time.
     if (version !== undefined && version === folder.versions[1]) return;
 
     const expected = [...folder.files].filter(([, { state }]) => state !== "unseen");
-    const names = new Set(await bareFileSystem.list(directory));
+    const names = new Set(await this.#bare.list(directory));
     for (const [name, file] of expected) {
-      if (names.has(name) && !(await file.writer?.isReplaced())) file.state = "present";
+      const isThere = names.has(name) && !(await file.writer?.isReplaced(this.#bare));
+      if (isThere) file.state = "present";
       else this.#noteMissing(join(directory, name), file);
     }
     folder.versions = [version, folder.versions[0]];
@@ -105,12 +111,12 @@ export class FileWatch {
   }
 
   async #open(...[path, mode, writes]: Parameters<FileSystem["open"]>): Promise<File> {
-    if (!isWatched(path)) return openNodeFile(path, mode, writes);
+    if (!isWatched(path)) return this.#bare.open(path, mode, writes);
 
     const watched = this.#watch(path);
     let file: NodeFile;
     try {
-      file = await openNodeFile(path, mode, writes);
+      file = await this.#bare.open(path, mode, writes);
     } catch (thrown) {
       if (!(thrown instanceof IoError) || !isAbsent(thrown) || mode === "create") throw thrown;
       if (watched.state === "present") this.#noteMissing(path, watched);

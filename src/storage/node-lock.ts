@@ -6,7 +6,8 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { FatalError } from "../common/errors.ts";
 import { codeOf, type DirectoryLock, ioError } from "./disk/file-system.ts";
-import { CLAIM_PREFIX, LOCK_FILE } from "./disk/layout.ts";
+import { CLAIM_PREFIX, join, LOCK_FILE } from "./disk/layout.ts";
+import { HeldFolder } from "./node-held-folder.ts";
 import { explainedError, failing } from "./node-io-error.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
 
@@ -36,14 +37,50 @@ const NO_SOCKETS: ReadonlySet<string> = new Set([
   ...["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "EINVAL", "ENAMETOOLONG"],
 ]);
 
+/** A directory, and the path by which this process reaches it. */
+interface Place {
+  readonly directory: string;
+  readonly at: string;
+}
+
+interface HeldPlace extends Place {
+  readonly folder: HeldFolder;
+}
+
+/** The lock of a directory, which keeps that directory open. */
+interface FolderLock {
+  readonly folder: HeldFolder;
+  readonly release: () => Promise<void>;
+}
+
+/** Opens `directory`, and locks it for this process. */
+export async function lockDirectory(directory: string): Promise<FolderLock> {
+  const folder = await HeldFolder.open(directory);
+  const lock = await lockFolder(folder).catch(async (error: unknown) => {
+    await folder.close();
+    throw error;
+  });
+
+  const release = async (): Promise<void> => {
+    await lock.release();
+    await folder.close();
+  };
+  return { folder, release };
+}
+
 /**
- * Locks `directory` for this process. The file `LOCK` names the owner, for error messages and for
+ * Locks a folder for this process. The file `LOCK` names the owner, for error messages and for
  * older programs that do not know claims. If the file system does not support sockets, the lock
  * consists only of `LOCK` and the old name (see {@link takeOldName}).
  */
-export async function lockDirectory(directory: string): Promise<DirectoryLock> {
-  const file = path.join(directory, LOCK_FILE);
-  const withdraw = await claim(directory);
+export function lockFolder(folder: HeldFolder): Promise<DirectoryLock> {
+  const directory = folder.handle.path;
+  return folder.reach(directory, (at) => takeLock({ folder, directory, at }));
+}
+
+async function takeLock(place: HeldPlace): Promise<DirectoryLock> {
+  const { directory } = place;
+  const withdraw = await claim(place);
   const claimed = withdraw !== undefined;
 
   let oldName: net.Server | undefined;
@@ -53,9 +90,9 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   };
 
   try {
-    oldName = await takeOldName(directory, claimed);
+    oldName = await takeOldName(place, claimed);
 
-    const holder = await readHolder(file);
+    const holder = await readHolder(place);
     if (holder !== undefined) {
       // If an invisible process holds the old name, it is either an unrelated process, or the first
       // version of Balsa in another container, which has written `LOCK`.
@@ -63,21 +100,22 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
       const verdict = await verdictOn(holder);
       // A thread of this process has ended without a release, and its claim has gone with it.
       const isOfEndedThread =
-        claimed && holder.pid === process.pid && holder.inode === (await inodeOf(directory));
+        claimed && holder.pid === process.pid && holder.inode === (await inodeOf(place));
       if (elsewhere || (verdict === "running" && !isOfEndedThread)) {
         throw inUse(directory, holder.pid);
       }
       // A holder that had a claim is dead if nothing listens on it, even if its pid has been
       // reused.
       if (verdict === "unknown" && !(claimed && holder.claimed)) {
+        const file = path.join(directory, LOCK_FILE);
         throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
       }
     }
 
-    await writeHolder(file, directory, claimed);
+    await writeHolder(place, claimed);
     // The first version takes the old name and then reads `LOCK`. So either it sees our `LOCK`, or
     // this second attempt sees it.
-    oldName ??= await takeOldName(directory, claimed);
+    oldName ??= await takeOldName(place, claimed);
   } catch (error) {
     await releaseAll();
     throw error;
@@ -85,10 +123,15 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 
   return {
     async release() {
-      await fs.unlink(file).catch(() => undefined);
+      await removeOwn(place, LOCK_FILE);
       await releaseAll();
     },
   };
+}
+
+/** Deletes a file of the lock. A file that stays is harmless, as it is after a crash. */
+async function removeOwn({ folder, directory }: HeldPlace, name: string): Promise<void> {
+  await folder.reach(join(directory, name), (at) => fs.unlink(at)).catch(() => undefined);
 }
 
 function inUse(
@@ -106,24 +149,24 @@ function inUse(
  * Claims the directory. Returns a function that withdraws the claim, or undefined if the file
  * system does not support sockets.
  */
-async function claim(directory: string): Promise<(() => Promise<void>) | undefined> {
-  const { socketBase, forget } = await shortPathTo(directory);
+async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefined> {
+  const { socketBase, forget } = await shortPathTo(place);
   try {
     const random = randomBytes(8).toString("hex");
     let name = `${CLAIM_PREFIX}new.${random}`;
-    const server = await listen(directory, path.join(socketBase, name));
+    const server = await listen(place.directory, path.join(socketBase, name));
     if (server === undefined) return undefined;
 
     const withdraw = async () => {
-      await fs.unlink(path.join(directory, name)).catch(() => undefined);
+      await removeOwn(place, name);
       await close(server);
     };
 
     try {
-      name = await makeVisible(directory, name, random);
+      name = await makeVisible(place, name, random);
       // Some shared folders of virtual machines allow creating sockets, but not connecting to them.
       if ((await connectError(path.join(socketBase, name))) === undefined) {
-        await outlastOthers(directory, socketBase, name);
+        await outlastOthers(place, socketBase, name);
         return withdraw;
       }
     } catch (error) {
@@ -142,12 +185,13 @@ async function claim(directory: string): Promise<(() => Promise<void>) | undefin
  * Returns a path to the directory that is short enough for sockets. It is valid until `forget` is
  * called.
  */
-async function shortPathTo(
-  directory: string,
-): Promise<{ socketBase: string; forget: () => Promise<void> }> {
+async function shortPathTo({
+  folder,
+  directory,
+}: HeldPlace): Promise<{ socketBase: string; forget: () => Promise<void> }> {
   if ((await readText("/proc/self/stat")) !== undefined) {
-    const folder = await failing("open", directory, fs.open(directory, "r"));
-    return { socketBase: `/proc/self/fd/${folder.fd}`, forget: () => folder.close() };
+    const socketBase = `/proc/self/fd/${folder.handle.descriptor}`;
+    return { socketBase, forget: () => Promise.resolve() };
   }
 
   const fits = (base: string) => Buffer.byteLength(base) <= MAX_SOCKET_BASE_BYTES;
@@ -161,13 +205,14 @@ async function shortPathTo(
 }
 
 /** Renames a claim to a number above all other claims, so that later processes withdraw at once. */
-async function makeVisible(directory: string, hidden: string, random: string): Promise<string> {
-  const numbers = (await claimsIn(directory)).map((name) => Number(name.split(".")[1]) || 0);
+async function makeVisible(place: Place, hidden: string, random: string): Promise<string> {
+  const { at, directory } = place;
+  const numbers = (await claimsIn(place)).map((name) => Number(name.split(".")[1]) || 0);
   const number = String(Math.max(0, ...numbers) + 1).padStart(10, "0");
   const name = `${CLAIM_PREFIX}${number}.${random}`;
 
   try {
-    await fs.rename(path.join(directory, hidden), path.join(directory, name));
+    await fs.rename(path.join(at, hidden), path.join(at, name));
   } catch (error) {
     // Another process saw the socket before it was listening, and removed it as dead.
     if (codeOf(error) === "ENOENT") throw inUse(directory, undefined);
@@ -177,22 +222,23 @@ async function makeVisible(directory: string, hidden: string, random: string): P
 }
 
 /** Resolves when no other claim is alive. Throws if this claim must be withdrawn. */
-async function outlastOthers(directory: string, socketBase: string, name: string): Promise<void> {
+async function outlastOthers(place: HeldPlace, socketBase: string, name: string): Promise<void> {
+  const { directory } = place;
   const endMs = performance.now() + WITHDRAWAL_TIMEOUT_MS;
   for (;;) {
     const living: string[] = [];
-    for (const other of await claimsIn(directory)) {
+    for (const other of await claimsIn(place)) {
       if (other === name) continue;
       const code = await connectError(path.join(socketBase, other));
       // A refused claim stays dead, because names are never reused.
-      if (code === "ECONNREFUSED") await fs.unlink(path.join(directory, other)).catch(() => {});
+      if (code === "ECONNREFUSED") await removeOwn(place, other);
       else if (code === "EACCES") throw ioError("connect to", path.join(directory, other), code);
       else if (code !== "ENOENT") living.push(other);
     }
 
     if (living.length === 0) return;
     if (living.some((other) => other < name) || performance.now() > endMs) {
-      const holder = await readHolder(path.join(directory, LOCK_FILE));
+      const holder = await readHolder(place);
       // The pid in `LOCK` may be stale or belong to another container.
       const isThis = holder !== undefined && (await verdictOn(holder)) === "running";
       throw inUse(directory, isThis ? holder.pid : undefined);
@@ -201,8 +247,8 @@ async function outlastOthers(directory: string, socketBase: string, name: string
   }
 }
 
-async function claimsIn(directory: string): Promise<readonly string[]> {
-  const names = await failing("list", directory, fs.readdir(directory));
+async function claimsIn({ at, directory }: Place): Promise<readonly string[]> {
+  const names = await failing("list", directory, fs.readdir(at));
   return names.filter((name) => name.startsWith(CLAIM_PREFIX));
 }
 
@@ -251,10 +297,13 @@ function connectError(name: string): Promise<string | undefined> {
  * @returns undefined outside Linux, or if an unrelated process has the name. Such a process also
  *   keeps the first version from starting.
  */
-async function takeOldName(directory: string, claimed: boolean): Promise<net.Server | undefined> {
+async function takeOldName(
+  { at, directory }: Place,
+  claimed: boolean,
+): Promise<net.Server | undefined> {
   if (process.platform !== "linux") return undefined;
 
-  const { dev, ino, uid } = await failing("look at", directory, fs.stat(directory));
+  const { dev, ino, uid } = await failing("look at", directory, fs.stat(at));
   const name = `balsa-${dev}-${ino}`;
   for (;;) {
     const server = await listenOn(`\0${name}`);
@@ -310,8 +359,8 @@ interface Holder extends ProcessIdentity {
   readonly inode: string | undefined;
 }
 
-async function inodeOf(directory: string): Promise<string> {
-  const { dev, ino } = await failing("look at", directory, fs.stat(directory, { bigint: true }));
+async function inodeOf({ at, directory }: Place): Promise<string> {
+  const { dev, ino } = await failing("look at", directory, fs.stat(at, { bigint: true }));
   return `${dev}:${ino}`;
 }
 
@@ -320,18 +369,18 @@ async function inodeOf(directory: string): Promise<string> {
  * device proves nothing: an overlay or a FUSE mount shows the same files, but not the live claim.
  */
 async function isCopied({ inode = "" }: Holder, directory: string): Promise<boolean> {
-  const here = await inodeOf(directory);
+  const here = await inodeOf({ directory, at: directory });
   return inode !== here && inode.split(":")[0] === here.split(":")[0];
 }
 
 /** Reads `LOCK`. Returns undefined if the file is missing or a crash left it half written. */
-async function readHolder(file: string): Promise<Holder | undefined> {
+async function readHolder({ at, directory }: Place): Promise<Holder | undefined> {
   let text: string;
   try {
-    text = await fs.readFile(file, "utf8");
+    text = await fs.readFile(path.join(at, LOCK_FILE), "utf8");
   } catch (error) {
     if (codeOf(error) === "ENOENT") return undefined;
-    return failing("read", file, Promise.reject(error));
+    return failing("read", path.join(directory, LOCK_FILE), Promise.reject(error));
   }
 
   const words = text.trim().split(" ");
@@ -342,20 +391,22 @@ async function readHolder(file: string): Promise<Holder | undefined> {
   return { pid: Number(pid), startedAt, bootId, claimed: claimed === CLAIMED, inode };
 }
 
-async function writeHolder(file: string, directory: string, claimed: boolean): Promise<void> {
+async function writeHolder(place: Place, claimed: boolean): Promise<void> {
+  const { at, directory } = place;
   const { startedAt = "-", bootId = "-" } = await identify(process.pid);
-  const rest = claimed ? ` ${CLAIMED} ${await inodeOf(directory)}` : "";
+  const rest = claimed ? ` ${CLAIMED} ${await inodeOf(place)}` : "";
   const text = `${process.pid} ${startedAt} ${bootId}${rest}\n`;
 
+  const file = path.join(at, LOCK_FILE);
   await fs.rm(file, { force: true });
   try {
     await fs.writeFile(file, text, { flag: "wx", mode: 0o600 });
   } catch (error) {
     const code = codeOf(error);
-    if (code === "EEXIST") throw inUse(directory, (await readHolder(file))?.pid);
+    if (code === "EEXIST") throw inUse(directory, (await readHolder(place))?.pid);
     // The claim is enough, and a node must start on a full disk so that space can be freed.
     if (claimed && (code === "ENOSPC" || code === "EDQUOT")) return;
-    await failing("write", file, Promise.reject(error));
+    await failing("write", path.join(directory, LOCK_FILE), Promise.reject(error));
   }
 }
 
@@ -368,7 +419,7 @@ async function mayBeElsewhere({ claimed, bootId }: Holder): Promise<boolean> {
  * lock.
  */
 export async function runningHolderOf(directory: string): Promise<number | undefined> {
-  const holder = await readHolder(path.join(directory, LOCK_FILE)).catch(() => undefined);
+  const holder = await readHolder({ directory, at: directory }).catch(() => undefined);
   if (holder === undefined || (await isCopied(holder, directory))) return undefined;
   return (await verdictOn(holder)) === "running" ? holder.pid : undefined;
 }
@@ -378,7 +429,7 @@ export async function runningHolderOf(directory: string): Promise<number | undef
  * out, because they might call the original's peers.
  */
 export async function hasCopiedLock(directory: string): Promise<boolean> {
-  const holder = await readHolder(path.join(directory, LOCK_FILE)).catch(() => undefined);
+  const holder = await readHolder({ directory, at: directory }).catch(() => undefined);
   if (holder === undefined || !(await isCopied(holder, directory))) return false;
   return (await verdictOn(holder)) === "running";
 }

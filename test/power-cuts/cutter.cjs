@@ -38,7 +38,9 @@ function watch(module, name, verbOf = () => name, bytesOf = () => undefined) {
     const verb = verbOf(...rest);
     if (!verb || readAim() === undefined) return result;
 
-    const path = typeof file === "number" ? fs.readlinkSync(`/proc/self/fd/${file}`) : String(file);
+    // A node reaches its files through the descriptor of its data directory.
+    const reached = typeof file === "number" ? `/proc/self/fd/${file}` : String(file);
+    const path = reached.replace(/^\/proc\/self\/fd\/\d+/, (link) => fs.readlinkSync(link));
     const [isData, folder = "", place] = /\/\d\/data(?:\/logs\/([^/]+))?\/?(.*)/.exec(path) ?? [];
     const isAimedAt = place === "journal" ? aim.withJournal : folder === aim.folder;
     const words = [!isMainThread && "cleaner:", verb, place || ".", bytesOf(...rest)];

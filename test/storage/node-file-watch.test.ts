@@ -14,7 +14,7 @@ async function watched(name = `${STEM}.log`) {
   const path = `${folder}/${name}`;
   mkdirSync(folder);
 
-  const watch = new FileWatch();
+  const watch = new FileWatch(bareFileSystem);
   const file = await watch.fileSystem.open(path, "create", "synced");
   onTestFinished(async () => {
     vi.restoreAllMocks();

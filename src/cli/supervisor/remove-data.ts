@@ -11,7 +11,7 @@ import {
   pairOf,
 } from "../../storage/disk/layout.ts";
 import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { bareFileSystem, nodeFileSystem } from "../../storage/node-file-system.ts";
 import { hasCopiedLock } from "../../storage/node-lock.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
@@ -132,14 +132,14 @@ function isData(name: string): boolean {
 
 /** Deletes the identity last, so an interrupted deletion can be repeated. */
 async function empty(directory: string): Promise<void> {
-  await removeGitIgnore(directory, BALSA_FILE_PATTERNS);
+  await bareFileSystem.reach(directory, (at) => removeGitIgnore(at, BALSA_FILE_PATTERNS));
   const identity = pairOf(IDENTITY_FILE);
   const names = (await nodeFileSystem.list(directory)) ?? [];
   for (const name of [
     ...names.filter((each) => isData(each) && !identity.includes(each)),
     ...identity,
   ]) {
-    rmSync(join(directory, name), { recursive: true, force: true });
+    await nodeFileSystem.removeDirectory(join(directory, name));
   }
 }
 

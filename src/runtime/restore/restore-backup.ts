@@ -5,7 +5,8 @@ import { applyCatalogue } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
 import { restoreLog } from "../../storage/backup/restore-log.ts";
 import { IDENTITY_FORMAT, initialChain } from "../../storage/disk/identity.ts";
-import { namedLogPath } from "../../storage/disk/layout.ts";
+import type { FileSystem } from "../../storage/disk/file-system.ts";
+import { LOCK_FILE, namedLogPath } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
 import { writeRecord } from "../../storage/disk/paired-record.ts";
 import type { ClusterIdentity, Voter } from "../../storage/types.ts";
@@ -61,12 +62,7 @@ export interface Restored extends RestorePlan {
 export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
   const options = { ...given, backups: ofLastCluster(given.backups) };
   const { fileSystem, nodes, dryRun = false, keepAll = false, wallMs = 0 } = options;
-  for (const { path } of dryRun ? [] : nodes) {
-    const [name] = ((await fileSystem.list(path)) ?? []).filter((one) => one !== "lost+found");
-    if (name !== undefined) {
-      throw new FatalError("config", `${path} is not empty (${name}): nothing was changed`);
-    }
-  }
+  for (const { path } of dryRun ? [] : nodes) await requireEmpty(fileSystem, path);
 
   const plan = await planRestore(options);
   const notes = [
@@ -87,6 +83,18 @@ export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
   return { ...plan, notes, lostState, clusterId };
 }
 
+async function requireEmpty(
+  fileSystem: FileSystem,
+  path: string,
+  lock?: "isLocked",
+): Promise<void> {
+  const name = (await fileSystem.list(path))?.find(
+    (one) => one !== "lost+found" && !(lock && one.startsWith(LOCK_FILE)),
+  );
+  if (name === undefined) return;
+  throw new FatalError("config", `${path} is not empty (${name}): nothing was changed there`);
+}
+
 /** Writes the directories of all nodes, and returns the id of the new cluster. */
 async function writeCluster(options: RestoreOptions, plan: RestorePlan): Promise<string> {
   const { backups, fileSystem, nodes, random, keepAll = false } = options;
@@ -101,6 +109,8 @@ async function writeCluster(options: RestoreOptions, plan: RestorePlan): Promise
     await fileSystem.makeDirectory(path);
     const lock = await fileSystem.lock(path);
     try {
+      // Planning and copying take long, and the path may lead to another directory by now.
+      await requireEmpty(fileSystem, path, "isLocked");
       await writeNode(options, plan, cluster, path, voters[at] as Voter);
     } finally {
       await lock.release();

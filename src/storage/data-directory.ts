@@ -4,11 +4,20 @@ import { type Random, randomHex } from "../common/ports.ts";
 import type { FileSystem } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
 import { IDENTITY_FORMAT, initialChain, openIdentity } from "./disk/identity.ts";
-import { IDENTITY_FILE, isBalsaFile, join, LOG_DIRECTORY } from "./disk/layout.ts";
+import {
+  IDENTITY_FILE,
+  isBalsaFile,
+  join,
+  KNOWN_DISKS_FILE,
+  LOG_DIRECTORY,
+  pairOf,
+  precedesIdentity,
+} from "./disk/layout.ts";
 import { type PairedRecord, readRecordPair, winnerOf } from "./disk/paired-record.ts";
 import { DEFAULT_SPACE_MARKS, DirectorySpace, type SpaceMarks } from "./disk/reserve.ts";
 import { StoredJournal } from "./journal/stored-journal.ts";
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
+import { sortFiles } from "./own-files.ts";
 import type { DiskIdentity } from "./types.ts";
 
 /** A disk id has enough random bytes that two disks never get the same id. */
@@ -78,23 +87,22 @@ async function openRecords(
   const hardStatePair = await readRecordPair(fileSystem, directory, HARD_STATE_FORMAT);
 
   const found = winnerOf(identityPair)?.value;
-  if (found === undefined) refuseForeign(directory, names);
-  else if (found.log !== undefined) {
+  if (found?.log !== undefined) {
     throw new FatalError(
       "config",
       `${directory} holds only the log ${found.log.name}: the data directory is two levels above`,
     );
-  } else if (found.nodeId !== nodeId) {
+  } else if (found !== undefined && found.nodeId !== nodeId) {
     throw new FatalError(
       "config",
       `${directory} belongs to ${found.nodeId}, not ${nodeId}: check --node-id and --data-dir`,
     );
-  } else if (found.retired !== undefined && !forRescue) {
+  } else if (found?.retired !== undefined && !forRescue) {
     throw new FatalError("config", `no node may start in ${directory}: ${found.retired}`);
   }
 
+  const empty = found === undefined && (await isNew(fileSystem, directory, names));
   const log = await fileSystem.list(join(directory, LOG_DIRECTORY));
-  const empty = !isUsed(names);
   const fresh: DiskIdentity = {
     nodeId,
     diskId: randomHex(random, DISK_ID_BYTES),
@@ -139,12 +147,38 @@ export function withNewDisk(identity: DiskIdentity, random: Random, forgot: stri
   return { ...identity, diskId: randomHex(random, DISK_ID_BYTES), forgot };
 }
 
-function refuseForeign(directory: string, names: readonly string[]): void {
-  const foreign = names.find((name) => !isBalsaFile(name));
-  if (foreign === undefined) return;
-  throw new FatalError(
+/**
+ * Whether a directory without a valid identity is new, as opposed to one that has lost it. Before
+ * its identity is durable, a first start writes only the lock and its messages. Empty folders do
+ * not count, because they may be mount points.
+ * @throws FatalError("config") if the directory has a file that may be a user's.
+ */
+async function isNew(
+  fileSystem: FileSystem,
+  directory: string,
+  names: readonly string[],
+): Promise<boolean> {
+  const stranger = names.find((name) => !isBalsaFile(name));
+  if (stranger !== undefined) throw notOurs(directory, join(directory, stranger));
+
+  const { own, foreign } = await sortFiles(fileSystem, directory);
+  const topOf = (path: string) => path.slice(join(directory, "").length).replace(/\/.*/, "");
+  if (isUsed(own.map(topOf))) return false;
+
+  // A name such as `journal` is too common to prove that a node has been here.
+  const hasRecords = [IDENTITY_FILE, KNOWN_DISKS_FILE]
+    .flatMap(pairOf)
+    .some((name) => names.includes(name));
+  const unproven = hasRecords ? [] : own.filter((path) => !precedesIdentity(topOf(path)));
+  const [first] = [...foreign, ...unproven];
+  if (first !== undefined) throw notOurs(directory, first);
+  return true;
+}
+
+function notOurs(directory: string, path: string): FatalError {
+  return new FatalError(
     "config",
-    `${join(directory, foreign)} is not Balsa's, and ${directory} has no ${IDENTITY_FILE}: ` +
+    `${path} is not Balsa's, and ${directory} has no ${IDENTITY_FILE}: ` +
       `choose an empty --data-dir (nothing was changed)`,
   );
 }

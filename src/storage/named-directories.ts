@@ -25,6 +25,7 @@ import type { JournalOptions } from "./journal/node-journal.ts";
 import { readSavedGroups, writeSavedGroups } from "./journal/saved-groups.ts";
 import { StoredJournal } from "./journal/stored-journal.ts";
 import { isUsed, type LogDirectory, type LogOptions, openLogDirectory } from "./log-directory.ts";
+import { removeLogDirectory } from "./own-files.ts";
 import { storedIdentity } from "./recovery/stored-logs.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity } from "./types.ts";
 
@@ -261,7 +262,7 @@ export class NamedDirectories {
 
     const logs = join(this.#path, LOGS_DIRECTORY);
     await this.#fileSystem.makeDirectory(logs);
-    for (const id of ids) await this.#fileSystem.removeDirectory(namedLogPath(this.#path, id));
+    for (const id of ids) await removeLogDirectory(this.#fileSystem, namedLogPath(this.#path, id));
     await this.#fileSystem.syncDirectory(logs);
 
     await this.#list?.update((list) => ({

@@ -91,6 +91,11 @@ export const create = defineCommand({
       throw invalidValue(path, "exists already", "`balsa certs renew` replaces certificates");
     }
 
+    const key = subjects.map(({ file }) => join(dir, `${file}.key`)).find(existsSync);
+    if (key !== undefined) {
+      throw invalidValue(key, "exists already", "move it away, or name another --dir");
+    }
+
     mkdirSync(dir, { recursive: true, mode: 0o700 });
     // An existing certificate authority is reused, because a new one would overwrite ca.crt, and
     // the certificates issued earlier would stop being trusted.

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDurable } from "../../common/system-durable-file.ts";
@@ -8,7 +8,7 @@ import type { ChaosReport, CommandReport } from "../../chaos/report.ts";
 import type { ChaosOptions, ChaosResult } from "../../chaos/run.ts";
 import type { Scenario } from "../../chaos/scenario.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
-import { EXIT, Failure, unknownVerdict } from "../failure.ts";
+import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
 import { printObject, printRows } from "../output/output.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
@@ -154,6 +154,7 @@ async function runOnOwnCluster(
   const { runChaos } = await import("../../chaos/run.ts");
 
   const directory = keptDirectory(keep);
+  refuseOtherNodes(directory);
   let keeping = keep !== undefined;
   const removeUnlessKept = (): void => {
     if (!keeping) rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
@@ -272,6 +273,17 @@ async function recorded(
       log(`there is no recording for the web UI: ${(thrown as Error).message}`);
     });
   }
+}
+
+/** The run overwrites the config files of its nodes, and its faults damage their data. */
+function refuseOtherNodes(directory: string): void {
+  const names = readdirSync(directory);
+  const taken = names.find((name) => /^n\d+(\.yaml|\.ndjson)?$/.test(name));
+  const isOfEarlierRun = names.includes("proxies.json") && names.includes("n1.yaml");
+  if (taken === undefined || isOfEarlierRun) return;
+
+  const why = `${join(directory, taken)} is not from an earlier run, and would be overwritten`;
+  throw invalidValue("--keep", why, "name a new directory");
 }
 
 function keptDirectory(keep: string | undefined): string {

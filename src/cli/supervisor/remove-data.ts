@@ -13,6 +13,7 @@ import {
 import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
 import { bareFileSystem, nodeFileSystem } from "../../storage/node-file-system.ts";
 import { hasCopiedLock } from "../../storage/node-lock.ts";
+import { sortFiles } from "../../storage/own-files.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";
 import { lastRunPath } from "./cluster-file.ts";
@@ -112,8 +113,8 @@ export async function removeData({ processes }: LocalCluster): Promise<readonly 
 async function hasOwnData({ name, nodeId, dataDirectory, doubt }: NodeProcess): Promise<boolean> {
   if (doubt !== undefined) throw refusal(`the data directory of ${name} is not certain: ${doubt}`);
   const names = (await nodeFileSystem.list(dataDirectory))?.filter(isData) ?? [];
-  const foreign = names.find((each) => !isBalsaFile(each));
-  if (foreign !== undefined) throw refusal(`${join(dataDirectory, foreign)} is not Balsa's`);
+  const [foreign] = (await sortFiles(nodeFileSystem, dataDirectory)).foreign;
+  if (foreign !== undefined) throw refusal(`${foreign} is not Balsa's`);
   const pair = await inspectPair(nodeFileSystem, dataDirectory, IDENTITY_FORMAT, names);
   const owner = winnerOf(pair)?.value.nodeId;
   if (owner !== undefined && owner !== nodeId) {
@@ -127,7 +128,7 @@ async function hasOwnData({ name, nodeId, dataDirectory, doubt }: NodeProcess): 
 }
 
 function isData(name: string): boolean {
-  return !(isBalsaFile(name) && name.startsWith(LOCK_FILE)) && name !== "lost+found";
+  return !(isBalsaFile(name) && name.startsWith(LOCK_FILE));
 }
 
 /** Deletes the identity last, so an interrupted deletion can be repeated. */

@@ -12,13 +12,10 @@ import {
 } from "../../statemachine/control.ts";
 import { checkControl, type LogState } from "../../statemachine/log-state.ts";
 import { exists, readWhole, removeIfPresent, replaceFile } from "../../storage/disk/files.ts";
-import { join } from "../../storage/disk/layout.ts";
+import { CUT_FILE, join } from "../../storage/disk/layout.ts";
 import type { CorruptEntry } from "../../storage/types.ts";
 import { termAt } from "../replica/checkpoints/checkpoints.ts";
 import type { OpenedLog } from "./opened-log.ts";
-
-/** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
-export const CUT_FILE = "rescue-cut";
 
 export interface Cut {
   readonly at: CorruptEntry;

@@ -4,6 +4,7 @@ import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
 import { copyBytes, exists } from "../../storage/disk/files.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import {
+  CUT_FILE,
   directoryOf,
   HARD_STATE_FILE,
   join,
@@ -18,7 +19,6 @@ import { writeRecord } from "../../storage/disk/paired-record.ts";
 import { parseSegmentFileName } from "../../storage/log/segment-files.ts";
 import { parseCheckpointName } from "../../storage/snapshots/checkpoint-file.ts";
 import type { Voter } from "../../storage/types.ts";
-import { CUT_FILE } from "./cut.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { LogRescue } from "./log-rescue.ts";
 import { type LogPlace, flushJournalEntries, type RescuePorts } from "./opened-log.ts";

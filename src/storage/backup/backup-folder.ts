@@ -189,7 +189,7 @@ export function storedPath(folder: string, { name, sha256 }: BackupFile): string
 export async function prepareFolder(fileSystem: FileSystem, folder: string): Promise<void> {
   const files = join(folder, FILES);
   const names = (await fileSystem.list(folder)) ?? [];
-  const other = names.find((name) => !name.startsWith(LOCK_FILE) && name !== "lost+found");
+  const other = names.find((name) => !name.startsWith(LOCK_FILE));
   if (other !== undefined && !names.includes(FILES)) {
     throw new FatalError(
       "config",

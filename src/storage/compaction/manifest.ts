@@ -285,5 +285,5 @@ export function fetchedName(number: number): string {
 
 /** Returns whether the name is that of a file that a repair has fetched but not used yet. */
 export function isFetchedName(name: string): boolean {
-  return name.startsWith(FETCHED);
+  return name.startsWith(FETCHED) && /^\d+$/.test(name.slice(FETCHED.length));
 }

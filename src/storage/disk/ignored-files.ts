@@ -6,7 +6,7 @@ const IGNORED: readonly RegExp[] = [
   // These come from Windows.
   /^(Thumbs\.db|desktop\.ini|\$RECYCLE\.BIN|System Volume Information)$/i,
   // These come from Linux and from file servers.
-  /^(\.directory|\.hidden|\.Trash-\d+|\.nfs[\da-f]+|@eaDir|nohup\.out)$/,
+  /^(\.directory|\.hidden|\.Trash-\d+|\.nfs[\da-f]+|@eaDir|nohup\.out|lost\+found)$/,
   // These are the swap files, locks and settings of editors.
   /^\.(.+\.(sw[a-p]|kate-swp|un~)|#.+|~lock\..+#|idea|vscode)$/,
   /^\.(git|gitkeep|keep|gitignore|gitattributes)$/,

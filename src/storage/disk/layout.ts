@@ -26,6 +26,8 @@ export const KEYS_DIRECTORY = "keys";
 export const RESERVE_FILE = "RESERVE";
 /** This empty file exists while a program's state on disk is known to have diverged. */
 export const DIVERGENCE_FILE = "state-diverged";
+/** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
+export const CUT_FILE = "rescue-cut";
 
 /** The two files of a paired record, in the order in which they are written. */
 export function pairOf(name: string): readonly [string, string] {
@@ -53,9 +55,15 @@ const OURS: ReadonlySet<string> = new Set([
 /** The names of {@link isBalsaFile} as patterns of a shell. */
 export const BALSA_FILE_PATTERNS: readonly string[] = [...OURS, `${CLAIM_PREFIX}*`, "node.ndjson*"];
 
-/** Whether a new data directory may contain this name. `node.ndjson` holds the node's messages. */
+/** Whether Balsa uses this name in a data directory. */
 export function isBalsaFile(name: string): boolean {
-  return OURS.has(name) || name.startsWith(CLAIM_PREFIX) || name.startsWith("node.ndjson");
+  return OURS.has(name) || precedesIdentity(name);
+}
+
+/** Whether this file may be there before the identity. `node.ndjson` holds the messages. */
+export function precedesIdentity(name: string): boolean {
+  if (name === LOCK_FILE || name === DIVERGENCE_FILE) return true;
+  return name.startsWith(CLAIM_PREFIX) || name.startsWith("node.ndjson");
 }
 
 /** Joins a directory and a name. This program chooses the names, so `..` needs no check. */

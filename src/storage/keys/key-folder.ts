@@ -19,6 +19,12 @@ export type Content = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 const UNFINISHED = ".tmp";
 const PIECE_BYTES = 1 << 20;
 
+/** Whether the name is that of a key file, finished or not. */
+export function isOfKeyIndex(name: string): boolean {
+  const finished = name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
+  return parseKeyFileName(finished) !== undefined;
+}
+
 /**
  * The key files of one log on this node's disk. They are derived from the log, so any of them may
  * be missing. Its methods throw IoError if the disk fails, and FileCorruption for a corrupt file.
@@ -37,7 +43,7 @@ export class KeyFolder {
   /** Lists the files by their first offset, the longest first. It deletes unfinished files. */
   async list(): Promise<KeySpan[]> {
     const names = (await this.#fileSystem.list(this.#path)) ?? [];
-    for (const name of names.filter((one) => one.endsWith(UNFINISHED))) {
+    for (const name of names.filter((one) => one.endsWith(UNFINISHED) && isOfKeyIndex(one))) {
       await this.#fileSystem.unlink(join(this.#path, name));
     }
     const spans = names.flatMap((name) => parseKeyFileName(name) ?? []);
@@ -95,8 +101,9 @@ export class KeyFolder {
     await this.#pool.forget(this.#pathOf(span));
   }
 
+  /** Deletes the files of the index. The folder stays, because a user may keep other keys in it. */
   async removeAll(): Promise<void> {
-    await this.#fileSystem.removeDirectory(this.#path);
+    for (const span of await this.list()) await this.#fileSystem.unlink(this.#pathOf(span));
     await this.close();
   }
 

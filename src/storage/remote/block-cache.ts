@@ -203,8 +203,12 @@ export class BlockCache implements Holder {
 /** Deletes the blocks that an earlier process has left. Their records may have expired since. */
 export async function emptyBlockCache(fileSystem: FileSystem, directory: string): Promise<void> {
   for (const name of (await fileSystem.list(directory).catch(unlessDiskFails)) ?? []) {
-    await fileSystem.unlink(join(directory, name)).catch(unlessDiskFails);
+    if (isBlockName(name)) await fileSystem.unlink(join(directory, name)).catch(unlessDiskFails);
   }
+}
+
+export function isBlockName(name: string): boolean {
+  return /^(0|[1-9]\d*)$/.test(name);
 }
 
 /** Ignores disk errors, because whatever the cache loses is fetched again. */

@@ -290,7 +290,7 @@ export class IncomingSnapshot {
 
 /** Whether a file in `snapshots/` belongs to a snapshot that is being received. */
 export function isOfIncoming(name: string): boolean {
-  return name === CONTENT || name.startsWith(`${CONTENT}.`);
+  return /^incoming(\.\d+|\.meta(\.tmp)?)?$/.test(name);
 }
 
 function isSame(one: IncomingOffer, other: IncomingOffer): boolean {

@@ -1,0 +1,173 @@
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { freePorts } from "../../src/chaos/free-ports.ts";
+import { open } from "../../src/embedding/open.ts";
+import type { Log } from "../../src/index.ts";
+import { balsa } from "../cli/run-balsa.ts";
+import { eventually } from "../support/until.ts";
+
+/** Names of a user's files. Most of them resemble a name that Balsa uses. */
+const NAMES = ["orders.key", "notes.tmp", "app.log", "incoming.csv", "mending.txt", "1.part"];
+
+let root: string;
+let data: string;
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), "balsa-foreign-"));
+  data = join(root, "data");
+});
+afterEach(() => rmSync(root, { recursive: true, force: true }));
+
+/** Writes a file whose content is its own path. */
+function plant(path: string): string {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, path);
+  return path;
+}
+
+function plantEverywhere(top: string): string[] {
+  const folders = readdirSync(top, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map((entry) => join(entry.parentPath, entry.name));
+  return [top, ...folders].flatMap((folder) => NAMES.map((name) => plant(join(folder, name))));
+}
+
+function filesIn(top: string): string[] {
+  return readdirSync(top, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .sort();
+}
+
+function changedOf(planted: readonly string[]): string[] {
+  const present = filesIn(root);
+  return planted.filter((path) => !present.includes(path) || readFileSync(path, "utf8") !== path);
+}
+
+async function fill(log: Log): Promise<void> {
+  const producer = log.producer();
+  for (const key of ["a", "b", "a"]) {
+    await producer.append({ key, value: "x".repeat(100) });
+    await log.admin.roll();
+  }
+  await log.admin.triggerSnapshot();
+}
+
+describe("a user's files", () => {
+  it("stay unchanged in every folder, whatever is deleted around them", async () => {
+    const endpoints = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const [remote, backups] = [join(root, "remote"), join(root, "backups")];
+    const config = { "remote.storage.location": remote, "listen.client": endpoints };
+    const run = async (...words: string[]) => expect(await balsa(words)).toMatchObject({ code: 0 });
+    const backUp = () => run("backup", "create", backups, "--endpoints", endpoints);
+    mkdirSync(remote);
+    mkdirSync(join(data, "remote-cache"), { recursive: true });
+
+    await using log = await open(data, { config });
+    await log.admin.changeSettings({ keyIndex: true, remoteStorageEnable: true });
+    const compacted = await log.logs.create("compacted", { cleanupPolicy: "compact" });
+    const tiered = await log.logs.create("tiered", { remoteStorageEnable: true });
+    for (const each of [log, compacted, tiered]) await fill(each);
+    await backUp();
+    await eventually("the uploads", () => filesIn(remote).length > 5);
+
+    mkdirSync(join(data, "keys"), { recursive: true });
+    let planted = plantEverywhere(root);
+    const ours = (folder: string) => filesIn(folder).filter((path) => !planted.includes(path));
+    const unfinished = plant(join(data, "keys", `${"0".repeat(20)}-9.keys.tmp`));
+
+    for (const each of [log, compacted]) await fill(each);
+    await log.admin.trim(4);
+    await log.admin.changeSettings({ keyIndex: false });
+    for (const name of ["compacted", "tiered"]) await log.logs.delete(name);
+    await backUp();
+    await run("backup", "prune", backups, "--keep", "1");
+    expect((await balsa(["restore", backups, "--data-dir", data, "--nodes", "log"])).code).toBe(3);
+    await eventually("the deletion of the logs", () => ours(join(data, "logs")).length === 0);
+    await eventually("the deletion of the index", () => ours(join(data, "keys")).length === 0);
+    await log.close();
+
+    expect(existsSync(unfinished)).toBe(false);
+    await expect(open(data, { config })).rejects.toThrow("not a file of this log");
+    expect(changedOf(planted)).toEqual([]);
+
+    // A start refuses foreign files among the segments, and cleans up around all others.
+    for (const name of NAMES) rmSync(join(data, "log", name));
+    planted = planted.filter((path) => dirname(path) !== join(data, "log"));
+    const block = plant(join(data, "remote-cache", "7"));
+    await using again = await open(data, { config });
+
+    expect(await again.producer().append({ value: "b" })).toMatchObject({ offset: 6 });
+    expect(existsSync(block)).toBe(false);
+    expect(changedOf(planted)).toEqual([]);
+  }, 30_000);
+
+  it("stay unchanged by a wipe, which deletes nothing", async () => {
+    await (await open(data)).close();
+    writeFileSync(join(root, "Procfile"), "n1: balsa start --node-id n1 --data-dir data\n");
+    const key = plant(join(data, "keys", "orders.key"));
+    const before = filesIn(data);
+    const wipe = () => balsa(["cluster", "wipe", "--yes"], { cwd: root });
+
+    expect((await wipe()).stderr).toContain("orders.key is not Balsa's");
+    expect(filesIn(data)).toEqual(before);
+
+    rmSync(key);
+    expect((await wipe()).code).toBe(0);
+  });
+
+  it.each([
+    ["orders.key", ["certs", "create", "--client", "orders", "--dir", "."], "exists already"],
+    [
+      "kept/n1.yaml",
+      ["chaos", "run", "disks", "--own", "--keep", "kept"],
+      "is not from an earlier run",
+    ],
+  ])("are not replaced: %s", async (name, args, refusal) => {
+    const planted = [plant(join(root, name))];
+
+    expect((await balsa(args, { cwd: root })).stderr).toContain(refusal);
+
+    expect(changedOf(planted)).toEqual([]);
+  });
+});
+
+describe("a first start", () => {
+  it.each([
+    "journal",
+    "RESERVE",
+    "remote-cache/a",
+    "remote-cache/1",
+    "logs/app.log",
+    "keys",
+    "log",
+  ])("refuses a folder that has only the user's %s", async (name) => {
+    const planted = [plant(join(data, name))];
+
+    await expect(open(data)).rejects.toThrow(`${name} is not Balsa's`);
+
+    expect(filesIn(data).filter((path) => !path.endsWith("LOCK"))).toEqual(planted);
+    expect(changedOf(planted)).toEqual([]);
+  });
+
+  it.each(["log", "log/lost+found", "logs", "snapshots"])(
+    "accepts the mount point %s",
+    async (name) => {
+      mkdirSync(join(data, name), { recursive: true });
+
+      for (const offset of [0, 1]) {
+        await using log = await open(data);
+        expect(await log.producer().append({ value: "a" })).toMatchObject({ offset });
+      }
+    },
+  );
+});

@@ -99,7 +99,7 @@ export async function runCompaction(
       nextOffset,
       cleanTo: merged.cleanTo,
       logStartOffset: Math.min(order.logStartOffset, nextOffset) as Offset,
-      covers: pruned(covers, order),
+      covers: pruned(covers, order, merger.deletionsDroppedTo),
       deletionsDroppedTo: merger.deletionsDroppedTo,
       firstTimestamp: task.firstTimestamp ?? merger.firstTimestamp,
       files: await nameFiles(files, merged.outputs, order),
@@ -184,13 +184,19 @@ function coverOf({ order, nextOffset }: CompactionTask): CompactionPoint {
   return { nextOffset, timestamp, ...(period === undefined ? {} : { period: period.index }) };
 }
 
-/** Drops unneeded covers. Among the expired covers, only the newest is needed. */
+/**
+ * Drops unneeded covers. Two expired covers are needed: the newest, and the first one above all
+ * dropped tombstones, whose time proves to a watch how old they were.
+ */
 function pruned(
   covers: readonly CompactionPoint[],
   order: CompactionRequest,
+  droppedTo: Offset,
 ): readonly CompactionPoint[] {
   const expired = covers.findLastIndex((cover) => isExpired(cover, order));
-  return covers.slice(Math.max(0, expired, covers.length - MAX_COVERS));
+  const first = Math.max(expired, covers.length - MAX_COVERS);
+  const proof = droppedTo > 0 ? covers.findIndex(({ nextOffset }) => nextOffset >= droppedTo) : -1;
+  return covers.filter((_, at) => at >= first || at === proof);
 }
 
 /** The steps of a plan cover all inputs, in the order of their offsets. */

@@ -1,4 +1,6 @@
-import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
@@ -75,5 +77,38 @@ describe("a context", () => {
     const { code, stderr } = await run(["status"]);
     expect(code).toBe(3);
     expect(stderr).toContain(`${file}: is not valid JSON`);
+  });
+});
+
+describe("commands that change the contexts", () => {
+  const add = (name: string) => succeeds("context", "add", name, "--endpoints", single.address);
+  const stored = () => JSON.parse(readFileSync(file, "utf8")) as { contexts: object };
+
+  it("all take effect if they run at once", async () => {
+    await add("old");
+    await add("used");
+
+    await Promise.all([
+      ...["a", "b", "c", "d"].map(add),
+      succeeds("context", "use", "used"),
+      succeeds("context", "remove", "old"),
+    ]);
+
+    expect(Object.keys(stored().contexts).sort()).toEqual(["a", "b", "c", "d", "used"]);
+    expect(stored()).toMatchObject({ current: "used" });
+  });
+
+  it("go on after one was killed while it wrote the file", async () => {
+    mkdirSync(join(home, "balsa"));
+    writeFileSync(`${file}.new`, "{");
+    const module = new URL("../../dist/cli/connection/contexts.js", import.meta.url).href;
+    const code = `(await import("${module}")).changeContexts(() => process.kill(process.pid, 9))`;
+    const env = { ...process.env, XDG_CONFIG_HOME: home };
+    const killed = spawn(process.execPath, ["--input-type=module", "-e", code], { env });
+    expect(await once(killed, "exit")).toEqual([null, "SIGKILL"]);
+
+    await add("a");
+
+    expect(Object.keys(stored().contexts)).toEqual(["a"]);
   });
 });

@@ -4,12 +4,12 @@ import { clusterFlags } from "../connection/cluster-client.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { argumentName, defineCommand } from "../command.ts";
 import {
+  changeContexts,
   type Context,
   contextNamed,
   currentContext,
   LOCAL,
   readContexts,
-  writeContexts,
 } from "../connection/contexts.ts";
 import { invalidValue } from "../failure.ts";
 import { printObject, printRows } from "../output/output.ts";
@@ -61,8 +61,9 @@ export const add = defineCommand({
       context[flag] = resolve(withHome(path));
     }
 
-    const { contexts, current } = readContexts();
-    await writeContexts({ current, contexts: { ...contexts, [name]: context } });
+    const { current } = await changeContexts((stored) => {
+      return { ...stored, contexts: { ...stored.contexts, [name]: context } };
+    });
 
     const next = current === name ? "" : `; \`balsa context use ${name}\` selects it`;
     await printObject(writeOut, { name, ...context }, `stored ${name}${next}`);
@@ -79,9 +80,12 @@ export const use = defineCommand({
     [`context use ${LOCAL}`, "to the cluster on this machine"],
   ],
   async run({ name, writeOut }) {
-    const context = name === LOCAL ? undefined : contextNamed("<name>", name);
-    const { contexts } = readContexts();
-    await writeContexts({ current: context && name, contexts });
+    const { contexts } = await changeContexts((stored) => {
+      if (name !== LOCAL) contextNamed("<name>", name);
+      return { ...stored, current: name === LOCAL ? undefined : name };
+    });
+
+    const context = name === LOCAL ? undefined : contexts[name];
     const where = context?.["endpoints"] ?? "the cluster on this machine";
     await printObject(writeOut, { name, ...context }, `commands go to ${name}: ${where}`);
   },
@@ -115,12 +119,14 @@ export const remove = defineCommand({
   positionals,
   examples: [["context remove prod", "forget it"]],
   async run({ name, writeOut }) {
-    contextNamed("<name>", name);
-    const { contexts, current } = readContexts();
-    const { [name]: removed, ...others } = contexts;
-    const isCurrent = current === name;
-    await writeContexts({ current: isCurrent ? undefined : current, contexts: others });
-    const next = isCurrent ? "; commands go to the cluster on this machine" : "";
+    const before = await changeContexts(({ contexts, current }) => {
+      contextNamed("<name>", name);
+      const { [name]: _removed, ...others } = contexts;
+      return { current: current === name ? undefined : current, contexts: others };
+    });
+
+    const removed = before.contexts[name];
+    const next = before.current === name ? "; commands go to the cluster on this machine" : "";
     await printObject(writeOut, { name, ...removed }, `removed ${name}${next}`);
   },
 });

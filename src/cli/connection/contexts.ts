@@ -1,8 +1,11 @@
 import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { FatalError } from "../../common/errors.ts";
 import { replaceFile } from "../../common/system-durable-file.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
+import type { DirectoryLock } from "../../storage/disk/file-system.ts";
 import type { Command } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 
@@ -47,11 +50,44 @@ function isContext(value: unknown): boolean {
   return Object.values(value).every((text) => typeof text === "string");
 }
 
-/** Replaces the whole file. Only its owner may read it, because it says where the keys are. */
-export async function writeContexts(contexts: Contexts): Promise<void> {
+/**
+ * Reads, changes and replaces the file, while no other command does. Only its owner may read it,
+ * because it says where the keys are.
+ * @returns the contexts before the change
+ */
+export async function changeContexts(change: (stored: Contexts) => Contexts): Promise<Contexts> {
   const path = contextsPath();
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  await replaceFile(path, `${JSON.stringify(contexts, undefined, 2)}\n`, 0o600);
+  const lock = await waitForLock(join(dirname(path), "contexts.lock"));
+  try {
+    const stored = readContexts();
+    await replaceFile(path, `${JSON.stringify(change(stored), undefined, 2)}\n`, 0o600);
+    return stored;
+  } finally {
+    await lock.release();
+  }
+}
+
+/** How long a command waits for other commands that change the file. One of them may be paused. */
+const LOCK_TIMEOUT_MS = 30_000;
+const LOCK_RETRY_MS = 50;
+
+/** The lock ends with its process, so a killed command blocks no later one. */
+async function waitForLock(directory: string): Promise<DirectoryLock> {
+  // Every command loads this file, and few need the lock.
+  const { lockDirectory } = await import("../../storage/node-lock.ts");
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+
+  const endMs = performance.now() + LOCK_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return await lockDirectory(directory);
+    } catch (thrown) {
+      // A failure of the file system has the system's error as its cause.
+      const isInUse = thrown instanceof FatalError && thrown.cause === undefined;
+      if (!isInUse || performance.now() > endMs) throw thrown;
+    }
+    await sleep(LOCK_RETRY_MS);
+  }
 }
 
 /**

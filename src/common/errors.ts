@@ -58,7 +58,10 @@ export interface LogErrorDetails {
   readonly leader?: string | undefined;
   readonly term?: number | undefined;
   readonly logStartOffset?: number | undefined;
-  /** With `EXPECTATION_FAILED`, the offset that the log really has, or `null` if it has none. */
+  /**
+   * With `EXPECTATION_FAILED`, the offset that the log really has, or `null` if it has none. With
+   * `UNAVAILABLE`, the offset up to which a node that has just started has read the keys.
+   */
   readonly actualOffset?: number | null | undefined;
   /** If omitted, a retryable error gets the usual delay for its code. */
   readonly retryAfterMs?: number | undefined;

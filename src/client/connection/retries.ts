@@ -212,6 +212,8 @@ export class Retries {
   /** The nodes whose latest answer was `CORRUPT`, each with the time of its first such answer. */
   readonly #corruptSinceMs = new Map<string, number>();
   #hasAskedForMembers = false;
+  /** The smallest lag that each node has reported since the last success. */
+  readonly #leastLags = new Map<string, number>();
   /**
    * The nodes at which this retry loop has failed, and which it skips. The set is cleared once all
    * nodes are in it. Changing the client's preferred node would not be enough to skip them. All
@@ -342,6 +344,7 @@ export class Retries {
     this.#isRedirected = false;
     this.#last = undefined;
     this.#corruptSinceMs.clear();
+    this.#leastLags.clear();
     this.#tried.clear();
     this.#namedLeader = undefined;
   }
@@ -352,6 +355,16 @@ export class Retries {
    */
   restartTimeLimit(): void {
     this.#waitsSinceMs = undefined;
+  }
+
+  /**
+   * Records how many offsets a node must still read before it can serve the call. The time limit
+   * restarts only if the node is closer than ever, so it ends if no node catches up.
+   */
+  lags(address: string, offsets: number): void {
+    if (offsets >= (this.#leastLags.get(address) ?? Number.POSITIVE_INFINITY)) return;
+    this.#leastLags.set(address, offsets);
+    this.restartTimeLimit();
   }
 
   /** Sets how long the retries may go on failing. The time counts from the next failure. */

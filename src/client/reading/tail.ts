@@ -100,6 +100,8 @@ interface Attempt {
   readonly slot: ReadSlot;
   /** True once the node has advanced the tail, or has reported that it has no more records. */
   isServed: boolean;
+  /** The end of the log that the node has reported. */
+  highWatermark?: number;
   /**
    * True if the client's own checks have rejected an answer. The error is then thrown to the
    * caller. A retry could hide the problem, because no node knows of it and so none would report
@@ -363,6 +365,11 @@ export class TailIterator<V> implements Tail<V> {
           continue;
         }
 
+        // A node that still reads its keys refuses the tail, so that a ready node can serve it.
+        if (typeof error.actualOffset === "number" && attempt.highWatermark !== undefined) {
+          retries.lags(address, attempt.highWatermark - error.actualOffset);
+        }
+
         const reason = this.#context.binding.failed(address, error);
         const end = retries.failed(address, reason);
         if (end !== undefined || attempt.hasBadAnswer) throw end ?? reason;
@@ -470,6 +477,7 @@ export class TailIterator<V> implements Tail<V> {
         attempt.isServed ||= messages.some(isServed);
 
         const first = messages[0] as TailResponse;
+        attempt.highWatermark = first.highWatermark;
         attempt.isSkipping = true;
         if (maySkip) await this.#skip(first.nextOffset);
         if (!this.#begun) await this.#begin(first);

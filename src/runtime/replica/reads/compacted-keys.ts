@@ -136,7 +136,8 @@ export class CompactedKeys implements CompactedKeysApi {
     if (problem !== undefined) throw problem;
     const bound = { ...options, minHighWatermark: offset };
     if (this.#lost !== undefined && this.#position < offset) throw this.#lost;
-    await awaitHighWatermark(this.#waiters, this.#context.scheduler, bound, notRead);
+    const late = () => notRead(offset, this.#position);
+    await awaitHighWatermark(this.#waiters, this.#context.scheduler, bound, late);
     // The index may have been released meanwhile.
     const later = this.problem(offset);
     if (later !== undefined) throw later;
@@ -277,8 +278,10 @@ function tooManyKeys(limit: "own" | "shared", maxKeys: number): LogError {
   });
 }
 
-function notRead(bound: Offset): LogError {
+/** @param actualOffset the position of the index, from which a client sees whether it advances */
+function notRead(bound: Offset, actualOffset?: Offset): LogError {
   return new LogError("UNAVAILABLE", `this node has not read all keys below offset ${bound} yet`, {
+    actualOffset,
     hint: "it reads the log after a start; ask another node, or try again",
   });
 }

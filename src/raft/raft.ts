@@ -36,7 +36,7 @@ import { expireForwardedReads, recvReadIndex, recvReadIndexResult, requestRead }
 import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
 import { firstProbe, isStorageFull, recordSent, sendHeartbeats } from "./replication.ts";
-import { heardAtRest, leaderRests, restIfIdle, wake } from "./rest.ts";
+import { heardAtRest, leaderRests, restIfIdle, wake, wakeLeader } from "./rest.ts";
 import {
   awaitsVotes,
   backOffAfterVote,
@@ -100,9 +100,11 @@ export class Raft {
 
     const state = this.#state;
     state.nowMs = Math.max(state.nowMs, nowMs);
-    if (state.resting && event.type !== "heardAtRest") wake(state, event);
 
+    const wakes = state.resting && event.type !== "heardAtRest";
+    if (wakes) wake(state, event);
     handle(state, event);
+    if (wakes) wakeLeader(state, event);
 
     finishChange(state);
     continueTransfer(state);

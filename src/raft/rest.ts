@@ -75,17 +75,24 @@ export function heardAtRest(
   }
 }
 
-/** Ends the rest before `event` is handled. A follower wakes its leader, too. */
+/** Ends the rest before `event` is handled. */
 export function wake(state: RaftState, event: RaftEvent): void {
   const { nowMs, role } = state;
   state.resting = false;
-  if (role.role === "leader") {
-    role.activeMs = nowMs;
-    role.heartbeatDueMs = firstHeartbeatMs(state, role, event);
-  } else if (role.role === "follower" && role.leader !== undefined) {
-    const isLeaderAwake = event.type === "received" && event.from === role.leader.leaderId;
-    if (!isLeaderAwake) acknowledge(state, role.leader);
-  }
+  if (role.role !== "leader") return;
+  role.activeMs = nowMs;
+  role.heartbeatDueMs = firstHeartbeatMs(state, role, event);
+}
+
+/**
+ * Makes a follower that `event` has woken answer its leader, which then wakes too. The event must
+ * have been handled, because it may change the answer, as a corrupt entry or a full disk does.
+ */
+export function wakeLeader(state: RaftState, event: RaftEvent): void {
+  const { resting, role } = state;
+  if (resting || role.role !== "follower" || role.leader === undefined) return;
+  const isLeaderAwake = event.type === "received" && event.from === role.leader.leaderId;
+  if (!isLeaderAwake) acknowledge(state, role.leader);
 }
 
 /**

@@ -52,6 +52,7 @@ interface BudgetPorts {
   readonly clock: Clock;
   readonly fileSystem: FileSystem;
   readonly scheduler: Scheduler;
+  readonly lostFiles?: (() => readonly string[]) | undefined;
 }
 
 /**
@@ -113,7 +114,7 @@ export class NodeBudgets {
     this.processor = new EventLoopMonitor(clock, scheduler, options.heartbeatIntervalMs);
     this.syncs = new SyncMonitor(clock);
     this.peerDelays = new PeerDelays(clock);
-    this.checks = new PeriodicChecks(scheduler);
+    this.checks = new PeriodicChecks(scheduler, () => (ports.lostFiles?.().length ?? 0) > 0);
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
     this.scrubber =

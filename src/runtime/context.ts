@@ -73,6 +73,8 @@ interface Surroundings {
   readonly scheduler: Scheduler;
   readonly random: Random;
   readonly fileSystem: FileSystem;
+  /** Returns the paths of the node's files that another program has deleted or replaced. */
+  readonly lostFiles?: (() => readonly string[]) | undefined;
   /** Encrypts and decrypts records. Undefined if the node has no keys. */
   readonly encryption?: PayloadCipher | undefined;
   /** The store for old segments. If omitted, they are kept only on the nodes. */

@@ -35,13 +35,16 @@ interface Schedule {
  */
 export class PeriodicChecks {
   readonly #scheduler: Scheduler;
+  readonly #isAlert: () => boolean;
   readonly #logs = new Map<CheckedLog, Schedule>();
   #round = 0;
   #saveTurn = 0;
   #cancel: Cancel | undefined;
 
-  constructor(scheduler: Scheduler) {
+  /** @param isAlert returns whether the idle logs, too, need a check every second */
+  constructor(scheduler: Scheduler, isAlert: () => boolean = () => false) {
     this.#scheduler = scheduler;
+    this.#isAlert = isAlert;
   }
 
   add(log: CheckedLog): void {
@@ -66,6 +69,8 @@ export class PeriodicChecks {
 
   #planRound(): void {
     this.#cancel = this.#scheduler.after(CHECK_EVERY_MS, () => {
+      if (this.#isAlert()) this.alert();
+
       const phase = ++this.#round % ROUNDS_PER_QUIET_CHECK;
       const due: CheckedLog[] = [];
       for (const [log, schedule] of this.#logs) {

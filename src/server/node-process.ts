@@ -111,6 +111,7 @@ export async function runNode(
     metrics,
     problems: () => [...access.problems, ...lostFiles.problems],
     trace: (event) => logger.trace(event),
+    lostFiles: () => lostFiles.watch.lost,
     halt,
     embedded,
     bringsSettings: guest?.bringsSettings,

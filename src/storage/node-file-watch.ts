@@ -49,6 +49,8 @@ export class FileWatch {
   readonly #changing: string[] = [];
   /** Lost files stay open until the node ends, because closing one would destroy its contents. */
   readonly #kept = new Set<NodeFile>();
+  /** The result of the last call of {@link findLost}. */
+  lost: readonly string[] = [];
 
   readonly #bare: BareFileSystem;
   readonly fileSystem: FileSystem;
@@ -79,6 +81,7 @@ export class FileWatch {
         if (state === "lost") lost.push(join(path, name));
       }
     }
+    this.lost = lost;
     return lost;
   }
 

@@ -8,6 +8,7 @@ import {
   unfitnessText,
   type RaftStatus,
 } from "../../../raft/index.ts";
+import { directoryOf, join, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import { CHECK_EVERY_MS } from "../../periodic-checks.ts";
 import { type Problem, problemsOf } from "../../problems.ts";
 import type { KeyIndexes } from "../appends/committed-keys.ts";
@@ -27,6 +28,11 @@ import { StateMonitor } from "./state-monitor.ts";
  * delay avoids a change of leader for a fault that is quickly repaired.
  */
 const LASTING_CHECKS = 3;
+/**
+ * A leader ignores a lost segment for this many checks. Each node looks for lost files only every
+ * few seconds, and a follower that has lost segments too must have time to say so.
+ */
+const LOST_SEGMENT_GRACE_CHECKS = 5;
 /** A disk still counts as slow for this long after it was last measured as slow. */
 const SLOW_DISK_MS = 600_000;
 /**
@@ -68,6 +74,8 @@ export class Fitness implements FitnessApi {
   readonly #missedSources = new Set<LogId>();
   /** For each current fault, the number of checks in a row that have found it. */
   #checksByCause = new Map<UnfitCause, number>();
+  /** The number of checks in a row that have found a lost segment. */
+  #lostChecks = 0;
   #unfitness = FIT;
   #slowUntilMs = Number.NEGATIVE_INFINITY;
   /** Whether the previous check found a follower that should take over from this leader. */
@@ -94,6 +102,7 @@ export class Fitness implements FitnessApi {
     const isLeader = leader.role === "leader";
     this.state?.observe({ nowMs: clock.nowMs(), highWatermark: state.highWatermark, isLeader });
 
+    this.#lostChecks = this.#hasLostSegment() ? this.#lostChecks + 1 : 0;
     this.#judge();
     this.#watchLink();
     this.#considerHandOver();
@@ -165,15 +174,17 @@ export class Fitness implements FitnessApi {
    * knows of.
    */
   #causes(): readonly UnfitCause[] {
-    const { state, unrepaired, validation } = this.#context;
+    const { leader, state, unrepaired, validation } = this.#context;
     const { compactedKeys, fileRepair, keyIndex } = this.#parts;
     const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
+    const isCorrupt = (unrepaired.status() ?? fileRepair.awaited) !== undefined;
+    const graceChecks = leader.role === "leader" ? LOST_SEGMENT_GRACE_CHECKS : 0;
 
     const causes: UnfitCause[] = [];
     if (this.#isDiskSlow) causes.push("slowDisk");
     if (validation.link.isSlow) causes.push("slowLink");
     if (this.#tier.isUnusable) causes.push("remoteStore");
-    if ((unrepaired.status() ?? fileRepair.awaited) !== undefined) causes.push("corruption");
+    if (isCorrupt || this.#lostChecks > graceChecks) causes.push("corruption");
     if (!this.#index.keepsUp(index?.position, state.highWatermark)) causes.push("keyIndex");
 
     const ofState = this.state?.fitness ?? "fit";
@@ -183,6 +194,13 @@ export class Fitness implements FitnessApi {
     if (ofState !== "fit") causes.push("staleState");
 
     return causes;
+  }
+
+  #hasLostSegment(): boolean {
+    const { lostFiles, options } = this.#context;
+    const isOfThisLog = (path: string): boolean =>
+      directoryOf(path) === join(options.dataDirectory, LOG_DIRECTORY);
+    return lostFiles?.().some(isOfThisLog) === true;
   }
 
   #sourceFault(): string | undefined {

@@ -28,7 +28,7 @@ import { addClosedGauge, addReplicaGauges, addStatusGauges } from "./replica/gau
 import { addQueueGauges } from "./replica/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
 import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
-import { openReplica } from "./replica/open-replica.ts";
+import { type MembersCheck, openReplica } from "./replica/open-replica.ts";
 import type { Replica } from "./replica/replica.ts";
 import { UnexpectedErrors } from "./unexpected-errors.ts";
 
@@ -248,8 +248,8 @@ export class LocalLog implements LogApi {
    * Recovers the log and starts its replica. `context.members` must already know the founders.
    * @returns undefined if the log was stopped in the meantime
    */
-  start(): Promise<Replica | undefined> {
-    const started = this.#start();
+  start(checkMembers?: MembersCheck): Promise<Replica | undefined> {
+    const started = this.#start(checkMembers);
     this.#recovered = started.catch(() => undefined);
     return started;
   }
@@ -284,8 +284,8 @@ export class LocalLog implements LogApi {
     this.#closing.abort();
   }
 
-  async #start(): Promise<Replica | undefined> {
-    const replica = await openReplica(this.context, this.#directory, this.validation);
+  async #start(checkMembers?: MembersCheck): Promise<Replica | undefined> {
+    const replica = await openReplica(this.context, this.#directory, this.validation, checkMembers);
     if (this.context.stopped.aborted) {
       await replica.close();
       return undefined;

@@ -27,6 +27,7 @@ import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
+import { CopyDetector } from "./peers/copy-detector.ts";
 import { OldCopyDetector } from "./peers/old-copy.ts";
 import { isEventLoopBusy } from "./peers/peer-delays.ts";
 import { type Problem, problemsOf } from "./problems.ts";
@@ -58,6 +59,7 @@ export class LogNode implements NodeApi {
   readonly #members: LogMembers;
   readonly #eraser: RemoteEraser;
   readonly #bootstrap: ClusterBootstrap;
+  readonly #copy: CopyDetector;
   readonly #space: DiskSpaceMonitor;
   /** Resolves when the node has joined its cluster and opened the log, or was stopped before. */
   #joined = Promise.resolve();
@@ -159,6 +161,7 @@ export class LogNode implements NodeApi {
       directory.identity,
       validation,
     );
+    this.#copy = new CopyDetector({ ...context, transport }, validation);
   }
 
   #monitorSpace(context: LogContext, space: DirectorySpace): DiskSpaceMonitor {
@@ -379,7 +382,9 @@ export class LogNode implements NodeApi {
     // A node that is alone leads and writes at once, before the first regular check of the space.
     if (!this.hasPeers) await this.#directory.space.releaseIfLow();
     if (this.#closed) return;
-    const replica = await this.#default.start();
+    const replica = await this.#default.start((configuration) =>
+      this.#copy.check(configuration, (reason) => this.#wait(reason)),
+    );
     if (replica === undefined) return;
 
     this.#space.start();
@@ -423,6 +428,7 @@ export class LogNode implements NodeApi {
     return {
       ...peerHandler,
       meet: async (theirs) => {
+        this.#copy.called(theirs);
         const answer =
           theirs.wantedTopic === undefined
             ? peerHandler.meet(theirs)

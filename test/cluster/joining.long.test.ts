@@ -90,12 +90,12 @@ describe("a node that is started with --join", () => {
       voters: "n1=localhost:1,n2=localhost:2",
       clients: `n1=127.0.0.1:${client1},n2=localhost:${client3}`,
     });
-    await moved.says(
-      "ignores cluster.voters of its configuration (n1=localhost:1, n2=localhost:2)",
-    );
     await moved.says("members update");
     const updated = await balsaProcess(commandIn(moved, "members update"), { env });
     expect(updated).toMatchObject({ code: 0 });
+    await moved.says(
+      "ignores cluster.voters of its configuration (n1=localhost:1, n2=localhost:2)",
+    );
     await at(`localhost:${peer3}`, `localhost:${client3}`);
     expect(await balsa(["members", "promote", "n2"], { env })).toMatchObject({ code: 0 });
     expect((await member("n2"))?.role).toBe("voter");

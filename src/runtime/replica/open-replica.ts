@@ -1,4 +1,4 @@
-import { Raft, type RaftConfig } from "../../raft/index.ts";
+import { type Configuration, Raft, type RaftConfig } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { LogContext } from "../context.ts";
@@ -16,11 +16,15 @@ import { Rest } from "./rest.ts";
 import { UnrepairedCorruption } from "./repair/unrepaired.ts";
 import { Replica } from "./replica.ts";
 
+/** Resolves when the node may call the members that it has found in its log. */
+export type MembersCheck = (configuration: Configuration) => Promise<void>;
+
 /** Recovers a log, and builds its replica. The replica sends nothing before its `start`. */
 export async function openReplica(
   node: LogContext,
   directory: LogDirectory,
   validation: PeerValidation,
+  checkMembers?: MembersCheck,
 ): Promise<Replica> {
   const { marks } = validation;
   const founding = node.members.membership;
@@ -33,6 +37,8 @@ export async function openReplica(
 
   const remote = remoteLogOf(node, directory, restored.state);
   checkKeys(node, recovered);
+  const newest = restored.configurations.at(-1);
+  if (newest !== undefined && checkMembers !== undefined) await checkMembers(newest);
   adoptMembers(node, restored);
 
   // A disk that lost its votes has a new id, which no node counts until the log names it.

@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";
 import { eventually } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
@@ -186,6 +186,32 @@ describe("verify", () => {
 });
 
 describe("verify of a log whose older part is in the remote storage", () => {
+  it("does not miss the old cluster's objects in a restored directory", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "balsa-verify-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const store = mkdtempSync(join(folder, "store-"));
+    const [backups, restored] = [join(folder, "backups"), join(folder, "n1")];
+    const where = ["--remote-storage-location", store];
+    const small = ["--segment-bytes", "64KiB", "--local-retention-bytes", "64KiB"];
+    {
+      await using node = await SingleNode.start(...where, "--remote-storage-enable", ...small);
+      await node.balsa(["append", "-q"], { input: `${"x".repeat(99)}\n`.repeat(3_000) });
+      await eventually("a part of the log is only there", async () =>
+        (await balsa(["verify", node.dataDirectory])).stdout.includes("only there"),
+      );
+      expect(await node.balsa(["backup", "create", backups])).toMatchObject({ code: 0 });
+    }
+
+    const restore = await balsa(["restore", backups, "--data-dir", folder, "--nodes", "n1"]);
+    expect(restore.code, restore.stderr).toBe(0);
+    for (const id of readdirSync(store)) rmSync(join(store, id), { recursive: true });
+
+    expect(await balsa(["verify", restored, ...where])).toMatchObject({ code: 0, stderr: "" });
+    const segments = readdirSync(join(restored, "log")).filter((name) => name.endsWith(".log"));
+    rmSync(join(restored, "log", segments.sort()[0] ?? ""));
+    expect(await balsa(["verify", restored, ...where])).toMatchObject({ code: 8 });
+  });
+
   it("reports its size, reads it on request, and exits with 8 for a missing object", async () => {
     const store = mkdtempSync(join(tmpdir(), "balsa-verify-"));
     const where = ["--remote-storage-location", store];

@@ -13,7 +13,7 @@ import {
   RemoteScan,
 } from "../../storage/recovery/remote-scan.ts";
 import { startOf } from "../../storage/recovery/segment-scan.ts";
-import { isDeletedSince } from "../../storage/recovery/stored-logs.ts";
+import { isDeletedSince, storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import {
   isCorruption,
   noCounts,
@@ -202,7 +202,15 @@ async function readObjects(
   if (findings.length === 0) return findings;
   // Ignore findings about objects that the cluster has deleted meanwhile.
   const { segments = [] } = (await remoteReferences(path, new Journals(nodeFileSystem))) ?? {};
-  return findings.filter(({ file }) => segments.some(({ object }) => file.endsWith(object)));
+
+  // A restored log names the old cluster's objects until it has uploaded its own copies.
+  const { clusterId = "" } = (await storedIdentity(nodeFileSystem, path))?.cluster ?? {};
+  const notHere = new Set(onlyRemote(found).map(({ object }) => object));
+  const needed = segments.filter(
+    ({ object }) => object.startsWith(clusterId) || notHere.has(object),
+  );
+
+  return findings.filter(({ file }) => needed.some(({ object }) => file.endsWith(object)));
 }
 
 function textOf({ path, log, ok, counts, findings }: Verdict): string {

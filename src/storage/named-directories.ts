@@ -7,7 +7,15 @@ import { absent, CorruptionError, corruptionIn } from "./disk/corruption.ts";
 import { type FileSystem, isNoRoom } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
 import { IDENTITY_FORMAT, misplacedLog, openIdentity } from "./disk/identity.ts";
-import { directoryOf, join, LOG_DIRECTORY, LOGS_DIRECTORY, namedLogPath } from "./disk/layout.ts";
+import {
+  directoryOf,
+  IDENTITY_FILE,
+  join,
+  LOG_DIRECTORY,
+  LOGS_DIRECTORY,
+  namedLogPath,
+  pairOf,
+} from "./disk/layout.ts";
 import {
   EMPTY_LOG_LIST,
   type ListedState,
@@ -207,7 +215,11 @@ export class NamedDirectories {
       this.#recovered.add(id);
       return recovered;
     };
-    return { ...opened, openLog, path, log };
+
+    // If another program deletes the directory, only files that are open can be saved.
+    const kept = await fileSystem.open(join(path, pairOf(IDENTITY_FILE)[0]), "write", "synced");
+    const close = (): Promise<void> => opened.close().finally(() => kept.close());
+    return { ...opened, openLog, close, path, log };
   }
 
   /**

@@ -12,6 +12,7 @@ it.runIf(process.platform === "linux").each([
   [3, `find "$data" -name '*.log' -delete`],
   [1, `for f in "$data"/{journal,hard-state.?}; do cp "$f" "$f~"; mv "$f~" "$f"; done`],
   [1, `rm -r "$data"/log`],
+  [1, `rm -r "$data"/*`],
 ])("the advice of `check` saves the records of %i node(s) after %s", async (size, damage) => {
   const cluster = await ProcessCluster.start({ size });
   onTestFinished(() => cluster.close());

@@ -19,6 +19,7 @@ import { DivergenceFile } from "./divergence-file.ts";
 import { checkMachine } from "./machine-check.ts";
 import { ReplicatedState } from "./replicated-state.ts";
 import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
+import { markState } from "./state-mark.ts";
 import { versionOf } from "./state-versions.ts";
 
 export type { AppendInput, LogRecord } from "../client/record.ts";
@@ -131,6 +132,7 @@ export async function createNode<Result>(
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
 
   try {
+    await markState(config.node.dataDirectory);
     const client = await connectThrough(
       (access) => new InProcessConnections(access, running.service),
       {

@@ -85,7 +85,7 @@ const KEEPS_ALL = {
 } as const;
 
 /** Whether these settings delete records that nobody has trimmed. */
-function deletesRecords(settings: Partial<LogSettings>): boolean {
+export function deletesRecords(settings: Partial<LogSettings>): boolean {
   const { cleanupPolicy = "delete", retentionBytes, retentionMs } = settings;
   return cleanupPolicy !== "delete" || retentionBytes !== undefined || retentionMs !== undefined;
 }

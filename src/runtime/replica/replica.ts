@@ -33,6 +33,7 @@ import { Purges } from "./maintenance/purges.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./maintenance/retention.ts";
 import { Rolls } from "./maintenance/rolls.ts";
+import { StoppedState } from "./maintenance/stopped-state.ts";
 import { TransferPins } from "./maintenance/transfer-pins.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
@@ -74,6 +75,7 @@ export class Replica implements ReplicaApi {
   readonly duties: LeaderDuties;
   readonly rolls: Rolls;
   readonly purges: Purges;
+  readonly stoppedState: StoppedState;
   readonly maintenance: LogMaintenance;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
@@ -144,6 +146,7 @@ export class Replica implements ReplicaApi {
     this.#keyRetirement = new KeyRetirement(context, this.proposals);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
+    this.stoppedState = new StoppedState(context, this.reader, () => this.maintenance.checkSoon());
     this.purges = new Purges(context, this.proposals, this.rolls);
 
     const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
@@ -244,7 +247,7 @@ export class Replica implements ReplicaApi {
       this.duties.check();
       this.#keyRetirement.check();
       this.settings.followTopic();
-      if (!this.settings.areChanging) this.purges.orderIfDue();
+      if (!this.settings.areChanging) this.purges.orderIfDue(this.stoppedState);
     }
 
     this.#purgeDeadline.review();

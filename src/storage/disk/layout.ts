@@ -28,6 +28,8 @@ export const RESERVE_FILE = "RESERVE";
 export const DIVERGENCE_FILE = "state-diverged";
 /** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
 export const CUT_FILE = "rescue-cut";
+/** This empty file says that a program builds its state from the default log. */
+export const STATE_MARK_FILE = "state-machine";
 
 /** The two files of a paired record, in the order in which they are written. */
 export function pairOf(name: string): readonly [string, string] {
@@ -48,6 +50,7 @@ const OURS: ReadonlySet<string> = new Set([
   KEYS_DIRECTORY,
   RESERVE_FILE,
   DIVERGENCE_FILE,
+  STATE_MARK_FILE,
   // This name exists if the directory is a mount point.
   "lost+found",
 ]);

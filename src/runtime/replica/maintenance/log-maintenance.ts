@@ -8,6 +8,7 @@ import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import type { RestoredState } from "../checkpoints/checkpoints.ts";
 import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
 import {
+  deletesRecords,
   type SavedState,
   snapshotRefusal,
   STILL_SAVING,
@@ -47,6 +48,7 @@ import {
 } from "./retention.ts";
 import type { Rolls } from "./rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
+import type { StoppedState } from "./stopped-state.ts";
 
 /**
  * A retention or compaction rule whose time limit is at least this long may be checked a few
@@ -75,6 +77,7 @@ interface Parts {
   readonly purges: Purges;
   readonly rolls: Rolls;
   readonly settings: Settings;
+  readonly stoppedState: StoppedState;
 }
 
 /** A part of the replica that may be sending or receiving files. */
@@ -96,6 +99,7 @@ export class LogMaintenance implements MaintenanceApi {
   readonly #purges: Purges;
   readonly #rolls: Rolls;
   readonly #settings: Settings;
+  readonly #stoppedState: StoppedState;
   readonly #tier: RemoteTier;
   readonly #transferring: readonly Transferring[];
   readonly #ages = new CommitAges();
@@ -120,7 +124,7 @@ export class LogMaintenance implements MaintenanceApi {
 
   constructor(
     context: ReplicaContext,
-    { consumers, proposals, purges, rolls, settings }: Parts,
+    { consumers, proposals, purges, rolls, settings, stoppedState }: Parts,
     cleaner: Cleaner,
     tier: RemoteTier,
     transferring: readonly Transferring[],
@@ -133,6 +137,7 @@ export class LogMaintenance implements MaintenanceApi {
     this.#purges = purges;
     this.#rolls = rolls;
     this.#settings = settings;
+    this.#stoppedState = stoppedState;
     this.#tier = tier;
     this.#transferring = transferring;
     this.stateReplaced();
@@ -149,6 +154,10 @@ export class LogMaintenance implements MaintenanceApi {
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
     const decision = decideRetention(input);
     this.#noteHeld(decision);
+
+    const deletes = decision.trim !== undefined || decision.snapshot !== undefined;
+    const isUnchecked = deletes && deletesRecords(input.settings);
+    if (isUnchecked && !this.#stoppedState.allowsDeletion()) return;
 
     const entries = this.#entriesToPropose(input, decision);
     if (entries.length > 0) this.#propose(entries);
@@ -169,9 +178,10 @@ export class LogMaintenance implements MaintenanceApi {
     const isCompacted = usesCompacted(this.#context);
     const leads = leader.role === "leader";
     const settings = withLongerSegments(settingsInForce(this.#context), state);
+    const hasState = this.#context.embedded !== undefined || this.#stoppedState.isFound;
 
     return {
-      settings: this.#context.embedded === undefined ? settings : withoutDeletion(settings),
+      settings: hasState ? withoutDeletion(settings) : settings,
       segments: log.segments(),
       compacted: isCompacted ? compacted.segments() : [],
       compactedTo: isCompacted ? compacted.upTo.index : LogIndex(0),
@@ -383,9 +393,10 @@ export class LogMaintenance implements MaintenanceApi {
 
   async triggerSnapshot(): Promise<LogIndex> {
     const { embedded, state, log } = this.#context;
-    const refusal = embedded && snapshotRefusal(settingsInForce(this.#context));
-    if (refusal !== undefined) throw refusal;
+    const refusal = snapshotRefusal(settingsInForce(this.#context));
+    if (refusal !== undefined && embedded !== undefined) throw refusal;
     this.#needLeader();
+    if (refusal !== undefined && (await this.#stoppedState.find())) throw refusal;
     if (this.#purges.isUseful) return this.#purges.order();
 
     const index = LogIndex((await this.roll()) - 1);

@@ -9,6 +9,7 @@ import type { ProposalQueue } from "../appends/proposals.ts";
 import { settingsInForce } from "../features.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Rolls } from "./rolls.ts";
+import type { StoppedState } from "./stopped-state.ts";
 
 type Context = Pick<
   ReplicaContext,
@@ -112,11 +113,13 @@ export class Purges {
   }
 
   /** Orders a purge (forced compaction) if `max.compaction.lag.ms` requires one by now. */
-  orderIfDue(): void {
+  orderIfDue(stoppedState: StoppedState): void {
     const { embedded, fail } = this.#context;
     if (!this.#proposals.open || embedded !== undefined) return;
+    if (this.#pending.size > 0 || !this.#isDue() || !stoppedState.allowsDeletion()) return;
+
     // A failure needs no handling, because the next call finds the purge due and orders it again.
-    if (this.#pending.size === 0 && this.#isDue()) this.order().catch(exceptLogErrors(fail));
+    this.order().catch(exceptLogErrors(fail));
   }
 
   #isDue(): boolean {

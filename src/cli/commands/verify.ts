@@ -205,7 +205,8 @@ async function readObjects(
 
   // A restored log names the old cluster's objects until it has uploaded its own copies.
   const { clusterId = "" } = (await storedIdentity(nodeFileSystem, path))?.cluster ?? {};
-  const notHere = new Set(onlyRemote(found).map(({ object }) => object));
+  const withRecords = onlyRemote(found).filter((one) => one.nextOffset > one.baseOffset);
+  const notHere = new Set(withRecords.map(({ object }) => object));
   const needed = segments.filter(
     ({ object }) => object.startsWith(clusterId) || notHere.has(object),
   );

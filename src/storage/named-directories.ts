@@ -218,7 +218,9 @@ export class NamedDirectories {
 
     // If another program deletes the directory, only files that are open can be saved.
     const kept = await fileSystem.open(join(path, pairOf(IDENTITY_FILE)[0]), "write", "synced");
-    const close = (): Promise<void> => opened.close().finally(() => kept.close());
+    const close = async (): Promise<void> => {
+      await Promise.all([opened.close(), kept.close()]);
+    };
     return { ...opened, openLog, close, path, log };
   }
 

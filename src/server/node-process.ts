@@ -17,6 +17,7 @@ import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
 import type { Service } from "../service/server.ts";
+import { refuseForeignFolder } from "../storage/data-directory.ts";
 import type { FileSystem } from "../storage/disk/file-system.ts";
 import { bareFileSystem } from "../storage/node-file-system.ts";
 import { HeldFolder } from "../storage/node-held-folder.ts";
@@ -84,6 +85,7 @@ export async function runNode(
 
   const { dataDirectory } = config.node;
   await bareFileSystem.makeDirectory(dataDirectory);
+  await refuseForeignFolder(bareFileSystem, dataDirectory);
   const folder = await HeldFolder.open(dataDirectory);
   const lostFiles = new LostFiles(folder);
   const { fileSystem } = lostFiles.watch;

@@ -158,8 +158,7 @@ async function isNew(
   directory: string,
   names: readonly string[],
 ): Promise<boolean> {
-  const stranger = names.find((name) => !isBalsaFile(name));
-  if (stranger !== undefined) throw notOurs(directory, join(directory, stranger));
+  refuseForeignNames(directory, names);
 
   const { own, foreign } = await sortFiles(fileSystem, directory);
   const topOf = (path: string) => path.slice(join(directory, "").length).replace(/\/.*/, "");
@@ -173,6 +172,18 @@ async function isNew(
   const [first] = [...foreign, ...unproven];
   if (first !== undefined) throw notOurs(directory, first);
   return true;
+}
+
+/** Refuses another program's folder before the lock, which would replace that program's `LOCK`. */
+export async function refuseForeignFolder(fileSystem: FileSystem, path: string): Promise<void> {
+  const names = (await fileSystem.list(path)) ?? [];
+  const hasIdentity = pairOf(IDENTITY_FILE).some((name) => names.includes(name));
+  if (!hasIdentity) refuseForeignNames(path, names);
+}
+
+function refuseForeignNames(directory: string, names: readonly string[]): void {
+  const foreign = names.find((name) => !isBalsaFile(name));
+  if (foreign !== undefined) throw notOurs(directory, join(directory, foreign));
 }
 
 function notOurs(directory: string, path: string): FatalError {

@@ -6,7 +6,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { FatalError } from "../common/errors.ts";
 import { codeOf, type DirectoryLock, ioError } from "./disk/file-system.ts";
-import { CLAIM_PREFIX, join, LOCK_FILE } from "./disk/layout.ts";
+import { CLAIM_PREFIX, isClaim, join, LOCK_FILE } from "./disk/layout.ts";
 import { HeldFolder } from "./node-held-folder.ts";
 import { explainedError, failing } from "./node-io-error.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
@@ -249,7 +249,7 @@ async function outlastOthers(place: HeldPlace, socketBase: string, name: string)
 
 async function claimsIn({ at, directory }: Place): Promise<readonly string[]> {
   const names = await failing("list", directory, fs.readdir(at));
-  return names.filter((name) => name.startsWith(CLAIM_PREFIX));
+  return names.filter(isClaim);
 }
 
 /**

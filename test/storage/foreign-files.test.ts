@@ -145,6 +145,7 @@ describe("a first start", () => {
   it.each([
     "journal",
     "RESERVE",
+    "LOCK.txt",
     "remote-cache/a",
     "remote-cache/1",
     "logs/app.log",
@@ -156,6 +157,14 @@ describe("a first start", () => {
     await expect(open(data)).rejects.toThrow(`${name} is not Balsa's`);
 
     expect(filesIn(data).filter((path) => !path.endsWith("LOCK"))).toEqual(planted);
+    expect(changedOf(planted)).toEqual([]);
+  });
+
+  it("leaves the LOCK of another program's folder alone", async () => {
+    const planted = ["CURRENT", "LOCK"].map((name) => plant(join(data, name)));
+
+    await expect(open(data)).rejects.toThrow("CURRENT is not Balsa's");
+
     expect(changedOf(planted)).toEqual([]);
   });
 

@@ -150,7 +150,7 @@ describe("the lock of a data directory", () => {
 
   it("is given to one of many processes that start at once, despite dead claims", async () => {
     for (let round = 0; round < 20; round++) {
-      for (const name of ["LOCK.0000000001.dead", "LOCK.new.dead"]) {
+      for (const name of ["LOCK.0000000001.00000000deadbeef", "LOCK.new.00000000deadbeef"]) {
         await leaveDeadSocket(path.join(directory, name));
       }
       const all = await Promise.allSettled(

@@ -66,7 +66,12 @@ export function isBalsaFile(name: string): boolean {
 /** Whether this file may be there before the identity. `node.ndjson` holds the messages. */
 export function precedesIdentity(name: string): boolean {
   if (name === LOCK_FILE || name === DIVERGENCE_FILE) return true;
-  return name.startsWith(CLAIM_PREFIX) || name.startsWith("node.ndjson");
+  return isClaim(name) || name.startsWith("node.ndjson");
+}
+
+/** Whether this is the name of a socket of the lock. */
+export function isClaim(name: string): boolean {
+  return /^LOCK\.(?:new|\d{10,})\.[0-9a-f]{16}$/.test(name);
 }
 
 /** Joins a directory and a name. This program chooses the names, so `..` needs no check. */

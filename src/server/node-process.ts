@@ -77,9 +77,6 @@ export async function runNode(
   const scheduler = guest ? backgroundScheduler : systemScheduler;
   const peers = guest ? undefined : await peerTransport(config, limits, access);
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));
-  const remoteStore = config.remoteStorage
-    ? await openRemoteStore(config.remoteStorage, !guest)
-    : undefined;
   const version = packageVersion();
   const metrics = processMetrics(version, access);
 
@@ -98,6 +95,16 @@ export async function runNode(
     await lostFiles.close();
     await folder.close();
   };
+
+  const giveUp = async (thrown: unknown): Promise<never> => {
+    await releaseFolder();
+    throw thrown;
+  };
+
+  // The store may be a folder inside the data directory, and then it moves with that.
+  const remoteStore = config.remoteStorage
+    ? await openRemoteStore(config.remoteStorage, !guest, fileSystem).catch(giveUp)
+    : undefined;
 
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
   const ports: PortsByName = {};
@@ -118,10 +125,7 @@ export async function runNode(
     embedded,
     bringsSettings: guest?.bringsSettings,
     atMoment: failpointHook(ports),
-  }).catch(async (thrown: unknown) => {
-    await releaseFolder();
-    throw thrown;
-  });
+  }).catch(giveUp);
 
   if (embedded !== undefined) {
     addEmbeddedGauges(metrics, embedded, () => node.defaultLog.recoveredReplica);

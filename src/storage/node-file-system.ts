@@ -4,6 +4,7 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { AssertionError, failInvariant } from "../common/assert.ts";
+import { isError } from "../common/realms.ts";
 import { inflatingFileSystem } from "./compression/inflating-file-system.ts";
 import {
   byteLengthOf,
@@ -155,7 +156,11 @@ export class BareFileSystem implements FileSystem {
   }
 
   #call<T>(action: string, name: string, call: (at: string) => Promise<T>): Promise<T> {
-    return this.reach(name, (at) => failing(action, name, call(at)));
+    const reword = (error: unknown): never => {
+      if (isError(error)) for (const held of this.#held) error.message = held.shown(error.message);
+      throw error;
+    };
+    return this.reach(name, (at) => failing(action, name, call(at).catch(reword)));
   }
 }
 

@@ -66,6 +66,12 @@ export class HeldFolder {
     }
   }
 
+  /** Rewrites the paths in a message of the system, so that a user can find them. */
+  shown(message: string): string {
+    const { link } = this.handle;
+    return link === undefined ? message : message.split(`${link}/`).join(this.#prefix);
+  }
+
   /** Whether the folder's path now leads to another folder, or to nothing. */
   async isMoved(): Promise<boolean> {
     const { descriptor, path } = this.handle;

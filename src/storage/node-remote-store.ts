@@ -2,6 +2,7 @@ import { Readable } from "node:stream";
 import type * as Sdk from "@aws-sdk/client-s3";
 import { FatalError } from "../common/errors.ts";
 import { isError } from "../common/realms.ts";
+import type { FileSystem } from "./disk/file-system.ts";
 import { nodeFileSystem } from "./node-file-system.ts";
 import { FolderStore, type RemoteStore } from "./remote/remote-store.ts";
 
@@ -16,9 +17,13 @@ const PART_BYTES = 8 << 20;
  * Opens the store at `remote.storage.location`.
  * @throws FatalError("config") if the store cannot be used.
  */
-export async function openRemoteStore(location: string, ownsProcess = true): Promise<RemoteStore> {
+export async function openRemoteStore(
+  location: string,
+  ownsProcess = true,
+  fileSystem: FileSystem = nodeFileSystem,
+): Promise<RemoteStore> {
   if (location.startsWith(S3_LOCATION)) return openS3Store(location);
-  const store = new FolderStore(nodeFileSystem, location);
+  const store = new FolderStore(fileSystem, location);
   if (ownsProcess) process.on("exit", () => endDespite(store));
   return store;
 }

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
@@ -201,6 +201,23 @@ describe("A node whose folder is swapped for another one", () => {
     expect(await corruptionIn(moved)).toEqual([]);
   });
 
+  it.runIf(FOLLOWS)("keeps to a remote store that lies in its own folder", async () => {
+    await (await open(folder)).close();
+    mkdirSync(join(folder, "store"));
+    const settings = { ...SMALL_SEGMENTS, remoteStorageEnable: true };
+    const config = { "remote.storage.location": join(folder, "store") };
+    const log = await open(folder, { settings, config });
+    const hasObjects = (data: string) => readdirSync(join(data, "store")).length > 0;
+
+    swap();
+    await fill(log);
+    await eventually("the upload", () => hasObjects(moved) || hasObjects(folder));
+    await log.close();
+
+    expect(contentsOf(folder)).toEqual(successor);
+    expect(hasObjects(moved)).toBe(true);
+  });
+
   it("fails its calls with the cause on a system that cannot follow the folder", async () => {
     // Node's permission model forbids the path through the descriptor, which macOS lacks.
     Reflect.set(process, "permission", { has: () => false });
@@ -216,4 +233,15 @@ describe("A node whose folder is swapped for another one", () => {
     expect(contentsOf(folder)).toEqual(successor);
     expect(await corruptionIn(moved)).toEqual([]);
   });
+});
+
+it("names the paths of a locked folder in the system's own words for an error", async () => {
+  const [from, to] = [join(folder, "empty"), join(folder, "full")];
+  for (const path of [from, join(to, "inner")]) mkdirSync(path, { recursive: true });
+  const lock = await nodeFileSystem.lock(folder);
+
+  const message = await nodeFileSystem.rename(from, to).catch(String);
+  await lock.release();
+
+  expect(message).toContain(`'${from}' -> '${to}'`);
 });

@@ -8,7 +8,7 @@ export const UNFIT_CAUSES = {
   slowDisk: { bit: 1, text: "has a slow disk" },
   slowLink: { bit: 2, text: "has a slow link" },
   remoteStore: { bit: 4, text: "cannot use the remote storage" },
-  corruption: { bit: 8, text: "has corruption that is not repaired" },
+  corruption: { bit: 8, text: "has a corrupt or deleted file" },
   keyIndex: { bit: 16, text: "has not indexed all keys" },
   source: { bit: 32, text: "cannot read a log on which this one depends" },
   staleState: { bit: 64, text: "has not kept the state of its program up to date" },

@@ -34,6 +34,8 @@ export class ClusterMembers {
   readonly #introduced = new Map<NodeId, readonly MemberAddress[]>();
   /** Alternative addresses of members. Each is used only while the log has the address `logged`. */
   readonly #alternatives = new Map<NodeId, { readonly logged: string; readonly address: string }>();
+  /** The addresses in the log that may belong to another cluster, of which this node is a copy. */
+  #avoided: readonly string[] = [];
 
   /** @param cluster the members of the default log; given only for a named log */
   constructor(options: MemberOptions, cluster?: ClusterMembers) {
@@ -92,7 +94,7 @@ export class ClusterMembers {
   peerAddress(nodeId: NodeId): string | undefined {
     const { nodeId: self, peerAddress, voterAddresses } = this.#options;
     const known = this.#cluster?.peerAddress(nodeId) ?? this.#nodes.get(nodeId)?.peerAddress;
-    if (known !== undefined) return known;
+    if (known !== undefined && !this.#avoided.includes(known)) return known;
     if (nodeId === self) return peerAddress;
     const configured = this.#peers.includes(nodeId) ? voterAddresses?.get(nodeId) : undefined;
     return configured ?? this.#introducedAt(nodeId)[0];
@@ -113,11 +115,16 @@ export class ClusterMembers {
    */
   missed(nodeId: NodeId): void {
     const logged = this.#nodes.get(nodeId)?.peerAddress;
-    if (logged === undefined) return;
+    if (logged === undefined || this.#avoided.includes(logged)) return;
     const configured = this.#options.voterAddresses?.get(nodeId) ?? logged;
     const all = [...new Set([logged, ...this.#introducedAt(nodeId), configured])];
     const address = all[all.indexOf(this.likelyAddress(nodeId) ?? logged) + 1] ?? logged;
     this.#alternatives.set(nodeId, { logged, address });
+  }
+
+  /** Ignores these addresses of the log until the next call. */
+  avoid(addresses: readonly string[]): void {
+    this.#avoided = addresses;
   }
 
   /**
@@ -156,7 +163,10 @@ export class ClusterMembers {
       names.map((nodeId) => [nodeId, addressOf(nodeId) ?? []].flat().join("=")).join(", ");
     return {
       configured: listed([...voterAddresses.keys()], (nodeId) => voterAddresses.get(nodeId)),
-      members: listed(voters, (nodeId) => this.peerAddress(nodeId)),
+      members: listed(
+        voters,
+        (nodeId) => this.node(nodeId)?.peerAddress ?? this.peerAddress(nodeId),
+      ),
     };
   }
 

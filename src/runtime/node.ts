@@ -540,7 +540,7 @@ export class LogNode implements NodeApi {
     this.#isUnreached = true;
     const { members, options, tracer } = this.#context;
     const { peerAddress } = options;
-    const address = members.peerAddress(this.nodeId);
+    const address = members.node(this.nodeId)?.peerAddress ?? members.peerAddress(this.nodeId);
     const isMoved = peerAddress !== undefined && peerAddress !== address;
     const repair = isMoved ? `balsa members update ${this.nodeId} ${peerAddress}` : undefined;
     tracer.trace("node.unreached", { peer, address, repair });

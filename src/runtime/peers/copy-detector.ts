@@ -42,31 +42,32 @@ export class CopyDetector {
   }
 
   /**
-   * Resolves when the node may call the addresses in `configuration`, or has stopped.
-   * @param waiting called with the reason if the node has to wait for its cluster
+   * Resolves when the node may adopt `configuration`, or has stopped.
+   * @param say called with the reason if the node avoids the addresses in it
    */
-  async check(configuration: Configuration, waiting: (reason: string) => void): Promise<void> {
-    const { nodeId, options, scheduler } = this.#context;
+  async check(configuration: Configuration, say: (reason: string) => void): Promise<void> {
+    const { members, nodeId, options, scheduler } = this.#context;
     const { nodes = [] } = configuration.membership;
     const logged = nodes.find((one) => one.nodeId === nodeId)?.peerAddress;
     const others = nodes.filter((one) => one.nodeId !== nodeId);
     const { peerAddress = logged } = options;
     if (logged === undefined || logged === peerAddress || others.length === 0) return;
 
+    if (namesOnlyOtherAddresses(options, others)) {
+      members.avoid(nodes.map((one) => one.peerAddress));
+      const known = nodes.map((one) => `${one.nodeId}=${one.peerAddress}`).join(",");
+      say(
+        `this node may be a copy: its log has ${known}, and its configuration has none of these ` +
+          `addresses, so it calls only the configured ones; ${HOW_TO_COPY}; if the node has only ` +
+          `moved, run \`balsa members update ${nodeId} ${peerAddress}\`, or put the others' ` +
+          "addresses from the log into cluster.voters or cluster.join",
+      );
+    }
+
     this.#recovered = configuration;
     for (const theirs of this.#earlyCalls.splice(0)) this.called(theirs);
 
-    const proceed = () => {
-      if (!namesOnlyOtherAddresses(options, others)) return this.#mayStart.resolve();
-      const known = others.map((one) => `${one.nodeId}=${one.peerAddress}`).join(",");
-      waiting(
-        `waiting to be called: this node may be a copy, because its log has ${nodeId}=${logged},` +
-          `${known}, and its configuration has none of these addresses; ${HOW_TO_COPY}; if the ` +
-          `node has only moved, run \`balsa members update ${nodeId} ${peerAddress}\`, or put ` +
-          "the others' addresses from the log into cluster.voters or cluster.join",
-      );
-    };
-    const cancel = scheduler.after(FIRST_ANSWER_MS, proceed);
+    const cancel = scheduler.after(FIRST_ANSWER_MS, () => this.#mayStart.resolve());
     this.#watch(logged).catch(this.#context.fail);
 
     await this.#mayStart.promise;
@@ -74,29 +75,34 @@ export class CopyDetector {
     this.#hasStarted = true;
   }
 
-  /** Ends the wait if the caller shows that the cluster expects this node here. */
+  /** Trusts the log again if a member calls from its address there. An original calls no copy. */
   called(theirs: Handshake): void {
-    const { identity, committedConfiguration = 0, members = [] } = theirs;
+    const { identity, members = [] } = theirs;
     if (identity.clusterId !== this.#validation.ours().clusterId) return;
     if (this.#recovered === undefined) {
       if (this.#earlyCalls.push(theirs) > MAX_EARLY_CALLS) this.#earlyCalls.shift();
       return;
     }
 
-    // The other nodes of a copy call too, but they have neither a newer log nor their old address.
-    const { index, membership } = this.#recovered;
+    // The other nodes of a copy call too, but they name their new address.
+    const { membership } = this.#recovered;
     const addressIn = (nodes: readonly Pick<Member, "nodeId" | "peerAddress">[] = []) =>
       nodes.find(({ nodeId }) => nodeId === identity.nodeId)?.peerAddress;
     const logged = addressIn(membership.nodes);
     const isInPlace = logged !== undefined && logged === addressIn(members);
-    if (identity.nodeId === this.#context.nodeId) return;
-    if (isInPlace || committedConfiguration > index) this.#mayStart.resolve();
+    if (isInPlace && identity.nodeId !== this.#context.nodeId) this.#trustLog();
+  }
+
+  #trustLog(): void {
+    this.#context.members.avoid([]);
+    this.#mayStart.resolve();
   }
 
   /** Asks at this node's address in the log, until the log has another or this disk answers. */
   async #watch(logged: string): Promise<void> {
     const { fail, members, nodeId, scheduler, stopped, transport } = this.#context;
-    if (stopped.aborted || (this.#hasStarted && members.peerAddress(nodeId) !== logged)) return;
+    const isUpdated = this.#hasStarted && members.node(nodeId)?.peerAddress !== logged;
+    if (stopped.aborted || isUpdated) return;
 
     const ours = this.#validation.handshake(nodeId);
     const answer = await transport.contact(logged, ours, ASK_EVERY_MS).catch(() => undefined);
@@ -104,7 +110,7 @@ export class CopyDetector {
 
     if (answer?.identity.diskId !== ours.identity.diskId) {
       this.#cancel = scheduler.after(ASK_EVERY_MS, () => void this.#watch(logged).catch(fail));
-    } else if (answer.identity.bootId === ours.identity.bootId) this.#mayStart.resolve();
+    } else if (answer.identity.bootId === ours.identity.bootId) this.#trustLog();
     else {
       const message =
         `the data directory of ${nodeId} is a copy: the original runs at ${logged}; ` +

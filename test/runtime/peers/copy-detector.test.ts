@@ -10,7 +10,7 @@ type Resident = "nobody" | "gone" | "itself" | "original" | "another disk";
 
 /** Stopped nodes, of which those in `moved` have the address `old-NAME` in the log. */
 async function stoppedCluster(moved: readonly string[], resident: Resident) {
-  const world = { resident, called: new Set<string | undefined>() };
+  const world = { resident, called: new Set<string | undefined>(), said: "" };
   const withOldAddresses = (transport: PeerTransport): PeerTransport => {
     const [start, meet] = [transport.start.bind(transport), transport.meet.bind(transport)];
     let own: PeerHandler;
@@ -36,7 +36,16 @@ async function stoppedCluster(moved: readonly string[], resident: Resident) {
   const cluster = await SmallCluster.started(
     1,
     {},
-    { ports: (_, ports) => ({ ...ports, transport: withOldAddresses(ports.transport) }) },
+    {
+      ports: (_, ports) => ({
+        ...ports,
+        transport: withOldAddresses(ports.transport),
+        trace: (event) => {
+          if (event.event === "cluster.waiting") world.said += JSON.stringify(event);
+          ports.trace?.(event);
+        },
+      }),
+    },
   );
   const nodes = moved.map((nodeId) => ({ nodeId, peerAddress: `old-${nodeId}` }));
   const { members } = (await cluster.leadingLog()).replica();
@@ -62,9 +71,7 @@ describe("a copy at other addresses", () => {
     await cluster.simulation.runFor(15_000);
 
     expect(world.called).toEqual(new Set(ALL));
-    for (const { defaultLog } of cluster.nodes) {
-      expect(defaultLog.status().waiting).toContain(HOW_TO_COPY);
-    }
+    expect(world.said).toContain(HOW_TO_COPY);
 
     world.resident = "original";
     await cluster.until("all end", () => cluster.simulation.hosts.every((host) => host.halted));
@@ -88,6 +95,15 @@ describe("nodes that have only moved", () => {
     start();
 
     await cluster.append("key", "value");
+  });
+
+  it("all start at their configured addresses if the old machines are gone", async () => {
+    const { cluster, world, start } = await stoppedCluster(ALL, "gone");
+
+    start();
+
+    await cluster.append("key", "value");
+    expect(world.called).toEqual(new Set(ALL));
   });
 
   it.each(["nobody", "gone", "another disk"] as const)(

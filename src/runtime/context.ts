@@ -83,6 +83,8 @@ interface Surroundings {
   readonly embedded?: EmbeddedState | undefined;
   /** Whether the program is about to change settings. Retention waits, as they may keep more. */
   readonly bringsSettings?: (() => boolean) | undefined;
+  /** Writes a warning to the node's output. */
+  readonly warn?: ((message: string) => void) | undefined;
   /** The workers that run compactions. If omitted, compactions run on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
   /** A hook for checkers. It sees the entries that this node creates as the leader of a log. */

@@ -81,9 +81,7 @@ export async function runNode(
   const metrics = processMetrics(version, access);
 
   const { dataDirectory } = config.node;
-  await bareFileSystem.makeDirectory(dataDirectory);
-  await refuseForeignFolder(bareFileSystem, dataDirectory);
-  const folder = await HeldFolder.open(dataDirectory);
+  const folder = await holdDataDirectory(dataDirectory);
   const lostFiles = new LostFiles(folder);
   const { fileSystem } = lostFiles.watch;
   const threads = cleaningThreads(config);
@@ -124,6 +122,7 @@ export async function runNode(
     halt,
     embedded,
     bringsSettings: guest?.bringsSettings,
+    warn: (message) => logger.warn(message),
     atMoment: failpointHook(ports),
   }).catch(giveUp);
 
@@ -155,6 +154,12 @@ export async function runNode(
     await close();
     throw thrown;
   }
+}
+
+async function holdDataDirectory(path: string): Promise<HeldFolder> {
+  await bareFileSystem.makeDirectory(path);
+  await refuseForeignFolder(bareFileSystem, path);
+  return HeldFolder.open(path);
 }
 
 async function peerTransport(

@@ -1,10 +1,12 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { open } from "../../src/embedding/open.ts";
-import { StoppedState } from "../../src/runtime/replica/maintenance/stopped-state.ts";
+import { LogReader } from "../../src/runtime/replica/reads/log-reader.ts";
+import type { Log } from "../../src/index.ts";
+import { STATE_MARK_FILE } from "../../src/storage/disk/layout.ts";
 import { eventually } from "../support/until.ts";
 
 let folder: string;
@@ -19,7 +21,7 @@ afterEach(() => {
 const RECORD = { key: "same", value: "x".repeat(3000) };
 const DELETING = [
   { retentionBytes: 4096 },
-  { cleanupPolicy: "compact", snapshotMaxIntervalMs: 1000 },
+  { cleanupPolicy: "compact", snapshotMaxRecordBytes: 4096 },
 ] as const;
 
 /** Runs a program that counts the records, and returns its count at the end. */
@@ -42,39 +44,96 @@ async function runProgram(appends: number, saveAfter?: number): Promise<number> 
   return count;
 }
 
+async function fill(count: number, segmentBytes: number, value: string): Promise<void> {
+  await using log = await open(folder, { settings: { segmentBytes } });
+  const producer = log.producer();
+  for (let done = 0; done < count; done++) await producer.append({ ...RECORD, value });
+}
+
+/** A roll makes the node check its retention at once. */
+async function rollAndAwait(log: Log, what: string, isDone: () => boolean | Promise<boolean>) {
+  await log.admin.roll();
+  await eventually(what, isDone);
+}
+
+async function hasShrunk(log: Log): Promise<boolean> {
+  try {
+    for await (const { offset } of log.tail({ from: "start", to: "end" })) return offset > 0;
+  } catch {
+    // The first record is corrupt, or was deleted during the read.
+  }
+  return false;
+}
+
 describe.each(DELETING)("open() with the settings %j", (settings) => {
   it.each([
     ["has not saved its state yet", undefined],
-    ["has saved its state, and left no mark", 4],
-  ])("deletes nothing if a program %s", async (_, saveAfter) => {
-    await runProgram(12, saveAfter);
-    if (saveAfter !== undefined) rmSync(join(folder, "state-machine"));
-    const asked = vi.spyOn(StoppedState.prototype, "allowsDeletion");
+    ["has saved its state, and left no mark", 2],
+  ])("warns, and deletes nothing, if a program %s", async (_, saveAfter) => {
+    await runProgram(8, saveAfter);
+    if (saveAfter !== undefined) rmSync(join(folder, STATE_MARK_FILE));
+    const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    const hasWarned = () => stderr.mock.calls.join().includes("ignores retention and compaction");
 
     {
       await using log = await open(folder, { settings });
-      await eventually("a deletion is due", () => asked.mock.calls.length > 0);
-      await (asked.mock.contexts[0] as StoppedState).find();
       await log.producer().append(RECORD);
+      await rollAndAwait(log, "the warning", hasWarned);
       const snapshot = log.admin.triggerSnapshot();
       if ("cleanupPolicy" in settings) await expect(snapshot).rejects.toThrow("would compact");
       else await snapshot;
     }
 
-    expect(await runProgram(0)).toBe(13);
+    expect(await runProgram(0)).toBe(9);
   });
 
   it("still shrinks an ordinary folder", async () => {
-    {
-      await using log = await open(folder, { settings: { segmentBytes: 4096 } });
-      for (let done = 0; done < 12; done++) await log.producer().append(RECORD);
-    }
+    await fill(6, 4096, RECORD.value);
 
     await using log = await open(folder, { settings });
 
-    await eventually("the first record is gone", async () => {
-      for await (const { offset } of log.tail({ from: "start", to: "end" })) return offset > 0;
-      return false;
-    });
+    await rollAndAwait(log, "the first record is gone", () => hasShrunk(log));
+  });
+});
+
+describe("a snapshot without the program", () => {
+  it("lets no later compaction delete the state", async () => {
+    await runProgram(8, 2);
+    vi.spyOn(process.stderr, "write").mockReturnValue(true);
+
+    {
+      await using log = await open(folder);
+      expect((await log.admin.triggerSnapshot()).cleanup?.snapshot).toBe("none");
+      await log.admin.changeSettings({ cleanupPolicy: "compact" });
+    }
+
+    expect(await runProgram(0)).toBe(8);
+  });
+});
+
+describe("retention in an ordinary folder", () => {
+  const settings = DELETING[0];
+
+  it("reads only the log's start before it deletes", async () => {
+    await fill(24, 2 << 20, "x".repeat(500_000));
+    const read = vi.spyOn(LogReader.prototype, "readPinned");
+
+    await using log = await open(folder, { settings: { retentionBytes: 2 << 20 } });
+    await rollAndAwait(log, "the first record is gone", () => hasShrunk(log));
+
+    expect(Math.max(...read.mock.calls.map(([from]) => from))).toBeLessThan(12);
+  });
+
+  it("deletes a corrupt segment", async () => {
+    await fill(8, 4096, RECORD.value);
+    const segments = () => readdirSync(join(folder, "log")).filter((name) => name.endsWith(".log"));
+    const first = segments().sort()[0] as string;
+    const bytes = readFileSync(join(folder, "log", first));
+    const at = bytes.indexOf(RECORD.value);
+    writeFileSync(join(folder, "log", first), bytes.fill("y", at, at + 10));
+
+    await using log = await open(folder, { settings });
+
+    await rollAndAwait(log, "the segment is gone", () => !segments().includes(first));
   });
 });

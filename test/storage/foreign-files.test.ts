@@ -111,17 +111,18 @@ describe("a user's files", () => {
     expect(changedOf(planted)).toEqual([]);
   }, 30_000);
 
-  it("stay unchanged by a wipe, which deletes nothing", async () => {
+  const USERS = ["keys/orders.key", "state-machine/state.db"];
+  it.each(USERS)("stay unchanged by a wipe, which deletes nothing: %s", async (name) => {
     await (await open(data)).close();
     writeFileSync(join(root, "Procfile"), "n1: balsa start --node-id n1 --data-dir data\n");
-    const key = plant(join(data, "keys", "orders.key"));
+    plant(join(data, name));
     const before = filesIn(data);
     const wipe = () => balsa(["cluster", "wipe", "--yes"], { cwd: root });
 
-    expect((await wipe()).stderr).toContain("orders.key is not Balsa's");
+    expect((await wipe()).stderr).toMatch(/(orders\.key|state-machine) is not Balsa's/);
     expect(filesIn(data)).toEqual(before);
 
-    rmSync(key);
+    rmSync(dirname(join(data, name)), { recursive: true });
     expect((await wipe()).code).toBe(0);
   });
 
@@ -136,6 +137,21 @@ describe("a user's files", () => {
     const planted = [plant(join(root, name))];
 
     expect((await balsa(args, { cwd: root })).stderr).toContain(refusal);
+
+    expect(changedOf(planted)).toEqual([]);
+  });
+});
+
+describe("certs create", () => {
+  it("replaces its own key after the certificate was deleted, but no other key", async () => {
+    const create = (name: string) =>
+      balsa(["certs", "create", "--client", name, "--dir", "."], { cwd: root });
+    await create("alice");
+    rmSync(join(root, "alice.crt"));
+    const planted = [plant(join(root, "orders.key"))];
+
+    expect(await create("alice")).toMatchObject({ code: 0 });
+    expect(await create("orders")).toMatchObject({ code: 3 });
 
     expect(changedOf(planted)).toEqual([]);
   });

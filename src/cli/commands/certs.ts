@@ -91,7 +91,11 @@ export const create = defineCommand({
       throw invalidValue(path, "exists already", "`balsa certs renew` replaces certificates");
     }
 
-    const key = subjects.map(({ file }) => join(dir, `${file}.key`)).find(existsSync);
+    // A crash, or a user who wants a new certificate, leaves a key of ours without its certificate.
+    const hasAuthority = existsSync(authorityPath(dir)) || existsSync(join(dir, "ca.crt"));
+    const isOurs = (path: string) => hasAuthority && signingKeyIn(readText(path)) !== undefined;
+    const keys = subjects.map(({ file }) => join(dir, `${file}.key`));
+    const key = keys.find((path) => existsSync(path) && !isOurs(path));
     if (key !== undefined) {
       throw invalidValue(key, "exists already", "move it away, or name another --dir");
     }
@@ -99,7 +103,6 @@ export const create = defineCommand({
     mkdirSync(dir, { recursive: true, mode: 0o700 });
     // An existing certificate authority is reused, because a new one would overwrite ca.crt, and
     // the certificates issued earlier would stop being trusted.
-    const hasAuthority = existsSync(authorityPath(dir)) || existsSync(join(dir, "ca.crt"));
     const authority = hasAuthority ? await readAuthority(dir) : await newAuthority(dir);
     await issue(authority, dir, subjects, days);
   },

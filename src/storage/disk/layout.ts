@@ -29,7 +29,7 @@ export const DIVERGENCE_FILE = "state-diverged";
 /** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
 export const CUT_FILE = "rescue-cut";
 /** This empty file says that a program builds its state from the default log. */
-export const STATE_MARK_FILE = "state-machine";
+export const STATE_MARK_FILE = "has-state-machine";
 
 /** The two files of a paired record, in the order in which they are written. */
 export function pairOf(name: string): readonly [string, string] {

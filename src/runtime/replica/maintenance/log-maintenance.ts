@@ -149,6 +149,7 @@ export class LogMaintenance implements MaintenanceApi {
    */
   checkRetention(): void {
     if (!this.#mayPropose()) return;
+    this.#stoppedState.warnOfSettings();
 
     const input = this.#retentionInput();
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
@@ -408,6 +409,9 @@ export class LogMaintenance implements MaintenanceApi {
     // With remote storage, a snapshot entry would let nodes delete the segments that
     // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
     if (state.remote !== undefined && !compacts(settingsInForce(this.#context))) return index;
+
+    // If compaction were switched on later, it would reach this entry, beyond the saved state.
+    if (await this.#stoppedState.find().catch(this.#context.unexpected)) return index;
     await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
     return state.snapshotMark.index;
   }

@@ -1,19 +1,29 @@
 import type { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
 import { payloadOf } from "../../../common/frame.ts";
 import { isDefaultLog } from "../../../common/log-id.ts";
 import { join, STATE_MARK_FILE } from "../../../storage/disk/layout.ts";
 import { iterateFrames } from "../../../wire/records/frame-records.ts";
 import { stateHeadersIn } from "../../../wire/records/state-pieces.ts";
+import { deletesRecords } from "../embedded-state.ts";
+import { settingsInForce } from "../features.ts";
 import type { ReadApi } from "../reads/read-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 const READ_BYTES = 512 << 10;
 
-/**
- * A program trims its log to the offset that it has saved, so the saved state is near the start.
- * The search ends after this many bytes, because every start of an ordinary log repeats it.
- */
+/** A program trims its log to the offset that it has saved, so its state is near the start. */
 const SEARCH_BYTES = 64 << 20;
+
+/**
+ * The limit for a log that begins with a whole segment, as it does under retention. Every start of
+ * an ordinary log repeats the search, and a short run must still have the time to delete.
+ */
+const SHORT_SEARCH_BYTES = 4 << 20;
+
+const IGNORED =
+  "this node ignores retention and compaction, because a program of createNode builds its state " +
+  "from the log: unset them, or give up the state as docs/reference/embedding.md shows";
 
 /**
  * Finds out whether a node that is alone runs on the directory of a program with a state machine,
@@ -25,6 +35,7 @@ export class StoppedState {
   readonly #searched: () => void;
   #search: Promise<boolean> | undefined;
   #isFound: boolean | undefined;
+  #hasWarned = false;
 
   constructor(context: ReplicaContext, reader: ReadApi, searched: () => void) {
     this.#context = context;
@@ -34,6 +45,13 @@ export class StoppedState {
 
   get isFound(): boolean {
     return this.#isFound === true;
+  }
+
+  /** Warns once if the log has settings that the node ignores for the sake of the state. */
+  warnOfSettings(): void {
+    if (!this.isFound || this.#hasWarned || !deletesRecords(settingsInForce(this.#context))) return;
+    this.#hasWarned = true;
+    this.#context.warn?.(IGNORED);
   }
 
   /** Whether the log is known to have no such state. If that is unknown, the search begins. */
@@ -68,13 +86,22 @@ export class StoppedState {
   }
 
   async #hasState(): Promise<boolean> {
-    const { fileSystem, options, state } = this.#context;
+    const { fileSystem, log, options, remote, state } = this.#context;
     if (await fileSystem.exists(join(options.dataDirectory, STATE_MARK_FILE))) return true;
 
     // A directory of an older release has no mark, and neither has a restored one.
     let next: Offset = state.logStartOffset;
-    for (let bytes = 0; bytes < SEARCH_BYTES && next < state.highWatermark; ) {
-      const answer = await this.#reader.readPinned(next, READ_BYTES);
+    const starts = [...remote.segments(), ...log.segments()].map(({ baseOffset }) => baseOffset);
+    const maxBytes = starts.includes(next) ? SHORT_SEARCH_BYTES : SEARCH_BYTES;
+
+    for (let bytes = 0; bytes < maxBytes && next < state.highWatermark; ) {
+      const answer = await this.#reader.readPinned(next, READ_BYTES).catch(unlessCorrupt);
+      // A corrupt segment must not stop retention for ever.
+      if (answer === undefined) {
+        next = starts.find((start) => start > next) ?? state.highWatermark;
+        continue;
+      }
+
       // No state can be rebuilt from compacted records.
       if (next < (answer.compactedTo ?? 0)) return false;
       if (answer.run.chunks.some(hasPiece)) return true;
@@ -84,6 +111,10 @@ export class StoppedState {
     }
     return false;
   }
+}
+
+function unlessCorrupt(thrown: unknown): undefined {
+  if (!(thrown instanceof LogError && thrown.code === "CORRUPT")) throw thrown;
 }
 
 function hasPiece(frames: Uint8Array): boolean {

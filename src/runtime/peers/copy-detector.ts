@@ -13,7 +13,7 @@ const FIRST_ANSWER_MS = 200;
 /** The number of handshakes that are kept from the time before the log is recovered. */
 const MAX_EARLY_CALLS = 16;
 
-const HOW_TO_COPY = "to copy a cluster, use `balsa backup` and `balsa restore`";
+const HOW_TO_COPY = "to copy a cluster, restore a backup of it (docs/guide/backups.md)";
 
 type DetectorContext = LogContext & Pick<NodePorts, "transport">;
 

@@ -61,7 +61,7 @@ async function stoppedCluster(moved: readonly string[], resident: Resident) {
   return { cluster, world, start };
 }
 
-const HOW_TO_COPY = "to copy a cluster, use `balsa backup` and `balsa restore`";
+const HOW_TO_COPY = "to copy a cluster, restore a backup of it (docs/guide/backups.md)";
 
 describe("a copy at other addresses", () => {
   it("calls no member of a stopped original, and ends when that returns", async () => {

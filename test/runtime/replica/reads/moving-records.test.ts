@@ -10,6 +10,9 @@ async function compacting() {
   const cluster = await SmallCluster.started(1, settings, { nodes: 1 });
   const log = await cluster.leadingLog();
   const { maintenance, reader } = log.replica();
+  // The first snapshot searches the log for a saved state, and would wait for the held reads.
+  await cluster.result(maintenance.triggerSnapshot());
+
   const compact = async () => {
     const { highWatermark } = log.status();
     await cluster.result(maintenance.triggerSnapshot());

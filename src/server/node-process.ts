@@ -104,7 +104,11 @@ export async function runNode(
     ? await openRemoteStore(config.remoteStorage, !guest, fileSystem).catch(giveUp)
     : undefined;
 
-  const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
+  const nodeOptions = {
+    ...config.node,
+    namedLogFiles: limits.namedLogFiles,
+    journalOnDemand: guest !== undefined,
+  };
   const ports: PortsByName = {};
   const node = await LogNode.start(nodeOptions, {
     clock: systemClock,

@@ -25,5 +25,5 @@ async function append({ id, name, record }) {
   process.send({ id, offset });
 }
 
-process.on("message", (request) => void append(request));
+process.on("message", (request) => void (request === "close" ? client.close() : append(request)));
 process.send(held);

@@ -7,7 +7,7 @@ import { byTier, IS_SECOND_TIER } from "../support/seed.ts";
 import { cutPower } from "./cuts.ts";
 
 const script = "run-open.mjs";
-const count = byTier(2, 40);
+const count = byTier(3, 45);
 
 describe("A program that uses open()", () => {
   it("keeps every acknowledged record after SIGKILL", async () => {

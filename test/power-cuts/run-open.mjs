@@ -15,6 +15,7 @@ const COUNT = Number(process.argv[2]);
 const DIRECTORY = join(DISKS === undefined ? process.argv[3] : `${DISKS}/1`, "shop/data");
 const CALLERS = 8;
 const KEYS = 100;
+const MAX_CLOSE_MS = 30;
 
 const oracles = new Map(
   ["default", "orders", "keys"].map((name) => [name, new Oracle(name === "keys")]),
@@ -69,6 +70,20 @@ async function cutUnderLoad(child, records) {
   await once(child, "close");
 }
 
+/** Lets a run append one record, and cuts while it closes or just afterwards. */
+async function cutShortRun(child) {
+  const [name, oracle] = [...oracles][randomInt(oracles.size)];
+  const append = async (record) => {
+    child.send({ id: 0, name, record });
+    return (await once(child, "message"))[0];
+  };
+  await oracle.append({ append }, `key ${randomInt(KEYS)}`, randomBytes(16).toString("hex"));
+
+  child.send("close");
+  setTimeout(() => cut(child), randomInt(MAX_CLOSE_MS));
+  await once(child, "close");
+}
+
 process.once("uncaughtException", (error) => {
   console.log("FAILED:", error);
   process.exit(1);
@@ -77,8 +92,12 @@ process.once("uncaughtException", (error) => {
 // This refuses to go on if the disks are not the emulated ones.
 powerOn();
 for (let number = 0; number < COUNT; number++) {
-  // The first cut follows the very first acknowledgement of a new directory.
-  await cutUnderLoad(await startAndJudge(), number === 0 ? 1 : randomInt(100, 600));
+  const child = await startAndJudge();
+  // The first cut follows the very first acknowledgement of a new directory. The longer loads end
+  // before, while and after the program makes its journal.
+  if (number % 3 === 0) await cutUnderLoad(child, number === 0 ? 1 : randomInt(100, 600));
+  else if (number % 3 === 1) await cutUnderLoad(child, randomInt(600, 1500));
+  else await cutShortRun(child);
   powerOn();
   console.log(`cut ${number} after ${acknowledged()} records`);
 }

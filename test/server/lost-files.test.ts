@@ -8,7 +8,9 @@ it("keeps looking for lost files under jsdom, where a timer is a number", async 
   vi.stubGlobal("setTimeout", (run: () => void) => timers.push(run));
   onTestFinished(() => void vi.unstubAllGlobals());
 
-  new LostFiles({ isMoved: async () => false } as HeldFolder).start({} as NodeLogger);
+  new LostFiles({ handle: { path: "data" }, isMoved: async () => false } as HeldFolder).start(
+    {} as NodeLogger,
+  );
   timers[0]();
   await new Promise(setImmediate);
   expect(timers).toHaveLength(2);

@@ -383,9 +383,11 @@ export class NamedLogs {
    */
   async #startJournal(): Promise<void> {
     const { random, scheduler } = this.#host.ports;
-    const { journalBytes: bytes } = this.#defaultLog.context.options;
+    const { journalBytes: bytes, journalOnDemand } = this.#defaultLog.context.options;
     const failed = (thrown: unknown): void => this.#host.fail(thrown);
-    const hasRoom = await this.#directories.startJournal({ random, scheduler, bytes, failed });
+    const whenNeeded = journalOnDemand ? () => this.#followAgain() : undefined;
+    const options = { random, scheduler, bytes, failed, whenNeeded };
+    const hasRoom = await this.#directories.startJournal(options);
     // The monitor reports when a disk is no longer low, but not when it has room for the journal.
     if (!hasRoom && !this.#isDiskLow && !this.#stopped) this.#followLater();
   }

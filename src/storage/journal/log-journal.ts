@@ -28,7 +28,11 @@ export class LogJournal implements JournalUser {
   /** Whether there is a journal, and a group with this many bytes of frames is small enough. */
   takes(frameBytes: number): boolean {
     const { writer } = this.#node;
-    if (writer === undefined) return false;
+    if (writer === undefined) {
+      this.#node.missed();
+      return false;
+    }
+
     if (groupBytes(this.logId, frameBytes) > writer.ring.maxRecordBytes) return false;
     return frameBytes <= MAX_JOURNALED_GROUP_BYTES || !writer.isUsedByOthers(this);
   }

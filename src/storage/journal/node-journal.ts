@@ -12,6 +12,12 @@ import type { StoredJournal } from "./stored-journal.ts";
 
 const MAX_JOURNAL_ID = 2 ** 32 - 1;
 
+/**
+ * A journal that is made on demand waits for this many groups. Until then each group takes one more
+ * sync, which costs a short program far less than filling the file.
+ */
+export const GROUPS_BEFORE_JOURNAL = 64;
+
 export interface JournalOptions {
   readonly scheduler: Scheduler;
   readonly random: Random;
@@ -19,6 +25,8 @@ export interface JournalOptions {
   readonly bytes?: number | undefined;
   /** Called if a write fails. The process must stop. */
   readonly failed: (thrown: unknown) => void;
+  /** If this is set, the journal is made only when it pays off. This function then calls `start`. */
+  readonly whenNeeded?: (() => void) | undefined;
 }
 
 interface JournalPlace {
@@ -36,6 +44,8 @@ export class NodeJournal {
   /** The logs whose segments may lack entries of the journal. */
   readonly #members = new Set<LogId>();
   #writer: JournalWriter | undefined;
+  #missedGroups = 0;
+  #whenNeeded: (() => void) | undefined;
 
   constructor(place: JournalPlace) {
     this.#place = place;
@@ -54,9 +64,12 @@ export class NodeJournal {
   async start(options: JournalOptions): Promise<boolean> {
     if (this.#writer !== undefined) return true;
 
-    const { scheduler, random, bytes = JOURNAL_BYTES, failed } = options;
+    const { scheduler, random, bytes = JOURNAL_BYTES, failed, whenNeeded } = options;
     const { fileSystem, hardState, space, stored } = this.#place;
     await this.#remove();
+
+    this.#whenNeeded = whenNeeded;
+    if (whenNeeded !== undefined && this.#missedGroups < GROUPS_BEFORE_JOURNAL) return true;
     if (!(await space.hasRoomFor(bytes))) return false;
 
     const journalId = randomInteger(random, 1, MAX_JOURNAL_ID);
@@ -74,6 +87,11 @@ export class NodeJournal {
     await hardState.update({ journalId });
     this.#writer = new JournalWriter(ring, scheduler, failed);
     return true;
+  }
+
+  /** Counts a group that went to its segment because there is no journal. */
+  missed(): void {
+    if (++this.#missedGroups === GROUPS_BEFORE_JOURNAL) this.#whenNeeded?.();
   }
 
   /** Keeps the file from being deleted until {@link leave} is called for this log. */

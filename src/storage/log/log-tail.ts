@@ -90,6 +90,21 @@ function startsSegment(
   return timestamp - tail.segmentFirstTimestamp >= settings.segmentMs;
 }
 
+/**
+ * A segment also ends when the term passes a multiple of this. Each run of a short program is a
+ * term, and reads what the earlier runs have added to the active segment.
+ */
+export const TERMS_PER_SEGMENT = 256;
+
+function passesTermMark(
+  { last, segmentBytes }: LogTail,
+  settings: RollSettings,
+  term: Term,
+): boolean {
+  const passes = Math.floor(term / TERMS_PER_SEGMENT) > Math.floor(last.term / TERMS_PER_SEGMENT);
+  return passes && segmentBytes > (settings.minBytes ?? 0);
+}
+
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 /**
@@ -123,7 +138,8 @@ export function stampBlock(
     const length = encodedLength(payload, encryptorOf(type));
     const startsPeriod = isTimePeriod(type, payload);
     if (startsPeriod) stamp.timestamp = nowWallMs;
-    if (startsPeriod || startsSegment(end, settings, length, stamp.timestamp, recordCount > 0)) {
+    const isDue = startsPeriod || (at === 0 && passesTermMark(tail, settings, term));
+    if (isDue || startsSegment(end, settings, length, stamp.timestamp, recordCount > 0)) {
       stamp.segmentFirstIndex = stamp.index;
       end.segmentBytes = 0;
       end.segmentHasRecords = false;

@@ -3,7 +3,6 @@ import type { LogIndex, Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import {
   changesState,
-  decodeFrame,
   decodeHeader,
   type EntryType,
   type Frame,
@@ -33,6 +32,12 @@ const NO_BYTES = new Uint8Array(0);
 export const STATE_READ_BYTES = 128 << 10;
 
 /**
+ * A segment with more entries without records is read in runs. Each start adds such an entry, and
+ * a program may start thousands of times.
+ */
+const MAX_SINGLE_READS = 32;
+
+/**
  * Yields the entries that the state machine must apply: those without records, and those that name
  * a producer or a consumer group.
  */
@@ -44,6 +49,10 @@ export function* changesIn({ chunks }: FrameRun): Generator<Frame, void, undefin
     const frame = frameAt(bytes, view, at);
     if (changesState(frame.header)) yield frame;
   }
+}
+
+function* nonDataIn(run: FrameRun): Generator<Frame, void, undefined> {
+  for (const frame of changesIn(run)) if (frame.header.type !== "data") yield frame;
 }
 
 /** Finds entries by index, offset, time and type. */
@@ -140,7 +149,7 @@ export class Lookup {
 
   /**
    * Implements `WriteAheadLog.nonDataFrames`. Each segment lists its non-data entries, in its
-   * footer or in memory, so no other frames are read.
+   * footer or in memory, so other frames are read only where there are many of these.
    */
   async *nonDataFrames(
     from = 0 as LogIndex,
@@ -152,11 +161,16 @@ export class Lookup {
       if (segment.lastIndex < from) continue;
 
       const indexes = segment.sealed ? await this.#nonDataOf(segment) : [...segment.nonData];
-      for (const index of indexes) {
-        if (index < from || index > upTo) continue;
-        const frame = await this.#frame(index);
-        if (frame !== undefined) yield frame;
-        else leftOut?.(index);
+      const wanted = indexes.filter((index) => index >= from && index <= upTo);
+      const maxBytes = wanted.length > MAX_SINGLE_READS ? STATE_READ_BYTES : 1;
+
+      let readTo = 0;
+      for (const index of wanted) {
+        if (index <= readTo) continue;
+        const run = await this.#run(index, maxBytes, wanted.at(-1));
+        if (run === undefined) leftOut?.(index);
+        else yield* nonDataIn(run);
+        readTo = run?.last.index ?? index;
       }
     }
   }
@@ -209,15 +223,6 @@ export class Lookup {
       if (isHeld()) throw thrown;
       return undefined;
     });
-  }
-
-  /** Reads the frame of one entry. Returns undefined if it is corrupt. */
-  async #frame(index: LogIndex): Promise<Frame | undefined> {
-    const run = await this.#run(index, 1);
-    if (run === undefined) return undefined;
-    const frame = decodeFrame(Buffer.concat(run.chunks), 0, run.prevChain);
-    assert(typeof frame !== "string", "a run was verified when it was read");
-    return frame;
   }
 
   /** Reads entries from `index` on. Returns undefined if the first one is corrupt. */

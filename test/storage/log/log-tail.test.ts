@@ -9,6 +9,7 @@ import {
   followFault,
   isRollRequest,
   MAX_NON_DATA_BYTES,
+  TERMS_PER_SEGMENT,
 } from "../../../src/storage/log/log-tail.ts";
 import { bytesOf, data, other } from "./support/log-bench.ts";
 import { emptyTail, nextTail, parseFrames, stampFrames } from "../../support/log-frames.ts";
@@ -109,6 +110,20 @@ describe("a leader's stamp", () => {
       { at: 1, inputs: [large, large] },
     ];
     expect(segmentsOf(settings, groups)).toEqual([1, 1, 1, 1, 5, 5, 5, 8]);
+  });
+
+  it("starts a segment when the term passes a mark, even if it skips that very term", () => {
+    const settings = { segmentBytes: 1 << 20, segmentMs: undefined };
+    const terms = [1, TERMS_PER_SEGMENT - 1, TERMS_PER_SEGMENT + 1, TERMS_PER_SEGMENT + 2];
+
+    let tail = emptyTail(SEED);
+    const segments = terms.flatMap((term) => {
+      const frames = stampFrames(tail, settings, Term(term), 1, [other("noop"), data(1)]);
+      tail = tailAfter(tail, frames);
+      return frames.map(({ header }) => header.segmentFirstIndex);
+    });
+
+    expect(segments).toEqual([1, 1, 1, 1, 5, 5, 5, 5]);
   });
 
   it("ends a segment without records by its age only beyond 4 KiB", () => {

@@ -69,6 +69,17 @@ function holding(frames: readonly Frame[], offset: number): Frame {
 }
 
 describe("a log that is read from disk", () => {
+  it("finds many entries without records in few reads", async () => {
+    const { log, frames, count } = await coldLog();
+    const wanted = frames.filter(({ header }) => header.type !== "data");
+
+    const found = [];
+    for await (const frame of log.nonDataFrames()) found.push(frame);
+
+    expect(bytesOf(found)).toEqual(bytesOf(wanted));
+    expect(count.reads).toBeLessThan(wanted.length / 2);
+  });
+
   it("finds every offset in at most two reads", async () => {
     const { log, frames, count } = await coldLog();
     const random = seededRandom(1);

@@ -308,6 +308,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
   [/^(backoff|delay)(_?ms)?$/i, "retryDelayMs"],
   [/^on_?(error|fail(ed)?)$/i, "onFailure"],
   [/^(ordered|by_?key|fifo)$/i, "order", "order: 'key'"],
+  [/^(wait|(busy_?)?timeout)(_?ms)?$/i, "lockTimeoutMs"],
   [/^(ssl|ca|cert)$/i, "tls", "tls: { ca, cert, key }"],
 ];
 

@@ -241,6 +241,13 @@ export class FatalError extends Error {
   }
 }
 
+/** Another process, or another part of this one, has the lock of a directory. */
+export class InUseError extends FatalError {
+  constructor(message: string) {
+    super("io", message);
+  }
+}
+
 /** Returns the original error if a bug has halted a node, and undefined for an expected halt. */
 export function bugIn(thrown: unknown): Error | undefined {
   if (!isError(thrown) || (thrown instanceof FatalError && thrown.kind !== "invariant")) {

@@ -10,7 +10,14 @@ import {
 } from "../client/log-client.ts";
 import { kindOf, shownOption } from "../client/producer/append-arguments.ts";
 import { type Names, rejectUnknownOptions } from "../client/usage-warnings.ts";
-import { type ErrorCode, FatalError, type FatalKind, invalid, LogError } from "../common/errors.ts";
+import {
+  type ErrorCode,
+  FatalError,
+  type FatalKind,
+  InUseError,
+  invalid,
+  LogError,
+} from "../common/errors.ts";
 import { type LogSettings, SETTINGS } from "../common/log-settings.ts";
 import { classOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
@@ -41,9 +48,16 @@ export interface OpenOptions extends ClientSettings {
   readonly settings?: Partial<LogSettings> | undefined;
   /** Keys of a node's configuration file, such as `{ "encryption.key.file": "orders.key" }`. */
   readonly config?: ConfigKeys | undefined;
+  /** How long to wait while the directory is open elsewhere. Default: 0. */
+  readonly lockTimeoutMs?: number | undefined;
 }
 
-const OPTIONS: Names<OpenOptions> = { settings: "opaque", config: "opaque", ...CLIENT_SETTINGS };
+const OPTIONS: Names<OpenOptions> = {
+  settings: "opaque",
+  config: "opaque",
+  lockTimeoutMs: true,
+  ...CLIENT_SETTINGS,
+};
 
 const SAVE_FIRST =
   "its open files may be the last copy, so save them before you close it, as " +
@@ -57,7 +71,7 @@ const MAX_READY_POLLS = 2500;
  * Opens the logs in a directory, which it creates if necessary. It returns the client of `connect`,
  * on a node of its own inside this process. Closing the client stops that node.
  * @throws LogError INVALID_ARGUMENT, CORRUPT, STORAGE_FULL, or UNAVAILABLE if the directory is in
- *   use or the disk fails
+ *   use (with the `reason` "inUse") or the disk fails
  */
 export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
   const path = pathOf(directory);
@@ -66,6 +80,10 @@ export async function open(directory: string | URL, options: OpenOptions = {}): 
   try {
     return await start(await configFor(path, options.config ?? {}), options);
   } catch (thrown) {
+    if (thrown instanceof InUseError) {
+      const hint = "the option lockTimeoutMs says how long open() waits for the directory";
+      throw Object.assign(logErrorOf(thrown, hint), { reason: "inUse" });
+    }
     throw thrown instanceof FatalError ? logErrorOf(thrown) : thrown;
   }
 }
@@ -80,7 +98,11 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     limits: portLimits(openFileLimit()),
     logger,
     halt: (error) => halted.abort(error),
-    guest: { hasClientPort: isGiven(resolved, "listen.client"), bringsSettings: () => isOpening },
+    guest: {
+      hasClientPort: isGiven(resolved, "listen.client"),
+      bringsSettings: () => isOpening,
+      lockTimeoutMs: options.lockTimeoutMs,
+    },
   });
 
   const network = new DirectNetwork(running.service);
@@ -197,7 +219,12 @@ function checkOptions(options: OpenOptions): void {
   rejectUnknownOptions("open()", options, OPTIONS);
   checkClusterId(options.clusterId);
 
-  const { config = {}, settings = {} } = options;
+  const { config = {}, settings = {}, lockTimeoutMs = 0 } = options;
+  if (typeof lockTimeoutMs !== "number" || !(lockTimeoutMs >= 0)) {
+    const hint = "give 0 or more milliseconds, or Infinity";
+    throw invalid(`lockTimeoutMs is ${shownOption(lockTimeoutMs)}`, hint);
+  }
+
   for (const [name, value] of Object.entries({ config, settings })) {
     if (value === null || classOf(value) !== "Object") {
       throw invalid(`${name} is ${kindOf(value)}`, "give a plain object, or leave it out");

@@ -18,9 +18,10 @@ import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
 import type { Service } from "../service/server.ts";
 import { refuseForeignFolder } from "../storage/data-directory.ts";
-import type { FileSystem } from "../storage/disk/file-system.ts";
+import { type FileSystem, withOverrides } from "../storage/disk/file-system.ts";
 import { bareFileSystem } from "../storage/node-file-system.ts";
 import { HeldFolder } from "../storage/node-held-folder.ts";
+import { lockFolder } from "../storage/node-lock.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
 import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import { NO_PEERS } from "../transport/no-peers.ts";
@@ -46,7 +47,10 @@ interface ProcessOptions {
   /** The program's own state machine. Undefined if the process builds no state from the log. */
   readonly embedded?: EmbeddedState;
   /** Set for the node of `open()`. It has no peers, and does not keep the process alive. */
-  readonly guest?: { readonly hasClientPort: boolean } & Pick<NodePorts, "bringsSettings">;
+  readonly guest?: {
+    readonly hasClientPort: boolean;
+    readonly lockTimeoutMs: number | undefined;
+  } & Pick<NodePorts, "bringsSettings">;
 }
 
 /** A node of this process that serves clients. */
@@ -83,6 +87,9 @@ export async function runNode(
   const { dataDirectory } = config.node;
   const folder = await holdDataDirectory(dataDirectory);
   const lostFiles = new LostFiles(folder);
+  // A copy of the directory would share the remote store with its original.
+  const isAlone = guest !== undefined && !config.remoteStorage;
+  const lock = () => lockFolder(folder, { timeoutMs: guest?.lockTimeoutMs, isAlone });
   const { fileSystem } = lostFiles.watch;
   const threads = cleaningThreads(config);
   const compactionWorkers = new SystemCompactionWorkers(threads, encryption?.keys, folder.handle);
@@ -114,7 +121,7 @@ export async function runNode(
     clock: systemClock,
     scheduler,
     random: systemRandom,
-    fileSystem: measuredFileSystem(fileSystem, systemClock, metrics),
+    fileSystem: measuredFileSystem(withOverrides(fileSystem, { lock }), systemClock, metrics),
     transport: peers ?? NO_PEERS,
     compactionWorkers,
     encryption,

@@ -1,14 +1,15 @@
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomInt } from "node:crypto";
 import fs from "node:fs/promises";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { FatalError } from "../common/errors.ts";
+import { InUseError } from "../common/errors.ts";
 import { codeOf, type DirectoryLock, ioError } from "./disk/file-system.ts";
 import { CLAIM_PREFIX, isClaim, join, LOCK_FILE } from "./disk/layout.ts";
 import { HeldFolder } from "./node-held-folder.ts";
 import { explainedError, failing } from "./node-io-error.ts";
+import { isOwnClaim, ownClaim } from "./node-own-claims.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
 
 /*
@@ -28,6 +29,11 @@ import { identify, type ProcessIdentity, readText, verdictOn } from "./node-proc
 /** How long a process, which may have been paused, may take to withdraw a larger claim. */
 const WITHDRAWAL_TIMEOUT_MS = 10_000;
 const POLL_MS = 10;
+/** The longest pause of a process that waits for the lock. */
+const MAX_PAUSE_MS = 250;
+
+/** A claim has this prefix until its process listens on it. */
+const HIDDEN_PREFIX = `${CLAIM_PREFIX}new.`;
 
 /** The longest socket path on macOS and the BSDs, minus a slash and the name of a claim. */
 const MAX_SOCKET_BASE_BYTES = 103 - 40;
@@ -53,10 +59,17 @@ interface FolderLock {
   readonly release: () => Promise<void>;
 }
 
+export interface LockOptions {
+  /** How long to wait while the directory is in use. Default: 0. */
+  readonly timeoutMs?: number | undefined;
+  /** Whether the caller reaches nothing outside the directory, so a copy cannot harm its original. */
+  readonly isAlone?: boolean;
+}
+
 /** Opens `directory`, and locks it for this process. */
-export async function lockDirectory(directory: string): Promise<FolderLock> {
+export async function lockDirectory(directory: string, options?: LockOptions): Promise<FolderLock> {
   const folder = await HeldFolder.open(directory);
-  const lock = await lockFolder(folder).catch(async (error: unknown) => {
+  const lock = await lockFolder(folder, options).catch(async (error: unknown) => {
     await folder.close();
     throw error;
   });
@@ -72,13 +85,26 @@ export async function lockDirectory(directory: string): Promise<FolderLock> {
  * Locks a folder for this process. The file `LOCK` names the owner, for error messages and for
  * older programs that do not know claims. If the file system does not support sockets, the lock
  * consists only of `LOCK` and the old name (see {@link takeOldName}).
+ * @throws InUseError
  */
-export function lockFolder(folder: HeldFolder): Promise<DirectoryLock> {
+export async function lockFolder(
+  folder: HeldFolder,
+  { timeoutMs = 0, isAlone = false }: LockOptions = {},
+): Promise<DirectoryLock> {
   const directory = folder.handle.path;
-  return folder.reach(directory, (at) => takeLock({ folder, directory, at }));
+  const endMs = performance.now() + timeoutMs;
+  for (let pauseMs = POLL_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    try {
+      return await folder.reach(directory, (at) => takeLock({ folder, directory, at }, isAlone));
+    } catch (error) {
+      if (!(error instanceof InUseError) || performance.now() >= endMs) throw error;
+    }
+    // The pause is random, so that processes which started together do not collide again.
+    await sleep(Math.max(1, Math.min(randomInt(pauseMs), endMs - performance.now())));
+  }
 }
 
-async function takeLock(place: HeldPlace): Promise<DirectoryLock> {
+async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLock> {
   const { directory } = place;
   const withdraw = await claim(place);
   const claimed = withdraw !== undefined;
@@ -93,21 +119,24 @@ async function takeLock(place: HeldPlace): Promise<DirectoryLock> {
     oldName = await takeOldName(place, claimed);
 
     const holder = await readHolder(place);
-    if (holder !== undefined) {
+    if (holder !== undefined && !(isAlone && claimed && (await isCopied(holder, place)))) {
+      const file = path.join(directory, LOCK_FILE);
       // If an invisible process holds the old name, it is either an unrelated process, or the first
       // version of Balsa in another container, which has written `LOCK`.
       const elsewhere = claimed && oldName === undefined && (await mayBeElsewhere(holder));
       const verdict = await verdictOn(holder);
+      const isOfHere = holder.inode === (await inodeOf(place));
       // A thread of this process has ended without a release, and its claim has gone with it.
-      const isOfEndedThread =
-        claimed && holder.pid === process.pid && holder.inode === (await inodeOf(place));
+      const isOfEndedThread = claimed && holder.pid === process.pid && isOfHere;
       if (elsewhere || (verdict === "running" && !isOfEndedThread)) {
-        throw inUse(directory, holder.pid);
+        // A copy on another device looks like another mount of the same files.
+        const mayBeCopy = isAlone && holder.claimed && !isOfHere;
+        const otherwise = mayBeCopy ? `remove ${file} if this directory is a copy` : undefined;
+        throw inUse(directory, holder.pid, otherwise);
       }
       // A holder that had a claim is dead if nothing listens on it, even if its pid has been
       // reused.
       if (verdict === "unknown" && !(claimed && holder.claimed)) {
-        const file = path.join(directory, LOCK_FILE);
         throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
       }
     }
@@ -138,11 +167,11 @@ function inUse(
   directory: string,
   pid: number | undefined,
   otherwise = "use another directory",
-): FatalError {
+): InUseError {
   const who = pid === undefined ? "another process" : `process ${pid}`;
   const first = pid === process.pid ? "that is this process: close it first" : "stop it first";
   const fix = `${first}, or ${otherwise}`;
-  return new FatalError("io", `${directory} is in use by ${who}; ${fix}`);
+  return new InUseError(`${directory} is in use by ${who}; ${fix}`);
 }
 
 /**
@@ -152,14 +181,18 @@ function inUse(
 async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefined> {
   const { socketBase, forget } = await shortPathTo(place);
   try {
+    await refuseIfClaimed(place, socketBase);
+
     const random = randomBytes(8).toString("hex");
-    let name = `${CLAIM_PREFIX}new.${random}`;
+    let name = `${HIDDEN_PREFIX}${random}`;
     const server = await listen(place.directory, path.join(socketBase, name));
     if (server === undefined) return undefined;
 
+    const disown = ownClaim(random, () => path.join(place.at, name));
     const withdraw = async () => {
       await removeOwn(place, name);
       await close(server);
+      disown();
     };
 
     try {
@@ -179,6 +212,29 @@ async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefine
   } finally {
     await forget();
   }
+}
+
+/**
+ * Gives up early, without a claim. The winner waits until all other claims are withdrawn, so it
+ * might never go on if many waiting processes kept making new ones.
+ */
+async function refuseIfClaimed(place: Place, socketBase: string): Promise<void> {
+  for (const other of await claimsIn(place)) {
+    if (other.startsWith(HIDDEN_PREFIX)) continue;
+    const isAlive = (await connectError(path.join(socketBase, other))) === undefined;
+    if (isAlive) throw await claimedBy(place, other);
+  }
+}
+
+/** Returns the error for a directory in which the claim `winner` is alive. */
+async function claimedBy(place: Place, winner: string): Promise<InUseError> {
+  // The winner may not have written `LOCK` yet.
+  if (isOwnClaim(winner)) return inUse(place.directory, process.pid);
+
+  const holder = await readHolder(place);
+  // The pid in `LOCK` may be stale or belong to another container.
+  const isThis = holder !== undefined && (await verdictOn(holder)) === "running";
+  return inUse(place.directory, isThis ? holder.pid : undefined);
 }
 
 /**
@@ -236,20 +292,17 @@ async function outlastOthers(place: HeldPlace, socketBase: string, name: string)
       else if (code !== "ENOENT") living.push(other);
     }
 
-    if (living.length === 0) return;
-    if (living.some((other) => other < name) || performance.now() > endMs) {
-      const holder = await readHolder(place);
-      // The pid in `LOCK` may be stale or belong to another container.
-      const isThis = holder !== undefined && (await verdictOn(holder)) === "running";
-      throw inUse(directory, isThis ? holder.pid : undefined);
-    }
+    const [smallest] = living;
+    if (smallest === undefined) return;
+    if (smallest < name || performance.now() > endMs) throw await claimedBy(place, smallest);
     await sleep(POLL_MS);
   }
 }
 
+/** Returns the claims, the smallest first. */
 async function claimsIn({ at, directory }: Place): Promise<readonly string[]> {
   const names = await failing("list", directory, fs.readdir(at));
-  return names.filter(isClaim);
+  return names.filter(isClaim).toSorted();
 }
 
 /**
@@ -368,8 +421,8 @@ async function inodeOf({ at, directory }: Place): Promise<string> {
  * Whether `LOCK` came with a copy of another directory, in which its owner may still run. Another
  * device proves nothing: an overlay or a FUSE mount shows the same files, but not the live claim.
  */
-async function isCopied({ inode = "" }: Holder, directory: string): Promise<boolean> {
-  const here = await inodeOf({ directory, at: directory });
+async function isCopied({ inode = "" }: Holder, place: Place): Promise<boolean> {
+  const here = await inodeOf(place);
   return inode !== here && inode.split(":")[0] === here.split(":")[0];
 }
 
@@ -419,8 +472,9 @@ async function mayBeElsewhere({ claimed, bootId }: Holder): Promise<boolean> {
  * lock.
  */
 export async function runningHolderOf(directory: string): Promise<number | undefined> {
-  const holder = await readHolder({ directory, at: directory }).catch(() => undefined);
-  if (holder === undefined || (await isCopied(holder, directory))) return undefined;
+  const place = { directory, at: directory };
+  const holder = await readHolder(place).catch(() => undefined);
+  if (holder === undefined || (await isCopied(holder, place))) return undefined;
   return (await verdictOn(holder)) === "running" ? holder.pid : undefined;
 }
 
@@ -429,7 +483,8 @@ export async function runningHolderOf(directory: string): Promise<number | undef
  * out, because they might call the original's peers.
  */
 export async function hasCopiedLock(directory: string): Promise<boolean> {
-  const holder = await readHolder({ directory, at: directory }).catch(() => undefined);
-  if (holder === undefined || !(await isCopied(holder, directory))) return false;
+  const place = { directory, at: directory };
+  const holder = await readHolder(place).catch(() => undefined);
+  if (holder === undefined || !(await isCopied(holder, place))) return false;
   return (await verdictOn(holder)) === "running";
 }

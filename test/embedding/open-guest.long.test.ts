@@ -33,7 +33,7 @@ describe("A program that calls open()", () => {
       `import v8 from "node:v8";
       const state = () => ({
         flags: v8.cachedDataVersionTag(),
-        listeners: process.eventNames().map((name) => [name, process.listenerCount(name)]),
+        listeners: Object.fromEntries(process.eventNames().map((name) => [name, process.listenerCount(name)])),
         ports: process.report.getReport().libuv.filter(({ type }) => type === "tcp"),
       });
       const before = state();
@@ -47,7 +47,9 @@ describe("A program that calls open()", () => {
       print([before, state()]);`,
       { BALSA_CONFIG: "absent.yaml", BALSA_JOIN: "127.0.0.1:1", BALSA_SEGMENT_BYTES: "wrong" },
     );
-    expect(after).toEqual(before);
+    // One listener deletes the sockets of all locks.
+    const exit = (before.listeners.exit ?? 0) + 1;
+    expect(after).toEqual({ ...before, listeners: { ...before.listeners, exit } });
 
     await using last = await open(join(root, "10"));
     expect(await last.offsets()).toMatchObject({ highWatermark: 100 });

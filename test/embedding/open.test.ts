@@ -56,6 +56,11 @@ describe("open()", () => {
   it.each([
     [{ setings: {} }, 'no option "setings"'],
     [{ settings: { segmentByte: 1 } }, "no setting segmentByte"],
+    [{ lockTimeout: 5 }, 'Did you mean "lockTimeoutMs"?'],
+    [{ timeoutMs: 5 }, 'Did you mean "lockTimeoutMs"?'],
+    [{ lockTimeoutMs: "5" }, 'lockTimeoutMs is the string "5"'],
+    [{ lockTimeoutMs: -1 }, "lockTimeoutMs is -1"],
+    [{ lockTimeoutMs: Number.NaN }, "lockTimeoutMs is NaN"],
     [{ settings: "small" }, "settings is a string"],
     [{ config: { "log.segment.byte": "1MiB" } }, "log.segment.byte"],
     [{ config: { log: { "segment.bytes": "1MiB" } } }, '"log"'],

@@ -166,8 +166,52 @@ describe("the lock of a data directory", () => {
   it("is refused if LOCK is absent and the owner has a claim", async () => {
     const lock = await lockDirectory(directory);
     await unlink(lockFile());
-    await expect(lockDirectory(directory)).rejects.toThrow("is in use by another process");
+    await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${process.pid}`);
     await lock.release();
+  });
+
+  it("is refused without a claim of its own while another process has one", async () => {
+    const claim = JSON.stringify(path.join(directory, "LOCK.0000000001.00000000deadbeef"));
+    await anotherProcess(
+      `require("node:net").createServer().listen(${claim}, () => console.log("on"))`,
+    );
+    const before = await stat(directory, { bigint: true });
+
+    await expect(lockDirectory(directory)).rejects.toThrow("is in use by another process");
+
+    expect((await stat(directory, { bigint: true })).mtimeNs).toBe(before.mtimeNs);
+  });
+
+  it("is given to each of many that wait, one at a time", async () => {
+    let owners = 0;
+    const takeTurn = async () => {
+      const lock = await lockDirectory(directory, { timeoutMs: Infinity });
+      owners += 1;
+      await readFile(lockFile());
+      const together = owners--;
+      await lock.release();
+      return together;
+    };
+
+    const turns = await Promise.all(Array.from({ length: 40 }, takeTurn));
+
+    expect(turns).toEqual(Array(40).fill(1));
+  });
+
+  it("does not wait after a failure of the file system", async () => {
+    await mkdir(lockFile());
+    await expect(lockDirectory(directory, { timeoutMs: Infinity })).rejects.toThrow("EISDIR");
+  });
+
+  it.each([
+    ["of a copy, for a caller that may have peers", 0n, false, "use another directory"],
+    ["of another device, even for a caller that is alone", 1n, true, "if this directory is a copy"],
+  ])("is refused by the LOCK %s", async (_, device, isAlone, advice) => {
+    const { dev, ino } = await stat(directory, { bigint: true });
+    const place = `${dev + device}:${ino + 1n}`;
+    await writeFile(lockFile(), `${await lineOf(process.pid)} claimed ${place}\n`);
+
+    await expect(lockDirectory(directory, { isAlone })).rejects.toThrow(advice);
   });
 
   it.each([60, 70, 80, 90, 100, 110, 200])("works in a path of %i bytes or more", async (bytes) => {

@@ -1,8 +1,6 @@
 import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { FatalError } from "../../common/errors.ts";
 import { replaceFile } from "../../common/system-durable-file.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
@@ -69,7 +67,6 @@ export async function changeContexts(change: (stored: Contexts) => Contexts): Pr
 
 /** How long a command waits for other commands that change the file. One of them may be paused. */
 const LOCK_TIMEOUT_MS = 30_000;
-const LOCK_RETRY_MS = 50;
 
 /** The lock ends with its process, so a killed command blocks no later one. */
 async function waitForLock(directory: string): Promise<DirectoryLock> {
@@ -77,17 +74,7 @@ async function waitForLock(directory: string): Promise<DirectoryLock> {
   const { lockDirectory } = await import("../../storage/node-lock.ts");
   mkdirSync(directory, { recursive: true, mode: 0o700 });
 
-  const endMs = performance.now() + LOCK_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await lockDirectory(directory);
-    } catch (thrown) {
-      // A failure of the file system has the system's error as its cause.
-      const isInUse = thrown instanceof FatalError && thrown.cause === undefined;
-      if (!isInUse || performance.now() > endMs) throw thrown;
-    }
-    await sleep(LOCK_RETRY_MS);
-  }
+  return lockDirectory(directory, { timeoutMs: LOCK_TIMEOUT_MS });
 }
 
 /**

@@ -1,6 +1,6 @@
 import { assert, failInvariant } from "../../common/assert.ts";
 import { concatenate } from "../../common/concatenate.ts";
-import { FatalError } from "../../common/errors.ts";
+import { InUseError } from "../../common/errors.ts";
 import {
   type DirectoryLock,
   type File,
@@ -152,8 +152,7 @@ export class SimMount implements FileSystem {
     const { locks } = this.#disk;
     const key = partsOf(directory).join("/");
     if (locks.get(key)?.alive) {
-      throw new FatalError(
-        "io",
+      throw new InUseError(
         `${directory} is in use by another process; stop it first, or use another directory`,
       );
     }

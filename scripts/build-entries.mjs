@@ -5,8 +5,22 @@ import { dirname, join, relative, resolve, sep } from "node:path";
 import { build } from "esbuild";
 
 const root = resolve(import.meta.dirname, "..");
-/** A class such as `LogError` must be the same in every entry of the package. */
-const SHARED = ["dist/index.js", "dist/embedding/not-applied-error.js"];
+/**
+ * These modules have state, or a class or value such as `LogError` that must be the same in every
+ * entry of the package. "balsa/node" has its own copy of the rest of the client.
+ */
+const SHARED = [
+  "client/client-warnings",
+  "client/queues/job-verdicts",
+  "client/record",
+  "common/assert",
+  "common/system-ports",
+  "embedding/not-applied-error",
+  "wire/grpc/grpc-internals",
+  "wire/grpc/name-resolver",
+  "wire/name-lookup",
+  "wire/tracing",
+].map((name) => `dist/${name}.js`);
 
 /** @satisfies {import("esbuild").BuildOptions} */
 const COMMON = {
@@ -72,5 +86,5 @@ async function buildEntry(entry, shared) {
 
 await Promise.all([
   buildEntry("dist/embedding/create-node.js", SHARED),
-  buildEntry("dist/testing/index.js", [...SHARED, "dist/testing/real/start-cluster.js"]),
+  buildEntry("dist/testing/index.js", [...SHARED, "dist/index.js", "dist/testing/real/start-cluster.js"]),
 ]);

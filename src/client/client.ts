@@ -1,21 +1,14 @@
-import { hostname } from "node:os";
 import { invalid, LogError } from "../common/errors.ts";
 import { isPromise } from "../common/realms.ts";
-import {
-  backgroundScheduler,
-  systemClock,
-  systemRandom,
-  systemScheduler,
-} from "../common/system-ports.ts";
 import { type Access, accessOf, type Identity } from "../wire/tls/identity.ts";
 import { ClientConnections } from "../wire/grpc/client-connections.ts";
 import { logService } from "../wire/protos.ts";
-import { startAppend } from "../wire/tracing.ts";
 import { kindOf } from "./producer/append-arguments.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/calls.ts";
 import { usageWarnings } from "./client-warnings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";
 import { refuseOtherLog } from "./log-option.ts";
+import { checkClusterId, systemPorts } from "./system-client.ts";
 import type { Names } from "./usage-warnings.ts";
 
 export interface ClientOptions extends ClientSettings, Identity {
@@ -82,21 +75,6 @@ export async function connectThrough(
   return openClient(systemPorts(network), endpoints, given, call ?? {}, isFixed);
 }
 
-/** Returns the ports of a client in a real process. */
-export function systemPorts(network: ClientPorts["network"]): ClientPorts {
-  return {
-    clock: systemClock,
-    scheduler: systemScheduler,
-    background: backgroundScheduler,
-    endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
-    random: systemRandom,
-    network,
-    startSpan: startAppend,
-    mistakes: usageWarnings,
-    processName: `${hostname()}:${process.pid}`,
-  };
-}
-
 /**
  * Warns if the token function is async, and catches its rejection. A call cannot wait for its
  * token, so nothing else would handle that error.
@@ -126,14 +104,6 @@ export function checkIdentity({ tls, token }: Identity): void {
   if (token && typeof token !== "string" && typeof token !== "function") {
     throw invalid(`the token is ${kindOf(token)}, not a string`, "give the text of the token");
   }
-}
-
-/** @throws LogError INVALID_ARGUMENT if `clusterId` is given and is not a valid id */
-export function checkClusterId(clusterId: unknown): void {
-  if (clusterId === undefined || (typeof clusterId === "string" && /^\w+$/.test(clusterId))) return;
-  throw new LogError("INVALID_ARGUMENT", `clusterId is ${JSON.stringify(clusterId)}`, {
-    hint: "give the `clusterId` of an earlier client, or leave it out",
-  });
 }
 
 /** Matches `host:port` and `[v6]:port`, without a scheme. */

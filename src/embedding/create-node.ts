@@ -4,10 +4,9 @@ import { invalid, LogError } from "../common/errors.ts";
 import { classOf, isObjectLiteral } from "../common/realms.ts";
 import { systemClock, systemRandom, systemScheduler } from "../common/system-ports.ts";
 import { checkIsGiven, kindOf } from "../client/producer/append-arguments.ts";
-import { type ClientOptions, connectThrough } from "../client/client.ts";
+import type { ClientOptions } from "../client/client.ts";
 import { usageWarnings } from "../client/client-warnings.ts";
 import type { Names } from "../client/usage-warnings.ts";
-import { InProcessConnections } from "../server/in-process-channel.ts";
 import { loadConfig } from "../server/node-config.ts";
 import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
@@ -17,12 +16,11 @@ import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded
 import { portLimits } from "../wire/ports/port-limits.ts";
 import { DivergenceFile } from "./divergence-file.ts";
 import { checkMachine } from "./machine-check.ts";
-import { ReplicatedState } from "./replicated-state.ts";
 import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
 import { markState } from "./state-mark.ts";
 import { versionOf } from "./state-versions.ts";
 
-export type { AppendInput, LogRecord } from "../client/record.ts";
+export { type AppendInput, type Codec, codecs, type LogRecord } from "../client/record.ts";
 export { LogError } from "../common/errors.ts";
 export { open, type OpenOptions } from "./open.ts";
 export { NotAppliedError } from "./not-applied-error.ts";
@@ -120,6 +118,11 @@ export async function createNode<Result>(
     });
   }
   checkMachine(stateMachine);
+
+  // A program that only calls `open` does not pay for these modules, or for gRPC.
+  const { connectThrough } = await import("../client/client.ts");
+  const { InProcessConnections } = await import("../server/in-process-channel.ts");
+  const { ReplicatedState } = await import("./replicated-state.ts");
 
   const embedded: EmbeddedState = { savedTo: 0, isLost: false, version: versionOf(stateMachine) };
   const running = await runNode(resolved, {

@@ -1,7 +1,8 @@
 // This file turns the arguments of `open()` into the configuration of a node that is alone.
 import { invalid, type LogError } from "../common/errors.ts";
-import { ConfigError, type ResolvedConfig, resolveConfig } from "../runtime/config/config.ts";
+import { ConfigError, type ResolvedConfig, resolveSources } from "../runtime/config/config.ts";
 import { meaningOf } from "../runtime/config/spellings.ts";
+import type { YamlEntry, YamlNode } from "../runtime/config/yaml-file.ts";
 import { IDENTITY_FORMAT } from "../storage/disk/identity.ts";
 import { KNOWN_DISKS_FORMAT } from "../storage/disk/known-disks.ts";
 import { readRecordPair, winnerOf } from "../storage/disk/paired-record.ts";
@@ -55,15 +56,25 @@ function checkKey(name: string, value: unknown): void {
 }
 
 function resolveKeys(flags: Record<string, string | undefined>, keys: ConfigKeys): ResolvedConfig {
-  // JSON is valid YAML, so the keys get the checks and the spellings of a configuration file.
-  const text = JSON.stringify(keys);
-  const file = text === "{}" ? undefined : { path: ORIGIN, text };
+  // In this form, the keys get the checks and the spellings of a configuration file.
+  const entries = new Map<string, YamlEntry>();
+  for (const [name, value] of Object.entries(keys)) {
+    if (value !== undefined) entries.set(name, { line: 1, value: yamlOf(value) });
+  }
+
+  const file = entries.size === 0 ? undefined : { path: ORIGIN, entries };
   try {
-    return resolveConfig({ flags, environment: {}, file });
+    return resolveSources({ flags, environment: {}, file });
   } catch (thrown) {
     if (!(thrown instanceof ConfigError)) throw thrown;
     throw invalid(`the config of open(): ${thrown.problems.map((one) => one.message).join("; ")}`);
   }
+}
+
+function yamlOf(value: string | number | boolean): YamlNode {
+  const number = typeof value === "number" ? value : undefined;
+  if (!Number.isFinite(number ?? 0)) return { type: "empty", line: 1 };
+  return { type: "text", line: 1, text: String(value), number };
 }
 
 /**

@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { toWireChanges } from "../client/admin/settings.ts";
-import { checkClusterId, systemPorts } from "../client/client.ts";
+import { checkClusterId, systemPorts } from "../client/system-client.ts";
 import {
   type Client,
   CLIENT_SETTINGS,

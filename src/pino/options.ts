@@ -1,5 +1,6 @@
 import { kindOf } from "../client/producer/append-arguments.ts";
-import { checkClusterId, checkIdentity, IDENTITY, readEndpoints } from "../client/client.ts";
+import { checkIdentity, IDENTITY, readEndpoints } from "../client/client.ts";
+import { checkClusterId } from "../client/system-client.ts";
 import type { ClientOptions } from "../client/index.ts";
 import { type Names, rejectUnknownOptions } from "../client/usage-warnings.ts";
 import { invalid } from "../common/errors.ts";

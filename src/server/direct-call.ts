@@ -1,8 +1,8 @@
 import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { ClientListener, ServerDuplex, ServerListener } from "../wire/call-network.ts";
+import { asReceived } from "../wire/error-fields.ts";
 import type { Method, Received } from "../wire/method.ts";
-import { fromStatus, toStatus } from "../wire/status.ts";
 
 interface DirectTarget<Request, Response> {
   readonly method: Method<Request, Response>;
@@ -106,8 +106,7 @@ export class DirectCall<Request, Response> implements ServerDuplex<Request, Resp
   }
 
   end(thrown?: unknown): void {
-    // The program gets the same error as over gRPC.
-    this.#close(thrown === undefined ? undefined : fromStatus(toStatus(thrown), true));
+    this.#close(thrown === undefined ? undefined : asReceived(thrown));
   }
 
   onClose(listener: () => void): void {

@@ -22,7 +22,7 @@ export async function loadConfig(
     });
   }
 
-  const { resolveConfig } = await import("../runtime/config/config.ts");
+  const { resolveConfig } = await import("../runtime/config/config-file.ts");
   const home = environment["HOME"];
   const file =
     path === undefined ? undefined : { path, text: await readText(path, directory, home) };

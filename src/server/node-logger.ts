@@ -1,4 +1,5 @@
-import { pino } from "pino";
+import { createRequire } from "node:module";
+import type * as pinoLibrary from "pino";
 import { printableLines } from "../common/printable.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { LineOutput, missingLines } from "./line-output.ts";
@@ -52,6 +53,8 @@ function jsonLogger(nodeId: string, stream: { readonly fd: number }): NodeLogger
     return `${JSON.stringify(line)}\n`;
   });
 
+  // Only this format needs pino, which is slow to load.
+  const { pino } = createRequire(import.meta.url)("pino") as typeof pinoLibrary;
   const open = () =>
     pino({ base: { node }, formatters: { level: (level) => ({ level }) } }, output);
   let logger = open();

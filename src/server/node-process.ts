@@ -16,14 +16,14 @@ import { measuredFileSystem } from "../runtime/metrics/measured-file-system.ts";
 import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";
-import type { Service } from "../service/server.ts";
+import type { Service } from "../service/create-handlers.ts";
 import { refuseForeignFolder } from "../storage/data-directory.ts";
 import { type FileSystem, withOverrides } from "../storage/disk/file-system.ts";
 import { bareFileSystem } from "../storage/node-file-system.ts";
 import { HeldFolder } from "../storage/node-held-folder.ts";
 import { lockFolder } from "../storage/node-lock.ts";
 import { openRemoteStore } from "../storage/node-remote-store.ts";
-import { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
+import type { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import { NO_PEERS } from "../transport/no-peers.ts";
 import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
 import { hideDataFromGit } from "./git-ignore.ts";
@@ -178,7 +178,8 @@ async function peerTransport(
   limits: PortLimits,
   access: NodeAccess,
 ): Promise<GrpcPeerTransport> {
-  return new GrpcPeerTransport({
+  const grpc = await import("../transport/grpc-peer-transport.ts");
+  return new grpc.GrpcPeerTransport({
     nodeId: config.node.nodeId,
     listen: config.listenPeer,
     limits: limits.peer,

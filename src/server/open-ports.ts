@@ -3,8 +3,7 @@ import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
 import { addPortMetrics, type CountedPort } from "../runtime/metrics/port-metrics.ts";
 import type { LogNode } from "../runtime/node.ts";
-import { startHttp } from "../service/http/server.ts";
-import { createHandlers, type Service, startService } from "../service/server.ts";
+import { createHandlers, type Service } from "../service/create-handlers.ts";
 import type { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import type { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import type { PortLimits } from "../wire/ports/port-limits.ts";
@@ -53,7 +52,9 @@ export async function openPorts(
     tls: access.tls,
     access: access.access,
   };
-  const listening = started.hasClientPort ? await startService(options) : undefined;
+  // The code of each port is loaded only if the node has that port.
+  const grpc = started.hasClientPort ? await import("../service/server.ts") : undefined;
+  const listening = await grpc?.startService(options);
   const service = listening ?? createHandlers(options);
 
   Object.assign(ports, listening && { client: listening.port }, peers && { peer: peers.port });
@@ -86,6 +87,7 @@ async function* optionalPorts(
   { limits, logger }: Pick<StartedNode, "limits" | "logger">,
 ): AsyncGenerator<readonly [string, OptionalPort]> {
   if (listenHttp !== undefined) {
+    const { startHttp } = await import("../service/http/server.ts");
     const port = await startHttp(log, listenHttp, { limits: limits.http, tls });
     yield ["http", port];
     logger.say(`serves metrics at ${tls ? "https" : "http"}://${port.address}/metrics`);

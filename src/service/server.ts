@@ -1,57 +1,19 @@
 import { Server } from "@grpc/grpc-js";
 import { MAX_DIAGNOSTICS_BYTES, MAX_MESSAGE_BYTES } from "../common/limits.ts";
-import type { Scheduler } from "../common/ports.ts";
-import { systemClock, systemScheduler } from "../common/system-ports.ts";
-import type { ResolvedSetting } from "../runtime/config/config.ts";
-import { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import { systemScheduler } from "../common/system-ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { NodeConnections } from "../wire/grpc/calls.ts";
 import { GrpcPort } from "../wire/grpc/grpc-port.ts";
 import { namedPath } from "../wire/log-routing.ts";
 import { MEMBERS_PING } from "../wire/grpc/members-ping.ts";
-import { CallQueue } from "../wire/ports/call-queue.ts";
-import { type GrpcPortLimits, portLimits } from "../wire/ports/port-limits.ts";
+import { portLimits } from "../wire/ports/port-limits.ts";
 import { logService } from "../wire/protos.ts";
-import type { TlsCredentials } from "../wire/tls/tls.ts";
-import { continueAppend } from "../wire/tracing.ts";
-import type { AccessControl } from "./access.ts";
 import { CLOSE_GRACE_MS, FLOW_CONTROL_WINDOW_BYTES, MAX_CONCURRENT_STREAMS } from "./context.ts";
+import { createHandlers, type Service, type ServiceOptions } from "./create-handlers.ts";
 import { addHandlers } from "./grpc-calls.ts";
-import { NodeService } from "./handlers.ts";
-import type { LogHandlers } from "./http/records.ts";
 import { serveHealth, serveReflection } from "./standard-services.ts";
 
-interface ServiceOptions {
-  readonly node: NodeApi;
-  /** The `host:port` to listen on. Port 0 takes a free port, and the default host is loopback. */
-  readonly listen: string;
-  readonly version: string;
-  /**
-   * The settings with which the node was started, which operators can request. Empty by default.
-   */
-  readonly configuration?: readonly ResolvedSetting[];
-  /** The registry that receives the service's own metrics. */
-  readonly metrics?: NodeMetrics;
-  /** If omitted, the system scheduler is used. */
-  readonly scheduler?: Scheduler;
-  /** The connection limits. If omitted, the node's default limits apply. */
-  readonly limits?: GrpcPortLimits;
-  readonly tls?: TlsCredentials | undefined;
-  /** If omitted, every caller may do everything. */
-  readonly access?: AccessControl | undefined;
-}
 
-export interface Service {
-  /** The `host:port` on which the service listens. */
-  readonly address: string;
-  readonly port: GrpcPort;
-  /** The handlers that the HTTP port also uses. */
-  readonly log: LogHandlers;
-  /** The service behind the port, which the Kafka port also uses. */
-  readonly nodeService: NodeService;
-  /** Ends open calls with `CLOSED`, then closes the port. */
-  close(): Promise<void>;
-}
 
 const SERVER_OPTIONS = {
   // Channelz is off because it keeps a record of every call.
@@ -70,7 +32,8 @@ export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, scheduler = systemScheduler } = options;
   const { AppendStream, GetStream, JoinGroup, Status, Work } = logService();
   const streaming = [AppendStream.path, GetStream.path, JoinGroup.path, Work.path];
-  const { log, nodeService: service } = createHandlers(options);
+  const network = new NodeConnections({ tls: options.tls, toNodes: true });
+  const { log, nodeService: service } = createHandlers(options, network);
   const { queue } = service.context;
   const port = new GrpcPort({
     listen: options.listen,
@@ -115,29 +78,6 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       await new Promise<void>((resolve) => server.tryShutdown(() => resolve()));
     },
   };
-}
-
-/** Creates the service of a node, without a port. */
-export function createHandlers(options: ServiceOptions): Omit<Service, "address" | "port"> {
-  const { node, version, configuration = [], scheduler = systemScheduler } = options;
-  if (options.access !== undefined) options.access.node = node;
-
-  const service = new NodeService({
-    node,
-    version,
-    configuration,
-    metrics: options.metrics ?? new NodeMetrics(),
-    clock: systemClock,
-    queue: new CallQueue(systemClock, systemScheduler),
-    scheduler,
-    network: new NodeConnections({ tls: options.tls, toNodes: true }),
-    continueSpan: (traceparent, log) =>
-      continueAppend("balsa.append", traceparent, node.nodeId, log),
-  });
-
-  const { context, logs, pending } = service;
-  const log = { context, logs, pending, access: options.access };
-  return { log, nodeService: service, close: async () => service.close() };
 }
 
 /** Notifies clients at once when member addresses change, as the node they know may soon leave. */

@@ -5,15 +5,13 @@ import { type ErrorReason, withReason } from "../common/error-reasons.ts";
 import {
   CLOSED_IN_HANDSHAKE,
   type ErrorCode,
-  isErrorCode,
   LogError,
   NO_TLS,
   type Outcome,
-  withoutHint,
 } from "../common/errors.ts";
-import { DELETED_LOG_ID } from "../common/log-errors.ts";
-import { isOwnError, noOffset, visibleError } from "./call-network.ts";
+import { isOwnError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
+import { decodeError, encodeError, encodeText, textOf } from "./error-fields.ts";
 import { STATUS_WORDING } from "./grpc/grpc-internals.ts";
 import { nodeTooOld } from "./log-routing.ts";
 
@@ -48,9 +46,6 @@ export const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   LOG_EXISTS: grpcStatus.ALREADY_EXISTS,
 };
 
-/** HTTP/2 limits the size of trailers: a longer message could get them lost. */
-const MAX_TEXT_CHARACTERS = 1024;
-
 /** Answers a call with what `answer` returns, or with the status of what it throws. */
 export function respond<Response>(
   reply: (failure: CallStatus | null, response?: Response) => void,
@@ -68,30 +63,15 @@ export function respond<Response>(
  * @param dialed the address at which the caller has reached this node
  */
 export function toStatus(thrown: unknown, dialed = ""): CallStatus {
+  const { message, fields } = encodeError(thrown, dialed);
   const metadata = new Metadata();
-  if (!isOwnError(thrown)) {
-    metadata.set("balsa-code", "UNAVAILABLE");
-    metadata.set("balsa-outcome", "unknown");
-    return { code: grpcStatus.INTERNAL, details: visibleError(thrown).message, metadata };
-  }
-
-  metadata.set("balsa-code", thrown.code);
-  metadata.set("balsa-outcome", thrown.outcome);
-  const leader = thrown.leader && addressFor(dialed, thrown.leader);
-  if (leader !== undefined) metadata.set("balsa-leader", encodeText(leader));
-  if (thrown.term !== undefined) metadata.set("balsa-term", String(thrown.term));
-  if (thrown.logStartOffset !== undefined) {
-    metadata.set("balsa-log-start-offset", String(thrown.logStartOffset));
-  }
-  const actualOffset = thrown.actualOffset ?? undefined;
-  if (actualOffset !== undefined) metadata.set("balsa-actual-offset", String(actualOffset));
-  const { retryAfterMs } = thrown;
-  if (retryAfterMs !== undefined) metadata.set("balsa-retry-after-ms", String(retryAfterMs));
-  if (thrown.hint !== undefined) metadata.set("balsa-hint", encodeText(thrown.hint));
+  for (const [key, value] of fields) metadata.set(key, value);
+  if (!isOwnError(thrown)) return { code: grpcStatus.INTERNAL, details: message, metadata };
 
   const code = STATUS_OF_CODE[thrown.code];
-  const message = clean(withoutHint(thrown));
-  const { outcome, term, logStartOffset } = thrown;
+  const leader = thrown.leader && addressFor(dialed, thrown.leader);
+  const actualOffset = thrown.actualOffset ?? undefined;
+  const { outcome, term, logStartOffset, retryAfterMs } = thrown;
   const facts = { outcome, leader, term, logStartOffset, actualOffset };
   metadata.set(DETAILS_KEY, encodeErrorInfo({ code, message, retryAfterMs }, thrown.code, facts));
   return { code, details: message, metadata };
@@ -133,28 +113,9 @@ export function endStream(call: EndingStream, thrown: unknown): void {
 /** Returns the error that {@link endStream} put in the trailers, or undefined if there is none. */
 export function errorInTrailers(status: FailedCall): LogError | undefined {
   const { metadata } = status;
-  const message = metadata instanceof Metadata ? text(metadata, "balsa-message") : undefined;
+  const message =
+    metadata instanceof Metadata ? textOf(metadata.get("balsa-message")[0]) : undefined;
   return readError(status, message ?? "");
-}
-
-/**
- * Shortens a message and replaces lone surrogates, on which grpc-js throws when it encodes them.
- */
-function clean(text: string): string {
-  return text.slice(0, MAX_TEXT_CHARACTERS).replace(/\p{Surrogate}/gu, "\uFFFD");
-}
-
-/** Percent-encodes a text, because metadata values must be printable ASCII. */
-function encodeText(text: string): string {
-  return encodeURIComponent(clean(text)).replace(/%(3A|20|2C|3B|2F|60|3D)/g, decodeURIComponent);
-}
-
-function decodeText(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
 }
 
 /** A failed call of grpc-js. Nothing in it is trusted. */
@@ -184,31 +145,7 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
 function readError(failed: FailedCall, message: string): LogError | undefined {
   const { metadata } = failed;
   if (!(metadata instanceof Metadata)) return undefined;
-  const code = text(metadata, "balsa-code");
-  if (code === undefined || !isErrorCode(code)) return undefined;
-  const error = new LogError(code, message === "" ? code : message, {
-    outcome: text(metadata, "balsa-outcome") === "failed" ? "failed" : "unknown",
-    leader: text(metadata, "balsa-leader"),
-    term: integer(metadata, "balsa-term"),
-    logStartOffset: integer(metadata, "balsa-log-start-offset"),
-    actualOffset: integer(metadata, "balsa-actual-offset") ?? noOffset(code),
-    retryAfterMs: integer(metadata, "balsa-retry-after-ms"),
-    hint: text(metadata, "balsa-hint"),
-    cause: failed,
-  });
-  return withReason(message === DELETED_LOG_ID ? "deletedLogId" : undefined, error);
-}
-
-function text(metadata: Metadata, key: string): string | undefined {
-  const value = metadata.get(key)[0];
-  return typeof value === "string" && value !== "" ? decodeText(value) : undefined;
-}
-
-function integer(metadata: Metadata, key: string): number | undefined {
-  const value = text(metadata, key);
-  if (value === undefined || !/^\d{1,16}$/.test(value)) return undefined;
-  const number = Number(value);
-  return Number.isSafeInteger(number) ? number : undefined;
+  return decodeError(message, (key) => metadata.get(key)[0], failed);
 }
 
 interface Bare {

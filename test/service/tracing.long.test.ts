@@ -12,7 +12,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { systemClock, systemRandom, systemScheduler } from "../../src/common/system-ports.ts";
 import { connect } from "../../src/index.ts";
-import { resolveConfig } from "../../src/runtime/config/config.ts";
+import { resolveConfig } from "../../src/runtime/config/config-file.ts";
 import { LogNode } from "../../src/runtime/node.ts";
 import { startService } from "../../src/service/server.ts";
 import { nodeFileSystem } from "../../src/storage/node-file-system.ts";

@@ -179,7 +179,6 @@ function logSettingsOf(settings: Readonly<Record<string, unknown>>): LogSettings
 }
 
 export { ConfigError } from "./sources.ts";
-export type { ConfigSources } from "./sources.ts";
 
 export interface KafkaAddresses {
   readonly listen: string;
@@ -239,7 +238,7 @@ export interface ResolvedConfig {
  * which overrides the defaults. Each value is validated alone, and then in combination.
  * @throws ConfigError with every problem found, each naming file and line, variable or flag
  */
-export function resolveConfig(sources: ConfigSources): ResolvedConfig {
+export function resolveSources(sources: ConfigSources): ResolvedConfig {
   const gathered = gatherSettings(sources);
   const notices = [...gathered.notices];
   const given = withPaths(gathered.given, sources, notices);

@@ -11,7 +11,7 @@ import {
   meaningInFile,
 } from "./spellings.ts";
 import { variablesIn } from "./variables.ts";
-import { parseYaml, type YamlEntry, YamlMistake, type YamlNode } from "./yaml-file.ts";
+import type { YamlEntry, YamlNode } from "./yaml-file.ts";
 
 /** A setting before it is parsed: a text, or a map from node names to addresses. */
 type RawValue = string | Readonly<Record<string, string>>;
@@ -26,7 +26,12 @@ export interface ConfigSources {
   /** The flags by name, without the leading dashes: `{ "segment-bytes": "8MiB" }`. */
   readonly flags: Readonly<Record<string, string | undefined>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  readonly file: { readonly path: string; readonly text: string } | undefined;
+  readonly file: ParsedFile | undefined;
+}
+
+interface ParsedFile {
+  readonly path: string;
+  readonly entries: ReadonlyMap<string, YamlEntry>;
 }
 
 /** The settings by their full key, and notices about the input that was ignored. */
@@ -61,7 +66,7 @@ export function gatherSettings({ flags, environment, file }: ConfigSources): Gat
   const findings: Findings = { problems: [], notices: [] };
   const { problems, notices } = findings;
   const fromVariables = withPolicy(readVariables(environment, findings), findings);
-  const fromFile = file && withPolicy(readFile(file.path, file.text, findings), findings);
+  const fromFile = file && withPolicy(readFile(file, findings), findings);
 
   const given = new Map<string, SourcedValue>();
   for (const { key, flag, kind, fallback } of CONFIG_KEYS) {
@@ -158,7 +163,7 @@ const KINDS = new Map(CONFIG_KEYS.map(({ key, kind }) => [key, kind]));
  * Returns the settings of a YAML file by their full key, each with its `file:line`. Nesting and
  * dots are equivalent: `log: { segment.bytes: 8MiB }` sets `log.segment.bytes`.
  */
-function readFile(path: string, text: string, { problems, notices }: Findings) {
+function readFile({ path, entries }: ParsedFile, { problems, notices }: Findings) {
   const values = new Map<string, SourcedValue>();
 
   const visit = (name: string, { line, value: node }: YamlEntry): void => {
@@ -203,21 +208,8 @@ function readFile(path: string, text: string, { problems, notices }: Findings) {
     }
   };
 
-  for (const [key, entry] of topEntries(path, text)) visit(key, entry);
+  for (const [key, entry] of entries) visit(key, entry);
   return values;
-}
-
-/** @throws ConfigError */
-function topEntries(path: string, text: string): ReadonlyMap<string, YamlEntry> {
-  try {
-    const tree = parseYaml(text);
-    if (tree.type === "map") return tree.entries;
-    if (tree.type === "empty") return new Map();
-    throw new YamlMistake(1, "a map of settings is expected, in YAML: `node.data-dir: data`");
-  } catch (error) {
-    if (!(error instanceof YamlMistake)) throw error;
-    throw new ConfigError([{ origin: `${path}:${error.line}`, message: error.message }]);
-  }
 }
 
 /** No setting of Balsa or of another log system has a longer name than this. */

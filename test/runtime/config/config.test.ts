@@ -1,21 +1,17 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import {
-  ConfigError,
-  type ConfigSources,
-  resolveConfig,
-  SETTING_PARSERS,
-} from "../../../src/runtime/config/config.ts";
+import { ConfigError, SETTING_PARSERS } from "../../../src/runtime/config/config.ts";
+import { resolveConfig, type TextSources } from "../../../src/runtime/config/config-file.ts";
 import { CONFIG_KEYS } from "../../../src/runtime/config/keys.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
 
-const NOTHING: ConfigSources = { flags: {}, environment: {}, file: undefined };
+const NOTHING: TextSources = { flags: {}, environment: {}, file: undefined };
 
-function fileOf(...lines: readonly string[]): ConfigSources {
+function fileOf(...lines: readonly string[]): TextSources {
   return { ...NOTHING, file: { path: "n1.yaml", text: `${lines.join("\n")}\n` } };
 }
 
-function problemsOf(sources: ConfigSources): readonly string[] {
+function problemsOf(sources: TextSources): readonly string[] {
   try {
     resolveConfig(sources);
   } catch (error) {
@@ -132,7 +128,7 @@ describe("a setting", () => {
   const file = { path: "n1.yaml", text: "node: { data-dir: d }\nlog: { segment.bytes: 1MiB }\n" };
   const environment = { BALSA_SEGMENT_BYTES: "2MiB" };
   const flags = { "segment-bytes": "3MiB" };
-  const origin = (sources: ConfigSources) =>
+  const origin = (sources: TextSources) =>
     resolveConfig(sources).settings.find(({ key }) => key === "log.segment.bytes");
 
   it("is taken from the flag, then the variable, then the file, then the default", () => {

@@ -9,7 +9,7 @@ import { parseToken } from "../../../src/cli/connection/token-file.ts";
 import { randomInteger, seededRandom } from "../../../src/common/ports.ts";
 import { readTextFile } from "../../../src/common/system-text-file.ts";
 import { parseAccess } from "../../../src/runtime/config/access-file.ts";
-import { resolveConfig } from "../../../src/runtime/config/config.ts";
+import { resolveConfig } from "../../../src/runtime/config/config-file.ts";
 import {
   parseEncryptionKeys,
   readEncryptionKeys,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { parseSetting, settingNamed } from "../../../src/cli/settings/settings-text.ts";
-import { resolveConfig } from "../../../src/runtime/config/config.ts";
+import { resolveConfig } from "../../../src/runtime/config/config-file.ts";
 import { CONFIG_KEYS } from "../../../src/runtime/config/keys.ts";
 import { variablesIn } from "../../../src/runtime/config/variables.ts";
 

@@ -1,0 +1,35 @@
+// `connect` and `open` share this file. It must not import gRPC, which `open` does not load.
+import { hostname } from "node:os";
+import { LogError } from "../common/errors.ts";
+import {
+  backgroundScheduler,
+  systemClock,
+  systemRandom,
+  systemScheduler,
+} from "../common/system-ports.ts";
+import { startAppend } from "../wire/tracing.ts";
+import { usageWarnings } from "./client-warnings.ts";
+import type { ClientPorts } from "./connection/calls.ts";
+
+/** Returns the ports of a client in a real process. */
+export function systemPorts(network: ClientPorts["network"]): ClientPorts {
+  return {
+    clock: systemClock,
+    scheduler: systemScheduler,
+    background: backgroundScheduler,
+    endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
+    random: systemRandom,
+    network,
+    startSpan: startAppend,
+    mistakes: usageWarnings,
+    processName: `${hostname()}:${process.pid}`,
+  };
+}
+
+/** @throws LogError INVALID_ARGUMENT if `clusterId` is given and is not a valid id */
+export function checkClusterId(clusterId: unknown): void {
+  if (clusterId === undefined || (typeof clusterId === "string" && /^\w+$/.test(clusterId))) return;
+  throw new LogError("INVALID_ARGUMENT", `clusterId is ${JSON.stringify(clusterId)}`, {
+    hint: "give the `clusterId` of an earlier client, or leave it out",
+  });
+}

@@ -1,0 +1,105 @@
+// An error travels as a message and some fields of text. This file must not import gRPC, because a
+// call inside the process passes its errors on in the same way.
+import { addressFor } from "../common/address.ts";
+import { withReason } from "../common/error-reasons.ts";
+import { isErrorCode, LogError, withoutHint } from "../common/errors.ts";
+import { DELETED_LOG_ID } from "../common/log-errors.ts";
+import { isOwnError, noOffset, visibleError } from "./call-network.ts";
+
+interface EncodedError {
+  readonly message: string;
+  readonly fields: ReadonlyMap<string, string>;
+}
+
+/** HTTP/2 limits the size of trailers: a longer message could get them lost. */
+const MAX_TEXT_CHARACTERS = 1024;
+
+/**
+ * Returns what a caller is told of `thrown`. Only a LogError keeps its message.
+ * @param dialed the address at which the caller has reached this node
+ */
+export function encodeError(thrown: unknown, dialed = ""): EncodedError {
+  if (!isOwnError(thrown)) {
+    const fields = new Map([
+      ["balsa-code", "UNAVAILABLE"],
+      ["balsa-outcome", "unknown"],
+    ]);
+    return { message: visibleError(thrown).message, fields };
+  }
+
+  const values = {
+    "balsa-code": thrown.code,
+    "balsa-outcome": thrown.outcome,
+    "balsa-leader": thrown.leader && addressFor(dialed, thrown.leader),
+    "balsa-term": thrown.term,
+    "balsa-log-start-offset": thrown.logStartOffset,
+    "balsa-actual-offset": thrown.actualOffset ?? undefined,
+    "balsa-retry-after-ms": thrown.retryAfterMs,
+    "balsa-hint": thrown.hint,
+  };
+  const fields = new Map<string, string>();
+  for (const [key, value] of Object.entries(values)) {
+    if (value === undefined) continue;
+    fields.set(key, typeof value === "string" ? encodeText(value) : String(value));
+  }
+  return { message: clean(withoutHint(thrown)), fields };
+}
+
+/** Returns the error that {@link encodeError} has encoded, or undefined if there is none. */
+export function decodeError(
+  message: string,
+  field: (key: string) => unknown,
+  cause?: unknown,
+): LogError | undefined {
+  const code = textOf(field("balsa-code"));
+  if (code === undefined || !isErrorCode(code)) return undefined;
+
+  const error = new LogError(code, message === "" ? code : message, {
+    outcome: textOf(field("balsa-outcome")) === "failed" ? "failed" : "unknown",
+    leader: textOf(field("balsa-leader")),
+    term: integerOf(field("balsa-term")),
+    logStartOffset: integerOf(field("balsa-log-start-offset")),
+    actualOffset: integerOf(field("balsa-actual-offset")) ?? noOffset(code),
+    retryAfterMs: integerOf(field("balsa-retry-after-ms")),
+    hint: textOf(field("balsa-hint")),
+    cause,
+  });
+  return withReason(message === DELETED_LOG_ID ? "deletedLogId" : undefined, error);
+}
+
+/** Returns the error that a caller would get over gRPC. */
+export function asReceived(thrown: unknown): LogError {
+  const { message, fields } = encodeError(thrown);
+  return decodeError(message, (key) => fields.get(key)) ?? visibleError(thrown);
+}
+
+export function textOf(field: unknown): string | undefined {
+  return typeof field === "string" && field !== "" ? decodeText(field) : undefined;
+}
+
+function integerOf(field: unknown): number | undefined {
+  const value = textOf(field);
+  if (value === undefined || !/^\d{1,16}$/.test(value)) return undefined;
+  const number = Number(value);
+  return Number.isSafeInteger(number) ? number : undefined;
+}
+
+/**
+ * Shortens a message and replaces lone surrogates, on which grpc-js throws when it encodes them.
+ */
+function clean(text: string): string {
+  return text.slice(0, MAX_TEXT_CHARACTERS).replace(/\p{Surrogate}/gu, "\uFFFD");
+}
+
+/** Percent-encodes a text, because metadata values must be printable ASCII. */
+export function encodeText(text: string): string {
+  return encodeURIComponent(clean(text)).replace(/%(3A|20|2C|3B|2F|60|3D)/g, decodeURIComponent);
+}
+
+function decodeText(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

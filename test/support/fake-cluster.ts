@@ -3,7 +3,8 @@ import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
 import type { AccessControl } from "../../src/service/access.ts";
 import { NodeService } from "../../src/service/handlers.ts";
-import { type Service, startService } from "../../src/service/server.ts";
+import type { Service } from "../../src/service/create-handlers.ts";
+import { startService } from "../../src/service/server.ts";
 import { NodeConnections } from "../../src/wire/grpc/calls.ts";
 import { FakeNode } from "./fake-node.ts";
 

@@ -5,7 +5,7 @@ import { request } from "node:https";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { portOf } from "../../../src/common/address.ts";
 import { startHttp } from "../../../src/service/http/server.ts";
-import type { Service } from "../../../src/service/server.ts";
+import type { Service } from "../../../src/service/create-handlers.ts";
 import { TlsCredentials } from "../../../src/wire/tls/tls.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import { startFakeCluster } from "../../support/fake-cluster.ts";

@@ -86,5 +86,9 @@ async function buildEntry(entry, shared) {
 
 await Promise.all([
   buildEntry("dist/embedding/create-node.js", SHARED),
-  buildEntry("dist/testing/index.js", [...SHARED, "dist/index.js", "dist/testing/real/start-cluster.js"]),
+  buildEntry("dist/testing/index.js", [
+    ...SHARED,
+    "dist/index.js",
+    "dist/testing/real/start-cluster.js",
+  ]),
 ]);

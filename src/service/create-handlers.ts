@@ -57,7 +57,10 @@ function refuse(): never {
 }
 
 /** Creates the service of a node, without a port. */
-export function createHandlers(options: ServiceOptions, network: CallNetwork = NO_MEMBERS): Omit<Service, "address" | "port"> {
+export function createHandlers(
+  options: ServiceOptions,
+  network: CallNetwork = NO_MEMBERS,
+): Omit<Service, "address" | "port"> {
   const { node, version, configuration = [], scheduler = systemScheduler } = options;
   if (options.access !== undefined) options.access.node = node;
 

@@ -13,8 +13,6 @@ import { createHandlers, type Service, type ServiceOptions } from "./create-hand
 import { addHandlers } from "./grpc-calls.ts";
 import { serveHealth, serveReflection } from "./standard-services.ts";
 
-
-
 const SERVER_OPTIONS = {
   // Channelz is off because it keeps a record of every call.
   "grpc.enable_channelz": 0,

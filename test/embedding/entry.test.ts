@@ -1,30 +1,86 @@
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { describe, expect, it } from "vitest";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { blocksOf } from "../manual/pages.ts";
 
-const HOOKS = `export function resolve(name, context, next) {
-  if (/^(zod|hysnappy|@aws-sdk)/.test(name)) throw new Error(name + " is loaded at once");
-  return next(name, context);
-}`;
+const folder = mkdtempSync(join(tmpdir(), "balsa-entry-"));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-const PROGRAM = `
-  import { register } from "node:module";
-  register(${JSON.stringify(`data:text/javascript,${encodeURIComponent(HOOKS)}`)});
-  const node = await import("balsa/node");
-  const { LogError } = await import("balsa");
+// A debugger is told of every script that the process has loaded, by `import` or by `require`.
+const SHORT_RUN = `
+  import { Session } from "node:inspector";
+  import * as node from "balsa/node";
+
+  const log = await node.open(process.argv[1], { config: { "log.segment.bytes": "1MiB" } });
+  await log.producer({ codec: node.codecs.json() }).append({ value: 1 });
+  const refusal = await log.logs.describe("absent").catch((error) => error);
+  await log.close();
+
+  const scripts = [];
+  const session = new Session();
+  session.connect();
+  session.on("Debugger.scriptParsed", ({ params }) => scripts.push(params.url));
+  session.post("Debugger.enable");
+  session.disconnect();
+
+  const { codecs, LogError } = await import("balsa");
   const { NotAppliedError } = await import("balsa/testing");
-  const same = [node.LogError === LogError, node.NotAppliedError === NotAppliedError];
-  console.log(JSON.stringify(same));`;
+  const same = {
+    codecs: node.codecs === codecs,
+    LogError: node.LogError === LogError && refusal instanceof LogError,
+    NotAppliedError: node.NotAppliedError === NotAppliedError,
+  };
+  console.log(JSON.stringify({ scripts, same }));`;
 
-describe("The bundle of balsa/node", () => {
-  it("shares its classes with the other entries, and loads no package of an unused feature", () => {
-    const output = execFileSync(process.execPath, ["--input-type=module", "-e", PROGRAM]);
-    expect(JSON.parse(String(output))).toEqual([true, true]);
+describe("A short run of open()", () => {
+  let run: { scripts: string[]; same: Record<string, boolean> };
+
+  beforeAll(() => {
+    const words = ["--input-type=module", "-e", SHORT_RUN, join(folder, "short")];
+    run = JSON.parse(String(execFileSync(process.execPath, words))) as typeof run;
   });
 
+  it("loads no package but protobufjs and its parts", () => {
+    const packages = run.scripts.flatMap((url) => /.*node_modules\/([^/]+)/.exec(url)?.[1] ?? []);
+
+    expect(new Set(packages)).toEqual(new Set(["protobufjs", "@protobufjs", "long"]));
+  });
+
+  it("loads few files of Balsa, and nothing for HTTP", () => {
+    const own = run.scripts.filter((url) => /^file:(?!.*node_modules).*\/dist\//.test(url));
+
+    expect(own.length).toBeLessThan(70);
+    expect(run.scripts.filter((url) => url.startsWith("node:http"))).toEqual([]);
+  });
+
+  it("shares its classes and codecs with the other entries", () => {
+    expect(run.same).toEqual({ codecs: true, LogError: true, NotAppliedError: true });
+  });
+});
+
+describe("The bundle of balsa/node", () => {
   it("defines the globals that Jest lacks before it loads anything else", () => {
     const text = readFileSync(createRequire(import.meta.url).resolve("balsa/node"), "utf8");
     expect(/^import .*/m.exec(text)?.[0]).toContain("missing-globals");
+  });
+
+  it("serves a program that is bundled as the reference says", () => {
+    const recipe = blocksOf("docs/reference/open.md").find(({ text }) => /^esbuild /.test(text));
+    const [, ...words] = recipe!.text.trim().split(" ");
+    mkdirSync(join(folder, "node_modules"));
+    symlinkSync(resolve("."), join(folder, "node_modules/balsa"));
+    const program = `import { open } from "balsa/node";
+      const log = await open("orders");
+      console.log(JSON.stringify((await log.producer().append("x")).offset));
+      await log.close();`;
+    writeFileSync(join(folder, "app.js"), program);
+
+    execFileSync(resolve("node_modules/.bin/esbuild"), words, { cwd: folder, stdio: "pipe" });
+    const output = execFileSync(process.execPath, ["app.bundle.mjs"], { cwd: folder });
+
+    expect(String(output)).toBe("0\n");
   });
 });

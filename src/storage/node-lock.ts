@@ -62,7 +62,7 @@ interface FolderLock {
 export interface LockOptions {
   /** How long to wait while the directory is in use. Default: 0. */
   readonly timeoutMs?: number | undefined;
-  /** Whether the caller reaches nothing outside the directory, so a copy cannot harm its original. */
+  /** Whether the caller uses only the directory, so that a copy cannot harm its original. */
   readonly isAlone?: boolean;
 }
 

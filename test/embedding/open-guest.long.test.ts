@@ -33,7 +33,8 @@ describe("A program that calls open()", () => {
       `import v8 from "node:v8";
       const state = () => ({
         flags: v8.cachedDataVersionTag(),
-        listeners: Object.fromEntries(process.eventNames().map((name) => [name, process.listenerCount(name)])),
+        listeners: Object.fromEntries(
+          process.eventNames().map((name) => [name, process.listenerCount(name)])),
         ports: process.report.getReport().libuv.filter(({ type }) => type === "tcp"),
       });
       const before = state();

@@ -125,7 +125,7 @@ describe("The manual's module for a development server", () => {
     const old = start(`${APPEND} console.log("serving"); process.stdin.resume();`);
     await once(old.stdout, "data");
 
-    // The new process speaks only when it has been refused once.
+    // A second call with a short wait shows that the new process has met the old one.
     const next = start(`import { open } from "balsa/node";
       await Promise.all([
         (async () => { ${APPEND} await orders.close(); })(),
@@ -152,6 +152,6 @@ describe("The manual's module for a development server", () => {
       console.log(code, a.orders === orders, b.orders === orders, String(offset));
       await orders.close();`);
 
-    expect(await text(server.stdout)).toMatch(/^INVALID_ARGUMENT true true 0\n$/);
+    expect(await text(server.stdout)).toBe("INVALID_ARGUMENT true true 0\n");
   });
 });

@@ -18,10 +18,13 @@ const MAY_BLOCK =
 /** These files read before the node starts, read `/proc`, or write to the standard output. */
 const NO_DATA_DISK = /^src\/server\/(node-config|package-files|process-metrics|line-output)\.ts/;
 
+/** This file blocks only in a listener for the exit of the process, which cannot await. */
+const AT_EXIT = "src/storage/node-own-claims.ts";
+
 /** Finds calls of `node:fs` that block the event loop of a node while its disk hangs. */
 export function blockingFileCalls(files: readonly SourceFile[]): readonly Fault[] {
   return files
-    .filter(({ path }) => !MAY_BLOCK.test(path) && !NO_DATA_DISK.test(path))
+    .filter(({ path }) => !MAY_BLOCK.test(path) && !NO_DATA_DISK.test(path) && path !== AT_EXIT)
     .flatMap(({ path, text }) =>
       text.split("\n").flatMap((line, at) => {
         const [name] = BLOCKING.exec(line) ?? [];

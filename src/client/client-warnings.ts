@@ -1,6 +1,10 @@
+import { guardStderr } from "../common/system-stderr.ts";
 import { UsageWarnings } from "./usage-warnings.ts";
 
-let warn = (text: string): void => process.emitWarning(text, "BalsaWarning");
+let warn = (text: string): void => {
+  guardStderr();
+  process.emitWarning(text, "BalsaWarning");
+};
 
 /**
  * The usage mistakes of all clients in this process. Each is reported once, as a process warning.

@@ -1,8 +1,10 @@
 // `connect` and `open` share this file. It must not import gRPC, which `open` does not load.
 import { hostname } from "node:os";
 import { LogError } from "../common/errors.ts";
+import { inMicrotask } from "../common/promises.ts";
 import {
   backgroundScheduler,
+  inNextTick,
   systemClock,
   systemRandom,
   systemScheduler,
@@ -17,7 +19,7 @@ export function systemPorts(network: ClientPorts["network"]): ClientPorts {
     clock: systemClock,
     scheduler: systemScheduler,
     background: backgroundScheduler,
-    endOfTick: (run) => queueMicrotask(() => process.nextTick(run)),
+    endOfTick: (run) => inMicrotask(() => inNextTick(run)),
     random: systemRandom,
     network,
     startSpan: startAppend,

@@ -26,3 +26,8 @@ export class Sequencer {
     return result;
   }
 }
+
+/** Works like `queueMicrotask`, which Jest's fake timers would stop. */
+export function inMicrotask(run: () => void): void {
+  void Promise.resolve().then(run);
+}

@@ -1,3 +1,4 @@
+import { setImmediate as realImmediate } from "node:timers";
 import type { Clock, Random, Scheduler } from "./ports.ts";
 
 /** The machine's clocks. Decisions use the monotonic one, and timestamps the wall clock. */
@@ -16,10 +17,24 @@ export const systemScheduler: Scheduler = {
     const timer = setTimeout(run, Math.min(Math.ceil(delayMs), MAX_DELAY_MS));
     return () => clearTimeout(timer);
   },
-  defer(run) {
-    setImmediate(run);
-  },
+  defer: inNextTurn,
 };
+
+/** The fake timers of Vitest and Jest have a `clock`. They would stop work that needs no time. */
+function isFake(schedule: object): boolean {
+  return "clock" in schedule;
+}
+
+export function inNextTurn(run: () => void): void {
+  if (isFake(setImmediate)) realImmediate(run);
+  else setImmediate(run);
+}
+
+export function inNextTick(run: () => void): void {
+  // oxlint-disable-next-line typescript/unbound-method -- It is not called here.
+  if (isFake(process.nextTick)) inNextTurn(run);
+  else process.nextTick(run);
+}
 
 /** Timers that do not keep the process alive. */
 export const backgroundScheduler: Scheduler = {

@@ -1,5 +1,3 @@
-import { resolve } from "node:path";
-import { fileURLToPath } from "node:url";
 import { toWireChanges } from "../client/admin/settings.ts";
 import { checkClusterId, systemPorts } from "../client/system-client.ts";
 import {
@@ -21,8 +19,7 @@ import {
 import { type LogSettings, SETTINGS } from "../common/log-settings.ts";
 import { classOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
-import { systemScheduler } from "../common/system-ports.ts";
-import { withHome } from "../common/system-text-file.ts";
+import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { hasCause } from "../raft/index.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
 import { formatSize } from "../runtime/config/quantity.ts";
@@ -32,6 +29,8 @@ import { DirectNetwork } from "../server/direct-network.ts";
 import { quietLogger } from "../server/node-logger.ts";
 import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
+import { checkTimers } from "../server/real-timers.ts";
+import { CorruptionError } from "../storage/disk/corruption.ts";
 import { isAbsent } from "../storage/disk/file-system.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/disk/reserve.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
@@ -42,6 +41,7 @@ import {
   IN_PROCESS,
   isGiven,
 } from "./open-config.ts";
+import { pathOf } from "./open-path.ts";
 
 export interface OpenOptions extends ClientSettings {
   /** Settings of the default log. They replace the stored ones, as `admin.changeSettings` does. */
@@ -63,6 +63,9 @@ const SAVE_FIRST =
   "its open files may be the last copy, so save them before you close it, as " +
   "docs/guide/troubleshooting.md#files-were-deleted shows";
 
+/** The node is in this process, so only a busy thread can delay its first answer. */
+const NO_TIME_LIMIT = { timeoutMs: Number.POSITIVE_INFINITY };
+
 const POLL_MS = 2;
 /** If a log is still not ready after so many polls, the calls to that log wait or say why. */
 const MAX_READY_POLLS = 2500;
@@ -76,6 +79,7 @@ const MAX_READY_POLLS = 2500;
 export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
   const path = pathOf(directory);
   checkOptions(options);
+  await checkTimers("open()");
 
   try {
     return await start(await configFor(path, options.config ?? {}), options);
@@ -105,7 +109,7 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     },
   });
 
-  const network = new DirectNetwork(running.service);
+  const network = new DirectNetwork(running.service, () => isThreadBusy(running.node));
   halted.signal.addEventListener("abort", () => {
     const cause = halted.signal.reason as FatalError;
     const next = isAbsent(cause) ? SAVE_FIRST : "close it, and open it again";
@@ -122,7 +126,7 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
   try {
     await untilReady(running.node, dataDirectory, halted.signal);
     const address = running.config.node.clientAddresses.get(nodeId) ?? IN_PROCESS;
-    const client = await openClient(systemPorts(network), [address], options);
+    const client = await openClient(systemPorts(network), [address], options, NO_TIME_LIMIT);
 
     // Until the replay has ended, the applied settings may be older than the stored ones.
     const log = running.node.defaultLog;
@@ -158,16 +162,22 @@ async function untilReady(node: LogNode, directory: string, halted: AbortSignal)
   const log = node.defaultLog;
   while (log.recoveredReplica === undefined) await sleep(systemScheduler, POLL_MS, halted);
 
-  const { raft, voter, waiting } = log.status();
+  const { raft } = log.status();
   const others = raft?.configuration.membership.voters.filter((id) => id !== node.nodeId) ?? [];
   if (others.length > 0) throw belongsToCluster(directory, others);
-  if (voter === false) throw new LogError("CORRUPT", `${directory}: ${waiting}`);
 
   for (let polls = 0; polls < MAX_READY_POLLS; polls++) {
-    if (node.whyNotReady() === undefined || log.status().corruption?.stopsLog) return;
+    const { corruption, voter, waiting } = log.status();
+    if (voter === false) throw new LogError("CORRUPT", `${directory}: ${waiting}`);
+    if (node.whyNotReady() === undefined || corruption?.stopsLog) return;
     requireRoomToBegin(log, directory);
     await sleep(systemScheduler, POLL_MS, halted);
   }
+}
+
+/** Whether the program has kept the thread from the node for most of the last second. */
+function isThreadBusy(node: LogNode): boolean {
+  return node.processor.lagSince(systemClock.nowMs() - 1000) > 500;
 }
 
 /** A new log cannot store its first settings on a nearly full disk, so it would never be ready. */
@@ -207,13 +217,6 @@ function* ignoredKeys(
   }
 }
 
-/** Returns an absolute path, so that the program may change its working directory. */
-function pathOf(directory: string | URL): string {
-  if (directory instanceof URL) return resolve(fileURLToPath(directory));
-  if (typeof directory === "string" && directory !== "") return resolve(withHome(directory));
-  throw invalid(`the directory is ${shownOption(directory)}`, 'write open("./orders")');
-}
-
 /** Refuses what it can before anything is written. */
 function checkOptions(options: OpenOptions): void {
   rejectUnknownOptions("open()", options, OPTIONS);
@@ -239,5 +242,6 @@ const CODES: Partial<Record<FatalKind, ErrorCode>> = {
 };
 
 function logErrorOf(cause: FatalError, hint?: string): LogError {
-  return new LogError(CODES[cause.kind] ?? "UNAVAILABLE", cause.message, { cause, hint });
+  const { message } = cause instanceof CorruptionError ? cause.withoutPeers() : cause;
+  return new LogError(CODES[cause.kind] ?? "UNAVAILABLE", message, { cause, hint });
 }

@@ -47,6 +47,8 @@ export interface ProcessorLoad {
   readonly delayMs: number;
   /** Whether the node is short of CPU time: it has recently lost much time to delays. */
   readonly isShort: boolean;
+  /** Returns how much of the time since `fromMs` the node has lost to event-loop delays. */
+  lagSince(fromMs: number): number;
   /**
    * Works like {@link Scheduler.after}, but time that the node loses to event-loop delays does not
    * count toward the timeout.

@@ -13,6 +13,7 @@ import { messageAbout } from "../common/log-hints.ts";
 import type { LogId, LogRef } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
+import { RESCUE_ALONE } from "../storage/disk/corruption.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
 import type { ReadRange } from "../wire/answers/group-position.ts";
 import { visibleError } from "../wire/call-network.ts";
@@ -369,6 +370,8 @@ export class LocalLog implements LogApi {
 
     if (members.voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
       const reason = forgot ?? "its disk is not the one that the cluster knows";
+      if (members.voters.length === 1) return `does not vote: ${reason}; next: ${RESCUE_ALONE}`;
+
       // `balsa members replace` needs a leader. Without this node's vote, a leader can be elected
       // only if the cluster has at least three voters.
       const step =

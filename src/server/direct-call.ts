@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
+import { inMicrotask } from "../common/promises.ts";
 import type { ClientListener, ServerDuplex, ServerListener } from "../wire/call-network.ts";
 import { asReceived } from "../wire/error-fields.ts";
 import type { Method, Received } from "../wire/method.ts";
@@ -96,7 +97,7 @@ export class DirectCall<Request, Response> implements ServerDuplex<Request, Resp
     const copy = sharesResponses
       ? response
       : method.responseDeserialize(method.responseSerialize(response));
-    queueMicrotask(() => {
+    inMicrotask(() => {
       if (this.cancelled) return;
       if (this.#client.offer !== undefined) return this.#client.offer(copy, written);
       this.#client.message(copy);
@@ -119,7 +120,7 @@ export class DirectCall<Request, Response> implements ServerDuplex<Request, Resp
     this.#takesRequests = false;
     this.#unread.length = 0;
 
-    queueMicrotask(() => {
+    inMicrotask(() => {
       for (const listener of this.#onClose) listener();
       this.#client.end(error);
     });

@@ -1,6 +1,7 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
-import { deferred } from "../common/promises.ts";
+import { deferred, inMicrotask } from "../common/promises.ts";
+import { inNextTurn } from "../common/system-ports.ts";
 import type { NodeService } from "../service/handlers.ts";
 import type { CallName, CallNetwork, Channel, ServerDuplex } from "../wire/call-network.ts";
 import { namedPath } from "../wire/log-routing.ts";
@@ -23,15 +24,23 @@ const HOUR_MS = 3_600_000;
 /** Leads every call of a client to the node in the same process, whatever its address. */
 export class DirectNetwork implements CallNetwork {
   readonly #service: NodeService;
+  readonly #isThreadBusy: () => boolean;
   /** The open calls, and whether each may have an effect. */
   readonly #calls = new Map<Call, boolean>();
-  /** An open call keeps the process alive, as a socket would. The node alone does not. */
+  /** The calls whose answers are due. Only they keep the process alive, and the node does not. */
+  readonly #awaited = new Set<Call>();
   readonly #keepAlive = setInterval(() => undefined, HOUR_MS).unref();
   #onLost: ((error: LogError) => void) | undefined;
   #ended: LogError | undefined;
 
-  constructor(service: NodeService) {
+  constructor(service: NodeService, isThreadBusy: () => boolean) {
     this.#service = service;
+    this.#isThreadBusy = isThreadBusy;
+  }
+
+  /** The shared thread is the link to the node, so a busy one extends the default time limits. */
+  sinceCongested(): number {
+    return this.#isThreadBusy() ? 0 : Number.POSITIVE_INFINITY;
   }
 
   channel(_address: string, clusterId: string | undefined, logId: LogId = DEFAULT_LOG.id): Channel {
@@ -47,12 +56,13 @@ export class DirectNetwork implements CallNetwork {
         throw new LogError("UNAVAILABLE", "the node answered without a message");
       },
       serverStream: (name, request, signal) => responses(begin(name), request, signal) as never,
-      duplex(name, listener, mayHaveEffect) {
+      duplex: (name, listener, mayHaveEffect) => {
         const call = begin(name, mayHaveEffect)(listener);
         return {
           write: (request) => call.send(request),
           end: () => call.endRequests(),
           cancel: () => call.cancel(),
+          expectAnswer: (isDue) => this.#expectAnswer(call, isDue),
         };
       },
     };
@@ -85,7 +95,7 @@ export class DirectNetwork implements CallNetwork {
       admit: (request: object) => this.#service.admit(request, clusterId),
       // A loop of calls that are answered from memory would never let timers and the disk have
       // their turn. An append waits for the disk anyway.
-      later: name === "AppendStream" ? queueMicrotask : setImmediate,
+      later: name === "AppendStream" ? inMicrotask : inNextTurn,
     };
     const call = new DirectCall(target, listener);
 
@@ -95,14 +105,22 @@ export class DirectNetwork implements CallNetwork {
     }
 
     this.#calls.set(call, mayHaveEffect);
-    this.#keepAlive.ref();
+    this.#expectAnswer(call, true);
     call.onClose(() => {
       this.#calls.delete(call);
-      if (this.#calls.size === 0) this.#keepAlive.unref();
+      this.#expectAnswer(call, false);
     });
 
     serve(call, method, this.#service.handlers[name]);
     return call;
+  }
+
+  #expectAnswer(call: Call, isDue: boolean): void {
+    if (isDue && this.#calls.has(call)) this.#awaited.add(call);
+    else this.#awaited.delete(call);
+
+    if (this.#awaited.size > 0) this.#keepAlive.ref();
+    else this.#keepAlive.unref();
   }
 }
 
@@ -156,7 +174,7 @@ async function* responses(
     while (!signal.aborted) {
       const next = offered.shift();
       if (next !== undefined) {
-        if (next.taken !== undefined) setImmediate(next.taken);
+        if (next.taken !== undefined) inNextTurn(next.taken);
         yield next.response;
       } else if (end === undefined) {
         await (changed = deferred()).promise;

@@ -1,6 +1,9 @@
+import { write } from "node:fs";
 import { createRequire } from "node:module";
+import { isMainThread } from "node:worker_threads";
 import type * as pinoLibrary from "pino";
 import { printableLines } from "../common/printable.ts";
+import { guardStderr } from "../common/system-stderr.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { LineOutput, missingLines } from "./line-output.ts";
 import { clockTime, describeLine, INFO_EVENTS, type LogLine, messageOf } from "./log-line.ts";
@@ -33,7 +36,12 @@ export function openNodeLogger(
 /** Writes only warnings and unexpected errors, to stderr. */
 export function quietLogger(nodeId: string): NodeLogger {
   const warn = (message: string): void => {
-    process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`);
+    const line = `balsa: ${nodeId}: ${printableLines(message)}\n`;
+    // A worker's stderr passes through the main thread, where a failure would end the process.
+    if (!isMainThread) return write(2, line, () => undefined);
+
+    guardStderr();
+    process.stderr.write(line);
   };
   return {
     trace: (event) => {
@@ -80,14 +88,14 @@ function jsonLogger(nodeId: string, stream: { readonly fd: number }): NodeLogger
 function wordsLogger(stream: { readonly fd: number }): NodeLogger {
   const now = () => clockTime(Date.now());
   const output = LineOutput.of(stream, (dropped) => `${now()} ${missingLines(dropped)}\n`);
-  const write = (line: LogLine) => {
+  const print = (line: LogLine) => {
     const text = describeLine(line);
     if (text !== undefined) output.write(`${now()} ${text}\n`);
   };
   return {
-    trace: (event) => write(fieldsOf(event)),
-    say: (message, facts) => write({ ...facts, msg: message }),
-    warn: (message) => write({ msg: message }),
+    trace: (event) => print(fieldsOf(event)),
+    say: (message, facts) => print({ ...facts, msg: message }),
+    warn: (message) => print({ msg: message }),
     rename: () => {},
     fatal: () => {},
   };

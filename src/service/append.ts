@@ -1,6 +1,7 @@
 import type { Offset, Term } from "../common/brand.ts";
 import { copyError, LogError, withoutHint } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
+import { inMicrotask } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type {
   AppendAck,
@@ -428,7 +429,7 @@ class AppendAcks {
   };
 
   #message(): NextAnswers {
-    if (this.#next === undefined) queueMicrotask(this.flush);
+    if (this.#next === undefined) inMicrotask(this.flush);
     return (this.#next ??= { opened: null, acks: null, failures: [] });
   }
 }

@@ -190,6 +190,6 @@ function notOurs(directory: string, path: string): FatalError {
   return new FatalError(
     "config",
     `${path} is not Balsa's, and ${directory} has no ${IDENTITY_FILE}: ` +
-      `choose an empty --data-dir (nothing was changed)`,
+      `choose an empty directory (nothing was changed)`,
   );
 }

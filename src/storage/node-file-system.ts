@@ -203,12 +203,19 @@ export class NodeFile implements File {
   readonly #fd: number;
   readonly #writesAreSynced: boolean;
   #open = true;
+  /** The writes and cuts in the thread pool. They would reach the next file with this number. */
+  #changes = 0;
+  #onUnchanging: (() => void) | undefined;
 
   /** @param writesAreSynced Whether every write to the descriptor is durable when it returns. */
   constructor(path: string, fd: number, writesAreSynced: boolean) {
     this.path = path;
     this.#fd = fd;
     this.#writesAreSynced = writesAreSynced;
+  }
+
+  get isChanging(): boolean {
+    return this.#changes > 0;
   }
 
   async size(): Promise<number> {
@@ -249,6 +256,7 @@ export class NodeFile implements File {
 
       const total = byteLengthOf(chunks);
       const written = (error: Error | null, bytes: number): void => {
+        this.#changed();
         if (error !== null) reject(ioError("write", this.path, codeOf(error), error));
         else if (bytes === total) resolve();
         else if (bytes > 0) resolve(this.write(chunksAfter(chunks, bytes), position + bytes));
@@ -258,9 +266,10 @@ export class NodeFile implements File {
       };
 
       const [first] = chunks;
-      if (first === undefined || total === 0) resolve();
-      else if (chunks.length === 1) callbacks.write(this.#fd, first, 0, total, position, written);
+      if (first === undefined || total === 0) return resolve();
+      if (chunks.length === 1) callbacks.write(this.#fd, first, 0, total, position, written);
       else callbacks.writev(this.#fd, chunks, position, written);
+      this.#changes++;
     });
   }
 
@@ -276,13 +285,20 @@ export class NodeFile implements File {
 
   async truncate(length: number): Promise<void> {
     this.#check();
-    await failing("cut", this.path, descriptors.truncate(this.#fd, length));
+    this.#changes++;
+    const cutting = descriptors.truncate(this.#fd, length).finally(() => this.#changed());
+    await failing("cut", this.path, cutting);
   }
 
   async close(): Promise<void> {
     if (!this.#open) return;
     this.#open = false;
+    if (this.isChanging) await new Promise<void>((resolve) => (this.#onUnchanging = resolve));
     await failing("close", this.path, descriptors.close(this.#fd));
+  }
+
+  #changed(): void {
+    if (--this.#changes === 0) this.#onUnchanging?.();
   }
 
   #check(): void {

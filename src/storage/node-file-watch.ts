@@ -49,6 +49,8 @@ export class FileWatch {
   readonly #changing: string[] = [];
   /** Lost files stay open until the node ends, because closing one would destroy its contents. */
   readonly #kept = new Set<NodeFile>();
+  /** The files that are open for writing. A log whose write has failed does not close its own. */
+  readonly #writers = new Set<NodeFile>();
   /** The result of the last call of {@link findLost}. */
   lost: readonly string[] = [];
 
@@ -86,7 +88,12 @@ export class FileWatch {
   }
 
   async close(): Promise<void> {
-    for (const file of this.#kept) await file.close();
+    for (const file of this.#writers) {
+      const { isChanging } = file;
+      const closed = file.close().catch(() => undefined);
+      // A write to a failed disk may never return.
+      if (!isChanging) await closed;
+    }
   }
 
   async #inspect(directory: string, folder: WatchedFolder): Promise<void> {
@@ -114,7 +121,10 @@ export class FileWatch {
   }
 
   async #open(...[path, mode, writes]: Parameters<FileSystem["open"]>): Promise<File> {
-    if (!isWatched(path)) return this.#bare.open(path, mode, writes);
+    if (!isWatched(path)) {
+      const file = await this.#bare.open(path, mode, writes);
+      return mode === "read" ? file : this.#asWriter(file);
+    }
 
     const watched = this.#watch(path);
     let file: NodeFile;
@@ -136,9 +146,15 @@ export class FileWatch {
     if (mode === "read") return file;
 
     watched.writer ??= file;
+    return this.#asWriter(file, watched);
+  }
+
+  #asWriter(file: NodeFile, watched?: WatchedFile): File {
+    this.#writers.add(file);
     return withClose(file, async () => {
       if (this.#kept.has(file)) return;
-      if (watched.writer === file) watched.writer = undefined;
+      if (watched?.writer === file) watched.writer = undefined;
+      this.#writers.delete(file);
       await file.close();
     });
   }

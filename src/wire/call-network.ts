@@ -82,6 +82,8 @@ export interface ClientStream<Request> {
   /** Tells the node that no more requests follow. The node can still answer. */
   end(): void;
   cancel(): void;
+  /** Says whether an answer is due. If none is, the stream need not keep the process alive. */
+  expectAnswer?(isDue: boolean): void;
 }
 
 /** The node's side of a call. */

@@ -109,6 +109,7 @@ describe("LeaderLivenessCheck", () => {
       endpoints: { addresses: ["here", "there"] },
       clock: systemClock,
       scheduler: systemScheduler,
+      background: systemScheduler,
       retryBudget: new RetryBudget(systemClock, systemScheduler),
       binding: {
         channel(address: string) {

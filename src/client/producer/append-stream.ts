@@ -289,6 +289,7 @@ export class AppendStream {
     const batches = this.#over ? 0 : this.#buffer.sentBatches;
     this.#unanswered.batches += batches - this.#counted;
     this.#counted = batches;
+    if (!this.#over) this.#call.expectAnswer?.(this.owesAnswer);
   }
 
   #fail(failure: AppendFailure): void {
@@ -347,7 +348,7 @@ export class LeaderLivenessCheck {
   }
 
   #nextTick(): Cancel {
-    return this.#context.scheduler.after(TICK_MS, () => {
+    return this.#context.background.after(TICK_MS, () => {
       this.#cancel = this.#nextTick();
       const nowMs = this.#context.clock.nowMs();
       if (!this.#stream.owesAnswer) this.#owesSinceMs = nowMs;

@@ -502,7 +502,7 @@ export class LogProducer<V> implements Producer<V> {
     this.#cancelTimer?.();
     this.#timerMs = deadlineMs;
     const delayMs = Math.max(0, deadlineMs - this.#context.clock.nowMs());
-    this.#cancelTimer = this.#context.scheduler.after(delayMs, () => this.#endOverdue());
+    this.#cancelTimer = this.#context.background.after(delayMs, () => this.#endOverdue());
   }
 
   #endOverdue(): void {
@@ -511,9 +511,11 @@ export class LogProducer<V> implements Producer<V> {
 
     let next = Number.POSITIVE_INFINITY;
     const extendedMs = nowMs - this.sinceCongested() + this.#context.policy.maxElapsedMs;
+    // A debugger may hold the process for longer than the longest extension.
+    const maxExtensionMs = MAX_EXTENSION_MS + Math.max(0, nowMs - this.#timerMs);
     for (const append of this.#buffer.unsettled()) {
       const { deadlineMs, hasDefaultTimeout } = append;
-      const latestMs = hasDefaultTimeout ? deadlineMs + MAX_EXTENSION_MS : deadlineMs;
+      const latestMs = hasDefaultTimeout ? deadlineMs + maxExtensionMs : deadlineMs;
       const dueMs = Math.min(latestMs, Math.max(deadlineMs, extendedMs));
       if (dueMs <= nowMs) this.#giveUp(append, error);
       else next = Math.min(next, dueMs);

@@ -112,6 +112,7 @@ class GetStream {
     signal?.addEventListener("abort", giveUp);
     this.#isActive = true;
     this.#call?.write(request);
+    this.#call?.expectAnswer?.(true);
     const answer = await waiting.promise;
     signal?.removeEventListener("abort", giveUp);
     return answer;
@@ -136,11 +137,13 @@ class GetStream {
       end: () => this.end(true),
     };
     this.#call = channel.duplex("GetStream", listener, false);
+    this.#call.expectAnswer?.(false);
   }
 
   #receive(answer: GetResponse): void {
     this.#waiting?.resolve(answer);
     this.#waiting = undefined;
+    this.#call?.expectAnswer?.(false);
     this.#isActive = true;
     if (answer.leader !== "") this.end();
   }

@@ -114,6 +114,12 @@ export class Leadership {
   /** Returns the error for an append that the core has refused because disks are nearly full. */
   storageFull({ fitter, unfitness, nodeId, peers }: RaftStatus): LogError {
     const { voters } = this.#members;
+    if (voters.length === 1 && peers.length === 0) {
+      const details = { term: this.term, hint: "free space or inodes there; appends then go on" };
+      const message = `too little disk space is left on ${nodeId}`;
+      return this.stoppedBy ?? new LogError("STORAGE_FULL", message, details);
+    }
+
     const isOwn = hasCause(unfitness, "lowDisk");
     const others = peers.filter(({ diskLow }) => diskLow);
     const full = [...(isOwn ? [nodeId] : []), ...others.map(({ peer }) => peer)].sort();

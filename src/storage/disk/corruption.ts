@@ -31,8 +31,6 @@ export const START_EMPTY: string =
   `which votes only after \`balsa members replace NODE\`; if not, ${RESCUE}`;
 /** The advice for corruption that cannot be repaired, if the cluster has only one node. */
 export const RESCUE_ALONE: string = `keep this data directory, and ${RESCUE}`;
-const WITH_PEERS = `next: ${START_EMPTY}`;
-const WITHOUT_PEERS = `next: ${RESCUE_ALONE}`;
 
 /**
  * Corruption that a log cannot repair. The message includes advice for the operator of a node that
@@ -43,8 +41,12 @@ export class CorruptionError extends FatalError {
   readonly fact: string;
   readonly #adviceAlone: string;
 
-  constructor(fact: string, advice?: string, adviceAlone: string = advice ?? WITHOUT_PEERS) {
-    super("corruption", `${fact}; ${advice ?? WITH_PEERS}`);
+  constructor(
+    fact: string,
+    advice: string = `next: ${START_EMPTY}`,
+    adviceAlone: string = advice.replace(START_EMPTY, RESCUE_ALONE),
+  ) {
+    super("corruption", `${fact}; ${advice}`);
     this.fact = fact;
     this.#adviceAlone = adviceAlone;
   }

@@ -434,7 +434,8 @@ export class WriteAheadLog {
     await this.saveCommit();
     await this.#sealedRepair.idle();
     await this.#scrubber.idle();
-    if (this.#halt.failed && !this.#halt.isCorrupt) return;
+    // Writes may still be under way, so the node closes their files when it ends.
+    if (this.#halt.failed && !this.#halt.isCorrupt) return this.#files.closeRead();
 
     for (const segment of this.#contents.segments.all) {
       if (segment.sealed) continue;

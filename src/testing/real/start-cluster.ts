@@ -1,10 +1,9 @@
-import { Socket } from "node:net";
 import { resolve } from "node:path";
-import { MessageChannel } from "node:worker_threads";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { shownOption } from "../../client/producer/append-arguments.ts";
 import { type Names, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid } from "../../common/errors.ts";
+import { checkTimers } from "../../server/real-timers.ts";
 import type { RealCluster } from "./cluster.ts";
 import { checkSize } from "../arguments.ts";
 
@@ -41,8 +40,6 @@ const OPTIONS: Names<RealClusterOptions> = {
  */
 const OWN_KEYS =
   /^(node\.(id|data-dir)|cluster\.(voters|clients|join)|listen\.(client|peer|http|kafka))$/;
-
-const TIMER_TIMEOUT_MS = 500;
 
 /**
  * Starts real nodes, named `n1`, `n2` …, each in a process of its own and on free ports. Resolves
@@ -101,33 +98,6 @@ function nodesEnvironment(): NodeJS.ProcessEnv {
   // Under Yarn's Plug'n'Play, `NODE_OPTIONS` must stay, because a node finds its packages through
   // it.
   return "pnp" in process.versions ? process.env : { ...process.env, NODE_OPTIONS: "" };
-}
-
-/**
- * Throws if the test uses fake timers that do not advance. With such timers, the client's pause
- * before a retry would never end.
- */
-export async function checkTimers(caller: string): Promise<void> {
-  // This check uses a socket's timeout as its time limit. A test runner cannot fake that timer, but
-  // can fake all others, even `AbortSignal.timeout`. A socket's timeout does not keep the process
-  // alive, so a message port is held open during the check.
-  const limit = new Socket();
-  const { port1 } = new MessageChannel();
-  port1.ref();
-
-  const doRun = await new Promise<boolean>((answer) => {
-    setTimeout(() => answer(true));
-    limit.setTimeout(TIMER_TIMEOUT_MS, () => answer(false));
-  });
-  limit.destroy();
-  port1.close();
-
-  if (!doRun) {
-    throw invalid(
-      `${caller} needs real timers, but the test has fake ones`,
-      "call useRealTimers() of vi or jest first; createTestCluster() has simulated time",
-    );
-  }
 }
 
 function checkOptions(options: RealClusterOptions): void {

@@ -114,7 +114,7 @@ export class UnrepairedCorruption {
   fileError(cause: LogError): LogError {
     const message = `a compacted segment is corrupt here: ${cause.message}`;
     if (this.#areFilesLost) {
-      return new LogError("CORRUPT", `${message}; no other node has it`, {
+      return new LogError("CORRUPT", this.#withoutCopy(message), {
         hint: this.#fixOfFiles(),
         cause,
       });
@@ -185,7 +185,7 @@ export class UnrepairedCorruption {
       ? "the log cannot go on: restore a backup, or end it before the entry with " +
         "`balsa rescue DIR`; either way the later records are lost"
       : this.#fixOf(path, records.baseOffset + records.recordCount, this.#endOfSegment(entry));
-    return { what: `${what}, and no other node has it intact`, fix, isLost: true, stopsLog };
+    return { what: this.#withoutCopy(what), fix, isLost: true, stopsLog };
   }
 
   /** Whether the entry is not known to be committed, and no majority of the voters stored it. */
@@ -208,8 +208,12 @@ export class UnrepairedCorruption {
     const [first] = this.#parts.compacted.corruption;
     if (first === undefined || !this.#areFilesLost) return undefined;
     const place = `${first.file}, byte ${first.position}`;
-    const what = `the compacted log is corrupt (${place}), and no other node has it intact`;
+    const what = this.#withoutCopy(`the compacted log is corrupt (${place})`);
     return { what, fix: this.#fixOfFiles(), isLost: true, stopsLog: false };
+  }
+
+  #withoutCopy(what: string): string {
+    return this.#parts.marks.isAlone ? what : `${what}, and no other node has it intact`;
   }
 
   #fixOfFiles(): string {

@@ -1,0 +1,119 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { open } from "../../src/embedding/open.ts";
+
+const isLinux = process.platform === "linux";
+
+let root: string;
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), "balsa-process-"));
+});
+afterEach(() => rmSync(root, { recursive: true, force: true }));
+
+/** Runs a program until it ends by itself. Its stderr is a file descriptor or a closed pipe. */
+async function run(body: string, stderr: number | "pipe" | "inherit" = "inherit") {
+  const program = `import fs from "node:fs"; import { open } from "balsa/node";
+    const root = ${JSON.stringify(root)}; ${body}`;
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", program], {
+    stdio: ["ignore", "pipe", stderr],
+    timeout: 100_000,
+  });
+  child.stderr?.destroy();
+
+  const [printed, [status]] = await Promise.all([text(child.stdout!), once(child, "exit")]);
+  return { printed: printed.trim(), status };
+}
+
+describe("The process of a program that calls open()", () => {
+  it("is held by nothing once its appends and gets are answered", async () => {
+    const ended =
+      await run(`const log = await open(root, { settings: { cleanupPolicy: "compact" } });
+      await log.producer({ name: "job" }).append({ key: "k", value: "a" });
+      await log.producer().append({ key: "k", value: "b" });
+      const values = log.view();
+      for (let i = 0; i < 5; i++) await values.get("k");
+      await new Promise(setImmediate);
+      console.log(process.getActiveResourcesInfo().filter((kind) => kind === "Timeout"));`);
+
+    expect(ended).toEqual({ printed: "[]", status: 0 });
+  });
+
+  it("lives until the appends that it does not await are durable", async () => {
+    const ended = await run(`const log = await open(root);
+      const [quick, lingering] = [log.producer(), log.producer({ lingerMs: 50 })];
+      await quick.append({ value: "a" });
+      quick.append({ value: "b" })
+        .then(() => lingering.append({ value: "c" }))
+        .then(() => lingering.append({ value: "d" }))
+        .then(({ offset }) => console.log(offset));`);
+
+    await using log = await open(root);
+    expect(ended).toEqual({ printed: "3", status: 0 });
+    expect(await log.offsets()).toMatchObject({ highWatermark: 4 });
+  });
+
+  describe.each(["a closed pipe", ...(existsSync("/dev/full") ? ["a full disk"] : [])])(
+    "whose stderr is %s",
+    (kind) => {
+      const NOTED = '{ settings: { compactionStrategy: "merge" } }';
+
+      it.each([
+        ["the node", `await (await open(root + "/" + i, ${NOTED})).close();`],
+        ["the client", `await using(root, (log) => log.offsets({ ["wrong" + i]: 1 }));`],
+        ["a node in a worker", `await inWorker(root + "/" + i);`],
+      ])("outlives the warnings of %s", async (_, warn) => {
+        const stderr = kind === "a full disk" ? openSync("/dev/full", "w") : "pipe";
+
+        const ended = await run(
+          `import { Worker } from "node:worker_threads";
+          const using = (path, use) => open(path).then((log) => use(log).then(() => log.close()));
+          const inWorker = (path) => new Promise((resolve) => new Worker(
+            \`import("\${import.meta.resolve("balsa/node")}").then(({ open }) => open("\${path}", ${NOTED}))\`,
+            { eval: true, execArgv: [] },
+          ).on("exit", resolve));
+          for (let i = 0; i < 2; i++) { ${warn} }
+          console.log("alive");`,
+          stderr,
+        );
+        if (stderr !== "pipe") closeSync(stderr);
+
+        expect(ended).toEqual({ printed: "alive", status: 0 });
+      });
+    },
+  );
+
+  it.runIf(isLinux)("keeps no descriptor after a failed write, whichever write it is", async () => {
+    const ended = await run(`const { write, writev } = fs;
+      let left = Infinity;
+      const failing = (real) => (fd, ...rest) =>
+        --left < 0 ? setImmediate(rest.at(-1), Object.assign(new Error("EIO"), { code: "EIO" }))
+          : real(fd, ...rest);
+      Object.assign(fs, { write: failing(write), writev: failing(writev) });
+      const target = (fd) => { try { return fs.readlinkSync("/proc/self/fd/" + fd); } catch { return ""; } };
+
+      for (let writes = 0; left <= 0 || writes === 0; writes += 13) {
+        left = writes;
+        let log;
+        try {
+          log = await open(root + "/" + writes, { settings: { segmentBytes: 65536 } });
+          await log.logs.create("named");
+          for (const one of [log, log.log("named")]) {
+            for (let i = 0; i < 2; i++) await one.producer().append({ value: "x".repeat(40000) });
+            for await (const _ of one.tail({ from: "start", to: "end" }));
+          }
+        } catch (error) {
+          if (left >= 0) throw error;
+        }
+        await log?.close().catch(() => {});
+      }
+      process.on("exit", () =>
+        console.log(fs.readdirSync("/proc/self/fd").map(target).filter((to) => to.startsWith(root))));`);
+
+    expect(ended).toEqual({ printed: "[]", status: 0 });
+  });
+});

@@ -56,12 +56,44 @@ async function without(entryPoints, folder) {
   };
 }
 
+/** Most nodes with a port need most of these modules, and `open` needs none. */
+const FOR_PORTS = [
+  "client/client",
+  "embedding/replicated-state",
+  "runtime/config/config-file",
+  "server/in-process-channel",
+  "service/http/server",
+  "service/server",
+  "transport/grpc-peer-transport",
+].map((name) => join(root, `dist/${name}.js`));
+
+/**
+ * Loads those modules as one. esbuild makes a file for each combination of late imports that share
+ * some code, and every program would have to load dozens of such files.
+ * @type {import("esbuild").Plugin}
+ */
+const portsTogether = {
+  name: "ports together",
+  setup(bundler) {
+    bundler.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) =>
+      kind === "dynamic-import" && FOR_PORTS.includes(resolve(resolveDir, path))
+        ? { namespace: "together", path: "ports" }
+        : undefined,
+    );
+    bundler.onLoad({ filter: /./, namespace: "together" }, () => ({
+      resolveDir: root,
+      contents: FOR_PORTS.map((path) => `export * from ${JSON.stringify(path)};`).join("\n"),
+    }));
+  },
+};
+
 /**
  * Writes bundle.js beside `entry`. At that depth, the modules still find the package's files.
  * @param {string} entry
  * @param {string[]} shared
+ * @param {import("esbuild").Plugin[]} plugins
  */
-async function buildEntry(entry, shared) {
+async function buildEntry(entry, shared, plugins = []) {
   const folder = join(root, dirname(entry));
   const { metafile } = await build({
     ...COMMON,
@@ -75,7 +107,7 @@ async function buildEntry(entry, shared) {
     // With `node --enable-source-maps`, stack traces then name the files of src/.
     sourcemap: true,
     sourcesContent: false,
-    plugins: [await without(shared, folder)],
+    plugins: [await without(shared, folder), ...plugins],
   });
 
   for (const name of await readdir(folder)) {
@@ -85,7 +117,7 @@ async function buildEntry(entry, shared) {
 }
 
 await Promise.all([
-  buildEntry("dist/embedding/create-node.js", SHARED),
+  buildEntry("dist/embedding/create-node.js", SHARED, [portsTogether]),
   buildEntry("dist/testing/index.js", [
     ...SHARED,
     "dist/index.js",

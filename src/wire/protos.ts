@@ -18,6 +18,7 @@ import { decodePlainBatch, encodePlainBatch } from "./codecs/log-batch.ts";
 import type { LogService } from "./messages/log-messages.ts";
 import { checked, type Method } from "./method.ts";
 import type { RaftService } from "./messages/raft-messages.ts";
+import { partFor } from "./schema-part.ts";
 import { schemaOf } from "./schemas.ts";
 
 export const LOG_PROTO = "balsa/log/v1/log.proto";
@@ -48,19 +49,28 @@ export function stockService(
   file: string,
   name: string,
 ): Record<string, MethodDefinition<object, object>> {
-  const service = protobuf.Root.fromJSON(withRawBatches(schemaOf(file))).lookupService(name);
+  const schema = schemaOf(file);
+  const path = name.split(".");
+  const service = path.reduce((outer, part) => outer.nested?.[part] as Schema, schema);
+
+  const lazyType = (typeName: string): (() => protobuf.Type) => {
+    let type: protobuf.Type | undefined;
+    const build = () => protobuf.Root.fromJSON(withRawBatches(partFor(schema, typeName)));
+    return () => (type ??= build().define(path.slice(0, -1)).lookupType(typeName));
+  };
+
   const calls: Record<string, MethodDefinition<object, object>> = {};
-  for (const method of service.methodsArray) {
-    const request = service.lookupType(method.requestType);
-    const response = service.lookupType(method.responseType);
-    calls[method.name] = {
-      path: `/${name}/${method.name}`,
+  for (const [call, method] of Object.entries((service as protobuf.IService).methods)) {
+    const request = lazyType(method.requestType);
+    const response = lazyType(method.responseType);
+    calls[call] = {
+      path: `/${name}/${call}`,
       requestStream: method.requestStream === true,
       responseStream: method.responseStream === true,
-      requestSerialize: (message) => encode(request, message),
-      requestDeserialize: (bytes) => decode(request, bytes),
-      responseSerialize: (message) => encode(response, message),
-      responseDeserialize: (bytes) => decode(response, bytes),
+      requestSerialize: (message) => encode(request(), message),
+      requestDeserialize: (bytes) => decode(request(), bytes),
+      responseSerialize: (message) => encode(response(), message),
+      responseDeserialize: (bytes) => decode(response(), bytes),
     };
   }
   return calls;

@@ -158,6 +158,7 @@ export const BENCHMARKS = [
   { name: "open-appends", id: "P56", sentence: "Appends through open(), beside SQLite." },
   { name: "open-start", id: "P57", sentence: "CPU time until the first append through open()." },
   { name: "open-memory", id: "P58", sentence: "Memory after 1000 rounds of open() and close()." },
+  { name: "open-run", id: "P59", sentence: "A process that appends one record, beside SQLite." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

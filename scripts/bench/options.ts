@@ -55,6 +55,7 @@ const WHEN_NAMED: readonly BenchmarkName[] = [
   "logs-growth",
   "open-appends",
   "open-memory",
+  "open-run",
   "open-start",
   "queue-growth",
   "record-sizes",

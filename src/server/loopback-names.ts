@@ -1,7 +1,6 @@
 import { isIP } from "node:net";
 import { hostOf, isThisMachine } from "../common/address.ts";
 import { listenAddresses, type NodeConfig } from "../runtime/config/config.ts";
-import { lookUp } from "../wire/name-lookup.ts";
 
 /**
  * Returns a warning for each name at which the node listens that means only a loopback address.
@@ -12,6 +11,8 @@ export async function loopbackWarnings(config: NodeConfig): Promise<string[]> {
   const warnings: string[] = [];
   for (const name of new Set(ports.map(({ host }) => host))) {
     if (name === "" || isIP(name) > 0 || /(^|\.)localhost$/.test(name)) continue;
+
+    const { lookUp } = await import("../wire/name-lookup.ts");
     const found = await lookUp(name, new AbortController().signal).catch(() => []);
     const addresses = found.map(({ address }) => address);
     if (addresses.length === 0 || !addresses.every(isThisMachine)) continue;

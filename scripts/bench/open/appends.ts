@@ -2,17 +2,7 @@
 import { join } from "node:path";
 import { open } from "balsa/node";
 import { median } from "../figure.ts";
-
-/** The part of `node:sqlite` that is used here. The types of Node 20 lack that module. */
-interface Sqlite {
-  readonly DatabaseSync: new (
-    path: string,
-  ) => {
-    exec(sql: string): void;
-    prepare(sql: string): { run(value: Uint8Array): void };
-    close(): void;
-  };
-}
+import { openSqlite } from "./sqlite.ts";
 
 export interface Slice {
   readonly p50Ms: number;
@@ -28,11 +18,7 @@ const LEAD_IN_MS = 100;
 const SLICE_MS = 500;
 
 const [directory = "", slices] = process.argv.slice(2);
-const { DatabaseSync } = process.getBuiltinModule("node:sqlite") as Sqlite;
-const database = new DatabaseSync(join(directory, "log.db"));
-database.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
-  CREATE TABLE log (id INTEGER PRIMARY KEY, value BLOB)`);
-const insert = database.prepare("INSERT INTO log (value) VALUES (?)");
+const { database, insert } = openSqlite(directory);
 
 const log = await open(join(directory, "log"));
 const producer = log.producer();

@@ -6,6 +6,9 @@ import type { BenchOptions } from "../options.ts";
 import { withRunFolder } from "../run-folder.ts";
 import type { Slice, Turn } from "./appends.ts";
 import type { Memory } from "./reopen.ts";
+import type { Costs } from "./short-run.ts";
+
+const EARLIER_RUNS = 3000;
 
 /** Measures a log that `open()` runs inside the program. */
 export async function measureOpen(options: BenchOptions): Promise<readonly Figure[]> {
@@ -13,14 +16,19 @@ export async function measureOpen(options: BenchOptions): Promise<readonly Figur
   return [
     ...(names.has("open-appends") ? await besideSqlite(options) : []),
     ...(names.has("open-start") ? [await besideStartOfNode(options)] : []),
+    ...(names.has("open-run") ? await shortRuns(options) : []),
     ...(names.has("open-memory") ? await memoryOfRounds(options) : []),
   ];
 }
 
-async function besideSqlite({ directory, disk, slices }: BenchOptions): Promise<Figure[]> {
+function requireSqlite(name: string): void {
   if (process.getBuiltinModule("node:sqlite") === undefined) {
-    throw new Error(`open-appends: Node ${process.version} has no SQLite; use 22.13 or later`);
+    throw new Error(`${name}: Node ${process.version} has no SQLite; use 22.13 or later`);
   }
+}
+
+async function besideSqlite({ directory, disk, slices }: BenchOptions): Promise<Figure[]> {
+  requireSqlite("open-appends");
 
   const turns = await withRunFolder(DISKS[0] ?? directory, (folder) =>
     runScript<Turn[]>("open/appends", [folder, String(slices)], []),
@@ -64,6 +72,54 @@ async function besideStartOfNode({ directory, slices }: BenchOptions): Promise<F
     // The first round fills the caches.
     rounds: rounds.slice(1),
   };
+}
+
+type ShortRuns = Record<"closed" | "sqlite" | "old" | "left" | "sqliteLeft", Costs>;
+
+async function shortRuns({ directory, slices }: BenchOptions): Promise<Figure[]> {
+  requireSqlite("open-run");
+
+  const turns = await withRunFolder(directory, (young) =>
+    withRunFolder(directory, (old) => turnsOfShortRuns(young, old, slices)),
+  );
+  const compare = (
+    what: string,
+    key: keyof Costs,
+    ours: keyof ShortRuns,
+    other: keyof ShortRuns,
+  ): Figure => ({
+    name: "open-run",
+    what,
+    unit: key === "writtenMiB" ? "MiB" : "ms",
+    better: "lower",
+    against: other === "closed" ? "a new folder" : "SQLite",
+    rounds: turns.map((turn) => ({ value: turn[ours][key], against: turn[other][key] })),
+  });
+
+  return [
+    compare("open, append and close: bytes written", "writtenMiB", "closed", "sqlite"),
+    compare("open, append and close: CPU", "cpuMs", "closed", "sqlite"),
+    { ...compare(`CPU after ${EARLIER_RUNS} earlier runs`, "cpuMs", "old", "closed"), goal: 1.2 },
+    compare("from the append to the end, without close()", "endMs", "left", "sqliteLeft"),
+  ];
+}
+
+async function turnsOfShortRuns(young: string, old: string, count: number): Promise<ShortRuns[]> {
+  const run = (...words: string[]) => runScript<Costs>("open/short-run", words, []);
+  await run("balsa", old, "close", String(EARLIER_RUNS));
+
+  const turns: ShortRuns[] = [];
+  while (turns.length <= count) {
+    turns.push({
+      closed: await run("balsa", young, "close"),
+      sqlite: await run("sqlite", young, "close"),
+      old: await run("balsa", old, "close"),
+      left: await run("balsa", young, "leave"),
+      sqliteLeft: await run("sqlite", young, "leave"),
+    });
+  }
+  // The first turn creates the files, and fills the caches.
+  return turns.slice(1);
 }
 
 async function memoryOfRounds({ directory }: BenchOptions): Promise<Figure[]> {

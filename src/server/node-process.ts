@@ -87,10 +87,7 @@ export async function runNode(
   const { dataDirectory } = config.node;
   const folder = await holdDataDirectory(dataDirectory);
   const lostFiles = new LostFiles(folder);
-  // A copy of the directory would share the remote store with its original.
-  const isAlone = guest !== undefined && !config.remoteStorage;
-  const lock = () => lockFolder(folder, { timeoutMs: guest?.lockTimeoutMs, isAlone });
-  const { fileSystem } = lostFiles.watch;
+  const fileSystem = withLockOf(folder, lostFiles.watch.fileSystem, config, guest);
   const threads = cleaningThreads(config);
   const compactionWorkers = new SystemCompactionWorkers(threads, encryption?.keys, folder.handle);
 
@@ -121,7 +118,7 @@ export async function runNode(
     clock: systemClock,
     scheduler,
     random: systemRandom,
-    fileSystem: measuredFileSystem(withOverrides(fileSystem, { lock }), systemClock, metrics),
+    fileSystem: measuredFileSystem(fileSystem, systemClock, metrics),
     transport: peers ?? NO_PEERS,
     compactionWorkers,
     encryption,
@@ -171,6 +168,23 @@ async function holdDataDirectory(path: string): Promise<HeldFolder> {
   await bareFileSystem.makeDirectory(path);
   await refuseForeignFolder(bareFileSystem, path);
   return HeldFolder.open(path);
+}
+
+/** Lets the node of `open()` wait for its directory, and start in the copy of an open one. */
+function withLockOf(
+  folder: HeldFolder,
+  fileSystem: FileSystem,
+  { remoteStorage }: NodeConfig,
+  guest: ProcessOptions["guest"],
+): FileSystem {
+  if (guest === undefined) return fileSystem;
+
+  // A copy would share the remote store with its original.
+  const options = { timeoutMs: guest.lockTimeoutMs, isAlone: !remoteStorage };
+  return withOverrides(fileSystem, {
+    lock: (path) =>
+      path === folder.handle.path ? lockFolder(folder, options) : fileSystem.lock(path),
+  });
 }
 
 async function peerTransport(

@@ -34,6 +34,7 @@ import { CorruptionError } from "../storage/disk/corruption.ts";
 import { isAbsent } from "../storage/disk/file-system.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/disk/reserve.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
+import { finishDueWork, orderDueWork } from "./due-work.ts";
 import {
   belongsToCluster,
   type ConfigKeys,
@@ -138,11 +139,14 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     }
     for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
     isOpening = false;
+    await orderDueWork(running.node, halted.signal);
+    const dueWork = finishDueWork(running.node, halted.signal);
 
     const closeClient = client.close.bind(client);
     const closeBoth = async (): Promise<void> => {
       try {
         await closeClient();
+        await dueWork;
       } finally {
         await closeNode();
       }

@@ -83,6 +83,8 @@ interface Surroundings {
   readonly remoteStore?: RemoteStore | undefined;
   /** The state that this process builds from the log, if it builds any. */
   readonly embedded?: EmbeddedState | undefined;
+  /** True for the node of `open`, which is alone and may run for less than a second. */
+  readonly isGuest?: boolean | undefined;
   /** Whether the program is about to change settings. Retention waits, as they may keep more. */
   readonly bringsSettings?: (() => boolean) | undefined;
   /** Writes a warning to the node's output. */

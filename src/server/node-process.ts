@@ -129,7 +129,7 @@ export async function runNode(
     lostFiles: () => lostFiles.watch.lost,
     halt,
     embedded,
-    bringsSettings: guest?.bringsSettings,
+    ...(guest && { isGuest: true, bringsSettings: guest.bringsSettings }),
     warn: (message) => logger.warn(message),
     atMoment: failpointHook(ports),
   }).catch(giveUp);

@@ -1,8 +1,10 @@
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../common/cluster-version.ts";
 import { exceptLogErrors, LogError } from "../../common/errors.ts";
+import { deletes } from "../../statemachine/settings.ts";
 import { upgradeProblem } from "../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "./appends/proposals.ts";
 import { KeyChooser } from "./encryption.ts";
+import type { Downtime } from "./log-time.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 
 /**
@@ -14,8 +16,9 @@ export class LeaderDuties {
   readonly #proposals: ProposalQueue;
   readonly #keys: KeyChooser;
   readonly #timeJumped: () => void;
+  #skipped: Downtime | undefined;
 
-  /** @param timeJumped is called when a new time period has been applied */
+  /** @param timeJumped is called when the log time has jumped */
   constructor(context: ReplicaContext, proposals: ProposalQueue, timeJumped: () => void) {
     this.#context = context;
     this.#proposals = proposals;
@@ -31,6 +34,26 @@ export class LeaderDuties {
     this.#updateTime();
     this.#updateKey();
     this.#updateVersion();
+  }
+
+  /** Moves the log time of a guest to the present, and leaves an entry that tells the next run. */
+  skipDowntime(): void {
+    const { clock, log, state, time } = this.#context;
+    // A client's call may have skipped the downtime already, without the steps below.
+    const isDone = !time.isBeforeDowntime && time.downtime === this.#skipped;
+    if (isDone || !this.#proposals.open) return;
+
+    // Each run adds entries to the active segment, so it would never become old enough to end.
+    const { segmentFirstTimestamp, segmentHasRecords } = log.tail;
+    const limitMs = state.settings && deletes(state.settings) && state.settings.retentionMs;
+    if (segmentHasRecords && limitMs && segmentFirstTimestamp + limitMs <= clock.wallMs()) {
+      this.#append([{ control: "roll" }]);
+    }
+
+    time.skipDowntime();
+    this.#skipped = time.downtime;
+    this.#append(["noop"]);
+    this.#timeJumped();
   }
 
   /**

@@ -2,6 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
 import { joinNames } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
+import type { SegmentStatus } from "../../storage/types.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 
@@ -34,15 +35,26 @@ interface Reading {
   readonly receivedMs: number;
 }
 
+/** The time before this run, which has no entries and which only this run's clock has seen. */
+export interface Downtime {
+  /** The log time at which it began. */
+  readonly fromMs: number;
+  readonly lengthMs: number;
+}
+
 /**
  * Provides the time with which a leader stamps records. That is this node's wall clock while a
  * majority of the voters is within a minute of it. Otherwise the log time advances by the monotonic
  * clock, whatever any wall clock says. When a majority agrees on a different time for long enough,
  * the log follows that time in a new time period (docs/internals/log-maintenance.md).
+ *
+ * A guest has no other clocks to compare, and may not live long enough to wait. It follows its
+ * clock at its start, but only the next run counts the downtime as age.
  */
 export class LogTime {
   readonly #context: LogContext;
   readonly #validation: Pick<PeerValidation, "handshake">;
+  readonly #files: () => readonly Pick<SegmentStatus, "lastTimestamp">[];
   readonly #others = new Map<NodeId, Reading>();
   /** The log time when the monotonic clock shows 0. Undefined until it is first needed. */
   #originMs: number | undefined;
@@ -66,8 +78,17 @@ export class LogTime {
   /** The time since which a majority has confirmed the log time. Undefined while it does not. */
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
+  /** Why the clock of a guest differs from the log's time, until the log follows that clock. */
+  #apartBy: "downtime" | "jump" | undefined;
+  #downtime: Downtime | undefined;
 
-  constructor(context: LogContext, validation: Pick<PeerValidation, "handshake">) {
+  /** @param files returns all segments and compacted files of the log */
+  constructor(
+    context: LogContext,
+    validation: Pick<PeerValidation, "handshake">,
+    files: () => readonly Pick<SegmentStatus, "lastTimestamp">[] = () => [],
+  ) {
+    this.#files = files;
     this.#context = context;
     this.#validation = validation;
   }
@@ -145,6 +166,37 @@ export class LogTime {
     return nowMs - sinceMs >= STEADY_MS ? Math.round(nowMs + originMs) : undefined;
   }
 
+  /** Returns the log time for retention. A guest does not wait, because of {@link downtime}. */
+  retentionMs(lastMs: number): number | undefined {
+    if (this.#context.isGuest !== true) return this.confirmedMs(lastMs);
+    const originMs = this.#compare(lastMs);
+    const isKnown = this.#confirmedSinceMs !== undefined || this.isBeforeDowntime;
+    return isKnown ? Math.round(this.#context.clock.nowMs() + originMs) : undefined;
+  }
+
+  /** The downtime of a guest, which must not count as age in this run. */
+  get downtime(): Downtime | undefined {
+    return this.#downtime;
+  }
+
+  /** Whether the log time of a guest still continues from where its previous run ended. */
+  get isBeforeDowntime(): boolean {
+    return this.#apartBy === "downtime";
+  }
+
+  /** Moves the log time of a guest forward to its clock, unless it is there already. */
+  skipDowntime(): void {
+    const beforeMs = this.#originMs;
+    if (!this.isBeforeDowntime || beforeMs === undefined) return;
+
+    this.follow();
+    const skippedMs = Math.max(0, (this.#originMs ?? 0) - beforeMs);
+    this.#downtime = {
+      fromMs: Math.ceil(this.#context.clock.nowMs() + beforeMs),
+      lengthMs: Math.round(skippedMs) + (this.#downtime?.lengthMs ?? 0),
+    };
+  }
+
   /**
    * Whether, at the last comparison, the wall clocks of a majority disagreed with the clock that
    * timestamps records.
@@ -156,6 +208,7 @@ export class LogTime {
   /** Whether a majority has disagreed with the log time for long enough to start a new period. */
   isOutdated(lastMs: number): boolean {
     this.#compare(lastMs);
+    if (this.#apartBy !== undefined) return this.#apartBy === "jump";
     const other = this.#other;
     return (
       other !== undefined && this.#context.clock.nowMs() - other.sinceMs >= this.#wait.currentMs
@@ -194,6 +247,7 @@ export class LogTime {
    */
   follow(): void {
     this.#originMs = this.#agreed() ?? this.#other?.originMs ?? this.#originMs;
+    this.#apartBy = undefined;
   }
 
   /** Compares the clocks as they are now and returns the origin of the log's time. */
@@ -209,7 +263,9 @@ export class LogTime {
       originMs = Math.max(originMs, lastOriginMs);
       // Time has passed since the last entry, so the log time moves forward. It does not move
       // beyond the time that the previous leader sent, because that would be a jump.
-      if (agreed !== undefined) {
+      if (agreed !== undefined && this.#context.isGuest === true) {
+        this.#apartBy = this.#isJump(lastMs, nowMs + agreed) ? "jump" : "downtime";
+      } else if (agreed !== undefined) {
         originMs = Math.max(originMs, Math.min(agreed, this.#earlierOriginMs ?? agreed));
       }
       this.#compared = agreed !== undefined;
@@ -227,11 +283,21 @@ export class LogTime {
       if (isForwardAgain || nowMs - this.#disputedMs >= CALM_MS) this.#wait.reset();
     }
 
-    if (this.#other !== undefined) this.#disputedMs = nowMs;
+    if (this.#other === undefined) this.#apartBy = undefined;
+    else this.#disputedMs = nowMs;
     if (!isNear(originMs, agreed)) this.#confirmedSinceMs = undefined;
     else this.#confirmedSinceMs ??= nowMs;
     this.#originMs = originMs;
     return originMs;
+  }
+
+  /**
+   * Whether a clock has jumped since the last entry. It has if it shows an earlier time. It also
+   * has if it is back at a time that the log had before, because the previous run was then behind.
+   */
+  #isJump(lastMs: number, wallMs: number): boolean {
+    const isPassedAgain = (ms: number): boolean => lastMs < ms && ms <= wallMs + MAX_SKEW_MS;
+    return wallMs < lastMs || this.#files().some((file) => isPassedAgain(file.lastTimestamp));
   }
 
   #ownMs(): number {

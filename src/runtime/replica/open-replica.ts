@@ -85,7 +85,11 @@ function createContext(
   { appendMoments }: LogEvents,
 ): ReplicaContext & { readonly core: CoreLoop } {
   const { state } = restored;
-  const time = new LogTime(node, validation);
+  const time = new LogTime(node, validation, () => [
+    ...compacted.segments(),
+    ...remote.segments(),
+    ...log.segments(),
+  ]);
   const rest = new Rest(node, time, validation.marks);
   const raft = new Raft(config, node.random);
   const core = new CoreLoop(node, raft, rest);

@@ -26,6 +26,7 @@ export interface ReplicaApi {
   readonly settings: SettingsApi;
   /** The operations on segments and snapshots. */
   readonly maintenance: MaintenanceApi;
+  readonly dueWork: DueWorkApi;
   readonly members: MembersApi;
   readonly transfer: TransferApi;
   readonly fitness: FitnessApi;
@@ -36,6 +37,20 @@ export interface ReplicaApi {
   newestBatches(from?: number): readonly BatchRun[];
   /** Returns the cluster version of this log, according to the applied entries. */
   clusterVersion(): number;
+}
+
+/** Lets a node that runs only briefly do the periodic work of a log without waiting for a timer. */
+export interface DueWorkApi {
+  /** Appends the entries that are due. Once they are applied, more may be due. */
+  order(): void;
+  /** Whether the log takes no orders yet, or has not applied them and sealed their segments. */
+  isOrdering(): boolean;
+  /** Moves the log time from the end of the previous run to the present. */
+  skipDowntime(): void;
+  /** Whether the node deletes, compacts or compresses files. */
+  isCleaning(): boolean;
+  /** Whether the node waits for the remote store. */
+  isMoving(): boolean;
 }
 
 /** The settings of a log, which are replicated as entries of that log. */

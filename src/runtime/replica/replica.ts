@@ -24,7 +24,7 @@ import { KeyRetirement } from "./key-retirement.ts";
 import { LeaderDuties } from "./leader-duties.ts";
 import type { Leadership } from "./leadership.ts";
 import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
-import type { ReplicaApi } from "./replica-api.ts";
+import type { DueWorkApi, ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
@@ -83,6 +83,19 @@ export class Replica implements ReplicaApi {
   readonly fileRepair: FileRepair;
   readonly fileServer: FileServer;
   readonly reports: ReplicaReports;
+  readonly dueWork: DueWorkApi = {
+    order: () => this.#orderDueWork(),
+    isOrdering: () =>
+      (this.leader.role === "leader" && !this.proposals.open && !this.leader.stoppedBy) ||
+      this.proposals.pending > 0 ||
+      this.purges.isOrdering ||
+      this.stoppedState.isSearching ||
+      this.settings.isCopying ||
+      this.#context.log.segments().at(-2)?.state === "closed",
+    skipDowntime: () => this.duties.skipDowntime(),
+    isCleaning: () => this.#cleaner.isRunning || this.compactedKeys.delaysCompaction,
+    isMoving: () => this.#tier.isMoving,
+  };
   readonly #context: ReplicaContext;
   /**
    * The state that was restored from disk at startup. Its unapplied entries are left out, because
@@ -239,6 +252,23 @@ export class Replica implements ReplicaApi {
 
   /** Does all periodic work of the replica. Returns whether it should be called again soon. */
   check(): boolean {
+    this.#orderDueWork();
+    // `open` does this itself, unless the log was not ready in time.
+    if (!this.settings.areChanging) this.duties.skipDowntime();
+
+    const urgent = [
+      this.maintenance.isUrgent,
+      this.settings.differFromTopic,
+      this.duties.isUrgent,
+      this.fitness.check(),
+      this.members.check(),
+      this.snapshotSender.followers.check(),
+    ];
+    this.#context.validation.handshakes.resume();
+    return urgent.includes(true);
+  }
+
+  #orderDueWork(): void {
     this.#cleaner.tick();
     this.#tier.wake();
 
@@ -252,17 +282,6 @@ export class Replica implements ReplicaApi {
 
     this.#purgeDeadline.review();
     this.maintenance.checkRetention();
-
-    const urgent = [
-      this.maintenance.isUrgent,
-      this.settings.differFromTopic,
-      this.duties.isUrgent,
-      this.fitness.check(),
-      this.members.check(),
-      this.snapshotSender.followers.check(),
-    ];
-    this.#context.validation.handshakes.resume();
-    return urgent.includes(true);
   }
 
   saveCommit(): boolean {

@@ -39,6 +39,10 @@ export class Settings implements SettingsApi {
     return this.#changing !== undefined || this.#context.bringsSettings?.() === true;
   }
 
+  get isCopying(): boolean {
+    return this.#isCopying;
+  }
+
   async change(changes: Partial<LogSettings>): Promise<LogSettings> {
     this.#checkFeatures(changes);
     const problem = this.#proposals.open && remoteStorageProblem(this.#context, changes);

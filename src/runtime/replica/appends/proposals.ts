@@ -486,6 +486,8 @@ export class ProposalQueue {
       this.#periodStart = last;
       return time.startPeriod();
     }
+    // A client of a port may append while `open` still finishes the work of the previous run.
+    if (time.isBeforeDowntime && accepted.some(({ type }) => type === "data")) time.skipDowntime();
     // A no-op holds no record, so it needs none of the bookkeeping that `stampMs` does for records.
     return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
   }

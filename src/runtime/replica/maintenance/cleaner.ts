@@ -415,6 +415,10 @@ export class Cleaner {
     return isDue && this.#compacts ? "its disk has no room for a compaction" : undefined;
   }
 
+  get isRunning(): boolean {
+    return this.#task.isRunning;
+  }
+
   /** True while the files of segments that were removed from the log may still be on the disk. */
   get isDeleting(): boolean {
     return this.#isDeleting;

@@ -74,6 +74,10 @@ export class Purges {
     return isPurgeUseful(settings, state, time.nowMs(log.tail.timestamp));
   }
 
+  get isOrdering(): boolean {
+    return this.#pending.size > 0;
+  }
+
   /**
    * Whether a purge (forced compaction) that is being prepared may take its snapshot at this index.
    * If so, no ordinary snapshot may be taken there.

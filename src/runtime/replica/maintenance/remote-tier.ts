@@ -77,6 +77,8 @@ const LIST_EVERY_MS = 3_600_000;
 const READ_AGAIN_AFTER_MS = 600_000;
 /** The maximum number of objects that one entry reports as deleted. */
 const MAX_ERASED = 100;
+/** The first jobs verify, upload, replace and delete objects. The others only look for problems. */
+const MOVING_JOBS = 4;
 
 const NO_STORE =
   "this node has no remote storage, so nothing is copied there while it leads; next: set " +
@@ -188,6 +190,11 @@ export class RemoteTier {
     if (this.#stopped || state.remote === undefined) return;
     if (remote.store === undefined) return this.#reportLack();
     for (const task of this.#tasks) task.wake();
+  }
+
+  /** Whether the store is being used, and not just listed. */
+  get isMoving(): boolean {
+    return this.#tasks.slice(0, MOVING_JOBS).some(({ isRunning }) => isRunning);
   }
 
   /** Writes a fencing token if the members have changed. */

@@ -10,6 +10,7 @@ import {
 import { MIN_BYTES_WITHOUT_RECORDS } from "../../../storage/log/log-tail.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Unprocessed } from "../holds/consumers.ts";
+import type { Downtime } from "../log-time.ts";
 import { countOverLimit, countReplicated } from "./deletable-segments.ts";
 import { type Timeline, timelineOf } from "./timeline.ts";
 
@@ -54,6 +55,8 @@ export interface RetentionInput {
    * age.
    */
   readonly nowMs: number | undefined;
+  /** A time that does not count as age. */
+  readonly downtime?: Downtime | undefined;
   readonly followers: readonly FollowerPosition[];
   /** Finds the oldest unprocessed record. It looks at all logs, so it is called only if needed. */
   readonly unprocessed: () => Unprocessed | undefined;
@@ -214,6 +217,13 @@ const TIMELINES = new WeakMap<RetentionInput, Timeline>();
 
 /** Returns the time at which an entry counts as written. */
 function entryMs(input: RetentionInput, index: LogIndex, timestamp: number): number {
+  const { downtime } = input;
+  const ms = inNewestPeriod(input, index, timestamp);
+  const isBefore = downtime !== undefined && Math.min(ms, timestamp) <= downtime.fromMs;
+  return isBefore ? ms + downtime.lengthMs : ms;
+}
+
+function inNewestPeriod(input: RetentionInput, index: LogIndex, timestamp: number): number {
   const { compactedTo, periods } = input;
   if (index >= (periods.at(-1)?.index ?? 0)) return timestamp;
   const timeline = TIMELINES.get(input) ?? timelineOf(periods, retained(input), compactedTo);

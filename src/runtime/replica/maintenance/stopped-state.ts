@@ -47,6 +47,10 @@ export class StoppedState {
     return this.#isFound === true;
   }
 
+  get isSearching(): boolean {
+    return this.#search !== undefined && this.#isFound === undefined;
+  }
+
   /** Warns once if the log has settings that the node ignores for the sake of the state. */
   warnOfSettings(): void {
     if (!this.isFound || this.#hasWarned || !deletesRecords(settingsInForce(this.#context))) return;

@@ -125,6 +125,8 @@ export class Queues implements QueuesApi {
 
   logTimeMs(): number | undefined {
     const { leader, log, time } = this.#context;
+    // The delay of a job counts from this time, so it must be the present.
+    time.skipDowntime();
     return leader.role === "leader" ? time.nowMs(log.tail.timestamp) : time.followedMs;
   }
 

@@ -34,7 +34,7 @@ const READ_BYTES = 512 << 10;
 /** How soon a failed read is tried again. The entry may have been repaired by then. */
 const RETRY_MS = 200;
 
-type Reader = Pick<LogReader, "logStartOffset" | "read">;
+type Reader = Pick<LogReader, "isReadable" | "logStartOffset" | "read">;
 
 /**
  * Finds the newest record of each key in a log that is compacted by key. The index reads the
@@ -108,6 +108,8 @@ export class CompactedKeys implements CompactedKeysApi {
     }
     if (this.#isStopped || this.#isStillFull) return;
     if (this.#records === undefined) this.#begin();
+    // A read would fail now, and the pause after that may outlast the run of a guest.
+    if (this.#context.isGuest === true && !this.#reader.isReadable) return;
     if (this.#position < state.highWatermark) this.#task.wake();
   }
 
@@ -160,6 +162,11 @@ export class CompactedKeys implements CompactedKeysApi {
     const isRead = this.#records === undefined || this.#position >= offset;
     this.#isAwaited ||= !isRead;
     return isRead;
+  }
+
+  /** Whether a compaction waits for the index, and the index is still reading. */
+  get delaysCompaction(): boolean {
+    return this.#isAwaited && this.#task.isRunning;
   }
 
   stop(): void {

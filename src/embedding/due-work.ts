@@ -1,0 +1,55 @@
+// A program of `open` may end before the first periodic check, so `open` does that work at once
+// (docs/internals/log-maintenance.md#short-runs).
+import { sleep } from "../common/scope.ts";
+import { systemScheduler } from "../common/system-ports.ts";
+import type { LogNode } from "../runtime/node.ts";
+import type { DueWorkApi } from "../runtime/replica/replica-api.ts";
+
+const POLL_MS = 2;
+/** One order may make another due: a time period, settings, a roll, a snapshot, a trim. */
+const MAX_ROUNDS = 6;
+/** Clients of a port may keep a log busy for ever, so `open` goes on after about a second. */
+const MAX_ROUND_POLLS = 500;
+/** A remote store may hang, so a run waits only about five seconds for it. */
+const MAX_REMOTE_POLLS = 2500;
+
+/** Appends and applies the entries that were due when the previous run ended. */
+export async function orderDueWork(node: LogNode, halted: AbortSignal): Promise<void> {
+  const logs = logsOf(node);
+
+  let busy = logs;
+  const isBusy = (): boolean => busy.some((log) => log.isOrdering());
+  for (let round = 0; round < MAX_ROUNDS && busy.length > 0; round++) {
+    for (const log of busy) log.order();
+    busy = busy.filter((log) => log.isOrdering());
+    await waitWhile(isBusy, halted, MAX_ROUND_POLLS);
+    if (isBusy()) break;
+  }
+
+  for (const log of logs) log.skipDowntime();
+}
+
+/** Keeps the process alive until the files are as those entries demand. It never rejects. */
+export async function finishDueWork(node: LogNode, halted: AbortSignal): Promise<void> {
+  const logs = logsOf(node);
+  try {
+    await waitWhile(() => logs.some((log) => log.isMoving()), halted, MAX_REMOTE_POLLS);
+    await waitWhile(() => logs.some((log) => log.isCleaning()), halted);
+  } catch {
+    // The node has halted, which the calls of the client report.
+  }
+}
+
+function logsOf(node: LogNode): readonly DueWorkApi[] {
+  return node.logs().flatMap(({ recoveredReplica }) => recoveredReplica?.dueWork ?? []);
+}
+
+async function waitWhile(
+  isBusy: () => boolean,
+  halted: AbortSignal,
+  maxPolls = Number.POSITIVE_INFINITY,
+): Promise<void> {
+  for (let polls = 0; polls < maxPolls && isBusy(); polls++) {
+    await sleep(systemScheduler, POLL_MS, halted);
+  }
+}

@@ -1,0 +1,127 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { systemClock } from "../../src/common/system-ports.ts";
+import { open, type OpenOptions } from "../../src/embedding/open.ts";
+import type { Client, Log } from "../../src/index.ts";
+import { Replica } from "../../src/runtime/replica/replica.ts";
+
+const DAY_MS = 86_400_000;
+const TEN_YEARS = 3650;
+const FOR_A_MONTH = { settings: { retentionMs: 30 * DAY_MS } };
+
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-short-runs-"));
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+/** Opens the folder with a clock that is `day` days ahead, does the work, and closes it. */
+async function runOn<T>(day: number, options: OpenOptions, work: (log: Client) => Promise<T>) {
+  vi.spyOn(systemClock, "wallMs").mockImplementation(() => Date.now() + day * DAY_MS);
+  await using log = await open(folder, options);
+  return await work(log);
+}
+
+async function recordsOf(log: Log) {
+  const records = [];
+  for await (const record of log.tail({ from: "start", to: "end" })) records.push(record);
+  return records;
+}
+
+async function valuesOf(log: Log) {
+  return (await recordsOf(log)).map(({ value }) => String(value));
+}
+
+/** Appends the number of the day, and returns all values. */
+function appendOn(day: number, options: OpenOptions = FOR_A_MONTH) {
+  return runOn(day, options, async (log) => {
+    await log.producer().append({ key: "day", value: String(day) });
+    return valuesOf(log);
+  });
+}
+
+describe("runs of open() that end at once", () => {
+  it.each([
+    { segmentMs: null, triggers: false },
+    { segmentMs: 7 * DAY_MS, triggers: true },
+  ])("keep two to four records of a monthly job: %j", async ({ segmentMs, triggers }) => {
+    const options = { settings: { ...FOR_A_MONTH.settings, segmentMs } };
+
+    for (const day of [0, 31, 59, 90, 120, 151]) {
+      const values = await runOn(day, options, async (log) => {
+        await log.producer().append({ value: String(day) });
+        if (triggers) await log.admin.triggerSnapshot();
+        return valuesOf(log);
+      });
+
+      expect(values.length).toBeLessThanOrEqual(4);
+      expect(values.length).toBeGreaterThanOrEqual(day === 0 ? 1 : 2);
+    }
+  });
+
+  it("expire the records of partitions that they do not use", async () => {
+    await runOn(0, {}, async (client) => {
+      await client.logs.create("events", FOR_A_MONTH.settings, { partitions: 2 });
+      await client.log("events@1").producer().append({ value: "old" });
+    });
+
+    await runOn(40, {}, async () => {});
+
+    const read = (client: Client) => valuesOf(client.log("events@1"));
+    expect(await runOn(41, {}, read)).toEqual([]);
+  });
+
+  it.each([{}, { maxCompactionLagMs: DAY_MS, snapshotMaxIntervalMs: 99 * DAY_MS }])(
+    "compact a key that each of them writes: %j",
+    async (limits) => {
+      const options = { settings: { cleanupPolicy: "compact", ...limits } } as const;
+
+      for (const day of [0, 1, 2, 3]) await appendOn(day, options);
+
+      expect(await runOn(3, options, valuesOf)).toEqual(["2", "3"]);
+    },
+  );
+});
+
+describe.each([TEN_YEARS, -TEN_YEARS])("one run whose clock is off by %i days", (off) => {
+  it("leaves the right time and all records to later runs, until they are due", async () => {
+    for (const day of [0, 8, 8 + off, 9, 10]) await appendOn(day);
+
+    const records = await runOn(11, FOR_A_MONTH, recordsOf);
+    const days = records.map(({ timestamp }) => Math.ceil((+timestamp - Date.now()) / DAY_MS) + 0);
+    expect(days).toEqual([0, 8, 8 + off, 9, 10]);
+
+    await appendOn(60);
+    expect(await appendOn(61)).toEqual(["60", "61"]);
+  });
+
+  it("deletes nothing at its periodic checks either", async () => {
+    const start = vi.spyOn(Replica.prototype, "start");
+    for (const day of [0, 8]) await appendOn(day);
+
+    const values = await runOn(8 + off, FOR_A_MONTH, async (log) => {
+      for (const value of ["a", "b"]) {
+        (start.mock.contexts.at(-1) as Replica).check();
+        await log.producer().append({ value });
+      }
+      return valuesOf(log);
+    });
+
+    expect(values).toEqual(["0", "8", "a", "b"]);
+  });
+
+  it("leaves a young tombstone in a compacted log", async () => {
+    const settings = { deleteRetentionMs: 30 * DAY_MS, maxCompactionLagMs: DAY_MS };
+    const options = { settings: { cleanupPolicy: "compact", ...settings } } as const;
+    await runOn(0, options, (log) => log.producer().append({ key: "gone", value: null }));
+
+    for (const day of [1, 2, 2 + off, 3, 4]) await appendOn(day, options);
+
+    expect(await runOn(5, options, valuesOf)).toContain("null");
+  });
+});

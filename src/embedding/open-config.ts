@@ -86,7 +86,15 @@ async function onlyMemberOf(directory: string): Promise<string | undefined> {
   const identity = winnerOf(
     await readRecordPair(nodeFileSystem, directory, IDENTITY_FORMAT),
   )?.value;
-  if (identity?.cluster === undefined) return undefined;
+  if (identity === undefined) return undefined;
+  if (identity.cluster === undefined) {
+    // An interrupted first `open` leaves this name. The folder of a named log has its own refusal.
+    if (identity.nodeId === "n1" || identity.log !== undefined) return undefined;
+    throw invalid(
+      `${directory} belongs to ${identity.nodeId}, which has not finished its first start`,
+      "run it with `balsa start`, or choose an empty directory",
+    );
+  }
 
   const disks = winnerOf(
     await readRecordPair(nodeFileSystem, directory, KNOWN_DISKS_FORMAT),

@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { usageWarnings } from "../client/client-warnings.ts";
@@ -6,11 +5,12 @@ import { shownOption } from "../client/producer/append-arguments.ts";
 import { invalid } from "../common/errors.ts";
 import { messageOf } from "../common/realms.ts";
 import { withHome } from "../common/system-text-file.ts";
+import { bareFileSystem } from "../storage/node-file-system.ts";
 
 const EXAMPLE = 'write open("./orders")';
 
 /** Returns an absolute path, so that the program may change its working directory. */
-export function pathOf(directory: string | URL): string {
+export async function pathOf(directory: string | URL): Promise<string> {
   if (directory instanceof URL) return pathOfUrl(directory);
   if (typeof directory !== "string" || directory === "") {
     throw invalid(`the directory is ${shownOption(directory)}`, EXAMPLE);
@@ -26,8 +26,11 @@ export function pathOf(directory: string | URL): string {
     );
   }
 
+  if (!directory.startsWith("file:/")) return path;
+
   // Earlier releases took such a URL for a relative path, and their records are still there.
-  return directory.startsWith("file:/") && !existsSync(path) ? pathOfUrl(directory) : path;
+  const isTaken = await bareFileSystem.exists(path).catch(() => true);
+  return isTaken ? path : pathOfUrl(directory);
 }
 
 function pathOfUrl(url: string | URL): string {

@@ -78,7 +78,7 @@ const MAX_READY_POLLS = 2500;
  *   use (with the `reason` "inUse") or the disk fails
  */
 export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
-  const path = pathOf(directory);
+  const path = await pathOf(directory);
   checkOptions(options);
   await checkTimers("open()");
 

@@ -12,7 +12,10 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LogError, withHint } from "../../src/common/errors.ts";
+import { systemRandom } from "../../src/common/system-ports.ts";
 import { open } from "../../src/embedding/open.ts";
+import { openDataDirectory } from "../../src/storage/data-directory.ts";
+import { bareFileSystem } from "../../src/storage/node-file-system.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
 import type { Log } from "../../src/index.ts";
 
@@ -77,12 +80,13 @@ describe("open() in a test with fake timers", () => {
 describe("A program that blocks the thread of open()", () => {
   it("loses no call to the default time limit", async () => {
     await using log = await open(folder, { retry: { maxElapsedMs: 1000 } });
-    const producer = log.producer();
+    const producers = [log.producer(), log.producer({ name: "job" })];
 
-    const calls = Promise.all([producer.append({ value: "a" }), log.offsets()]);
+    const appends = producers.map((producer) => producer.append({ value: "a" }));
+    const calls = Promise.all([...appends, log.offsets()]);
     blockThread(1200);
 
-    await expect(calls).resolves.toMatchObject([{ offset: 0 }, {}]);
+    await expect(calls).resolves.toHaveLength(3);
   });
 
   it("loses no append in an hour at a breakpoint", async () => {
@@ -156,6 +160,13 @@ describe("The messages of open()", () => {
     writeFileSync(join(folder, "notes.txt"), "mine");
 
     expect(await messagesAt(folder)).toEqual([expect.not.stringMatching(FOR_CLUSTERS)]);
+  });
+
+  it("name no flag for the folder of a node that has not finished its first start", async () => {
+    const options = { nodeId: "east", random: systemRandom };
+    await (await openDataDirectory(bareFileSystem, folder, options)).close();
+
+    expect(await messagesAt(folder)).toEqual([expect.stringContaining("east, which has not")]);
   });
 
   it("speak of no cluster when the disk is full", async () => {

@@ -72,8 +72,9 @@ describe("The process of a program that calls open()", () => {
         const ended = await run(
           `import { Worker } from "node:worker_threads";
           const using = (path, use) => open(path).then((log) => use(log).then(() => log.close()));
+          const entry = import.meta.resolve("balsa/node");
           const inWorker = (path) => new Promise((resolve) => new Worker(
-            \`import("\${import.meta.resolve("balsa/node")}").then(({ open }) => open("\${path}", ${NOTED}))\`,
+            \`import("\${entry}").then(({ open }) => open("\${path}", ${NOTED}))\`,
             { eval: true, execArgv: [] },
           ).on("exit", resolve));
           for (let i = 0; i < 2; i++) { ${warn} }
@@ -94,7 +95,9 @@ describe("The process of a program that calls open()", () => {
         --left < 0 ? setImmediate(rest.at(-1), Object.assign(new Error("EIO"), { code: "EIO" }))
           : real(fd, ...rest);
       Object.assign(fs, { write: failing(write), writev: failing(writev) });
-      const target = (fd) => { try { return fs.readlinkSync("/proc/self/fd/" + fd); } catch { return ""; } };
+      const target = (fd) => {
+        try { return fs.readlinkSync("/proc/self/fd/" + fd); } catch { return ""; }
+      };
 
       for (let writes = 0; left <= 0 || writes === 0; writes += 13) {
         left = writes;
@@ -111,8 +114,8 @@ describe("The process of a program that calls open()", () => {
         }
         await log?.close().catch(() => {});
       }
-      process.on("exit", () =>
-        console.log(fs.readdirSync("/proc/self/fd").map(target).filter((to) => to.startsWith(root))));`);
+      const targets = () => fs.readdirSync("/proc/self/fd").map(target);
+      process.on("exit", () => console.log(targets().filter((to) => to.startsWith(root))));`);
 
     expect(ended).toEqual({ printed: "[]", status: 0 });
   });

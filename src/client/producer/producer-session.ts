@@ -29,6 +29,12 @@ const OPEN_TIMEOUT_MS = 3000;
 const IDLE_PERIOD_MS = 3000;
 
 /**
+ * The address of a producer without an open stream. Any traffic on a link then belongs to other
+ * calls, so only its earlier streams and the busy thread of `open` count as congestion.
+ */
+const NO_LINK = "no link";
+
+/**
  * Keeps one stream to the leader open while there is something to append. When a stream is lost,
  * the session
  * 1. opens the next stream under a new epoch,
@@ -116,14 +122,11 @@ export class ProducerSession {
 
   /** Returns the milliseconds since appends were last seen moving over a slow link. */
   sinceCongested(): number {
-    const address = this.#uploadsTo;
+    const address = this.#uploadsTo ?? NO_LINK;
     // Appends that the leader keeps refusing do not count as progress.
     const isStuck = this.#isRefused && this.#sender.stream?.acknowledged !== true;
     if (isStuck) return Number.POSITIVE_INFINITY;
     const { binding, clock } = this.#context;
-    // This producer has no open stream, so any current traffic on the link belongs to other calls.
-    // Use only the time at which one of its earlier streams was last congested.
-    if (address === undefined) return clock.nowMs() - this.#congestedMs;
     return Math.min(clock.nowMs() - this.#congestedMs, binding.congestion(address)());
   }
 

@@ -54,8 +54,6 @@ export interface NodeOptions extends BudgetOptions {
   readonly compressionBlockBytes?: number | undefined;
   /** The size of the journal, a multiple of 8 KiB. If omitted, the default applies. */
   readonly journalBytes?: number | undefined;
-  /** Whether the node makes its journal only after some appends, because it may end at once. */
-  readonly journalOnDemand?: boolean | undefined;
   /**
    * The settings that this node proposes if it is the first leader. After that, the settings stored
    * in the log apply.

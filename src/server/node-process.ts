@@ -108,11 +108,7 @@ export async function runNode(
     ? await openRemoteStore(config.remoteStorage, !guest, fileSystem).catch(giveUp)
     : undefined;
 
-  const nodeOptions = {
-    ...config.node,
-    namedLogFiles: limits.namedLogFiles,
-    journalOnDemand: guest !== undefined,
-  };
+  const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
   const ports: PortsByName = {};
   const node = await LogNode.start(nodeOptions, {
     clock: systemClock,

@@ -281,6 +281,7 @@ describe("a change of settings", () => {
     const { admin, cluster, logAt, retentionAt } = await started(2);
     const nodeId = await cluster.leaderOf("t@1");
     const first = logAt(nodeId, "t")?.replica() as Replica;
+    await cluster.until("it has the first settings", () => first.state.settings !== undefined);
     const old = first.state.settings;
     await admin.alter("retention.ms=-1");
     const stale = vi.spyOn(first.state, "settings", "get").mockReturnValue(old);

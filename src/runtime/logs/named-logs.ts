@@ -382,10 +382,10 @@ export class NamedLogs {
    * deleting a log may free the space.
    */
   async #startJournal(): Promise<void> {
-    const { random, scheduler } = this.#host.ports;
-    const { journalBytes: bytes, journalOnDemand } = this.#defaultLog.context.options;
+    const { isGuest, random, scheduler } = this.#host.ports;
+    const { journalBytes: bytes } = this.#defaultLog.context.options;
     const failed = (thrown: unknown): void => this.#host.fail(thrown);
-    const whenNeeded = journalOnDemand ? () => this.#followAgain() : undefined;
+    const whenNeeded = isGuest ? () => this.#followAgain() : undefined;
     const options = { random, scheduler, bytes, failed, whenNeeded };
     const hasRoom = await this.#directories.startJournal(options);
     // The monitor reports when a disk is no longer low, but not when it has room for the journal.

@@ -25,7 +25,7 @@ export interface JournalOptions {
   readonly bytes?: number | undefined;
   /** Called if a write fails. The process must stop. */
   readonly failed: (thrown: unknown) => void;
-  /** If this is set, the journal is made only when it pays off. This function then calls `start`. */
+  /** If this is set, the journal is made only when it pays off. This must then call `start`. */
   readonly whenNeeded?: (() => void) | undefined;
 }
 

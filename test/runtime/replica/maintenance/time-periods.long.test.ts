@@ -68,6 +68,7 @@ describe("a log whose clocks were 30 days ahead", () => {
     await clocks.append("ahead", "0");
     expect((await clocks.stampOf(0)) - clocks.today).toBeGreaterThan(29 * DAY_MS);
     clocks.correct();
+    await clocks.simulation.runFor(20);
     await clocks.append("not yet", "1");
     await clocks.until("a period starts", () => clocks.periods() === 1, 15_000);
     const since = clocks.today;

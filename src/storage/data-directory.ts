@@ -158,6 +158,7 @@ async function isNew(
   directory: string,
   names: readonly string[],
 ): Promise<boolean> {
+  if (names.length === 0) return true;
   refuseForeignNames(directory, names);
 
   const { own, foreign } = await sortFiles(fileSystem, directory);

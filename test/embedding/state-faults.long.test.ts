@@ -13,7 +13,7 @@ import {
 import { byTier } from "../support/seed.ts";
 
 /** `FIRST_SEED=100 SEEDS=300 npx vitest run test/embedding/state-faults` tries other seeds. */
-const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 7);
+const FIRST_SEED = Number(process.env["FIRST_SEED"] ?? 5);
 const SEEDS = Number(process.env["SEEDS"] ?? byTier(2, 4));
 const PADDING = "x".repeat(200);
 

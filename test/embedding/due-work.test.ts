@@ -125,3 +125,24 @@ describe.each([TEN_YEARS, -TEN_YEARS])("one run whose clock is off by %i days", 
     expect(await runOn(5, options, valuesOf)).toContain("null");
   });
 });
+
+it("goes on compacting by time in a service whose clock was ahead only at its start", async () => {
+  const start = vi.spyOn(Replica.prototype, "start");
+  const settings = { snapshotMaxIntervalMs: 60_000, minCleanableDirtyRatio: 0 };
+  const options = { settings: { cleanupPolicy: "compact", ...settings } } as const;
+  await appendOn(0, options);
+
+  await runOn(TEN_YEARS, options, async (log) => {
+    let passedMs = 0;
+    vi.spyOn(systemClock, "wallMs").mockImplementation(() => Date.now() + passedMs);
+    vi.spyOn(systemClock, "nowMs").mockImplementation(() => performance.now() + passedMs);
+    await log.producer().append({ key: "day", value: "later" });
+
+    const valuesLater = () => {
+      passedMs += 11_000;
+      (start.mock.contexts.at(-1) as Replica).check();
+      return valuesOf(log);
+    };
+    await expect.poll(valuesLater, { timeout: 10_000 }).toEqual(["later"]);
+  });
+});

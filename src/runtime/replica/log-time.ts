@@ -236,6 +236,8 @@ export class LogTime {
     const beforeMs = this.#originMs ?? 0;
     this.follow();
     this.#wentForward = (this.#originMs ?? 0) > beforeMs;
+    // All ages begin again after a jump backward. The downtime would move them into the future.
+    if (!this.#wentForward) this.#downtime = undefined;
     this.#other = undefined;
     this.#wait.next();
     return Math.max(0, Math.round(this.#context.clock.nowMs() + (this.#originMs ?? 0)));

@@ -1,7 +1,7 @@
 // A program of `open` may end before the first periodic check, so `open` does that work at once
 // (docs/internals/log-maintenance.md#short-runs).
-import { sleep } from "../common/scope.ts";
-import { systemScheduler } from "../common/system-ports.ts";
+// oxlint-disable-next-line eslint/no-restricted-imports -- Fake timers would stop `close()`.
+import { setTimeout as sleep } from "node:timers/promises";
 import type { LogNode } from "../runtime/node.ts";
 import type { DueWorkApi } from "../runtime/replica/replica-api.ts";
 
@@ -50,6 +50,6 @@ async function waitWhile(
   maxPolls = Number.POSITIVE_INFINITY,
 ): Promise<void> {
   for (let polls = 0; polls < maxPolls && isBusy(); polls++) {
-    await sleep(systemScheduler, POLL_MS, halted);
+    await sleep(POLL_MS, undefined, { signal: halted });
   }
 }

@@ -16,6 +16,7 @@ beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "balsa-short-runs-"));
 });
 afterEach(() => {
+  vi.useRealTimers();
   vi.restoreAllMocks();
   rmSync(folder, { recursive: true, force: true });
 });
@@ -145,4 +146,15 @@ it("goes on compacting by time in a service whose clock was ahead only at its st
     };
     await expect.poll(valuesLater, { timeout: 10_000 }).toEqual(["later"]);
   });
+});
+
+it("closes under fake timers that began while a compaction was due", async () => {
+  const options = { settings: { cleanupPolicy: "compact" } } as const;
+  for (const day of [0, 1]) await appendOn(day, options);
+
+  const closed = runOn(2, options, async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  });
+
+  await expect(closed).resolves.toBeUndefined();
 });

@@ -100,8 +100,10 @@ export const MIN_OPEN_FILES = 192;
 export const MAX_CLIENT_CONNECTIONS = 4096;
 /** The connections of the peer port. Each other node needs one or two. */
 export const MAX_PEER_CONNECTIONS = 64;
-/** The connections of the HTTP port. Appends, reads and event streams get a fifth each. */
-export const MAX_HTTP_CONNECTIONS = 160;
+/** The connections of the HTTP port, if the other ports and the logs leave enough files. */
+export const MAX_HTTP_CONNECTIONS = 3200;
+/** Up to this number, the HTTP port gets its share of the files beside the other ports. */
+export const BASIC_HTTP_CONNECTIONS = 160;
 /** The connections of the Kafka port. A client has one or two to each node. */
 export const MAX_KAFKA_CONNECTIONS = 4096;
 /**

@@ -3,7 +3,9 @@ import { invalid, LogError } from "../../common/errors.ts";
 import { beginsLikeGzip, withHead } from "../../wire/records/input-encoding.ts";
 import { HttpError } from "./headers.ts";
 
-type Decoder = (chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>;
+/** Receives the number of bytes that are decoded so far. It may throw to refuse the body. */
+type Progress = (bytes: number) => void;
+type Decoder = (chunks: AsyncIterable<Buffer>, progress: Progress) => AsyncIterable<Buffer>;
 
 /** The bytes that are decompressed regardless of the ratio, and before any of them are used. */
 const FREE_BYTES = 4 << 20;
@@ -19,14 +21,23 @@ const MAX_EXPANSION = 200;
  */
 export function bodyDecoder(contentEncoding = ""): Decoder {
   const encoding = contentEncoding.toLowerCase();
-  if (encoding === "") return undeclared;
+  if (encoding === "") return (chunks, progress) => counted(undeclared(chunks), progress);
   // Some clients name their character set here.
-  if (/^(identity|utf-?8)$/.test(encoding)) return (chunks) => chunks;
+  if (/^(identity|utf-?8)$/.test(encoding)) return counted;
   if (/^(gzip|x-gzip|deflate)$/.test(encoding)) return inflated;
   const message = `Content-Encoding "${contentEncoding}" is not decoded here`;
   const hint = "send the body as it is, or with gzip or deflate";
   const accepted = { "accept-encoding": "gzip, deflate" };
   throw new HttpError(415, { code: "INVALID_ARGUMENT", message, hint }, accepted);
+}
+
+async function* counted(chunks: AsyncIterable<Buffer>, progress: Progress): AsyncGenerator<Buffer> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    progress(bytes);
+    yield chunk;
+  }
 }
 
 /**
@@ -51,10 +62,14 @@ async function* undeclared(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
  * Decompresses a body. It holds back the first `FREE_BYTES`, so that no part of a decompression
  * bomb or of a small corrupt body is appended.
  */
-async function* inflated(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* inflated(
+  chunks: AsyncIterable<Buffer>,
+  progress: Progress,
+): AsyncGenerator<Buffer> {
   using inflater = new Inflater();
   const held: Buffer[] = [];
   for await (const part of inflater.decode(chunks)) {
+    progress(inflater.decodedBytes);
     held.push(part);
     if (inflater.decodedBytes > FREE_BYTES) yield* held.splice(0);
   }

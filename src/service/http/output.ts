@@ -5,6 +5,7 @@ import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import { EVENTS_TYPE, LINES_TYPE } from "./headers.ts";
+import { closeAfter } from "./persistence.ts";
 
 /**
  * How often an event stream sends a comment, so that a reader can tell a quiet log from a lost
@@ -19,7 +20,6 @@ export const SAFE_HEADERS = {
   "cache-control": "no-store",
   "cross-origin-resource-policy": "same-origin",
   "x-content-type-options": "nosniff",
-  connection: "close",
 } as const;
 
 /** Writes records as lines of JSON or as events, at the pace of the reader. */
@@ -130,6 +130,7 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
 }
 
 function writeHead(response: ServerResponse, type: string, bytes?: number): void {
+  if (type === EVENTS_TYPE) closeAfter(response);
   if (bytes !== undefined) response.setHeader("content-length", bytes);
   else if (isFromOldProxy(response.req)) response.setHeader("transfer-encoding", "chunked");
   response.writeHead(200, {

@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Agent, IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { crossSiteRefusal, hostOf, isTestNetworkAlias } from "../../common/address.ts";
 import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
@@ -16,13 +16,13 @@ import { leaderIn } from "../../runtime/node-api.ts";
 import { clusterMismatch, visibleError } from "../../wire/call-network.ts";
 import { CLUSTER_ID_KEY } from "../../wire/grpc/grpc-channel.ts";
 import type { GuardedCall } from "../../wire/grpc/grpc-port.ts";
-import type { Connection } from "../../wire/ports/connections.ts";
 import { LOG_ID_KEY } from "../../wire/log-routing.ts";
 import { logService } from "../../wire/protos.ts";
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import type { AccessControl } from "../access.ts";
 import type { ServiceContext } from "../context.ts";
 import { bodyDecoder } from "./body.ts";
+import type { Capacity, Place } from "./capacity.ts";
 import { leaderRoutes } from "./leader-routes.ts";
 import {
   ALLOW,
@@ -31,12 +31,12 @@ import {
   HttpError,
   kindOf,
   meetsConditions,
-  type RequestKind,
 } from "./headers.ts";
 import { abortResponse, HEARTBEAT_MS, postponeEvents, SAFE_HEADERS } from "./output.ts";
+import { closeAfter, type PersistentConnection } from "./persistence.ts";
 import { appendQueryOf, queryOf } from "./query.ts";
 import { serveRead } from "./read.ts";
-import { Relay, RELAYED } from "./relay.ts";
+import { Relay, relayAgent, RELAYED } from "./relay.ts";
 import { type AppendHandlers, Upload } from "./upload.ts";
 import { otherPartitions } from "./url.ts";
 import { idOfLog } from "../logs.ts";
@@ -53,16 +53,12 @@ interface RecordsOptions extends LogHandlers {
   readonly tls: TlsCredentials | undefined;
   /** `http` or `https`. Redirects to other nodes use the same scheme. */
   readonly scheme: string;
-  /** The limit on concurrent requests of one kind. */
-  readonly maxRequests: number;
-  /** Marks the connection of an accepted request as in use, so that it stays open until the end. */
-  readonly keep: (connection: Connection) => void;
+  readonly capacity: Capacity;
   /**
    * Resolves when a request may be served. It first lets the server accept any new connections that
    * are waiting.
    */
   readonly takeTurn: () => Promise<void>;
-  readonly refused: { busy: number };
 }
 
 /** A request, its response, and the state that serving it has built so far. */
@@ -80,7 +76,6 @@ interface Exchange {
 
 interface HttpCall extends GuardedCall {
   readonly log: string;
-  readonly kind: RequestKind;
 }
 
 /** How long a client may send nothing in the middle of a request. */
@@ -141,8 +136,16 @@ export class HttpRecords {
   /** The requests that are being served. */
   readonly #open = new Map<ServerResponse, HttpCall>();
 
+  readonly #agent: Agent;
+
   constructor(options: RecordsOptions) {
     this.#options = options;
+    this.#agent = relayAgent(options.tls);
+  }
+
+  /** Ends the connections to the leader. */
+  close(): void {
+    this.#agent.destroy();
   }
 
   /** Ends the requests whose callers have lost their right. */
@@ -156,7 +159,7 @@ export class HttpRecords {
   async serve(
     request: IncomingMessage,
     response: ServerResponse,
-    connection: Connection,
+    persistent: PersistentConnection,
     log: string,
   ): Promise<void> {
     const { method, headers } = request;
@@ -168,21 +171,21 @@ export class HttpRecords {
         return void response.writeHead(204, { ...SAFE_HEADERS, ...ALLOW }).end();
       }
 
-      const call = this.#admit(exchange, connection);
-      await this.#options.takeTurn();
+      const { call, place } = this.#admit(exchange, persistent);
+      if (persistent.isNew) await this.#options.takeTurn();
       const context = await this.#contextOf(exchange, call);
 
       const query = method === "POST" ? appendQueryOf(request) : undefined;
       const rights = this.#options.access?.rightsOf(call);
       const upload = query && new Upload({ context, pending, rights }, headers, query);
       // A follower can pass a token on, but not a certificate.
-      const isByCertificate = connection.caller?.name !== undefined && !headers.authorization;
+      const isByCertificate = call.connection.caller?.name !== undefined && !headers.authorization;
       const isRelayable = !isByCertificate;
       exchange = { ...exchange, context, upload, isRelayable };
 
       if (upload === undefined) {
         await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
-      } else await this.#append(exchange, context, upload);
+      } else await this.#append(exchange, context, upload, place);
     } catch (thrown) {
       (exchange.context ?? this.#options.context).log.unexpected(LogError.from(thrown));
       await this.#refuse(exchange, visibleError(thrown));
@@ -228,9 +231,13 @@ export class HttpRecords {
   }
 
   /** @throws LogError if the request may not be served */
-  #admit({ log, request, response }: Exchange, connection: Connection): HttpCall {
+  #admit(
+    { log, request, response }: Exchange,
+    persistent: PersistentConnection,
+  ): { call: HttpCall; place: Place } {
+    const { connection } = persistent;
     const { headers, method } = request;
-    const { access, keep, maxRequests, scheme } = this.#options;
+    const { access, capacity, scheme } = this.#options;
     const foreign = crossSiteRefusal(headers, scheme, (name) => this.#isOwnName(name));
     if (foreign !== undefined) {
       throw new LogError("PERMISSION_DENIED", foreign.message, {
@@ -244,25 +251,21 @@ export class HttpRecords {
       headers,
       connection,
       log: checkLogName(log),
-      kind: kindOf(request),
     };
     const refusal = access?.refusal(call, log);
     if (refusal !== undefined) throw this.#withChallenge(refusal, call);
 
-    if ([...this.#open.values()].filter(({ kind }) => kind === call.kind).length >= maxRequests) {
-      this.#options.refused.busy++;
-      throw new LogError("BACKPRESSURE", `this node serves ${maxRequests} ${call.kind} already`, {
-        hint: "send again a little later, or to another node",
-      });
-    }
-
+    const place = capacity.take(kindOf(request));
     this.#open.set(response, call);
-    response.once("close", () => this.#open.delete(response));
-    connection.socket.setNoDelay(true);
+    response.once("close", () => {
+      this.#open.delete(response);
+      place.release();
+    });
+
     // TCP keepalive detects clients that have disappeared.
     connection.socket.setKeepAlive(true, HEARTBEAT_MS);
-    keep(connection);
-    return call;
+    persistent.keep();
+    return { call, place };
   }
 
   /** A caller without a valid token or certificate gets 401, which tells it to identify itself. */
@@ -291,7 +294,12 @@ export class HttpRecords {
       .some((own) => own !== undefined && hostOf(own).toLowerCase() === name);
   }
 
-  async #append(exchange: Exchange, context: ServiceContext, upload: Upload): Promise<void> {
+  async #append(
+    exchange: Exchange,
+    context: ServiceContext,
+    upload: Upload,
+    place: Place,
+  ): Promise<void> {
     const { request, response } = exchange;
     const warning = await otherPartitions(context, request.url, "writes to");
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
@@ -307,10 +315,13 @@ export class HttpRecords {
     const decode = bodyDecoder(request.headers["content-encoding"]);
     // For an append, this throws if the conditions are not met.
     meetsConditions(request);
+    place.grow(Number(request.headers["content-length"] ?? 0), true);
     await upload.open();
 
     if (awaitsContinue(request)) response.writeContinue();
-    await upload.append(decode(this.#chunksOf(exchange)));
+    // A refusal after the first batch would leave the request half written.
+    const grow = (bytes: number) => place.grow(bytes, upload.isUnwritten);
+    await upload.append(decode(this.#chunksOf(exchange), grow));
     this.#answer(request, response, 200, upload.written);
   }
 
@@ -333,7 +344,8 @@ export class HttpRecords {
       let relay: Relay | undefined;
       try {
         const url = this.#urlAt(address, request);
-        relay = new Relay(url, leaderId, headers, this.#options, routes?.advertised);
+        const options = { ...this.#options, agent: this.#agent };
+        relay = new Relay(url, leaderId, headers, options, routes?.advertised);
         await relay.connect();
         return relay;
       } catch (thrown) {
@@ -444,6 +456,8 @@ export class HttpRecords {
 
   #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {
     const text = `${JSON.stringify(body)}\n`;
+    // The client may stop sending when it sees the answer, and then the body has no known end.
+    if (!request.complete) closeAfter(response);
     response.writeHead(status, {
       ...SAFE_HEADERS,
       "content-type": "application/json; charset=utf-8",

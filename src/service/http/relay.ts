@@ -1,11 +1,12 @@
 import { once } from "node:events";
 import {
+  Agent,
   type ClientRequest,
   type IncomingHttpHeaders,
   type IncomingMessage,
   request as plainRequest,
 } from "node:http";
-import { request as secureRequest } from "node:https";
+import { Agent as SecureAgent, request as secureRequest } from "node:https";
 import type { Socket } from "node:net";
 import { json } from "node:stream/consumers";
 import { checkServerIdentity, type TLSSocket } from "node:tls";
@@ -24,7 +25,8 @@ const CONNECT_TIMEOUT_MS = 3000;
 const LEADER_SILENCE_MS = 30_000;
 
 /** The headers that concern only the connection between the shipper and this node. */
-const OWN_HEADERS = /^(host|origin|connection|expect|content-length|transfer-encoding|upgrade)$/;
+const OWN_HEADERS =
+  /^(host|origin|connection|keep-alive|expect|content-length|transfer-encoding|upgrade)$/;
 
 /**
  * This node has admitted the caller, so these statuses of the leader mean that the nodes are set up
@@ -35,6 +37,21 @@ const NOT_ADMITTED: ReadonlySet<number> = new Set([401, 403, 421]);
 interface RelayOptions {
   readonly scheduler: Scheduler;
   readonly tls?: TlsCredentials | undefined;
+  readonly agent?: Agent;
+}
+
+/**
+ * How long an unused connection to the leader is kept. A request on the connection to a machine
+ * that has vanished has an unknown outcome, so only a steady stream of requests reuses one.
+ */
+const REUSE_MS = 1000;
+
+/** Returns a pool of connections to the leader. It uses no proxy, whatever the environment says. */
+export function relayAgent(tls: TlsCredentials | undefined): Agent {
+  const options = { keepAlive: true, timeout: REUSE_MS };
+  return tls === undefined
+    ? new Agent(options)
+    : new SecureAgent({ ...options, maxCachedSessions: 0 });
 }
 
 interface LeaderAnswer {
@@ -80,8 +97,7 @@ export class Relay implements Disposable {
     this.#outgoing = (tls === undefined ? plainRequest : secureRequest)(url, {
       method: "POST",
       headers: { ...Object.fromEntries(passed), [RELAYED]: "1" },
-      // A new agent uses no proxy, whatever the environment says.
-      agent: false,
+      agent: options.agent ?? false,
       ca: tls?.options.ca,
       // The leader's certificate need not have the address at which its HTTP port listens.
       checkServerIdentity: (name, certificate) =>
@@ -100,6 +116,8 @@ export class Relay implements Disposable {
     const { tls } = this.#options;
     const connecting = async (): Promise<void> => {
       const [socket] = (await once(this.#outgoing, "socket")) as [Socket];
+      if (this.#outgoing.reusedSocket) return;
+
       await once(socket, tls === undefined ? "connect" : "secureConnect");
       const verdict = tls?.judge(socket as TLSSocket);
       if (typeof verdict === "string") throw new Error(verdict);

@@ -8,14 +8,12 @@ import { visibleError } from "../../wire/call-network.ts";
 import { normalizeTarget } from "../../wire/ports/http-target.ts";
 import { portLimits } from "../../wire/ports/port-limits.ts";
 import { Port } from "../../wire/ports/port.ts";
-import {
-  type Connection,
-  type ConnectionLimits,
-  Connections,
-} from "../../wire/ports/connections.ts";
+import { type ConnectionLimits, Connections } from "../../wire/ports/connections.ts";
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import { TlsServer } from "../../wire/tls/tls-server.ts";
+import { Capacity } from "./capacity.ts";
 import { advertiseCertifiedAddress } from "./certified-address.ts";
+import { closeAfter, KEEP_ALIVE_MS, PersistentConnection } from "./persistence.ts";
 import { HttpRecords, type LogHandlers } from "./records.ts";
 import { logOfUrl } from "./url.ts";
 import { measureForMetrics } from "../group-lags.ts";
@@ -55,10 +53,8 @@ const MAX_WAITING_CONNECTIONS = 64;
 /**
  * Serves metrics, health probes and records over HTTP.
  *
- * A connection carries one request. Unless it carries records, it is closed after a fixed time,
- * however slow its client is. When the port is full, a new connection replaces the oldest one. So
- * idle connections cannot lock probes out. Requests for records cannot either: appends, reads and
- * event streams each get a fifth of the port, which together is less than one address may use.
+ * When the port is full, a new connection replaces the one that has been idle for the longest time.
+ * So idle connections cannot lock probes out, and requests for records have their own limits.
  * @throws FatalError "io" if another program has the port, "config" if the address is unusable
  */
 export async function startHttp(
@@ -69,39 +65,40 @@ export async function startHttp(
   const { limits = portLimits().http, scheduler = systemScheduler, tls } = options;
   const node = log.context.node;
   const connections = new Connections(limits, scheduler, tls !== undefined);
-  const connectionOf = new WeakMap<Socket, Connection>();
+  const connectionOf = new WeakMap<Socket, PersistentConnection>();
   const arrivals = new Arrivals();
-  const refused = { busy: 0 };
+  const capacity = new Capacity(limits.connections);
 
   const records = new HttpRecords({
     ...log,
     scheduler,
     tls,
     scheme: tls === undefined ? "http" : "https",
-    maxRequests: Math.max(1, Math.floor(limits.connections / 5)),
-    keep: (connection) => connections.use(connection, true),
+    capacity,
     takeTurn: () => arrivals.settled(),
-    refused,
   });
 
   const serve = (request: IncomingMessage, response: ServerResponse) => {
     // An error in one response must end only that response.
     response.on("error", () => response.destroy());
     normalizeTarget(request);
-    const connection = connectionOf.get(request.socket);
     const name = logOfUrl(request.url);
-    if (connection === undefined || name === undefined) {
+    const connection = connectionOf.get(request.socket) as PersistentConnection;
+
+    connection.inTurn(request, response, () => {
+      if (name !== undefined) return void records.serve(request, response, connection, name);
       void pageOf(node, request).then((page) => send(request, response, page));
-    } else void records.serve(request, response, connection, name);
+    });
   };
 
   const server = createServer(serve).on("checkContinue", serve);
-  server.on("checkExpectation", (request, response) =>
-    send(request, response, text(417, "the only expectation that is met here is 100-continue")),
-  );
-  server.maxRequestsPerSocket = 1;
+  server.on("checkExpectation", (request, response) => {
+    closeAfter(response);
+    send(request, response, text(417, "the only expectation that is met here is 100-continue"));
+  });
+  server.keepAliveTimeout = KEEP_ALIVE_MS;
 
-  const emit = (connection: Connection, socket: Socket) => {
+  const emit = (connection: PersistentConnection, socket: Socket) => {
     connectionOf.set(socket, connection);
     server.emit("connection", socket);
   };
@@ -113,10 +110,11 @@ export async function startHttp(
     connections,
     serve: (connection) => {
       arrivals.count++;
-      if (secured === undefined) return emit(connection, connection.socket);
+      const persistent = new PersistentConnection(connections, connection);
+      if (secured === undefined) return emit(persistent, connection.socket);
       secured.accept(connection.socket, (encrypted, caller) => {
         connection.caller = caller;
-        emit(connection, encrypted);
+        emit(persistent, encrypted);
       });
     },
     allowHalfOpen: true,
@@ -128,10 +126,11 @@ export async function startHttp(
   return {
     address: port.address,
     connections,
-    calls: { refused },
+    calls: capacity,
     endRefused: () => records.endRefused(),
     close() {
       stopAdvertising?.();
+      records.close();
       return port.close();
     },
   };
@@ -179,7 +178,6 @@ function send({ method }: IncomingMessage, response: ServerResponse, page: Page)
     "content-type": contentType,
     "content-length": Buffer.byteLength(body),
     "cache-control": "no-store",
-    connection: "close",
     ...(namesMethods && { allow: PAGE_METHODS.join(", ") }),
     ...(status === 503 && { "retry-after": "1" }),
   });

@@ -136,6 +136,11 @@ export class Upload {
     return this.#json instanceof JsonObjects;
   }
 
+  /** Whether this request has not appended anything so far. */
+  get isUnwritten(): boolean {
+    return this.#written.firstOffset === undefined;
+  }
+
   get written(): Written {
     const ignoredFields = this.#json instanceof JsonRecords ? this.#json.ignoredFields : [];
     const ofFields = this.#json?.warning;

@@ -157,6 +157,15 @@ export class Connections {
     if (connection.uses === 0) this.#idle.add(connection);
   }
 
+  /** Makes an unused connection the newest idle one, and closes it unless it is used in time. */
+  idleFor(connection: Connection, limitMs: number): void {
+    if (!this.#open.has(connection)) return;
+    this.use(connection, false);
+    connection.cancelTimeout = this.#scheduler.after(limitMs, () =>
+      this.#close(connection, "silent"),
+    );
+  }
+
   release(connection: Connection): void {
     if (--connection.uses === 0 && this.#open.has(connection)) this.#idle.add(connection);
   }

@@ -1,5 +1,6 @@
 import { FatalError } from "../../common/errors.ts";
 import {
+  BASIC_HTTP_CONNECTIONS,
   MAX_CLIENT_CONNECTIONS,
   MAX_HTTP_CONNECTIONS,
   MAX_KAFKA_CONNECTIONS,
@@ -48,19 +49,23 @@ export function withKafkaPort({ openFiles }: PortLimits): PortLimits {
 
 function divide(openFiles: number, maxKafka: number): PortLimits {
   const connections = openFiles - RESERVED_FILES;
-  const http = Math.min(MAX_HTTP_CONNECTIONS, Math.floor(connections / 8));
+  const http = Math.min(BASIC_HTTP_CONNECTIONS, Math.floor(connections / 8));
   const peer = Math.min(MAX_PEER_CONNECTIONS, Math.floor(connections / 4));
   const kafka = Math.min(maxKafka, Math.floor((connections - http - peer) / 2));
   const client = Math.min(MAX_CLIENT_CONNECTIONS, connections - http - peer - kafka);
   const spare = connections - http - peer - kafka - client;
+  const namedLogFiles = Math.min(MAX_NAMED_LOG_FILES, MIN_NAMED_LOG_FILES + spare);
+  // A request that is passed on to the leader needs a second connection.
+  const moreHttp = Math.floor((spare - (namedLogFiles - MIN_NAMED_LOG_FILES)) / 2);
+
   const calls = { calls: MAX_PORT_CALLS, requestBytes: MAX_PORT_REQUEST_BYTES };
   return {
     client: { ...shared(client), ...calls },
     peer: { ...shared(peer), ...calls },
-    http: shared(http),
+    http: shared(Math.min(MAX_HTTP_CONNECTIONS, http + moreHttp)),
     kafka: shared(kafka),
     openFiles,
-    namedLogFiles: Math.min(MAX_NAMED_LOG_FILES, MIN_NAMED_LOG_FILES + spare),
+    namedLogFiles,
   };
 }
 

@@ -831,7 +831,7 @@ describe("records over HTTP", () => {
   });
 
   it("leave room for appends, reads and probes while event streams use their share", async () => {
-    await using served = await serve();
+    await using served = await serve({ connections: 160 });
     const [url] = served.urls;
     const open = Array.from({ length: 32 }, () => events(url));
     for (const stream of open) await stream.next();

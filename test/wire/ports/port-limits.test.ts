@@ -23,12 +23,20 @@ describe("the limits of a node's ports", () => {
       const closed = portLimits(openFiles);
       expect(closed.kafka.connections).toBe(0);
       const { client, http, kafka, peer } = withKafkaPort(closed);
-      expect({ http, peer }).toEqual({ http: closed.http, peer: closed.peer });
+      expect(peer).toEqual(closed.peer);
+      expect(http.connections).toBeGreaterThanOrEqual(Math.min(160, closed.http.connections));
       const all = [client, http, kafka, peer].reduce((sum, port) => sum + port.connections, 0);
       expect(all).toBeLessThanOrEqual(openFiles - RESERVED_FILES);
       expect(Math.min(client.connections, kafka.connections)).toBeGreaterThanOrEqual(20);
     },
   );
+
+  it("give the HTTP port more connections only from files that nobody else needs", () => {
+    const [few, many] = [portLimits(4096), portLimits(65_536)];
+
+    expect([few.http.connections, few.client.connections]).toEqual([160, 3744]);
+    expect(many.http.perAddress).toBeGreaterThan(1000 + 500);
+  });
 
   it("fail with one line when the process may open too few files", () => {
     expect(() => portLimits(64)).toThrow(

@@ -1,0 +1,73 @@
+import { LogError } from "../../common/errors.ts";
+import type { RequestKind } from "./headers.ts";
+
+/** Each read holds a page of text, so there are fewer reads than the connections would allow. */
+const MAX_READS = 256;
+/** The bytes of their bodies that all appends may hold before a large one is refused. */
+export const MAX_UPLOAD_BYTES = 32 << 20;
+/** An append holds about one batch at a time, however long its body is. */
+const BATCH_BYTES = 1 << 20;
+/** The number of connections limits what such appends hold, so they are never refused for it. */
+const SMALL_BYTES = 16 << 10;
+
+/** The place of one request. */
+export interface Place {
+  /**
+   * Notes that the request's body has at least this many bytes.
+   * @throws LogError BACKPRESSURE if `mayRefuse` is true, and the other appends hold too much.
+   */
+  grow(bytes: number, mayRefuse: boolean): void;
+  release(): void;
+}
+
+/**
+ * Limits the requests for records. Each kind has its own share of the port's connections, and all
+ * shares together are less than one address may use. So these requests cannot lock probes out.
+ */
+export class Capacity {
+  /** Counts the refused requests. */
+  readonly refused = { busy: 0 };
+  readonly #limits: Readonly<Record<RequestKind, number>>;
+  readonly #open: Record<RequestKind, number> = { appends: 0, reads: 0, "event streams": 0 };
+  #heldBytes = 0;
+
+  constructor(connections: number) {
+    const fifth = Math.max(1, Math.floor(connections / 5));
+    const reads = Math.min(fifth, MAX_READS);
+    this.#limits = { appends: 2 * fifth - reads, reads, "event streams": fifth };
+  }
+
+  /** @throws LogError BACKPRESSURE if this kind has used up its share. */
+  take(kind: RequestKind): Place {
+    const limit = this.#limits[kind];
+    if (this.#open[kind] >= limit) throw this.#refusal(`serves ${limit} ${kind} already`);
+
+    this.#open[kind]++;
+    let held = 0;
+    let isReleased = false;
+
+    return {
+      grow: (bytes, mayRefuse) => {
+        const added = Math.min(bytes, BATCH_BYTES) - held;
+        if (added <= 0 || isReleased) return;
+        if (mayRefuse && bytes > SMALL_BYTES && this.#heldBytes + added > MAX_UPLOAD_BYTES) {
+          throw this.#refusal(`holds ${MAX_UPLOAD_BYTES >> 20} MiB of appends already`);
+        }
+        held += added;
+        this.#heldBytes += added;
+      },
+      release: () => {
+        isReleased = true;
+        this.#open[kind]--;
+        this.#heldBytes -= held;
+      },
+    };
+  }
+
+  #refusal(cause: string): LogError {
+    this.refused.busy++;
+    return new LogError("BACKPRESSURE", `this node ${cause}`, {
+      hint: "send again a little later, or to another node",
+    });
+  }
+}

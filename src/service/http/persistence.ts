@@ -1,0 +1,83 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
+import type { Connection, Connections } from "../../wire/ports/connections.ts";
+
+/**
+ * How long a connection may be idle. nginx and the balancers of clouds keep one for up to ten
+ * minutes. They must be the ones who close it, or a POST could meet a closing connection.
+ */
+export const KEEP_ALIVE_MS = 620_000;
+
+/** How many requests may wait behind the one that is being served (pipelining). */
+const MAX_PIPELINED = 32;
+
+const SIGNS_OF_A_LIBRARY = ["connection", "user-agent", "accept-encoding", "x-forwarded-for"];
+
+/** A connection of the HTTP port, which carries one request after the other (RFC 9112, 9.3). */
+export class PersistentConnection {
+  readonly connection: Connection;
+  readonly #connections: Connections;
+  #answered = 0;
+  #pipelined = 0;
+  #isKept = false;
+
+  constructor(connections: Connections, connection: Connection) {
+    this.#connections = connections;
+    this.connection = connection;
+    connection.socket.setNoDelay(true);
+    // A full port must replace an idle connection before a new one, which has had no time to speak.
+    connections.idleFor(connection, FIRST_CALL_TIMEOUT_MS);
+  }
+
+  get isNew(): boolean {
+    return this.#answered === 0;
+  }
+
+  /** Calls `serve` when all earlier requests are answered, so that appends keep their order. */
+  inTurn(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
+    if (response.socket !== null) return this.#begin(request, response, serve);
+    if (++this.#pipelined > MAX_PIPELINED) return void request.socket.destroy();
+
+    // Node.js has not finished with the earlier response when it emits this event.
+    response.once("socket", () =>
+      queueMicrotask(() => {
+        this.#pipelined--;
+        this.#begin(request, response, serve);
+      }),
+    );
+  }
+
+  /** Keeps the connection open until the current request is answered, however long that takes. */
+  keep(): void {
+    this.#isKept = true;
+    this.#connections.use(this.connection, true);
+  }
+
+  #begin(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
+    if (mayAwaitClose(request)) closeAfter(response);
+
+    // Unless the request is kept, its client has a fixed time to take the answer.
+    this.#connections.idleFor(this.connection, FIRST_CALL_TIMEOUT_MS);
+    response.once("finish", () => {
+      if (this.#isKept) this.#connections.release(this.connection);
+      this.#isKept = false;
+      this.#answered++;
+      // Node.js closes an idle connection by itself. This limit is for one that sends a trickle.
+      this.#connections.idleFor(this.connection, KEEP_ALIVE_MS + FIRST_CALL_TIMEOUT_MS);
+    });
+    serve();
+  }
+}
+
+/**
+ * Whether the caller may take the end of the connection for the end of the answer. Scripts on a
+ * plain socket do, and they lack the headers that libraries and proxies send.
+ */
+function mayAwaitClose({ headers, httpVersion }: IncomingMessage): boolean {
+  return httpVersion === "1.0" || !SIGNS_OF_A_LIBRARY.some((name) => name in headers);
+}
+
+/** Announces that the connection ends with this response. No later request on it is served. */
+export function closeAfter(response: ServerResponse): void {
+  response.setHeader("connection", "close");
+}

@@ -159,6 +159,11 @@ export const BENCHMARKS = [
   { name: "open-start", id: "P57", sentence: "CPU time until the first append through open()." },
   { name: "open-memory", id: "P58", sentence: "Memory after 1000 rounds of open() and close()." },
   { name: "open-run", id: "P59", sentence: "A process that appends one record, beside SQLite." },
+  {
+    name: "http-appends",
+    id: "P60",
+    sentence: "Appends over HTTPS and HTTP, beside etcd's JSON gateway.",
+  },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];

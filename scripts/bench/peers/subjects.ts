@@ -3,6 +3,7 @@ import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } fro
 import { basename, join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { ProcessCluster } from "#dist/chaos/process-cluster.js";
+import { type ConfigOptions, filesOf } from "#dist/chaos/process-config.js";
 import { balsaAt } from "../../support/cluster-commands.ts";
 import { repositoryPath } from "../../support/repository-path.ts";
 import { exitOnSignals } from "../child.ts";
@@ -10,6 +11,9 @@ import { linkToDisks } from "../emulated-disks.ts";
 import { findSystems, type FoundSystem, type PeerNode, type PeerTarget } from "./systems.ts";
 
 type NodeFlags = (nodeId: string) => readonly string[];
+
+/** With `http`, the target has the addresses of Balsa's HTTP ports. */
+export type Access = Pick<ConfigOptions, "certificates" | "http">;
 
 /** Three nodes of Balsa or of another system. */
 export interface Running {
@@ -25,12 +29,14 @@ export interface Running {
 async function startBalsa(
   directory: string,
   nodeFlags: NodeFlags = () => [],
+  access: Access = {},
   Cluster: typeof ProcessCluster = ProcessCluster,
 ): Promise<Running> {
   const clearDisks = linkToDisks(directory);
-  const cluster = await Cluster.start({ directory, nodeFlags });
+  const cluster = await Cluster.start({ directory, nodeFlags, ...access });
+  const addresses = access.http ? cluster.nodes.map(({ http }) => http) : cluster.endpoints;
   return {
-    target: { client: "balsa", addresses: cluster.endpoints },
+    target: { client: "balsa", addresses, tls: cluster.tls },
     get pids() {
       return cluster.pids;
     },
@@ -65,8 +71,14 @@ export async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
 }
 
 /** Starts the nodes without waiting for them. The load waits until they accept appends. */
-async function startPeer(system: FoundSystem, directory: string): Promise<Running> {
-  const nodes = await nodesIn(directory);
+async function startPeer(
+  system: FoundSystem,
+  directory: string,
+  { certificates }: Access = {},
+): Promise<Running> {
+  const tlsOf = (name: string) =>
+    certificates === undefined ? undefined : filesOf(certificates, name);
+  const nodes = (await nodesIn(directory)).map((node) => ({ ...node, tls: tlsOf(`n${node.id}`) }));
   const clearDisks = linkToDisks(directory);
   const start = (node: PeerNode): { readonly child: ChildProcess; ended: Promise<unknown> } => {
     mkdirSync(node.directory, { recursive: true, mode: 0o700 });
@@ -86,7 +98,7 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
   };
   process.once("exit", killAll);
   const addresses = nodes.map(({ client }) => client);
-  const target: PeerTarget = { client: system.program.client, addresses };
+  const target: PeerTarget = { client: system.program.client, addresses, tls: tlsOf("admin") };
   return {
     target,
     get pids() {
@@ -109,7 +121,7 @@ async function startPeer(system: FoundSystem, directory: string): Promise<Runnin
 
 export interface Subject {
   readonly name: string;
-  readonly start: (directory: string, nodeFlags?: NodeFlags) => Promise<Running>;
+  readonly start: (directory: string, nodeFlags?: NodeFlags, access?: Access) => Promise<Running>;
 }
 
 /** @throws Error that says what to install when there is nothing to measure */
@@ -123,7 +135,7 @@ export function installedSystems(): readonly Subject[] {
   exitOnSignals();
   return found.map((system) => ({
     name: system.name,
-    start: (directory) => startPeer(system, directory),
+    start: (directory, _, access) => startPeer(system, directory, access),
   }));
 }
 
@@ -136,7 +148,8 @@ export async function balsaIn(checkout: string): Promise<Subject> {
   };
   return {
     name: basename(checkout),
-    start: (directory, nodeFlags) => startBalsa(directory, nodeFlags, built.ProcessCluster),
+    start: (directory, nodeFlags, access) =>
+      startBalsa(directory, nodeFlags, access, built.ProcessCluster),
   };
 }
 

@@ -1,4 +1,5 @@
 import { execFileSync } from "node:child_process";
+import type { IdentityFiles } from "#dist/chaos/process-config.js";
 import { brokerCommand, brokerConfig, FLUSH_ALWAYS } from "../../real-kafka/broker.ts";
 import { kafkaHome, kafkaVersion } from "../../real-kafka/jars.ts";
 
@@ -8,12 +9,16 @@ export interface PeerNode {
   readonly directory: string;
   readonly client: string;
   readonly peer: string;
+  /** Only etcd takes these files. */
+  readonly tls?: IdentityFiles | undefined;
 }
 
 /** What a load needs: the name of its client, and where the nodes listen. */
 export interface PeerTarget {
   readonly client: "balsa" | "etcd" | "nats" | "kafka";
   readonly addresses: readonly string[];
+  /** The files of the client, if the nodes use TLS. */
+  readonly tls?: IdentityFiles | undefined;
 }
 
 /** A program that the user has installed. */
@@ -79,15 +84,23 @@ function listOf(nodes: readonly PeerNode[], text: (node: PeerNode) => string): s
 }
 
 function etcdConfig(node: PeerNode, nodes: readonly PeerNode[]): readonly string[] {
+  const { tls } = node;
+  const scheme = tls === undefined ? "http" : "https";
+  const files = tls && { "trusted-ca-file": tls.ca, "cert-file": tls.cert, "key-file": tls.key };
+  const security = JSON.stringify(files ?? {});
+
   return [
     `name: n${node.id}`,
     `data-dir: ${JSON.stringify(node.directory)}`,
-    `listen-client-urls: http://${node.client}`,
-    `advertise-client-urls: http://${node.client}`,
-    `listen-peer-urls: http://${node.peer}`,
-    `initial-advertise-peer-urls: http://${node.peer}`,
-    `initial-cluster: ${listOf(nodes, ({ id, peer }) => `n${id}=http://${peer}`)}`,
+    `listen-client-urls: ${scheme}://${node.client}`,
+    `advertise-client-urls: ${scheme}://${node.client}`,
+    `listen-peer-urls: ${scheme}://${node.peer}`,
+    `initial-advertise-peer-urls: ${scheme}://${node.peer}`,
+    `initial-cluster: ${listOf(nodes, ({ id, peer }) => `n${id}=${scheme}://${peer}`)}`,
     `quota-backend-bytes: ${8 * 2 ** 30}`,
+    `client-transport-security: ${security}`,
+    `peer-transport-security: ${security}`,
+    "enable-grpc-gateway: true",
     "log-level: error",
   ];
 }

@@ -1,9 +1,11 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync } from "node:fs";
+import { runBalsa } from "../../support/cluster-commands.ts";
 import { scriptPath } from "../child.ts";
 import { cpuTimesUs } from "../cpu-time.ts";
 import { flushCount } from "../emulated-disks.ts";
-import type { Subject } from "../peers/subjects.ts";
+import type { Access, Subject } from "../peers/subjects.ts";
 import { memoryOf } from "../scale/process-figures.ts";
 import type { Timing } from "./timing.ts";
 import type { SliceSteps, Workload } from "./workloads.ts";
@@ -47,13 +49,22 @@ export async function measureSlice(
   };
 }
 
+async function accessFor(workload: Workload, directory: string): Promise<Access> {
+  if (workload.kind !== "http") return {};
+  if (!workload.tls) return { http: true };
+
+  const certificates = mkdtempSync(`${directory}-certs-`);
+  await runBalsa("certs", "create", "n1", "n2", "n3", "--client", "admin", "--dir", certificates);
+  return { http: true, certificates };
+}
+
 /** Starts a cluster and a client in its own process. Resolves when a slice can begin. */
 export async function startContestant(
   subject: Subject,
   workload: Workload,
   { directory, nodeFlags }: ContestantOptions,
 ): Promise<Contestant> {
-  const nodes = await subject.start(directory, nodeFlags);
+  const nodes = await subject.start(directory, nodeFlags, await accessFor(workload, directory));
   const { target, pids } = nodes;
   const words = [JSON.stringify(target), JSON.stringify(workload)];
   const execArgv = target.client === "balsa" ? [...nodeFlags("client")] : [];

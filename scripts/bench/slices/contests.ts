@@ -46,6 +46,8 @@ const LONE_CALLS: Lengths = {
   slice: 1000 / LONE_CALLS_PER_SECOND,
 };
 
+const HTTP_CALLERS: Lengths = { warmUp: 3, slice: 1 };
+
 /** Longer loads of large records would fill the emulated disks. */
 const LARGE_RECORDS: Lengths = { warmUp: 2, slice: 1 };
 /** Most of these loads make groups near the size at which they bypass the journal. */
@@ -221,6 +223,33 @@ export const CONTESTS: readonly Contest[] = [
     peers: ["NATS"],
     readings: ["p50Ms", "cpuUs"],
     goals: { p50Ms: 1 },
+  },
+  {
+    name: "http-appends",
+    what: "HTTPS, 16 callers",
+    workload: { kind: "http", callers: 16, tls: true },
+    lengths: HTTP_CALLERS,
+    peers: ["etcd"],
+    readings: ["perSecond", "cpuUs"],
+    goals: { perSecond: 1.2 },
+  },
+  {
+    name: "http-appends",
+    what: "HTTPS, one append at a time",
+    workload: { kind: "http", callers: 1, tls: true },
+    lengths: { warmUp: 5, slice: 1 },
+    peers: ["etcd"],
+    readings: ["p50Ms", "cpuUs"],
+    goals: { p50Ms: 1.2 },
+  },
+  {
+    name: "http-appends",
+    what: "HTTP, 64 callers",
+    workload: { kind: "http", callers: 64, tls: false },
+    lengths: HTTP_CALLERS,
+    peers: ["etcd"],
+    readings: ["perSecond", "cpuUs"],
+    goals: { perSecond: 1 },
   },
   {
     name: "machine-rate",

@@ -95,7 +95,23 @@ async function measureContest(
     console.error(`${contest.what}, ${name}: ${JSON.stringify(measured[at])}`);
   }
   const withSlices = rivals.map((rival, at) => ({ ...rival, slices: measured[at + 1] ?? [] }));
-  return contestFigures(contest, measured[0] ?? [], withSlices);
+  return [
+    ...contestFigures(contest, measured[0] ?? [], withSlices),
+    ...sides.flatMap(({ name }, at) => refusalFigures(contest, name, measured[at] ?? [])),
+  ];
+}
+
+/** Sums the refusals of one system, because a median would hide some, and zero has no ratio. */
+function refusalFigures(
+  { name, what, workload }: Contest,
+  system: string,
+  slices: readonly Slice[],
+): readonly Figure[] {
+  if (workload.kind !== "http" || workload.tls) return [];
+
+  const value = slices.reduce((sum, { refusals = 0 }) => sum + refusals, 0);
+  const title = `${what}, all 429s of ${system}`;
+  return [{ name, what: title, unit: "calls", better: "lower", goal: 0, rounds: [{ value }] }];
 }
 
 /**

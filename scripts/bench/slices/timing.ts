@@ -9,6 +9,8 @@ export interface Timing {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
+  /** The number of answers with the status 429, in a load over HTTP. */
+  readonly refusals?: number;
 }
 
 /** Does one operation, and resolves with its time in milliseconds. */

@@ -7,6 +7,7 @@ import { createLogs, openLogsClient, strictAppenders } from "../many-logs/logs-c
 import { openPathClient } from "../paths/open-path-client.ts";
 import type { KeyedLog, Role } from "../paths/path-client.ts";
 import type { PeerTarget } from "../peers/systems.ts";
+import { openHttpAppender } from "./http-appender.ts";
 import {
   backlogTiming,
   oneAtATime,
@@ -39,6 +40,8 @@ export type Workload =
   /** The first appends to a new cluster, one at a time. A fixed number of them is measured. */
   | { readonly kind: "cold" }
   | { readonly kind: "appends"; readonly inFlight: number; readonly bytes?: number }
+  /** Each caller sends one request after the other, each with one record. */
+  | { readonly kind: "http"; readonly callers: number; readonly tls: boolean }
   /** Only Balsa takes this and the next load. */
   | {
       readonly kind: "sized";
@@ -83,6 +86,8 @@ export async function prepare(target: PeerTarget, workload: Workload): Promise<S
       const { append } = await openPathClient(target, workload.bytes);
       return loadOf([append], { inFlight: workload.inFlight });
     }
+    case "http":
+      return overHttp(target, workload.callers);
     case "sized": {
       const sizes = Array.from({ length: workload.logs }, () => workload.bytes);
       return loadOf(await sizedAppenders(target, sizes), { inFlight: workload.inFlight });
@@ -119,6 +124,17 @@ export async function prepare(target: PeerTarget, workload: Workload): Promise<S
       return { run: (seconds) => oneAtATime(seconds * PER_SECOND.histories, () => log.nextMs()) };
     }
   }
+}
+
+async function overHttp(target: PeerTarget, callers: number): Promise<SliceSteps> {
+  const { append, refusals } = await openHttpAppender(target);
+  const load = loadOf([append], { inFlight: callers });
+  return {
+    run: async (seconds) => {
+      const before = refusals();
+      return { ...(await load.run(seconds)), refusals: refusals() - before };
+    },
+  };
 }
 
 async function inTurn(target: PeerTarget, logs: number, inFlight?: number): Promise<SliceSteps> {

@@ -75,6 +75,7 @@ describe("other systems beside Balsa", () => {
         "machine-rate",
         "machine-command",
         "machine-read",
+        "http-appends",
       ]),
     );
     expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(

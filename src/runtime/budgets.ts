@@ -32,6 +32,8 @@ export interface BudgetOptions {
   readonly cleanerThreads?: number | undefined;
   /** How fast the scrubber reads sealed segments. If omitted, the scrubber does not run. */
   readonly scrubBytesPerSecond?: number | undefined;
+  /** If true, the scrubber does not slow down as the logs grow. Only the simulator sets it. */
+  readonly scrubsContinuously?: boolean | undefined;
   /** The size of the cache for data from the remote store. If omitted, the default applies. */
   readonly remoteCacheBytes?: number | undefined;
   /**
@@ -118,7 +120,12 @@ export class NodeBudgets {
     this.tick = new SharedTick(clock, scheduler, options.heartbeatIntervalMs);
     this.inflight = new InflightWindows(clock, options.maxInflightBytes);
     this.scrubber =
-      scrubBytesPerSecond === undefined ? undefined : new Scrubber(scheduler, scrubBytesPerSecond);
+      scrubBytesPerSecond === undefined
+        ? undefined
+        : new Scrubber(clock, scheduler, {
+            bytesPerSecond: scrubBytesPerSecond,
+            isContinuous: options.scrubsContinuously,
+          });
     this.lowDisk = new LowDisk(options.space ?? DEFAULT_SPACE_MARKS);
   }
 

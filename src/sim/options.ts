@@ -327,6 +327,8 @@ export function nodeOptions(
     maxInflightBytes: options.limits?.inflightBytes ?? options.maxInflightBytes ?? 1 << 20,
     remoteCacheBytes: options.limits?.remoteCacheBytes,
     scrubBytesPerSecond: options.scrubBytesPerSecond,
+    // A run waits for whole rounds, and its tiny segments would count as many files.
+    scrubsContinuously: true,
     cleanerThreads: options.cleanerThreads,
     cleanerBytesPerSecond: options.cleanerBytesPerSecond,
     namedLogFiles: options.namedLogFiles ?? 3,

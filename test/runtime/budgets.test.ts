@@ -2,7 +2,6 @@ import { describe, expect, it } from "vitest";
 import { DEFAULT_LOG } from "../../src/common/log-id.ts";
 import { InflightWindows } from "../../src/runtime/inflight-windows.ts";
 import { Scrubber } from "../../src/runtime/scrubber.ts";
-import type { SegmentStatus } from "../../src/storage/types.ts";
 import { testContext, testReplicaContext } from "../support/node-context.ts";
 import { turns } from "../support/until.ts";
 
@@ -19,7 +18,9 @@ function scrubberBench() {
     due = run;
     return () => (due = undefined);
   };
-  const scrubber = new Scrubber({ after, defer: (run) => run() }, 2 * MIB);
+  const clock = { nowMs: () => 0, wallMs: () => 0 };
+  const options = { bytesPerSecond: 2 * MIB, isContinuous: true };
+  const scrubber = new Scrubber(clock, { after, defer: (run) => run() }, options);
   const part = (name: string, mibs: number) => {
     let reads = 0;
     return async () => {
@@ -30,10 +31,10 @@ function scrubberBench() {
   };
   const add = (name: string, mibs: number, compactedMibs = 0) => {
     const log = testReplicaContext({
-      log: { scrub: part(name, mibs), corrupt: [] },
+      log: { scrub: part(name, mibs), corrupt: [], segments: () => [] },
       compacted: {
         scrub: part(`${name} compacted`, compactedMibs),
-        segments: () => Array<SegmentStatus>(compactedMibs),
+        segments: () => Array.from({ length: compactedMibs }, () => ({ bytes: MIB })),
       },
     });
     scrubber.add(log);

@@ -339,6 +339,11 @@ export class CompactedLog {
     }
   }
 
+  /** Makes the next `scrub` begin with `file`, or else with the first one. */
+  scrubFrom(file: SegmentStatus | undefined): void {
+    this.#scrubber.skip({ nextOffset: file?.baseOffset ?? (0 as Offset) });
+  }
+
   /**
    * Exports the files for another node.
    * @param only With `intact`, files that are known to be corrupt are left out.

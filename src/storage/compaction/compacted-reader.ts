@@ -364,8 +364,8 @@ export class CompactedLogScrubber {
     return file.bytes - from;
   }
 
-  /** Skips the rest of `file` in this round. */
-  skip({ nextOffset }: CompactedFile): void {
+  /** Continues this round with the file after the one that ends at `nextOffset`. */
+  skip({ nextOffset }: Pick<CompactedFile, "nextOffset">): void {
     this.#doneTo = nextOffset;
     this.#within = undefined;
   }

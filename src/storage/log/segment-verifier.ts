@@ -43,6 +43,10 @@ export class SegmentVerifier {
     return run;
   }
 
+  moveTo(index: LogIndex): void {
+    this.#next = index;
+  }
+
   async idle(): Promise<void> {
     await this.#run;
   }

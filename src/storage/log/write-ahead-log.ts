@@ -421,6 +421,11 @@ export class WriteAheadLog {
     return this.#halt.guard(this.#scrubber.scrub(maxBytes));
   }
 
+  /** Makes the next `scrub` begin with `segment`, or else with the first one. */
+  scrubFrom(segment: SegmentStatus | undefined): void {
+    this.#scrubber.moveTo(segment?.firstIndex ?? (0 as LogIndex));
+  }
+
   /** Waits for pending writes and closes the files. Later calls are ignored. */
   async close(): Promise<void> {
     if (!this.#halt.close()) return;

@@ -49,6 +49,18 @@ describe("a read that fails", () => {
   );
 });
 
+describe("the scrubber of a compacted log", () => {
+  it("continues with the file that it is moved to", async () => {
+    const { compacted } = await smallLog();
+    const whole = await compacted.scrub(1 << 20);
+
+    compacted.scrubFrom(compacted.segments()[0]);
+
+    expect(whole.bytes).toBeGreaterThan(0);
+    expect(await compacted.scrub(1 << 20)).toEqual(whole);
+  });
+});
+
 describe("a flipped byte", () => {
   it("is found by the scrubber in a compacted file, and is never served", async () => {
     const { disk, compacted, file, records } = await smallLog();

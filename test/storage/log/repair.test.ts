@@ -340,6 +340,18 @@ describe("the scrubber", () => {
     expect((await log.scrub(200)).bytes).toBeLessThan(600);
   });
 
+  it("continues with the segment that it is moved to", async () => {
+    const { log } = await openLog((await threeSegments(2)).disk.mount());
+    const all = await scrubRound(log);
+
+    log.scrubFrom(log.segments()[1]);
+    const rest = await scrubRound(log);
+
+    expect(rest).toBeGreaterThan(log.segments()[1]?.bytes ?? all);
+    expect(all - rest).toBeGreaterThan(log.segments()[0]?.bytes ?? all);
+    expect(await scrubRound(log)).toBe(all);
+  });
+
   it("ends a round at once where nothing is sealed", async () => {
     const { log } = await openLog(new SimDisk().mount(), new Heard());
     expect(await log.scrub(1 << 20)).toEqual({ bytes: 0, roundEnded: true });

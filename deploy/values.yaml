@@ -14,9 +14,11 @@ separateMachines: false
 # The volume of each node. Without a class, Kubernetes takes its default.
 storage: 20Gi
 storageClass: ""
+# The request is for a node with few keys, and docs/guide/deploy.md says what to request for more.
+# The limit leaves room for the most keys that a node allows, and for its other budgets.
 resources:
   requests: { cpu: 500m, memory: 512Mi }
-  limits: { memory: 512Mi }
+  limits: { memory: 2Gi }
 # More variables for the nodes, as a list of `name` and `value`.
 env: []
 

@@ -68,7 +68,7 @@ spec:
             - { name: BALSA_TLS_KEY, value: /certs/admin.key }
           resources:
             requests: { cpu: 10m, memory: 128Mi }
-            limits: {"memory":"512Mi"}
+            limits: {"memory":"2Gi"}
           volumeMounts:
             - { name: certs, mountPath: /certs, readOnly: true }
           command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
@@ -168,7 +168,7 @@ spec:
             failureThreshold: 2
           resources:
             limits:
-              memory: 512Mi
+              memory: 2Gi
             requests:
               cpu: 500m
               memory: 512Mi

@@ -41,6 +41,10 @@ export class Budget {
     return this.#amounts.total;
   }
 
+  get largest(): Holder | undefined {
+    return [...this.#amounts.byParty].sort((a, b) => b[1] - a[1])[0]?.[0];
+  }
+
   /**
    * Counts the holders that left by themselves. A holder that had to release may then try again.
    */
@@ -53,7 +57,7 @@ export class Budget {
     const amounts = this.#amounts;
     amounts.set(holder, amount);
     while (amounts.total > this.limit) {
-      const loser = this.#loser === "largest" ? this.#largest() : this.#idlest(holder);
+      const loser = this.#loser === "largest" ? this.largest : this.#idlest(holder);
       if (loser === undefined) return;
       amounts.set(loser, 0);
       loser.release();
@@ -69,10 +73,6 @@ export class Budget {
   #idlest(except: Holder): Holder | undefined {
     const [idlest] = this.#amounts.byParty.keys();
     return idlest === except ? undefined : idlest;
-  }
-
-  #largest(): Holder | undefined {
-    return [...this.#amounts.byParty].sort((a, b) => b[1] - a[1])[0]?.[0];
   }
 }
 

@@ -61,6 +61,12 @@ export const PROBLEM_KINDS = {
       "put that key back before the last one in the key file, and restart the node " +
       "(docs/guide/encryption.md#what-goes-wrong)",
   },
+  keysNearLimit: {
+    severity: "warning",
+    fix:
+      "delete keys, or a compacted log that nobody needs, or put new keys into a log with " +
+      "key.index: above the limit, this node refuses reads and conditions by key in this log",
+  },
   lagIgnored: {
     severity: "warning",
     fix:

@@ -113,6 +113,8 @@ export interface ReplicaStatistics {
   readonly peers: readonly { readonly peer: NodeId; readonly matchIndex: LogIndex }[];
   /** Undefined unless the log has `key.index`. */
   readonly keyIndex: KeyIndexStatistics | undefined;
+  /** Undefined unless the log is compacted by key, and its keys are within the limit. */
+  readonly compactedKeys: number | undefined;
   /**
    * Returns the consumer groups, of which there may be many thousands. A group's `id` is the
    * producer id that the log has given to the group.
@@ -183,6 +185,11 @@ export function addReplicaGauges(
   );
   counted("proposals_applied_total", "Entries applied since the start.", ({ applied }) => applied);
 
+  gauge(
+    "compacted_keys",
+    "Keys of a compacted log that this node holds in memory; deleted ones may still count.",
+    ({ compactedKeys }) => compactedKeys,
+  );
   const { gauge: ofKeys } = readersOf(metrics, () => statistics()?.keyIndex);
   ofKeys("key_index_lag_records", "Committed records that are not indexed yet.", ({ lag }) => lag);
   ofKeys("key_index_files", "Files of the key index.", ({ files }) => files);

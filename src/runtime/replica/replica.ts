@@ -262,6 +262,7 @@ export class Replica implements ReplicaApi {
       this.duties.isUrgent,
       this.fitness.check(),
       this.members.check(),
+      this.compactedKeys.sweep(),
       this.snapshotSender.followers.check(),
     ];
     this.#context.validation.handshakes.resume();

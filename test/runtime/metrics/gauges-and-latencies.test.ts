@@ -52,6 +52,10 @@ describe("the gauges of a replica", () => {
     });
   });
 
+  it("count the keys of a compacted log", () => {
+    expect(gauges({ compactedKeys: 12 })).toMatchObject({ balsa_compacted_keys: 12 });
+  });
+
   it("show the progress of groups, with their names unless those are encrypted", () => {
     const groups = [
       { id: 7, name: "billing", encrypted: false, lag: 12 },

@@ -284,6 +284,37 @@ describe("the key indexes of a node", () => {
     small.index.stop();
     expect(await large.newest("c")).toBe(2);
   });
+
+  it("warn in the largest log from nine tenths of the limit on", async () => {
+    const budgets = keyBudgets(NODE_LIMITS, 10);
+    const [large, small] = [new KeyedLog(budgets), new KeyedLog(budgets)];
+    large.append("a=1", "b=1", "c=1", "d=1", "e=1", "f=1", "a=2");
+    small.append("a=1", "b=1");
+    await Promise.all([large.newest("a"), small.newest("a")]);
+    expect([large.index.size, large.index.nearOverflow]).toEqual([6, undefined]);
+
+    small.append("c=1");
+    await small.newest("c");
+
+    expect(large.index.nearOverflow).toContain("9 of at most 10 keys");
+    expect(small.index.nearOverflow).toBeUndefined();
+  });
+
+  it("end the warning when a compaction has covered the deletion of keys", async () => {
+    const log = new KeyedLog(keyBudgets(NODE_LIMITS, 1000));
+    const keys = Array.from({ length: 950 }, (_, at) => `k${at}`);
+    log.append(...keys.map((key) => `${key}=1`), ...keys.slice(0, 300));
+    await log.newest("k0");
+    while (log.index.sweep());
+    expect(log.index.nearOverflow).toContain("950 of at most 1000 keys");
+
+    log.compact(1200, []);
+    while (log.index.sweep());
+
+    expect([log.index.size, log.index.nearOverflow]).toEqual([700, undefined]);
+    expect(await log.newest("k299")).toBe("deleted at 1249");
+    for (let at = 300; at < 950; at++) expect(await log.newest(`k${at}`)).toBe(at);
+  });
 });
 
 describe("a read by key", () => {

@@ -7,6 +7,7 @@ import { MAX_PEER_MESSAGE_BYTES } from "../common/limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import { closeClient, credentialsOf, sessionOf } from "../wire/grpc/grpc-internals.ts";
 import { clientFollowingName } from "../wire/grpc/name-resolver.ts";
+import { isShortOfStreamIds } from "../wire/grpc/stream-resets.ts";
 import { Congestion, keepAlive, type KeepaliveTimes } from "../wire/ports/keepalive.ts";
 import type { TlsCredentials } from "../wire/tls/tls.ts";
 import { secure } from "../wire/tls/tls-client.ts";
@@ -86,6 +87,8 @@ export class PeerConnection {
   readonly #route: PeerRoute | undefined;
   readonly #sockets = new Set<Socket>();
   #client: Client;
+  /** The clients that begin no more calls. Their open streams continue. */
+  readonly #retired: Client[] = [];
   /** The address to which `#client` connects. */
   #dialed = "";
   #closed = false;
@@ -113,7 +116,12 @@ export class PeerConnection {
     this.#client = this.#connect();
   }
 
+  /** The client for the next call. */
   get client(): Client {
+    if (!this.#closed && isShortOfStreamIds(this.#client)) {
+      this.#retired.push(this.#client);
+      this.#client = this.#connect();
+    }
     return this.#client;
   }
 
@@ -160,7 +168,7 @@ export class PeerConnection {
   }
 
   #disconnect(): void {
-    closeClient(this.#client);
+    for (const client of [this.#client, ...this.#retired.splice(0)]) closeClient(client);
     for (const socket of this.#sockets) socket.destroy();
     this.#sockets.clear();
   }

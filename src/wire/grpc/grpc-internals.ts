@@ -106,11 +106,16 @@ interface Transport {
  * one.
  */
 export function sessionOf(client: Client, tcp: Socket): Http2Session | undefined {
+  return sessionsOf(client).find(({ socket }) => socket.localPort === tcp.localPort);
+}
+
+/** Returns the open sessions of `client`. The library does not notice when one runs out of ids. */
+export function sessionsOf(client: Client): readonly Http2Session[] {
   const { internalChannel } = client.getChannel() as unknown as ChannelInternals;
   return Object.values(internalChannel.subchannelPool.pool)
     .flat()
     .map(({ subchannel }) => subchannel.transport?.session)
-    .find((session) => session?.destroyed === false && session.socket.localPort === tcp.localPort);
+    .filter((session): session is Http2Session => session?.destroyed === false);
 }
 
 let listenerHooks: readonly ((name: string) => void)[] | undefined;

@@ -12,7 +12,7 @@ import { LogError } from "../../common/errors.ts";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
-import { drainBeforeResetLimit } from "./stream-resets.ts";
+import { drainBeforeLimits } from "./stream-resets.ts";
 import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { addLink } from "./call-links.ts";
 import { ReceiveWindow } from "../ports/receive-window.ts";
@@ -127,7 +127,7 @@ export class GrpcPort {
       if (accepted !== undefined) this.#connectionOf.set(session, accepted);
       this.#sessions.add(session.once("close", () => this.#sessions.delete(session)));
       this.#widenWindow(session);
-      drainBeforeResetLimit(session, this.#options.scheduler);
+      drainBeforeLimits(session, this.#options.scheduler);
 
       if (accepted === undefined) return;
       addLink(session, accepted.socket);

@@ -1,12 +1,13 @@
 // A cancelled call resets its HTTP/2 stream. To stop floods, Node's server allows each connection
 // 1000 resets, plus 33 per second. Beyond that it fails all calls of the connection with "error
 // code 2", and Node 20 has no option to change this. So client and server both count the resets,
-// and move to a new connection before the limit.
+// and move to a new connection before the limit. They also do so before a connection has used up
+// its stream ids. Each call takes the next odd number below 2^31, and none can be used again.
 import { constants, type Http2Session, type ServerHttp2Stream } from "node:http2";
 import { type Client, InterceptingCall, type Interceptor, status } from "@grpc/grpc-js";
-import type { Scheduler } from "../../common/ports.ts";
+import type { Cancel, Scheduler } from "../../common/ports.ts";
 import { systemClock } from "../../common/system-ports.ts";
-import { closeClient } from "./grpc-internals.ts";
+import { closeClient, sessionsOf } from "./grpc-internals.ts";
 
 /**
  * Balsa's count of a connection's stream resets falls by this much per second. Node.js lowers its
@@ -29,8 +30,17 @@ const COUNTED_OPEN_CALLS = 700;
 const GOAWAY_AT_NEXT_CALL_RESETS = 900;
 /** After this many resets, the server sends GOAWAY at once. */
 const GOAWAY_AT_ONCE_RESETS = 950;
-/** How long open calls may continue after GOAWAY, if the client has closed its session. */
-const DRAIN_MS = 3000;
+/** A client begins no new call on a connection whose stream ids have reached this number. */
+const CLIENT_STREAM_ID = 2 ** 30;
+/** From this stream id on, the server sends GOAWAY. Balsa's own clients have left long before. */
+const GOAWAY_STREAM_ID = 1.5 * 2 ** 30;
+/** The time between two tests of a closed session. It is below the timeout of every keepalive. */
+const PROBE_MS = 1000;
+
+/** Whether the next calls of `client` need a new connection, because its stream ids run out. */
+export function isShortOfStreamIds(client: Client): boolean {
+  return sessionsOf(client).some(({ state }) => (state.nextStreamID ?? 0) >= CLIENT_STREAM_ID);
+}
 
 /**
  * Node's HTTP/2 server limits the stream resets of a connection, and forgives them over time. This
@@ -55,8 +65,8 @@ class RecentResets {
 type Connect = (counting: Interceptor) => Client;
 
 /**
- * A client's connection to one node. After many cancelled calls, new calls use another connection,
- * while open calls continue on the old one.
+ * A client's connection to one node. After many calls, or many cancelled ones, new calls use
+ * another connection, while open calls continue on the old one.
  */
 export class RenewingConnection {
   readonly #connect: Connect;
@@ -103,7 +113,8 @@ class CountingClient {
    * cancelled.
    */
   get hasRoom(): boolean {
-    return this.#resets.count + Math.min(this.openCalls, COUNTED_OPEN_CALLS) < CLIENT_RESETS;
+    const resets = this.#resets.count + Math.min(this.openCalls, COUNTED_OPEN_CALLS);
+    return resets < CLIENT_RESETS && !isShortOfStreamIds(this.client);
   }
 
   readonly #counting: Interceptor = (options, nextCall) =>
@@ -122,38 +133,51 @@ class CountingClient {
 }
 
 /**
- * Sends a graceful GOAWAY to a client that is near Node's limit of stream resets, so that its open
- * calls can finish. This does not weaken Node's protection against floods of resets, because the
- * connection accepts no further call.
+ * Sends a graceful GOAWAY to a client that is near Node's limit of stream resets, or near the last
+ * stream id, so that its open calls can finish. This does not weaken Node's protection against
+ * floods of resets, because the connection accepts no further call.
  */
-export function drainBeforeResetLimit(session: Http2Session, scheduler: Scheduler): void {
+export function drainBeforeLimits(session: Http2Session, scheduler: Scheduler): void {
   const resets = new RecentResets();
   let isDraining = false;
-  const drainAt = (limit: number): void => {
-    if (isDraining || session.destroyed || resets.count < limit) return;
+  const drain = (): void => {
+    if (isDraining || session.destroyed) return;
 
     isDraining = true;
     session.goaway(constants.NGHTTP2_NO_ERROR);
-
-    // A Node.js client reacts to GOAWAY by closing the session, but its open calls continue. A
-    // closed session cannot send pings to detect a dead peer. It is therefore destroyed after
-    // `DRAIN_MS`, so that it cannot linger for ever.
-    const cancel = scheduler.after(DRAIN_MS, () => {
-      if (session.closed) session.destroy();
-    });
-    session.once("close", cancel);
+    probeWhileClosed(session, scheduler);
   };
 
   session.on("stream", (stream: ServerHttp2Stream) => {
     // Prefer to send GOAWAY just after a call has arrived. A call that is still in transit when
     // GOAWAY is sent gets refused. A client that makes one call at a time has none in transit now,
     // because it is waiting for the answer to this one.
-    drainAt(GOAWAY_AT_NEXT_CALL_RESETS);
+    const isShortOfIds = (stream.id ?? 0) >= GOAWAY_STREAM_ID;
+    if (isShortOfIds || resets.count >= GOAWAY_AT_NEXT_CALL_RESETS) drain();
 
     stream.once("close", () => {
       if (stream.rstCode !== constants.NGHTTP2_CANCEL) return;
       resets.add();
-      drainAt(GOAWAY_AT_ONCE_RESETS);
+      if (resets.count >= GOAWAY_AT_ONCE_RESETS) drain();
     });
   });
+}
+
+/**
+ * A Node.js client reacts to GOAWAY by closing the session, but its open calls continue. A closed
+ * session cannot send pings, so the keepalive would take a quiet client for a dead one. Empty
+ * settings replace the pings, because a living client acknowledges them too.
+ */
+function probeWhileClosed(session: Http2Session, scheduler: Scheduler): void {
+  let cancel: Cancel | undefined;
+  const wait = (): void => {
+    if (!session.destroyed) cancel = scheduler.after(PROBE_MS, probe);
+  };
+  const probe = (): void => {
+    if (session.closed && !session.destroyed) session.settings({}, wait);
+    else wait();
+  };
+
+  wait();
+  session.once("close", () => cancel?.());
 }

@@ -20,7 +20,7 @@ import { visibleError } from "../wire/call-network.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
-import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
+import { type LazyFamily, mapLazily, type NodeMetrics } from "./metrics/metrics.ts";
 import type { MessageRecorder } from "./message-recorder.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
@@ -204,12 +204,14 @@ export class LocalLog implements LogApi {
    * Returns the metrics of this log. Those of removed members are left out, because their alerts
    * would never end.
    */
-  metrics(prefixes?: readonly string[]): readonly MetricFamily[] {
+  metrics(prefixes?: readonly string[]): readonly LazyFamily[] {
     const peers = new Set<string | undefined>([undefined, ...this.context.members.peers]);
     this.#replica?.rest.reportContacts();
-    return this.registry.collect(prefixes).map((family) => ({
+    return this.registry.collectLazily(prefixes).map((family) => ({
       ...family,
-      samples: family.samples.filter(({ labels }) => peers.has(labels["peer"])),
+      samples: mapLazily(family.samples, (one) =>
+        peers.has(one.labels["peer"]) ? one : undefined,
+      ),
     }));
   }
 

@@ -1,11 +1,12 @@
 import type { NodeId } from "../common/brand.ts";
 import type { LogId, LogRef, NamedLog } from "../common/log-id.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
+import type { Pace } from "../common/pace.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { MessageRecorder } from "./message-recorder.ts";
-import type { MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
+import type { LogMetrics, MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
 import type { ProcessorLoad } from "./event-loop-monitor.ts";
 import type { Problem } from "./problems.ts";
 import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
@@ -121,6 +122,10 @@ export interface NodeApi {
    * `prefixes`, it returns only those whose names begin with one of them.
    */
   metrics(prefixes?: readonly string[]): readonly MetricFamily[];
+  /** Yields the same metrics log by log, the default log first, for a caller that pauses. */
+  metricsByLog(prefixes?: readonly string[]): Iterable<LogMetrics>;
+  /** Limits the work that all scrapes together do in one turn of the event loop. */
+  readonly reportPace: Pace;
 }
 
 /** How the catalogue is read. `local` reads what this node has applied, which may be stale. */

@@ -3,6 +3,7 @@ import { FatalError, LogError } from "../common/errors.ts";
 import { RECOVERING } from "../common/event-text.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
+import { Pace } from "../common/pace.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
 import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type DataDirectory, openDataDirectory, withNewDisk } from "../storage/data-directory.ts";
@@ -23,7 +24,13 @@ import { LogMembers } from "./logs/log-members.ts";
 import { NamedLogs } from "./logs/named-logs.ts";
 import { RemoteEraser } from "./logs/remote-eraser.ts";
 import { answerWantedTopic } from "./logs/wanted-topics.ts";
-import { type MetricFamily, NodeMetrics, withNamedLogs } from "./metrics/metrics.ts";
+import {
+  type LogMetrics,
+  MergedMetrics,
+  type MetricFamily,
+  NodeMetrics,
+  wholeFamily,
+} from "./metrics/metrics.ts";
 import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
@@ -75,6 +82,7 @@ export class LogNode implements NodeApi {
   #notAdded: string | undefined;
   /** The peers that refuse this node, with their reasons. */
   readonly #refusedBy = new Map<NodeId, string>();
+  #reportPace: Pace | undefined;
   #closed = false;
 
   private constructor(
@@ -277,10 +285,22 @@ export class LogNode implements NodeApi {
   }
 
   metrics(prefixes?: readonly string[]): readonly MetricFamily[] {
-    const ofLogs = new Map(
-      this.#named.withClosed().map((log) => [log.name, log.metrics(prefixes)]),
-    );
-    return withNamedLogs(this.#default.metrics(prefixes), ofLogs);
+    const merged = new MergedMetrics();
+    for (const ofLog of this.metricsByLog(prefixes)) merged.add(ofLog);
+    return merged.families().map(wholeFamily);
+  }
+
+  get reportPace(): Pace {
+    return (this.#reportPace ??= new Pace(this.#ports.scheduler));
+  }
+
+  *metricsByLog(prefixes?: readonly string[]): Iterable<LogMetrics> {
+    yield { log: undefined, families: this.#default.metrics(prefixes) };
+    for (const { id } of this.#named.withClosed()) {
+      // The log may have been closed or deleted while the caller paused.
+      const log = this.#named.withClosed().find((one) => one.id === id);
+      if (log !== undefined) yield { log: log.name, families: log.metrics(prefixes) };
+    }
   }
 
   /**

@@ -12,8 +12,7 @@ import type { ServerCall } from "../wire/call-network.ts";
 import type { SegmentsRequest } from "../wire/messages/admin-messages.ts";
 import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
-import { measureForMetrics } from "./group-lags.ts";
-import { metricsText } from "./metrics-text.ts";
+import { scrape } from "./metrics-text.ts";
 import { changeTopicSettings, requestedChanges, toWireSettings } from "./settings.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
 
@@ -168,12 +167,9 @@ export async function diagnostics(
   { node, configuration }: ServiceContext,
   { metricPrefixes }: admin.DiagnosticsRequest,
 ): Promise<admin.DiagnosticsResponse> {
-  await measureForMetrics(node);
   return {
     nodeId: node.nodeId,
-    metrics: metricsText(
-      node.metrics(metricPrefixes.length > USEFUL_PREFIXES ? [] : metricPrefixes),
-    ),
+    metrics: await scrape(node, metricPrefixes.length > USEFUL_PREFIXES ? [] : metricPrefixes),
     configuration: configuration.map((one) => ({
       ...one,
       // The command may contain the token of a key service, or the keys themselves.

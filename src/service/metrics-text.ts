@@ -1,15 +1,54 @@
-import type { MetricFamily, MetricSample } from "../runtime/metrics/metrics.ts";
+import {
+  type Lazy,
+  type LazyFamily,
+  mapLazily,
+  MergedMetrics,
+  type MetricSample,
+} from "../runtime/metrics/metrics.ts";
+import type { NodeApi } from "../runtime/node-api.ts";
+import { measureForMetrics } from "./group-lags.ts";
 
 /** Prometheus' text exposition format, version 0.0.4. */
 export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-export function metricsText(families: readonly MetricFamily[]): string {
-  return families.map(familyText).join("");
+/** Reading the gauges of one log costs about as much as this many lines. */
+const STEPS_PER_LOG = 400;
+
+/**
+ * Measures the lags and returns the text of a node's metrics. It takes many turns of the event loop
+ * if the node has many groups or logs.
+ */
+export async function scrape(node: NodeApi, prefixes?: readonly string[]): Promise<string> {
+  const pace = node.reportPace;
+  await measureForMetrics(node);
+
+  const merged = new MergedMetrics();
+  for (const ofLog of node.metricsByLog(prefixes)) {
+    merged.add(ofLog);
+    if (pace.isDue(STEPS_PER_LOG)) await pace.nextTurn();
+  }
+
+  // Each turn joins its own lines, because joining all of them at the end would take too long.
+  const pieces: string[] = [];
+  const lines: string[] = [];
+  for (const line of linesOf(merged.families())) {
+    if (line !== undefined) lines.push(line);
+    if (!pace.isDue()) continue;
+    pieces.push(lines.splice(0).join(""));
+    await pace.nextTurn();
+  }
+  return [...pieces, ...lines].join("");
 }
 
-function familyText({ name, help, kind, samples }: MetricFamily): string {
-  const lines = samples.map(sampleText).join("");
-  return `# HELP ${name} ${escaped(help, /[\\\n]/g)}\n# TYPE ${name} ${kind}\n${lines}`;
+export function metricsText(families: readonly LazyFamily[]): string {
+  return [...linesOf(families)].join("");
+}
+
+function* linesOf(families: readonly LazyFamily[]): Lazy<string> {
+  for (const { name, help, kind, samples } of families) {
+    yield `# HELP ${name} ${escaped(help, /[\\\n]/g)}\n# TYPE ${name} ${kind}\n`;
+    yield* mapLazily(samples, sampleText);
+  }
 }
 
 function sampleText({ name, labels, value }: MetricSample): string {

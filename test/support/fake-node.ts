@@ -3,10 +3,15 @@ import { LogError } from "../../src/common/errors.ts";
 import { encodeFrame, type EntryType, type Frame } from "../../src/common/frame.ts";
 import { DEFAULT_LOG, type LogId } from "../../src/common/log-id.ts";
 import { NODE_LIMITS } from "../../src/common/node-limits.ts";
+import { Pace } from "../../src/common/pace.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import type { LogTerms, Membership } from "../../src/raft/types.ts";
-import { type MetricFamily, NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
+import {
+  type LogMetrics,
+  type MetricFamily,
+  NodeMetrics,
+} from "../../src/runtime/metrics/metrics.ts";
 import type { LogApi, NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
 import { Tracer } from "../../src/runtime/tracer.ts";
 import { ProducerFences } from "../../src/runtime/replica/appends/producer-fences.ts";
@@ -74,6 +79,7 @@ export class FakeNode implements NodeApi, LogApi {
   readonly whyNotReady = () => (this.healthy ? undefined : "no leader is known");
   /** This object is both the node and its default log. */
   readonly defaultLog = this;
+  readonly reportPace = new Pace(systemScheduler);
   readonly registry = new NodeMetrics();
   readonly maintenance = new FakeMaintenance();
   readonly cursors = new FakeCursors();
@@ -275,6 +281,10 @@ export class FakeNode implements NodeApi, LogApi {
 
   metrics(): readonly MetricFamily[] {
     return this.families;
+  }
+
+  metricsByLog(): Iterable<LogMetrics> {
+    return [{ log: undefined, families: this.metrics() }];
   }
 
   trace(afterSeq = 0): readonly TraceEvent[] {

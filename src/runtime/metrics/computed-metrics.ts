@@ -1,11 +1,11 @@
-import type { NodeMetrics, Series } from "./metrics.ts";
+import type { NodeMetrics, Reading } from "./metrics.ts";
 
 /**
  * Returns functions that register metrics which are computed from `view` at each collection. The
  * metrics have no samples while the view is undefined.
  */
 export function readersOf<View>(metrics: NodeMetrics, view: () => View | undefined) {
-  type Read = (now: View) => number | undefined | readonly Series[];
+  type Read = (now: View) => Reading;
   const add = (kind: "gauge" | "counted") => (name: string, help: string, read: Read) =>
     metrics[kind](`balsa_${name}`, help, () => {
       const now = view();

@@ -16,6 +16,32 @@ export interface MetricFamily {
   readonly samples: readonly MetricSample[];
 }
 
+/**
+ * Items that are computed while they are read, and can be read only once. An item that is left out
+ * appears as undefined, so that the reader can pause after any amount of work.
+ */
+export type Lazy<Item> = Iterable<Item | undefined>;
+
+export function* mapLazily<From, To>(
+  items: Lazy<From>,
+  map: (item: From) => To | undefined,
+): Lazy<To> {
+  for (const item of items) yield item === undefined ? undefined : map(item);
+}
+
+/** A family that may have too many samples for one turn of the event loop. */
+export interface LazyFamily extends Omit<MetricFamily, "samples"> {
+  readonly samples: Lazy<MetricSample>;
+}
+
+/** Computes all samples of a family at once. */
+export function wholeFamily(family: LazyFamily): MetricFamily {
+  return { ...family, samples: [...family.samples].filter((sample) => sample !== undefined) };
+}
+
+/** The current value of a metric, or its values by labels. */
+export type Reading = number | undefined | Lazy<Series>;
+
 type Labels = Readonly<Record<string, string>>;
 
 /** The value of a metric for one combination of labels. */
@@ -94,7 +120,7 @@ interface Registered {
   readonly name: string;
   readonly help: string;
   readonly kind: MetricKind;
-  readonly samples: () => readonly MetricSample[];
+  readonly samples: () => Lazy<MetricSample>;
 }
 
 /** The registry of a node's metrics. `collect` reads them. */
@@ -136,19 +162,24 @@ export class NodeMetrics {
   }
 
   /** Registers a gauge. `read` is called at every collection, and undefined values are left out. */
-  gauge(name: string, help: string, read: () => number | undefined | readonly Series[]): void {
-    const samples = () => seriesOf(read()).map((series) => ({ name, ...series }));
+  gauge(name: string, help: string, read: () => Reading): void {
+    const samples = () => samplesOf(name, read());
     this.#registered.push({ name, help, kind: "gauge", samples });
   }
 
   /** Works like {@link gauge}, but registers a counter whose value is kept elsewhere. */
-  counted(name: string, help: string, read: () => number | undefined | readonly Series[]): void {
-    const samples = () => seriesOf(read()).map((series) => ({ name, ...series }));
+  counted(name: string, help: string, read: () => Reading): void {
+    const samples = () => samplesOf(name, read());
     this.#registered.push({ name, help, kind: "counter", samples });
   }
 
   /** Reads the metrics whose names begin with one of `prefixes`, or all if there are none. */
-  collect(prefixes: readonly string[] = []): readonly MetricFamily[] {
+  collect(prefixes?: readonly string[]): readonly MetricFamily[] {
+    return this.collectLazily(prefixes).map(wholeFamily);
+  }
+
+  /** Works like {@link collect}, but leaves the samples of groups to be computed later. */
+  collectLazily(prefixes: readonly string[] = []): readonly LazyFamily[] {
     const wanted = this.#registered.filter(
       ({ name }) => prefixes.length === 0 || prefixes.some((prefix) => name.startsWith(prefix)),
     );
@@ -156,28 +187,42 @@ export class NodeMetrics {
   }
 }
 
-function seriesOf(read: number | undefined | readonly Series[]): readonly Series[] {
+function samplesOf(name: string, read: Reading): Lazy<MetricSample> {
   if (read === undefined) return [];
-  return typeof read === "number" ? [{ labels: {}, value: read }] : read;
+  if (typeof read === "number") return [{ name, labels: {}, value: read }];
+  return mapLazily(read, ({ labels, value }) => ({ name, labels, value }));
+}
+
+/** The metrics of a log. `log` is undefined for the default log, which has those of the node. */
+export interface LogMetrics {
+  readonly log: string | undefined;
+  readonly families: readonly LazyFamily[];
 }
 
 /**
  * Merges the metrics of the node and of its named logs into one family per name. The samples of a
  * named log get the label `log` with the log's name.
  */
-export function withNamedLogs(
-  ofNode: readonly MetricFamily[],
-  ofLogs: ReadonlyMap<string, readonly MetricFamily[]>,
-): readonly MetricFamily[] {
-  const merged = new Map(ofNode.map((one) => [one.name, { ...one, samples: [...one.samples] }]));
-  for (const [log, families] of ofLogs) {
+export class MergedMetrics {
+  readonly #byName = new Map<string, { family: LazyFamily; parts: Lazy<MetricSample>[] }>();
+
+  add({ log, families }: LogMetrics): void {
+    const labelled = (one: MetricSample): MetricSample =>
+      log === undefined ? one : { ...one, labels: { log, ...one.labels } };
     for (const family of families) {
-      const all = merged.get(family.name) ?? { ...family, samples: [] };
-      merged.set(family.name, all);
-      for (const one of family.samples) {
-        all.samples.push({ ...one, labels: { log, ...one.labels } });
-      }
+      const merged = this.#byName.get(family.name) ?? { family, parts: [] };
+      this.#byName.set(family.name, merged);
+      merged.parts.push(mapLazily(family.samples, labelled));
     }
   }
-  return [...merged.values()];
+
+  families(): readonly LazyFamily[] {
+    return [...this.#byName.values()].map(({ family, parts }) => {
+      return { ...family, samples: joined(parts) };
+    });
+  }
+}
+
+function* joined<Item>(parts: readonly Lazy<Item>[]): Lazy<Item> {
+  for (const part of parts) yield* part;
 }

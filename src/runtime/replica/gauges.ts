@@ -8,7 +8,7 @@ import type { LogState } from "../../statemachine/log-state.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { backlogOf, liveCount, type ReadRange } from "../../wire/answers/group-position.ts";
 import { flag, readersOf } from "../metrics/computed-metrics.ts";
-import type { NodeMetrics } from "../metrics/metrics.ts";
+import { type Lazy, mapLazily, type NodeMetrics } from "../metrics/metrics.ts";
 import { spareVoters } from "../spare-voters.ts";
 import type { CursorsApi } from "./cursors/cursors-api.ts";
 import { PositionQuota } from "./cursors/position-quota.ts";
@@ -119,9 +119,9 @@ export interface ReplicaStatistics {
    * Returns the consumer groups, of which there may be many thousands. A group's `id` is the
    * producer id that the log has given to the group.
    */
-  readonly groups: () => readonly ReadingGroup[];
+  readonly groups: () => Lazy<ReadingGroup>;
   /** The consumer groups that read another log. */
-  readonly sourcedGroups: () => readonly (Group & { readonly isStopped: boolean })[];
+  readonly sourcedGroups: () => Lazy<Group & { readonly isStopped: boolean }>;
   /**
    * The log has limited space for the committed offsets of Kafka groups. This is the fraction in
    * use. At 1, there is no room for a new group. Undefined if the log stores no such offsets.
@@ -136,21 +136,18 @@ export function groupStatistics(
 ): Pick<ReplicaStatistics, "groups" | "kafkaUseRatio" | "sourcedGroups"> {
   const each = <Row>(
     rowOf: (cursor: Cursor, topic: string | undefined) => Row | undefined,
-  ): Row[] => {
+  ): Lazy<Row> => {
     const topics = new Map(
       [DEFAULT_LOG, ...state.catalogue.logs].map(({ id, name }) => [id, name]),
     );
-    const rows = state.cursors
-      .all()
-      .filter(isGroup)
-      .map((cursor) => {
-        if (cursor.kind === "group") return rowOf(cursor, undefined);
-        const topic = topics.get(cursor.source ?? DEFAULT_LOG.id);
-        // Skip a Kafka group's position in a deleted topic. The group goes on reading its other
-        // topics.
-        return topic === undefined ? undefined : rowOf(cursor, topic);
-      });
-    return rows.filter((row) => row !== undefined);
+    return mapLazily(state.cursors.all(), (cursor) => {
+      if (!isGroup(cursor)) return undefined;
+      if (cursor.kind === "group") return rowOf(cursor, undefined);
+      const topic = topics.get(cursor.source ?? DEFAULT_LOG.id);
+      // Skip a Kafka group's position in a deleted topic. The group goes on reading its other
+      // topics.
+      return topic === undefined ? undefined : rowOf(cursor, topic);
+    });
   };
 
   return {
@@ -196,18 +193,19 @@ export function addReplicaGauges(
   ofKeys("key_index_bytes", "Size of the key index on the disk.", ({ bytes }) => bytes);
 
   gauge("group_lag", "Records that a group has not committed yet.", ({ groups }) =>
-    groups().map((group) => ({ labels: groupLabels(group), value: group.lag })),
+    mapLazily(groups(), (group) => ({ labels: groupLabels(group), value: group.lag })),
   );
   gauge(
     "group_lost_records",
     "Records that retention or a trim deleted before a group committed them; not part of its lag.",
-    ({ groups }) => groups().map((group) => ({ labels: groupLabels(group), value: group.lost })),
+    ({ groups }) =>
+      mapLazily(groups(), (group) => ({ labels: groupLabels(group), value: group.lost })),
   );
   gauge(
     "group_stopped",
     "1 if a group cannot go on, because its source has lost records or was deleted.",
     ({ sourcedGroups }) =>
-      sourcedGroups().map((group) => ({
+      mapLazily(sourcedGroups(), (group) => ({
         labels: groupLabels(group),
         value: Number(group.isStopped),
       })),
@@ -240,15 +238,15 @@ export function addReplicaGauges(
 
 function addActivityGauges(
   metrics: NodeMetrics,
-  groups: () => readonly ReadingGroup[] | undefined,
+  groups: () => Lazy<ReadingGroup> | undefined,
 ): void {
   const { gauge } = readersOf(metrics, groups);
   const add = (name: string, help: string, valueOf: (of: GroupActivity) => number | undefined) =>
     gauge(name, `${help}; reported by the leader.`, (all) =>
-      all.flatMap((group) => {
+      mapLazily(all, (group) => {
         const activity = group.activity();
         const value = activity && valueOf(activity);
-        return value === undefined ? [] : [{ labels: groupLabels(group), value }];
+        return value === undefined ? undefined : { labels: groupLabels(group), value };
       }),
     );
 

@@ -16,8 +16,7 @@ import { advertiseCertifiedAddress } from "./certified-address.ts";
 import { closeAfter, KEEP_ALIVE_MS, PersistentConnection } from "./persistence.ts";
 import { HttpRecords, type LogHandlers } from "./records.ts";
 import { logOfUrl } from "./url.ts";
-import { measureForMetrics } from "../group-lags.ts";
-import { METRICS_CONTENT_TYPE, metricsText } from "../metrics-text.ts";
+import { METRICS_CONTENT_TYPE, scrape } from "../metrics-text.ts";
 
 interface HttpOptions {
   /** The connection limits. If omitted, the node's default limits apply. */
@@ -232,8 +231,7 @@ function index(node: NodeApi): Page {
 }
 
 async function metrics(node: NodeApi): Promise<Page> {
-  await measureForMetrics(node);
-  return { status: 200, contentType: METRICS_CONTENT_TYPE, body: metricsText(node.metrics()) };
+  return { status: 200, contentType: METRICS_CONTENT_TYPE, body: await scrape(node) };
 }
 
 /**

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { NodePorts } from "../../../src/runtime/context.ts";
 import type { LocalLog } from "../../../src/runtime/local-log.ts";
+import { wholeFamily } from "../../../src/runtime/metrics/metrics.ts";
 import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import { LogsCluster, logOn } from "./logs-cluster.ts";
@@ -48,7 +49,10 @@ describe("an idle named log", () => {
       expect(simulation.time.nowMs - lastContactMs).toBeLessThan(300);
     }
     for (const log of [on(leader), on(one)]) {
-      const contacts = log.metrics().filter(({ name }) => name.endsWith("last_contact_seconds"));
+      const contacts = log
+        .metrics()
+        .map(wholeFamily)
+        .filter(({ name }) => name.endsWith("last_contact_seconds"));
       const seconds = contacts.flatMap(({ samples }) => samples.map(({ value }) => value));
       expect(seconds.map((value) => value < 0.3)).toEqual([true, true]);
       expect([log.healthy, log.behind, log.problems()]).toEqual([true, undefined, []]);

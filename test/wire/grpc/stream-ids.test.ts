@@ -42,7 +42,7 @@ async function makeCalls(channel: Channel): Promise<void> {
 }
 
 describe("A connection that runs out of stream ids", () => {
-  it("is replaced by Balsa's client without the node's help, and keeps its open stream", async () => {
+  it("is replaced by Balsa's client alone, and keeps its open stream", async () => {
     const sessions = watchSessions();
     await using cluster = await startFakeCluster(1);
     const connections = new NodeConnections();
@@ -60,7 +60,7 @@ describe("A connection that runs out of stream ids", () => {
     expect(await ended).toMatchObject({ code: "CLOSED" });
   });
 
-  it("is drained for a generated client, whose calls succeed and whose stream goes on", async () => {
+  it("is drained for a generated client, whose calls and stream go on", async () => {
     const sessions = watchSessions();
     await using cluster = await startFakeCluster(1);
     const client = new Client(cluster.addressOf("n1"), credentials.createInsecure(), {

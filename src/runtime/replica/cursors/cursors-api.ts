@@ -1,4 +1,5 @@
 import type { Offset } from "../../../common/brand.ts";
+import type { Pace } from "../../../common/pace.ts";
 import type { LogError } from "../../../common/errors.ts";
 import type { GroupActivity } from "../../../common/scene/scene.ts";
 import type { Cursor, CursorKind, SourceId } from "../../../statemachine/cursors.ts";
@@ -47,7 +48,7 @@ export interface CursorsApi {
    * Looks up the age of each group's oldest unread record, for {@link activityOf} to report. It
    * waits only briefly for the lookups, and never rejects.
    */
-  measureLags(readerOf: ReaderOf): Promise<void>;
+  measureLags(readerOf: ReaderOf, pace: Pace): Promise<void>;
   /**
    * Returns a group's members and the age of its oldest unread record, if this node leads.
    * @param range the start and end offsets of the log from which the group reads

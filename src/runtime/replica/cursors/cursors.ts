@@ -4,6 +4,7 @@ import { LogError } from "../../../common/errors.ts";
 import { KAFKA_PRODUCER_IDLE_MS, MAX_RECEIVED_NUMBER } from "../../../common/limits.ts";
 import { nameInCommand } from "../../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../../common/log-id.ts";
+import type { Pace } from "../../../common/pace.ts";
 import { partitionOf } from "../../../common/partition-name.ts";
 import type { GroupActivity, GroupMemberInfo } from "../../../common/scene/scene.ts";
 import {
@@ -229,8 +230,8 @@ export class Cursors implements CursorsApi {
     return this.#context.state.cursors.all().filter((one) => one.kind === kind).length >= MAX_NAMES;
   }
 
-  async measureLags(readerOf: ReaderOf): Promise<void> {
-    if (this.#proposals.open) await this.#unread.refresh(readerOf);
+  async measureLags(readerOf: ReaderOf, pace: Pace): Promise<void> {
+    if (this.#proposals.open) await this.#unread.refresh(readerOf, pace);
   }
 
   activityOf(id: number, range: ReadRange): GroupActivity | undefined {

@@ -126,7 +126,7 @@ export async function runNode(
     halt,
     embedded,
     ...(guest && { isGuest: true, bringsSettings: guest.bringsSettings }),
-    warn: (message) => logger.warn(message),
+    warn: (notice) => logger.warn(notice),
     atMoment: failpointHook(ports),
   }).catch(giveUp);
 

@@ -93,7 +93,7 @@ const FAULTS: Decisions = {
 const WARNINGS: Decisions = {
   filesDeleted: "lost",
   // Settings without an effect are reported at the start, to the person who starts the node.
-  "needs nobody": "notice",
+  "needs nobody": "notice notice",
   // This warning shows as the problem `accessFile` or `certificateFiles`.
   accessFile: "what",
   // The other lasting warnings about a state show as `statePaused` or `stateDiverged`.

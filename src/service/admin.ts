@@ -167,9 +167,10 @@ export async function diagnostics(
   { node, configuration }: ServiceContext,
   { metricPrefixes }: admin.DiagnosticsRequest,
 ): Promise<admin.DiagnosticsResponse> {
+  const prefixes = metricPrefixes.length > USEFUL_PREFIXES ? [] : metricPrefixes;
   return {
     nodeId: node.nodeId,
-    metrics: await scrape(node, metricPrefixes.length > USEFUL_PREFIXES ? [] : metricPrefixes),
+    metrics: (await scrape(node, prefixes)).join(""),
     configuration: configuration.map((one) => ({
       ...one,
       // The command may contain the token of a key service, or the keys themselves.

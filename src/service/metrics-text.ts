@@ -15,10 +15,10 @@ export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 const STEPS_PER_LOG = 400;
 
 /**
- * Measures the lags and returns the text of a node's metrics. It takes many turns of the event loop
- * if the node has many groups or logs.
+ * Measures the lags and returns the text of a node's metrics in pieces. It takes many turns of the
+ * event loop if the node has many groups or logs.
  */
-export async function scrape(node: NodeApi, prefixes?: readonly string[]): Promise<string> {
+export async function scrape(node: NodeApi, prefixes?: readonly string[]): Promise<Buffer[]> {
   const pace = node.reportPace;
   await measureForMetrics(node);
 
@@ -28,16 +28,16 @@ export async function scrape(node: NodeApi, prefixes?: readonly string[]): Promi
     if (pace.isDue(STEPS_PER_LOG)) await pace.nextTurn();
   }
 
-  // Each turn joins its own lines, because joining all of them at the end would take too long.
-  const pieces: string[] = [];
+  // Each turn encodes its own lines, because encoding all of them at the end would take too long.
+  const pieces: Buffer[] = [];
   const lines: string[] = [];
   for (const line of linesOf(merged.families())) {
     if (line !== undefined) lines.push(line);
     if (!pace.isDue()) continue;
-    pieces.push(lines.splice(0).join(""));
+    pieces.push(Buffer.from(lines.splice(0).join("")));
     await pace.nextTurn();
   }
-  return [...pieces, ...lines].join("");
+  return [...pieces, Buffer.from(lines.join(""))];
 }
 
 export function metricsText(families: readonly LazyFamily[]): string {

@@ -41,7 +41,7 @@ describe("A scrape of a node with many groups", () => {
     reader.offsets = (...args) => (lookups.count(), offsets(...args));
     cursors.activityOf = (...args) => (samples.count(), activityOf(...args));
 
-    const text = await cluster.result(scrape(node));
+    const text = (await cluster.result(scrape(node))).join("");
 
     expect(lookups.calls.all).toBe(GROUPS);
     expect(lookups.calls.most).toBeLessThanOrEqual(STEPS_PER_TURN / 5);

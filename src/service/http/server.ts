@@ -172,15 +172,17 @@ class Arrivals {
 
 function send({ method }: IncomingMessage, response: ServerResponse, page: Page): void {
   const { status, contentType, body } = page;
+  const pieces = typeof body === "string" ? [Buffer.from(body)] : body;
   const namesMethods = status === 405 || (method === "OPTIONS" && status !== 404);
   response.writeHead(status, {
     "content-type": contentType,
-    "content-length": Buffer.byteLength(body),
+    "content-length": pieces.reduce((sum, { length }) => sum + length, 0),
     "cache-control": "no-store",
     ...(namesMethods && { allow: PAGE_METHODS.join(", ") }),
     ...(status === 503 && { "retry-after": "1" }),
   });
-  response.end(method === "HEAD" ? undefined : body);
+  if (method !== "HEAD") for (const piece of pieces) response.write(piece);
+  response.end();
 }
 
 /** Builds the requested page. It never throws: a failure becomes a page with status 500. */
@@ -203,7 +205,7 @@ async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage
 interface Page {
   readonly status: number;
   readonly contentType: string;
-  readonly body: string;
+  readonly body: string | readonly Buffer[];
 }
 
 /** The paths at which GET reads records and POST appends them. */

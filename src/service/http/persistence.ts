@@ -54,6 +54,8 @@ export class PersistentConnection {
   }
 
   #begin(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
+    // An earlier answer has announced the end, so this request would never get its own.
+    if (request.socket.writableEnded) return;
     if (mayAwaitClose(request)) closeAfter(response);
 
     // Unless the request is kept, its client has a fixed time to take the answer.

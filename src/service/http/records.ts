@@ -375,8 +375,10 @@ export class HttpRecords {
   async *#chunksOf(exchange: Exchange, outcome: Outcome = "failed"): AsyncGenerator<Buffer> {
     const { request, response } = exchange;
     const { scheduler } = this.#options;
-    const silent = new LogError("TIMEOUT", "the rest of the request did not come", { outcome });
-    const end = () => void this.#refuse(exchange, silent);
+    // An error costs a tenth of a small append, so it is made only when it is needed.
+    const silent = () =>
+      new LogError("TIMEOUT", "the rest of the request did not come", { outcome });
+    const end = () => void this.#refuse(exchange, silent());
     const watch = () => scheduler.after(MAX_SILENCE_MS, end);
 
     let cancel = watch();
@@ -394,7 +396,7 @@ export class HttpRecords {
     }
 
     // Data that arrives after the response was sent must not be appended.
-    if (response.headersSent) throw silent;
+    if (response.headersSent) throw silent();
   }
 
   /**

@@ -28,7 +28,9 @@ describe("On a link that other calls keep full", () => {
   async function congested() {
     const rig = await startFaultRig();
     const { host, connect } = rig.caller("n1", "n2", "n3");
-    const network = Object.assign(host.openNetwork(), { sinceCongested: () => 0 });
+    // Like a real network, this one knows only the links to nodes.
+    const sinceCongested = (address = "n1") => (/^n\d/.test(address) ? 0 : Infinity);
+    const network = Object.assign(host.openNetwork(), { sinceCongested });
     host.openNetwork = () => network;
     return { ...rig, host, client: await rig.cluster.result(connect()) };
   }

@@ -140,8 +140,10 @@ export function groupStatistics(
     const topics = new Map(
       [DEFAULT_LOG, ...state.catalogue.logs].map(({ id, name }) => [id, name]),
     );
-    return mapLazily(state.cursors.all(), (cursor) => {
-      if (!isGroup(cursor)) return undefined;
+    return mapLazily(state.cursors.all(), ({ id }) => {
+      // A scrape takes many turns, and an old position beside the log's new end would show a lag.
+      const cursor = state.cursors.get(id);
+      if (cursor === undefined || !isGroup(cursor)) return undefined;
       if (cursor.kind === "group") return rowOf(cursor, undefined);
       const topic = topics.get(cursor.source ?? DEFAULT_LOG.id);
       // Skip a Kafka group's position in a deleted topic. The group goes on reading its other

@@ -262,7 +262,6 @@ export class Replica implements ReplicaApi {
       this.duties.isUrgent,
       this.fitness.check(),
       this.members.check(),
-      this.compactedKeys.sweep(),
       this.snapshotSender.followers.check(),
     ];
     this.#context.validation.handshakes.resume();

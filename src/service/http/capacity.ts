@@ -6,7 +6,7 @@ const MAX_READS = 256;
 /** The bytes of their bodies that all appends may hold before a large one is refused. */
 export const MAX_UPLOAD_BYTES = 32 << 20;
 /** An append holds about one batch at a time, however long its body is. */
-const BATCH_BYTES = 1 << 20;
+const MAX_HELD_BY_ONE = 1 << 20;
 /** The number of connections limits what such appends hold, so they are never refused for it. */
 const SMALL_BYTES = 16 << 10;
 
@@ -33,8 +33,9 @@ export class Capacity {
 
   constructor(connections: number) {
     const fifth = Math.max(1, Math.floor(connections / 5));
+    const appends = Math.max(1, Math.floor(connections / 3));
     const reads = Math.min(fifth, MAX_READS);
-    this.#limits = { appends: 2 * fifth - reads, reads, "event streams": fifth };
+    this.#limits = { appends, reads, "event streams": fifth };
   }
 
   /** @throws LogError BACKPRESSURE if this kind has used up its share. */
@@ -48,7 +49,7 @@ export class Capacity {
 
     return {
       grow: (bytes, mayRefuse) => {
-        const added = Math.min(bytes, BATCH_BYTES) - held;
+        const added = Math.min(bytes, MAX_HELD_BY_ONE) - held;
         if (added <= 0 || isReleased) return;
         if (mayRefuse && bytes > SMALL_BYTES && this.#heldBytes + added > MAX_UPLOAD_BYTES) {
           throw this.#refusal(`holds ${MAX_UPLOAD_BYTES >> 20} MiB of appends already`);

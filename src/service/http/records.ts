@@ -319,9 +319,10 @@ export class HttpRecords {
     await upload.open();
 
     if (awaitsContinue(request)) response.writeContinue();
-    // A refusal after the first batch would leave the request half written.
+    // A refusal after the first batch would leave the request half written. So a request with a
+    // full batch reserves all that it may need later.
     const grow = (bytes: number) => place.grow(bytes, upload.isUnwritten);
-    await upload.append(decode(this.#chunksOf(exchange), grow));
+    await upload.append(decode(this.#chunksOf(exchange), grow), () => grow(Infinity));
     this.#answer(request, response, 200, upload.written);
   }
 

@@ -169,11 +169,18 @@ export class Upload {
     return this.#name !== undefined || (outcome === "failed" && this.#written.records === 0);
   }
 
-  /** Appends the whole body. */
-  async append(body: AsyncIterable<Buffer>): Promise<void> {
+  /**
+   * Appends the whole body.
+   * @param hasFullBatch called before a full batch is sent; it may throw to refuse the request
+   */
+  async append(body: AsyncIterable<Buffer>, hasFullBatch: () => void): Promise<void> {
     if (this.#runAtMs !== undefined) await this.#checkDelay(this.#runAtMs);
     for await (const chunk of this.#json === undefined ? body : asUtf8(body)) {
-      for (const line of this.#splitter.split(chunk)) if (this.#take(line)) await this.#send();
+      for (const line of this.#splitter.split(chunk)) {
+        if (!this.#take(line)) continue;
+        hasFullBatch();
+        await this.#send();
+      }
     }
     await this.#end();
   }

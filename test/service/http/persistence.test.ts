@@ -172,6 +172,7 @@ describe("The HTTP port", () => {
 
     expect((await post("small")).statusCode).toBe(200);
     expect((await post(large)).statusCode).toBe(429);
+    expect((await post("\n".repeat(10_001))).statusCode).toBe(429);
     expect((await post(gzipSync(large), { "content-encoding": "gzip" })).statusCode).toBe(429);
 
     holders[0].socket.end("x".repeat(2_000_000));

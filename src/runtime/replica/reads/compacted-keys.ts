@@ -15,7 +15,7 @@ import { BackgroundTask } from "../../background-task.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, awaitHighWatermark } from "./high-watermark-waiters.ts";
 import type { KeyBudgets } from "./key-budgets.ts";
-import { NewestRecords, TABLES } from "./newest-records.ts";
+import { NewestRecords } from "./newest-records.ts";
 import { OrderedKeys } from "./ordered-keys.ts";
 import type { CallOptions, CompactedKeysApi, NewestRecord } from "./read-api.ts";
 import { bytesOfRun } from "./record-source.ts";
@@ -36,10 +36,6 @@ const RETRY_MS = 200;
 
 /** The share of the node's limit of keys from which the operator is warned. */
 const WARNING_SHARE = 0.9;
-/** The share from which deleted keys are swept out, so that they do not cause that warning. */
-const SWEEP_SHARE = 0.5;
-/** Sweeping this many tables takes a few milliseconds at most. */
-const TABLES_PER_CHECK = 4;
 
 type Reader = Pick<LogReader, "isReadable" | "logStartOffset" | "read">;
 
@@ -71,8 +67,6 @@ export class CompactedKeys implements CompactedKeysApi {
   #compaction = "";
   /** Set if there were too many keys, in this log alone or in all logs of the node together. */
   #full: { readonly limit: "own" | "shared"; readonly departures: number } | undefined;
-  /** The offsets below which the last sweep drops keys, and the tables that it has left to do. */
-  #sweep = { bounds: "", tablesLeft: 0 };
   /** True if a compaction waits for the index. */
   #isAwaited = false;
   /** The error for the record at `#position`, if no node has an intact copy of it. */
@@ -135,25 +129,6 @@ export class CompactedKeys implements CompactedKeysApi {
     // A read would fail now, and the pause after that may outlast the run of a guest.
     if (this.#context.isGuest === true && !this.#reader.isReadable) return;
     if (this.#position < state.highWatermark) this.#task.wake();
-  }
-
-  /** Drops some of the keys that are gone from the log. Returns true if more may follow. */
-  sweep(): boolean {
-    const { keys } = this.#budgets;
-    const records = this.#records;
-    if (records === undefined || this.#isStopped || keys.used < SWEEP_SHARE * keys.limit) {
-      return false;
-    }
-
-    const compactedTo = Math.min(this.#position, this.#context.compacted.upTo.nextOffset);
-    const bounds = `${compactedTo} ${this.#reader.logStartOffset}`;
-    if (bounds !== this.#sweep.bounds) this.#sweep = { bounds, tablesLeft: TABLES };
-    if (this.#sweep.tablesLeft <= 0) return false;
-
-    for (let i = 0; i < TABLES_PER_CHECK; i++) records.sweep();
-    this.#sweep.tablesLeft -= TABLES_PER_CHECK;
-    keys.report(this.#ofKeys, records.size);
-    return this.#sweep.tablesLeft > 0;
   }
 
   newest(key: Uint8Array): NewestRecord | undefined {

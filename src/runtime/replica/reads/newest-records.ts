@@ -62,7 +62,7 @@ export class KeyHash {
 }
 
 /** The keys are spread over many small tables, so that no table takes long to grow. */
-export const TABLES = 256;
+const TABLES = 256;
 const FIRST_SLOTS = 16;
 /**
  * A slot has three words for the hash and two for the offset plus one. The offset words are 0 in a
@@ -83,8 +83,6 @@ export class NewestRecords {
   /** The number of used slots in each table. */
   readonly #used = new Uint32Array(TABLES);
   #size = 0;
-  /** The table that is swept next. */
-  #swept = 0;
 
   /**
    * @param isNeeded called for each record of a full table. The records that it rejects are
@@ -115,7 +113,7 @@ export class NewestRecords {
     if (isNew) {
       const isCrowded = 4 * (this.#used[number] as number) + 4 > 3 * (table.length / SLOT_WORDS);
       if (isCrowded || this.#size >= this.#maxKeys) {
-        table = this.#rebuild(number, this.#neededSlots(number));
+        table = this.#grow(number);
         slot = slotOf(table, words);
       }
       if (this.#size >= this.#maxKeys) return "refused";
@@ -139,30 +137,16 @@ export class NewestRecords {
     return isFree(table, slot) ? undefined : recordIn(table, slot);
   }
 
-  /** Drops the records that are not needed from the next table, which does not grow by that. */
-  sweep(): void {
-    const number = this.#swept;
-    this.#swept = (number + 1) % TABLES;
-
-    const kept = this.#neededSlots(number);
-    if (kept.length === this.#used[number]) return;
-    this.#rebuild(number, kept, (this.#tables[number] as Uint32Array).length / SLOT_WORDS);
-  }
-
-  #neededSlots(number: number): readonly number[] {
-    const table = this.#tables[number] as Uint32Array;
-    const needed: number[] = [];
-    for (let slot = 0; slot < table.length; slot += SLOT_WORDS) {
-      if (!isFree(table, slot) && this.#isNeeded(recordIn(table, slot))) needed.push(slot);
-    }
-    return needed;
-  }
-
-  /** Replaces a table with one that has only the slots `kept`, and room for more keys. */
-  #rebuild(number: number, kept: readonly number[], maxSlots = Infinity): Uint32Array {
+  /** Makes room in a table for another key, and drops the records that are not needed. */
+  #grow(number: number): Uint32Array {
     const old = this.#tables[number] as Uint32Array;
+    const kept: number[] = [];
+    for (let slot = 0; slot < old.length; slot += SLOT_WORDS) {
+      if (!isFree(old, slot) && this.#isNeeded(recordIn(old, slot))) kept.push(slot);
+    }
+
     let slots = FIRST_SLOTS;
-    while (slots < Math.min(2 * kept.length, maxSlots)) slots *= 2;
+    while (slots < 2 * kept.length) slots *= 2;
     const table = new Uint32Array(slots * SLOT_WORDS);
     for (const slot of kept) {
       const words = old.subarray(slot, slot + SLOT_WORDS);

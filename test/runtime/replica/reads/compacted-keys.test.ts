@@ -299,22 +299,6 @@ describe("the key indexes of a node", () => {
     expect(large.index.nearOverflow).toContain("9 of at most 10 keys");
     expect(small.index.nearOverflow).toBeUndefined();
   });
-
-  it("end the warning when a compaction has covered the deletion of keys", async () => {
-    const log = new KeyedLog(keyBudgets(NODE_LIMITS, 1000));
-    const keys = Array.from({ length: 950 }, (_, at) => `k${at}`);
-    log.append(...keys.map((key) => `${key}=1`), ...keys.slice(0, 300));
-    await log.newest("k0");
-    while (log.index.sweep());
-    expect(log.index.nearOverflow).toContain("950 of at most 1000 keys");
-
-    log.compact(1200, []);
-    while (log.index.sweep());
-
-    expect([log.index.size, log.index.nearOverflow]).toEqual([700, undefined]);
-    expect(await log.newest("k299")).toBe("deleted at 1249");
-    for (let at = 300; at < 950; at++) expect(await log.newest(`k${at}`)).toBe(at);
-  });
 });
 
 describe("a read by key", () => {

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { STEPS_PER_TURN } from "../../src/common/pace.ts";
 import type { Scheduler } from "../../src/common/ports.ts";
+import { groupStatistics } from "../../src/runtime/replica/gauges.ts";
 import { measureForMetrics } from "../../src/service/group-lags.ts";
 import { metricsText, scrape } from "../../src/service/metrics-text.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
@@ -50,6 +51,18 @@ describe("A scrape of a node with many groups", () => {
     expect(text.match(/^balsa_group_lag_seconds\{/gm)).toHaveLength(GROUPS);
     const withoutValues = (page: string) => page.replace(/ [^ ]+$/gm, "");
     expect(withoutValues(text)).toBe(withoutValues(metricsText(node.metrics())));
+  });
+
+  it("reads the position of a group only when its turn has come", async () => {
+    const { cluster, replica } = await startWithGroups(1);
+    const { id, epoch } = await cluster.result(replica.cursors.open("group", "moving"));
+    const rows = groupStatistics(replica.state, undefined, replica.cursors).groups();
+    const iterator = rows[Symbol.iterator]();
+    iterator.next();
+
+    await cluster.result(replica.cursors.move(id, epoch, Offset(1)));
+
+    expect(iterator.next().value).toMatchObject({ name: "moving", lag: 0 });
   });
 
   it("has the lag in seconds of a group that commits while a slow scrape goes on", async () => {

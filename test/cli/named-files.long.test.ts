@@ -72,7 +72,7 @@ describe("the parsers of files", () => {
       import { parseScenario } from ${from("chaos/scenario.js")};
       import { parseToken } from ${from("cli/connection/token-file.js")};
       import { parseAccess } from ${from("runtime/config/access-file.js")};
-      import { resolveConfig } from ${from("runtime/config/config.js")};
+      import { resolveConfig } from ${from("runtime/config/config-file.js")};
       import { parseEncryptionKeys } from ${from("runtime/config/encryption-keys.js")};
       const parsers = [
         (path, text) => resolveConfig({ flags: {}, environment: {}, file: { path, text } }),

@@ -1,8 +1,9 @@
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { open } from "../../src/embedding/open.ts";
+import { JournalWriter } from "../../src/storage/journal/journal-writer.ts";
 import { LONG_RETRY } from "../support/until.ts";
 import { balsa } from "./run-balsa.ts";
 
@@ -14,9 +15,10 @@ it("advises a new copy of a log's folder that was copied from a running node", a
     await using client = await open(data, { retry: LONG_RETRY });
     const logs = [client, await client.logs.create("a"), await client.logs.create("b")];
     const producers = logs.map((log) => log.producer());
-    for (let round = 0; round < 20; round++) {
-      await Promise.all(producers.map((producer) => producer.append("x")));
-    }
+    const appendToAll = () => Promise.all(producers.map((producer) => producer.append("x")));
+    // Such a copy is incomplete only if the node has a journal, which `open` makes on demand.
+    using journaled = vi.spyOn(JournalWriter.prototype, "write");
+    while (journaled.mock.calls.length < 60) await appendToAll();
     cpSync(join(data, "logs"), copy, { recursive: true });
   }
   cpSync(copy, join(data, "logs"), { recursive: true });

@@ -28,6 +28,21 @@ describe("A program that uses open()", () => {
     expect(bytes).toBeLessThan(128 << 10);
   });
 
+  it("stamps its record with the time of day, also soon after an earlier run", async () => {
+    const folder = temporaryFolder();
+    await run(folder);
+    const now = Date.now;
+    vi.spyOn(Date, "now").mockImplementation(() => now() + 30_000);
+    const beganMs = Date.now();
+
+    await run(folder);
+
+    await using log = await open(folder);
+    const times = [];
+    for await (const { timestamp } of log.tail({ from: "start", to: "end" })) times.push(timestamp);
+    expect(Number(times[1])).toBeGreaterThan(beganMs - 1000);
+  });
+
   it.each(["default", "named"])(
     "gets a journal if it keeps appending to a %s log",
     async (name) => {

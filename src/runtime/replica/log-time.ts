@@ -265,7 +265,7 @@ export class LogTime {
       originMs = Math.max(originMs, lastOriginMs);
       // Time has passed since the last entry, so the log time moves forward. It does not move
       // beyond the time that the previous leader sent, because that would be a jump.
-      if (agreed !== undefined && this.#context.isGuest === true) {
+      if (agreed !== undefined && this.#context.isGuest === true && !isNear(agreed, originMs)) {
         this.#apartBy = this.#isJump(lastMs, nowMs + agreed) ? "jump" : "downtime";
       } else if (agreed !== undefined) {
         originMs = Math.max(originMs, Math.min(agreed, this.#earlierOriginMs ?? agreed));

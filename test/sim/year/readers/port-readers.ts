@@ -5,6 +5,7 @@ import { duplexPair } from "node:stream";
 import { text } from "node:stream/consumers";
 import { exactName, partitionOf } from "../../../../src/common/partition-name.ts";
 import { EARLIEST, FETCH, LIST_OFFSETS } from "../../../../src/kafka/protocol/data.ts";
+import { Capacity } from "../../../../src/service/http/capacity.ts";
 import { HttpRecords } from "../../../../src/service/http/records.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { askAny } from "../kafka.ts";
@@ -59,10 +60,8 @@ async function request({ process, service }: SimHost, log: string, query: URLSea
     scheduler: process.scheduler,
     tls: undefined,
     scheme: "http",
-    maxRequests: 1,
-    keep: () => {},
+    capacity: new Capacity(5),
     takeTurn: () => Promise.resolve(),
-    refused: { busy: 0 },
   });
 
   // Unlike a socket, this pair can finish a write within a tick. Node 24 then misses a `drain`,
@@ -76,8 +75,9 @@ async function request({ process, service }: SimHost, log: string, query: URLSea
   const hangUp = () => near.destroy();
   socket.on("close", hangUp);
   process.onEnd.add(hangUp);
+  const connection = { connection: { socket }, isNew: true, keep() {} };
   createServer(
-    (incoming, response) => void records.serve(incoming, response, { socket } as never, log),
+    (incoming, response) => void records.serve(incoming, response, connection as never, log),
   ).emit("connection", socket);
 
   try {

@@ -8,7 +8,7 @@ imagePullSecrets: []
 founders: 3
 # The number of pods, if there are more than the founders. Each further pod needs `balsa members add`.
 replicas: null
-# With true, a node waits for a machine that has no other node of this cluster.
+# The nodes prefer separate zones and machines. With true, a node waits for a machine of its own.
 separateMachines: false
 
 # The volume of each node. Without a class, Kubernetes takes its default.
@@ -19,8 +19,19 @@ storageClass: ""
 resources:
   requests: { cpu: 500m, memory: 512Mi }
   limits: { memory: 2Gi }
-# More variables for the nodes, as a list of `name` and `value`.
+
+# These are Kubernetes' own fields, for the nodes' pods.
 env: []
+volumes: []
+volumeMounts: []
+podAnnotations: {}
+topologySpreadConstraints: []
+# These also apply to the admin pod and the backups.
+nodeSelector: {}
+tolerations: []
+# Each field replaces the default in templates/_helpers.tpl, and null removes it.
+podSecurityContext: {}
+securityContext: {}
 
 # With true, new pods mount their volumes but start no node. A restore needs that.
 maintenance: false
@@ -41,3 +52,5 @@ monitoring:
   rules: false
   # The labels by which your Prometheus selects both.
   labels: {}
+  # More `relabelings` of the PodMonitor.
+  relabelings: []

@@ -13,26 +13,74 @@
 command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
 {{- end -}}
 
-{{- define "balsa.pod" -}}
+{{/* Prints the number of pods. */}}
+{{- define "balsa.replicas" -}}
+{{ kindIs "invalid" .Values.replicas | ternary .Values.founders .Values.replicas | int }}
+{{- end -}}
+
+{{/* Prints a word if a switch is on. A template would take the string "false" for true. */}}
+{{- define "balsa.isOn" -}}
+{{- if and . (ne (toString .) "false") }}on{{ end -}}
+{{- end -}}
+
+{{/*
+Prints a security context: the defaults in YAML, with the user's fields on top. The defaults are not
+in values.yaml, because `--reuse-values` would replace them with those of the installed chart.
+*/}}
+{{- define "balsa.context" -}}
+{{- $context := fromYaml (first .) -}}
+{{- range $field, $value := last . | default dict -}}
+{{- $_ := set $context $field $value -}}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $context $field }}{{ end -}}
+{{- end -}}
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
-{{- with .Values.imagePullSecrets }}
-imagePullSecrets: {{ toJson . }}
+  {{- toYaml $context | nindent 2 }}
+{{- end -}}
+
+{{- define "balsa.podDefaults" -}}
+runAsNonRoot: true
+runAsUser: 1000
+runAsGroup: 1000
+fsGroup: 1000
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: { type: RuntimeDefault }
+{{- end -}}
+
+{{- define "balsa.containerDefaults" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: { drop: [ALL] }
+{{- end -}}
+
+{{- define "balsa.pod" -}}
+{{ include "balsa.context" (list (include "balsa.podDefaults" .) .Values.podSecurityContext) }}
+{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with $value }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
 {{- end }}
 {{- end -}}
 
 {{- define "balsa.container" -}}
-image: {{ .Values.image }}
+image: {{ trim .Values.image | quote }}
 imagePullPolicy: IfNotPresent
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+{{ include "balsa.context" (list (include "balsa.containerDefaults" .) .Values.securityContext) }}
+{{- end -}}
+
+{{/* Lists the values that no template reads. Refusing them would break values files that work. */}}
+{{- define "balsa.warnings" -}}
+{{- $unknown := omit .Values "global" "image" "imagePullSecrets" "founders" "replicas" "separateMachines"
+  "storage" "storageClass" "resources" "env" "volumes" "volumeMounts" "podAnnotations" "topologySpreadConstraints"
+  "nodeSelector" "tolerations" "podSecurityContext" "securityContext" "maintenance" "backup" "monitoring" | keys -}}
+{{- range omit .Values.backup "schedule" "keep" "folder" "storage" "storageClass" | keys -}}
+{{- $unknown = printf "backup.%s" . | append $unknown -}}
+{{- end -}}
+{{- range omit .Values.monitoring "podMonitor" "rules" "labels" "relabelings" | keys -}}
+{{- $unknown = printf "monitoring.%s" . | append $unknown -}}
+{{- end -}}
+{{- range sortAlpha $unknown }}
+# WARNING: the chart has no value {{ quote . }}, and ignores it. Its values.yaml lists all values.
+{{- end -}}
 {{- end -}}
 
 {{/* A pod with the certificate "admin". It ends inside the container, which still needs a command. */}}

@@ -1,5 +1,4 @@
 {{- if .Values.backup.schedule }}
-{{- $folder := printf "/backups/%v" .Values.backup.folder | squote }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -9,7 +8,7 @@ spec:
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: {{ .Values.backup.storage }} } }
   {{- with .Values.backup.storageClass }}
-  storageClassName: {{ . }}
+  storageClassName: {{ quote . }}
   {{- end }}
 ---
 apiVersion: batch/v1
@@ -18,14 +17,17 @@ metadata:
   name: {{ .Release.Name }}-backup
 spec:
   schedule: {{ quote .Values.backup.schedule }}
-  suspend: {{ .Values.maintenance }}
-  concurrencyPolicy: Forbid
+  suspend: {{ not (not .Values.maintenance) }}
+  # With Forbid, a job that cannot start would block all later ones.
+  concurrencyPolicy: Replace
   jobTemplate:
     spec:
       backoffLimit: 2
       template:
         spec:
           restartPolicy: Never
+          # A running backup outlives the job that was replaced: it ignores SIGTERM, and has a week.
+          terminationGracePeriodSeconds: 604800
           # The admin pod has mounted the volume on its machine.
           affinity:
             podAffinity:
@@ -37,6 +39,9 @@ spec:
                 - sh
                 - -ec
                 - |
-                  balsa backup create {{ $folder }} --timeout 1m
-                  balsa backup prune {{ $folder }} --keep {{ .Values.backup.keep }}
+                  trap : TERM
+                  balsa backup create "$1" --timeout 1m
+                  balsa backup prune "$1" --keep {{ int .Values.backup.keep }}
+                - sh
+                - {{ printf "/backups/%v" .Values.backup.folder | quote }}
 {{- end }}

@@ -1,20 +1,25 @@
 {{- $name := .Release.Name }}
 {{- $host := printf "$(BALSA_NODE_ID).%s.$(POD_NAMESPACE).svc" $name }}
 {{- $founders := int .Values.founders }}
-{{- $replicas := kindIs "invalid" .Values.replicas | ternary $founders (int .Values.replicas) }}
+{{- $replicas := include "balsa.replicas" . | int }}
+{{- $last := printf "%s-%d" $name (sub (max $founders $replicas) 1) }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,31}$" $last) }}
+{{- fail (printf "the pod %s cannot be a node, whose name begins with a letter, has no dot and has at most 32 characters; choose another name for the release" $last) }}
+{{- end }}
 {{- if and $replicas (lt $replicas $founders) }}
 {{- fail (printf "replicas is %d, but the cluster needs its %d founders; to install a smaller cluster, set founders instead" $replicas $founders) }}
-{{- end -}}
+{{- end }}
+{{- include "balsa.warnings" . }}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
-  labels: { app: {{ $name }} }
+  name: {{ quote $name }}
+  labels: { app: {{ quote $name }} }
 spec:
   # Headless: it gives each pod a name of its own. The nodes find each other before one is ready.
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { app: {{ $name }} }
+  selector: { app: {{ quote $name }} }
   ports:
     - { name: client, port: 7101 }
     - { name: peer, port: 7201 }
@@ -26,20 +31,20 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ $name }}
+  name: {{ quote $name }}
 spec:
   maxUnavailable: 1
-  selector: { matchLabels: { app: {{ $name }} } }
+  selector: { matchLabels: { app: {{ quote $name }} } }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  labels: { app: {{ $name }} }
+  name: {{ quote $name }}
+  labels: { app: {{ quote $name }} }
 spec:
-  serviceName: {{ $name }}
+  serviceName: {{ quote $name }}
   replicas: {{ $replicas }}
-  selector: { matchLabels: { app: {{ $name }} } }
+  selector: { matchLabels: { app: {{ quote $name }} } }
   # No node is ready before a majority runs.
   podManagementPolicy: Parallel
   # With Parallel, a rolling update would replace a pod while another is not ready. So a change of
@@ -48,23 +53,35 @@ spec:
   updateStrategy: { type: OnDelete, rollingUpdate: null }
   template:
     metadata:
-      labels: { app: {{ $name }} }
+      labels: { app: {{ quote $name }} }
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- range $key, $value := . }}
+        {{ quote $key }}: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+        {{- end }}
+      {{- end }}
     spec:
       # On SIGTERM a leader hands over to a follower that has all of its log.
       terminationGracePeriodSeconds: 60
       {{- include "balsa.pod" . | nindent 6 }}
-      {{- if .Values.separateMachines }}
+      # A topologySpreadConstraint would turn off the scheduler's own spreading, and these add to it.
       affinity:
         podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector: { matchLabels: { app: {{ quote $name }} } }
+            {{- end }}
+          {{- if include "balsa.isOn" .Values.separateMachines }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector: { matchLabels: { app: {{ $name }} } }
+              labelSelector: { matchLabels: { app: {{ quote $name }} } }
+          {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
       {{- end }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: { matchLabels: { app: {{ $name }} } }
       containers:
         - name: balsa
           {{- include "balsa.container" . | nindent 10 }}
@@ -134,14 +151,20 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: certs, mountPath: /certs, readOnly: true }
+            {{- range .Values.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: certs
           secret: { secretName: {{ $name }}-certs, defaultMode: 288 } # 0440
+        {{- range .Values.volumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: {{ .Values.storage }} } }
         {{- with .Values.storageClass }}
-        storageClassName: {{ . }}
+        storageClassName: {{ quote . }}
         {{- end }}

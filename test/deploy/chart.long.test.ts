@@ -12,10 +12,25 @@ interface Resource {
 
 const ALL = "--values=test/deploy/all-values.yaml";
 
+function helm(...words: readonly string[]): string {
+  return execFileSync("helm", words, { encoding: "utf8", stdio: "pipe" });
+}
+
 function render(...flags: readonly string[]): readonly Resource[] {
-  const words = ["template", "audit", "deploy", ...flags];
-  const text = execFileSync("helm", words, { encoding: "utf8", stdio: "pipe" });
+  const text = helm("template", "audit", "deploy", ...flags);
   return parseAllDocuments(text).map((one) => one.toJS() as Resource);
+}
+
+/** Returns the pod templates of the nodes, the admin pod and the backups. */
+function podsOf(...flags: readonly string[]) {
+  const resources = render(...flags);
+  const spec = (kind: string) => resources.find((one) => one.kind === kind)?.spec;
+  const job = spec("CronJob")?.["jobTemplate"] as Resource | undefined;
+  return [spec("StatefulSet"), spec("Deployment"), job?.spec].map((one) => one?.["template"]);
+}
+
+function notesOf(...flags: readonly string[]): string {
+  return helm("install", "audit", "deploy", "--dry-run=client", ...flags).split("NOTES:")[1] ?? "";
 }
 
 function specOf(kind: string, ...flags: readonly string[]): Resource["spec"] | undefined {
@@ -49,5 +64,79 @@ describe("the Helm chart", () => {
     expect(() => render("--set=replicas=1")).toThrow("set founders instead");
     expect(specOf("StatefulSet", "--set=founders=1")).toMatchObject({ replicas: 1 });
     expect(specOf("StatefulSet", "--set=replicas=0")).toMatchObject({ replicas: 0 });
+  });
+
+  it.each([
+    ["--set=replicas=", "/replicas"],
+    ["--set=replicas=five", "/replicas"],
+    ["--set=founders=0", "/founders"],
+    ["--set=image.tag=1", "/image"],
+    ["--set=image=balsa:", "/image"],
+    ["--set=storage=", "/storage"],
+    ["--set-string=maintenance=false", "/maintenance"],
+    ["--set=backup.schedule=@daily,backup.keep=0", "/backup/keep"],
+  ])("refuses %s, and names the value", (flag, value) => {
+    expect(() => render(flag)).toThrow(`at '${value}'`);
+  });
+
+  it("reads numbers and switches that are given as strings", () => {
+    const typed = render("--set=founders=1,replicas=2,maintenance=true");
+
+    const strings = "founders=1,replicas=2,maintenance=true,separateMachines=false";
+    expect(render(`--set-string=${strings},monitoring.rules=false`)).toEqual(typed);
+  });
+
+  it("warns of each unknown value, and of no known one", () => {
+    const notes = notesOf(ALL, "--set=replicaCount=5,backup.shedule=@daily");
+
+    expect(notes.match(/no value "[^"]*"/g)).toEqual([
+      'no value "backup.shedule"',
+      'no value "replicaCount"',
+    ]);
+  });
+
+  it("warns a cluster that has grown of a rollback", () => {
+    expect(notesOf("--set=replicas=5")).toContain("A rollback");
+    expect(notesOf()).not.toContain("A rollback");
+  });
+
+  it("places and confines all pods as the values say", () => {
+    const pods = podsOf(ALL);
+
+    const spec = {
+      nodeSelector: { pool: "logs" },
+      tolerations: [{ key: "dedicated", operator: "Exists" }],
+      securityContext: { runAsNonRoot: true, fsGroup: 2000 },
+      containers: [
+        { securityContext: { readOnlyRootFilesystem: false, allowPrivilegeEscalation: false } },
+      ],
+    };
+    expect(pods).toMatchObject([{ spec }, { spec }, { spec }]);
+    expect(JSON.stringify(pods)).not.toMatch(/runAsUser|runAsGroup/);
+  });
+
+  it("gives volumes and annotations only to the nodes", () => {
+    const [nodes, ...others] = podsOf(ALL);
+
+    expect(nodes).toHaveProperty(["metadata", "annotations"], { "example.com/port": "7301" });
+    expect(nodes).toHaveProperty("spec.volumes.1.secret.secretName", "keys");
+    expect(nodes).toHaveProperty("spec.containers.0.volumeMounts.2.mountPath", "/keys");
+    expect(JSON.stringify(others)).not.toMatch(/keys|example/);
+  });
+
+  it("replaces the scheduler's own spreading only if the values have constraints", () => {
+    expect(podsOf()[0]).not.toHaveProperty("spec.topologySpreadConstraints");
+    expect(podsOf(ALL)[0]).toHaveProperty("spec.topologySpreadConstraints.0.topologyKey", "rack");
+  });
+
+  it("passes the folder of the backups as an argument, and not as a part of the script", () => {
+    const [, , backups] = podsOf(ALL, "--set=backup.folder=it's new");
+
+    expect(backups).toHaveProperty("spec.containers.0.command.4", "/backups/it's new");
+  });
+
+  it("names the limit if the release gives a node too long a name", () => {
+    expect(helm("template", "a".repeat(30), "deploy")).toContain("StatefulSet");
+    expect(() => helm("template", "a".repeat(31), "deploy")).toThrow("at most 32 characters");
   });
 });

@@ -62,7 +62,7 @@ capabilities: { drop: [ALL] }
 {{- end -}}
 
 {{- define "balsa.container" -}}
-image: {{ trim .Values.image | quote }}
+image: {{ trim .Values.image | toYaml }}
 imagePullPolicy: IfNotPresent
 {{ include "balsa.context" (list (include "balsa.containerDefaults" .) .Values.securityContext) }}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- if .Values.monitoring.podMonitor }}
+{{- if include "balsa.isOn" .Values.monitoring.podMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -20,7 +20,7 @@ spec:
         # A pod that is replaced keeps its name, but not its address.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
 {{- end }}
-{{- if .Values.monitoring.rules }}
+{{- if include "balsa.isOn" .Values.monitoring.rules }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -13,13 +13,13 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ quote $name }}
-  labels: { app: {{ quote $name }} }
+  name: {{ toYaml $name }}
+  labels: { app: {{ toYaml $name }} }
 spec:
   # Headless: it gives each pod a name of its own. The nodes find each other before one is ready.
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { app: {{ quote $name }} }
+  selector: { app: {{ toYaml $name }} }
   ports:
     - { name: client, port: 7101 }
     - { name: peer, port: 7201 }
@@ -31,20 +31,20 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ quote $name }}
+  name: {{ toYaml $name }}
 spec:
   maxUnavailable: 1
-  selector: { matchLabels: { app: {{ quote $name }} } }
+  selector: { matchLabels: { app: {{ toYaml $name }} } }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ quote $name }}
-  labels: { app: {{ quote $name }} }
+  name: {{ toYaml $name }}
+  labels: { app: {{ toYaml $name }} }
 spec:
-  serviceName: {{ quote $name }}
+  serviceName: {{ toYaml $name }}
   replicas: {{ $replicas }}
-  selector: { matchLabels: { app: {{ quote $name }} } }
+  selector: { matchLabels: { app: {{ toYaml $name }} } }
   # No node is ready before a majority runs.
   podManagementPolicy: Parallel
   # With Parallel, a rolling update would replace a pod while another is not ready. So a change of
@@ -53,7 +53,7 @@ spec:
   updateStrategy: { type: OnDelete, rollingUpdate: null }
   template:
     metadata:
-      labels: { app: {{ quote $name }} }
+      labels: { app: {{ toYaml $name }} }
       {{- with .Values.podAnnotations }}
       annotations:
         {{- range $key, $value := . }}
@@ -64,7 +64,7 @@ spec:
       # On SIGTERM a leader hands over to a follower that has all of its log.
       terminationGracePeriodSeconds: 60
       {{- include "balsa.pod" . | nindent 6 }}
-      # A topologySpreadConstraint would turn off the scheduler's own spreading, and these add to it.
+      # These add to the scheduler's own spreading, which a topologySpreadConstraint turns off.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -72,12 +72,12 @@ spec:
             - weight: 100
               podAffinityTerm:
                 topologyKey: {{ . }}
-                labelSelector: { matchLabels: { app: {{ quote $name }} } }
+                labelSelector: { matchLabels: { app: {{ toYaml $name }} } }
             {{- end }}
           {{- if include "balsa.isOn" .Values.separateMachines }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector: { matchLabels: { app: {{ quote $name }} } }
+              labelSelector: { matchLabels: { app: {{ toYaml $name }} } }
           {{- end }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson . }}

@@ -1,7 +1,8 @@
 import { guardStderr } from "../common/system-stderr.ts";
 import { UsageWarnings } from "./usage-warnings.ts";
 
-let warn = (text: string): void => {
+/** Gives a warning to the process, or to where it is redirected. */
+export let warn = (text: string): void => {
   guardStderr();
   process.emitWarning(text, "BalsaWarning");
 };

@@ -11,6 +11,9 @@ const PATTERNS = {
   closed: /^Failed to connect/,
   reset: /^read ECONNRESET/,
   otherProtocol: /Protocol error|does not implement|Parse Error/i,
+  // Docker and Podman pass on the words of Linux, macOS or Windows, with one status for all faults.
+  foreignAddress:
+    /\bbind\b.*(assign requested address|address is not valid|on the specified endpoint)/is,
 } as const;
 
 /** Whether the text of an error reports one of these failures. */

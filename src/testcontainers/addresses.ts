@@ -1,6 +1,6 @@
 import type { LookupAddress } from "node:dns";
-import { isIP } from "node:net";
 import { isThisMachine, TEST_CONTAINERS_DOMAIN, TEST_NETWORK_DOMAIN } from "../common/address.ts";
+import { isFailure } from "../common/connection-failures.ts";
 
 const PEER_PORT = 7201;
 
@@ -15,6 +15,22 @@ export interface Ports {
 interface EngineHost {
   readonly host: string;
   readonly hostIps: readonly LookupAddress[];
+}
+
+function ipv4Of({ hostIps }: EngineHost): string | undefined {
+  return hostIps.find(({ family }) => family === 4)?.address;
+}
+
+/** An engine binds only an address, not a name. */
+function addressOf(engine: EngineHost): string {
+  return ipv4Of(engine) ?? engine.hostIps[0]?.address ?? engine.host;
+}
+
+/** Whether an error says that a remote engine does not have its address, as is so behind NAT. */
+export function cannotBindAddress(engine: EngineHost, error: string): boolean {
+  const address = addressOf(engine);
+  const isNamed = [":", "]", "/"].some((end) => error.includes(address + end));
+  return isNamed && !isThisMachine(address) && isFailure(error, "foreignAddress");
 }
 
 /**
@@ -39,11 +55,11 @@ export class Addresses {
     this.#ports = ports;
 
     // Containers cannot resolve the engine's name, and by default they have no IPv6.
-    const ip = engine.hostIps.find(({ family }) => family === 4)?.address ?? engine.host;
+    const ip = ipv4Of(engine) ?? engine.host;
     this.#isLocal = isThisMachine(ip);
     this.host = this.#isLocal ? "127.0.0.1" : ip;
-    const hasAddress = this.#isLocal || (isIP(engine.host) !== 0 && !isBehindNat);
-    this.publishedOn = hasAddress ? this.host : "";
+    if (this.#isLocal) this.publishedOn = this.host;
+    else this.publishedOn = isBehindNat ? "" : addressOf(engine);
   }
 
   ports(node: string): Ports {

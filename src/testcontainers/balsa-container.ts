@@ -1,24 +1,25 @@
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import type { StartedNetwork } from "testcontainers";
+import { warn } from "../client/client-warnings.ts";
 import { shownOption } from "../client/producer/append-arguments.ts";
 import { invalid } from "../common/errors.ts";
 import type { LogSettings } from "../common/log-settings.ts";
 import { checkSize } from "../testing/arguments.ts";
 import { checkTimers } from "../server/real-timers.ts";
 import { checkConfig } from "../testing/real/start-cluster.ts";
-import { Addresses } from "./addresses.ts";
+import { Addresses, cannotBindAddress } from "./addresses.ts";
 import { ContainerNode } from "./container-node.ts";
 import { DEFAULT_BASE_IMAGE, installedImage, pulled } from "./image.ts";
-import { dnsSettings, findEngine, library } from "./library.ts";
+import { dnsSettings, type Engine, findEngine, library } from "./library.ts";
 import { PeerNetworks } from "./peer-networks.ts";
 import { Resources } from "./resources.ts";
 import { StartedBalsaContainer } from "./started-balsa-container.ts";
 
 const STARTUP_TIMEOUT_MS = 120_000;
 const CONFIG_FILE = "/etc/balsa-test.yaml";
-/** How many sets of ports are tried before the engine's address is doubted. */
-const PORT_ATTEMPTS = 3;
+/** How many sets of ports are tried before the engine's error is thrown. */
+const START_ATTEMPTS = 4;
 
 /** A stream can be read only once, but every node of every start needs its bytes. */
 const streamed = new WeakMap<Readable, Promise<Buffer>>();
@@ -201,21 +202,31 @@ export class BalsaContainer extends library.GenericContainer {
       );
     }
 
-    // Another job may take a port first, and an engine behind NAT cannot bind the address at which
-    // it is reached. The engine has only one status for both, so the last attempt assumes NAT.
-    for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
+    const engine = await findEngine();
+    let isBehindNat = false;
+    for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#start({ isBehindNat: false });
+        return await this.#start(engine, isBehindNat);
       } catch (thrown) {
-        if ((thrown as { readonly statusCode?: number }).statusCode !== 500) throw thrown;
+        // Another job may take a port first. The engine reports that as any other fault of its own.
+        const { statusCode, message } = thrown as Error & { readonly statusCode?: number };
+        if (statusCode !== 500 || attempt === START_ATTEMPTS) throw thrown;
+
+        if (cannotBindAddress(engine.info.containerRuntime, message)) {
+          isBehindNat = true;
+          warn(
+            "BalsaContainer: the engine cannot bind the address at which it is reached, so it " +
+              "publishes the nodes without TLS on all its interfaces; keep strangers out with a " +
+              `firewall. The engine says: ${message}`,
+          );
+        }
       }
     }
-    return this.#start({ isBehindNat: true });
   }
 
-  async #start({ isBehindNat }: { readonly isBehindNat: boolean }): Promise<StartedBalsaContainer> {
+  async #start(engine: Engine, isBehindNat: boolean): Promise<StartedBalsaContainer> {
     // Older versions of Testcontainers leave `autoRemove` undefined.
-    const resources = new Resources(await findEngine(), !(this.autoRemove ?? true));
+    const resources = new Resources(engine, !(this.autoRemove ?? true));
     let cluster: StartedBalsaContainer | undefined;
     try {
       const plan = await this.#plan(resources, isBehindNat);

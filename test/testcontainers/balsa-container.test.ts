@@ -52,7 +52,8 @@ describe("BalsaContainer", () => {
     ["localhost", true, "127.0.0.1", "127.0.0.1", "n1=n1.c.testcontainers.localhost:1"],
     ["172.17.0.1", false, "172.17.0.1", "172.17.0.1", "n1=172.17.0.1:1"],
     ["192.0.2.1", true, "192.0.2.1", "", "n1=192.0.2.1:1"],
-    ["docker", false, "192.0.2.1", "", "n1=192.0.2.1:1"],
+    ["docker", false, "192.0.2.1", "192.0.2.1", "n1=192.0.2.1:1"],
+    ["docker", true, "192.0.2.1", "", "n1=192.0.2.1:1"],
   ])(
     "chooses the addresses for an engine at %s (NAT: %s)",
     (host, isBehindNat, address, published, advertised) => {

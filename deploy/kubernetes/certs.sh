@@ -10,12 +10,40 @@ case ${1:-} in '' | 0* | *[!0-9]*)
   ;;
 esac
 name=${STATEFULSET:-balsa}
-pods=$(seq -f "$name-%g" 0 $(($1 - 1)))
+last=$(($1 - 1))
 shift
+
+# The name is that of a service. With a pod's number it is a node's id, of at most 32 characters.
+longest=$((32 - 1 - ${#last}))
+if [ "${#name}" -gt "$longest" ]; then
+  echo "STATEFULSET: $name-$last is too long for a node's id, which has at most 32 characters" >&2
+  echo "choose a name of at most $longest characters for the release" >&2
+  exit 1
+fi
+if ! echo "$name" | LC_ALL=C grep -Eqx '[a-z]([a-z0-9-]*[a-z0-9])?'; then
+  echo "STATEFULSET: \"$name\" cannot be the name of a service and its nodes" >&2
+  echo "use lower-case letters, digits and inner hyphens for the release, and begin with a letter" >&2
+  exit 1
+fi
+pods=$(seq -f "$name-%g" 0 "$last")
 
 # A dry run tells which namespace the options and the context select.
 namespace=$(kubectl "$@" create secret generic "$name-probe" --dry-run=server -o 'jsonpath={.metadata.namespace}')
 folder=certs/$namespace/$name
+
+# npm deletes what is in node_modules, so the folder there is only a link to one in the project.
+here=$(pwd -P)/
+project=${here%%/node_modules/*}
+if [ "$project" != "$here" ] && [ ! -L certs ] && [ ! -L "$folder" ]; then
+  if [ ! -e "$folder" ] && (umask 077 && mkdir -p "$project/$folder" "certs/$namespace"); then
+    ln -s "$project/$folder" "$folder"
+    echo "$folder is a link to $project/$folder; keep a safe copy of that folder"
+  else
+    echo "warning: \`npm ci\` deletes $here$folder, and ca.key with it" >&2
+    echo "move it to $project/$folder, and run this again" >&2
+  fi
+fi
+
 stored=$(kubectl "$@" get secret "$name-certs" --ignore-not-found -o name)
 if [ -n "$stored" ] && [ ! -e "$folder/ca.crt" ]; then
   echo "$folder has no ca.crt, but $stored exists, and a new authority would lock out its clients" >&2

@@ -26,7 +26,8 @@ COPY --from=build /balsa/bin bin
 COPY --from=build /balsa/cluster cluster
 COPY --from=build /balsa/proto proto
 COPY --from=build /balsa/dist dist
-RUN ln -s /balsa/bin/balsa /usr/local/bin/balsa && install -d -o node -g node /data
+# Any user id may write to /data, because OpenShift and `docker run --user` choose their own.
+RUN ln -s /balsa/bin/balsa /usr/local/bin/balsa && install -d -o node -g node -m 1777 /data
 USER node
 VOLUME /data
 ENV BALSA_DATA_DIR=/data/log

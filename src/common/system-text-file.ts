@@ -64,6 +64,15 @@ export async function isPipe(path: string): Promise<boolean> {
   return stats !== undefined && (stats.isFIFO() || stats.isSocket());
 }
 
+/** The home directory, or the root for a user id that has neither HOME nor an entry in passwd. */
+export function homeOrRoot(): string {
+  try {
+    return homedir();
+  } catch {
+    return "/";
+  }
+}
+
 /** Expands `~/`, which a shell leaves as it is in a file, in quotes and after `--flag=`. */
 export function withHome(path: string, home?: string): string {
   return /^~(\/|$)/.test(path) ? (home || homedir()) + path.slice(1) : path;

@@ -1,8 +1,7 @@
 import { existsSync } from "node:fs";
-import { homedir } from "node:os";
 import { relative, resolve } from "node:path";
 import { LogError } from "../common/errors.ts";
-import { readTextFile, withHome } from "../common/system-text-file.ts";
+import { homeOrRoot, readTextFile, withHome } from "../common/system-text-file.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
 
 /**
@@ -40,8 +39,8 @@ function readText(path: string, directory: string, home?: string): Promise<strin
 
 /** Earlier versions made a directory named `~`. A node must not start empty beside its log. */
 function refuseLiteralHome(dataDirectory: string, directory: string): void {
-  if (!`${dataDirectory}/`.startsWith(`${homedir()}/`)) return;
-  const literal = resolve(directory, "~", relative(homedir(), dataDirectory));
+  if (!`${dataDirectory}/`.startsWith(`${homeOrRoot()}/`)) return;
+  const literal = resolve(directory, "~", relative(homeOrRoot(), dataDirectory));
   if (existsSync(literal)) {
     throw new LogError(
       "INVALID_ARGUMENT",

@@ -21,7 +21,7 @@ const builds = new Sequencer();
 /** The image behaves like that of deploy/Dockerfile, but its build needs no npm. */
 const dockerfileOf = (base: string): string => `FROM ${base}
 COPY --chown=node:node balsa /balsa
-RUN ln -s /balsa/bin/balsa /usr/local/bin/balsa && install -d -o node -g node /data
+RUN ln -s /balsa/bin/balsa /usr/local/bin/balsa && install -d -o node -g node -m 1777 /data
 USER node
 ENTRYPOINT ["node", "/balsa/dist/bin/balsa.js"]
 `;

@@ -82,6 +82,13 @@ describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () =
     expect(execFileSync("docker", words, { encoding: "utf8" })).toBe("S3Client Upload false\n");
   });
 
+  it.each(["12345", "12345:12345"])("may create their data directory as the user %s", (user) => {
+    const script = "fs.mkdirSync(process.env.BALSA_DATA_DIR); process.getuid()";
+    const run = ["run", "--rm", "--network=none", `--user=${user}`, "--entrypoint=node", IMAGE];
+
+    expect(execFileSync("docker", [...run, "--print", script]).toString()).toBe("12345\n");
+  });
+
   it("form a cluster that takes appends, by the Compose file", async () => {
     const commands = [["wait --for healthy --timeout 5m"], ["append hello"], ["check"]] as const;
     await expectOf(composeEnvironments(), (service) => service, commands);

@@ -1,8 +1,7 @@
 import { existsSync, mkdirSync } from "node:fs";
-import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import { replaceFile } from "../../common/system-durable-file.ts";
-import { readTextFileSync } from "../../common/system-text-file.ts";
+import { homeOrRoot, readTextFileSync } from "../../common/system-text-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
 import type { Command } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -20,7 +19,7 @@ export interface Contexts {
 export const LOCAL = "local";
 
 export function contextsPath(): string {
-  const directory = process.env["XDG_CONFIG_HOME"] || join(homedir(), ".config");
+  const directory = process.env["XDG_CONFIG_HOME"] || join(homeOrRoot(), ".config");
   return join(directory, "balsa", "contexts.json");
 }
 

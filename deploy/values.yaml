@@ -29,7 +29,7 @@ topologySpreadConstraints: []
 # These also apply to the admin pod and the backups.
 nodeSelector: {}
 tolerations: []
-# Each field replaces the default in templates/_helpers.tpl, and null removes it.
+# Each field replaces the default in templates/_helpers.tpl, and "" removes it.
 podSecurityContext: {}
 securityContext: {}
 

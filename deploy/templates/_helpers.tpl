@@ -20,7 +20,7 @@ command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
 
 {{/* Prints a word if a switch is on. A template would take the string "false" for true. */}}
 {{- define "balsa.isOn" -}}
-{{- if and . (ne (toString .) "false") }}on{{ end -}}
+{{- if and . (not (list "false" "no" "off" "0" | has (toString . | lower))) }}on{{ end -}}
 {{- end -}}
 
 {{/*
@@ -29,10 +29,11 @@ in values.yaml, because `--reuse-values` would replace them with those of the in
 */}}
 {{- define "balsa.context" -}}
 {{- $context := fromYaml (first .) -}}
-{{- range $field, $value := last . | default dict -}}
+{{- range $field, $value := kindIs "map" (last .) | ternary (last .) dict -}}
 {{- $_ := set $context $field $value -}}
-{{- if kindIs "invalid" $value }}{{ $_ := unset $context $field }}{{ end -}}
+{{- if list "null" `""` | has (toJson $value) }}{{ $_ := unset $context $field }}{{ end -}}
 {{- end -}}
+{{- if eq (toJson $context.runAsUser) "0" }}{{ $_ := set $context "runAsNonRoot" false }}{{ end -}}
 securityContext:
   {{- toYaml $context | nindent 2 }}
 {{- end -}}
@@ -62,14 +63,14 @@ capabilities: { drop: [ALL] }
 {{- end -}}
 
 {{- define "balsa.container" -}}
-image: {{ trim .Values.image | toYaml }}
+image: {{ trim .Values.image | trimAll `"` | toYaml }}
 imagePullPolicy: IfNotPresent
 {{ include "balsa.context" (list (include "balsa.containerDefaults" .) .Values.securityContext) }}
 {{- end -}}
 
 {{/* Lists the values that no template reads. Refusing them would break values files that work. */}}
 {{- define "balsa.warnings" -}}
-{{- $unknown := omit .Values "global" "image" "imagePullSecrets" "founders" "replicas" "separateMachines"
+{{- $unknown := omit .Values "global" "enabled" "image" "imagePullSecrets" "founders" "replicas" "separateMachines"
   "storage" "storageClass" "resources" "env" "volumes" "volumeMounts" "podAnnotations" "topologySpreadConstraints"
   "nodeSelector" "tolerations" "podSecurityContext" "securityContext" "maintenance" "backup" "monitoring" | keys -}}
 {{- range omit .Values.backup "schedule" "keep" "folder" "storage" "storageClass" | keys -}}
@@ -80,6 +81,11 @@ imagePullPolicy: IfNotPresent
 {{- end -}}
 {{- range sortAlpha $unknown }}
 # WARNING: the chart has no value {{ quote . }}, and ignores it. Its values.yaml lists all values.
+{{- end -}}
+{{- range $name, $value := pick .Values "podAnnotations" "podSecurityContext" "securityContext" -}}
+{{- if and $value (not (kindIs "map" $value)) }}
+# WARNING: {{ $name }} is not a map of fields, so the chart ignores it.
+{{- end -}}
 {{- end -}}
 {{- end -}}
 

@@ -8,7 +8,7 @@ spec:
   accessModes: [ReadWriteOnce]
   resources: { requests: { storage: {{ .Values.backup.storage }} } }
   {{- with .Values.backup.storageClass }}
-  storageClassName: {{ quote . }}
+  storageClassName: {{ toString . | trimAll `"` | quote }}
   {{- end }}
 ---
 apiVersion: batch/v1

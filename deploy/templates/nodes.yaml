@@ -54,10 +54,12 @@ spec:
   template:
     metadata:
       labels: { app: {{ toYaml $name }} }
-      {{- with .Values.podAnnotations }}
+      {{- if and .Values.podAnnotations (kindIs "map" .Values.podAnnotations) }}
       annotations:
-        {{- range $key, $value := . }}
+        {{- range $key, $value := .Values.podAnnotations }}
+        {{- if not (kindIs "invalid" $value) }}
         {{ quote $key }}: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+        {{- end }}
         {{- end }}
       {{- end }}
     spec:
@@ -166,5 +168,5 @@ spec:
         accessModes: [ReadWriteOnce]
         resources: { requests: { storage: {{ .Values.storage }} } }
         {{- with .Values.storageClass }}
-        storageClassName: {{ quote . }}
+        storageClassName: {{ toString . | trimAll `"` | quote }}
         {{- end }}

@@ -10,7 +10,7 @@ podAnnotations: { example.com/port: 7301 }
 topologySpreadConstraints: [{ maxSkew: 1, topologyKey: rack, whenUnsatisfiable: DoNotSchedule }]
 nodeSelector: { pool: logs }
 tolerations: [{ key: dedicated, operator: Exists }]
-podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: 2000 }
+podSecurityContext: { runAsUser: null, runAsGroup: "", fsGroup: 2000 }
 securityContext: { readOnlyRootFilesystem: false }
 maintenance: true
 backup: { schedule: "*/5 * * * *", storageClass: cheap }

@@ -72,7 +72,11 @@ describe("the Helm chart", () => {
     ["--set=founders=0", "/founders"],
     ["--set=image.tag=1", "/image"],
     ["--set=image=balsa:", "/image"],
+    ["--set=image=https://example.com/balsa:1", "/image"],
     ["--set=storage=", "/storage"],
+    ["--set=storage=20", "/storage"],
+    ["--set=resources.limits.memory=512m", "/resources/limits/memory"],
+    ["--set=backup.schedule=@daily,backup.folder=../x", "/backup/folder"],
     ["--set-string=maintenance=false", "/maintenance"],
     ["--set=backup.schedule=@daily,backup.keep=0", "/backup/keep"],
   ])("refuses %s, and names the value", (flag, value) => {
@@ -93,6 +97,14 @@ describe("the Helm chart", () => {
       'no value "backup.shedule"',
       'no value "replicaCount"',
     ]);
+  });
+
+  it("still installs with values that an earlier chart ignored, or took as they were", () => {
+    const image = `localhost:5000/a/b_c:v1.2@sha256:${"0".repeat(64)}`;
+    const values = `--set=image=${image},storage=1.5Ti,podSecurityContext.runAsUser=0`;
+
+    expect(podsOf(values)[0]).toHaveProperty("spec.securityContext.runAsNonRoot", false);
+    expect(notesOf("--set=podAnnotations=text")).toContain("podAnnotations is not a map");
   });
 
   it("warns a cluster that has grown of a rollback", () => {

@@ -61,7 +61,8 @@ groups:
         annotations:
           summary: "{{ $labels.peer }} is still a member, but its pod or target is gone"
           fix: >-
-            Start it again; if the cluster was meant to shrink, run
+            Start it before another node is stopped or evicted, which may halt the log;
+            if Helm took its pod away, set `replicas` again; if the cluster was meant to shrink, run
             `balsa members remove {{ $labels.peer }}`
       - alert: BalsaNodeNotAdded
         expr: >-
@@ -79,11 +80,12 @@ groups:
             or stop the node if the cluster was not meant to grow
 
       # A cluster whose pods are all gone has no targets, so it is remembered for an hour. A node
-      # that has only been given the label "cluster" is not gone.
+      # that has only gained or lost the label "cluster" is not gone.
       - record: balsa:cluster
         expr: >-
           group by (job, cluster, namespace) (balsa:up
-          or last_over_time(balsa_node_info{cluster!=""}[1h])
+          or (last_over_time(balsa_node_info{cluster!=""}[1h])
+          unless on(namespace, instance) balsa_node_info{cluster=""})
           or (last_over_time(balsa_node_info[1h]) unless on(namespace, instance) balsa_node_info))
       # A job is only a part of a cluster if all its nodes are members that a leader's job lacks.
       - record: balsa:led_by_other_job
@@ -127,11 +129,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: >-
-            One more failure of a node stops {{ $value }} log(s):
+            One more failure, stop or eviction halts {{ $value }} log(s):
             {{- $of := printf "job=%q,cluster=%q,namespace=%q" $labels.job $labels.cluster $labels.namespace }}
             {{- range query (printf "topk(5, balsa:one_failure_left{%s})" $of) }}
             {{ or .Labels.log "default" }}{{ end }}
-          fix: Start or repair the voters that `balsa check` names
+          fix: >-
+            Start or repair the voters that `balsa check` names;
+            if Helm took their pods away, set `replicas` again, or remove these members
 
       - alert: BalsaPeerUnreachable
         expr: >-

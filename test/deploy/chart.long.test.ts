@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { parse, parseAllDocuments } from "yaml";
+import { parseAllDocuments } from "yaml";
 import { validated } from "./schemas.ts";
 
 interface Resource {
@@ -48,11 +48,6 @@ describe("the Helm chart", () => {
     expect(builtIn).toHaveLength(6);
     expect(builtIn.flatMap(validated)).toEqual([]);
     expect(JSON.stringify(builtIn)).not.toMatch(/balsa[-.]|"app":"balsa/);
-  });
-
-  it("has exactly the alert rules of their file", () => {
-    const rules = readFileSync("deploy/prometheus/balsa.rules.yaml", "utf8");
-    expect(specOf("PrometheusRule", ALL)).toEqual(parse(rules));
   });
 
   it("adds pods without outdating the running ones", () => {

@@ -120,6 +120,7 @@ function expectAlerts(clusters: readonly Recording[], label: string, rules = RUL
 const IDLE = "three idle nodes";
 const STOPPED = "a voter is stopped";
 const NO_MAJORITY = "two voters are stopped";
+const SHRUNK = "two of five pods are gone, and one of them led";
 
 async function recordAll(...titles: readonly string[]): Promise<readonly Recording[]> {
   const all = [];
@@ -204,14 +205,14 @@ describe("the rules for Prometheus", () => {
   });
 
   it("name only the logs of their own cluster", async () => {
-    const [closed, gone] = ["a node has closed a log", "two of five pods are gone, but still vote"];
+    const closed = "a node has closed a log";
     const summaries = {
       BalsaNoLeader: [
         [{ cluster: NO_MAJORITY }, "No node leads the log default and 1 more, so appends fail"],
       ],
       BalsaOneFailureLeft: [
-        [{ cluster: closed }, "One more failure of a node stops 1 log(s): orders"],
-        [{ cluster: gone }, "One more failure of a node stops 1 log(s): default"],
+        [{ cluster: closed }, "One more failure, stop or eviction halts 1 log(s): orders"],
+        [{ cluster: SHRUNK }, "One more failure, stop or eviction halts 1 log(s): default"],
       ],
       BalsaLogClosed: [
         [{ cluster: closed, instance: "n3" }, "n3 has closed its corrupt copy of 1 log(s): orders"],
@@ -227,11 +228,26 @@ describe("the rules for Prometheus", () => {
       return { alertname, eval_time: `${MINUTES - 1}m`, exp_alerts };
     });
 
-    const input_series = (await recordAll(NO_MAJORITY, closed, gone)).flatMap(
+    const input_series = (await recordAll(NO_MAJORITY, closed, SHRUNK)).flatMap(
       ({ scrapes, title }) => seriesOf(scrapes, { job: "balsa", cluster: title }, RULES_TEXT),
     );
     expectPromtoolPasses(RULES_TEXT, { input_series, alert_rule_test });
   });
+
+  it.each(["balsa", "orders"])(
+    "stay silent when targets lose the label `cluster`, and then have the job %s",
+    async (job) => {
+      const { scrapes } = await record(IDLE);
+      const later = scrapes.map((scrape, minute) => (minute < 3 ? new Map() : scrape));
+      const input_series = [
+        ...seriesOf(scrapes.slice(0, 3), { job: "balsa", cluster: "orders" }, RULES_TEXT),
+        ...seriesOf(later, { job }, RULES_TEXT),
+      ];
+
+      const test = { expr: "last_over_time(ALERTS[1h])", eval_time: `${MINUTES - 1}m` };
+      expectPromtoolPasses(RULES_TEXT, { input_series, promql_expr_test: [test] });
+    },
+  );
 
   it("raise an alert if there is no target at all", () => {
     expectAlerts([{ title: "", scrapes: [new Map(), new Map()], alerts: ["NoLeader"] }], "cluster");
@@ -272,6 +288,63 @@ describe("the rules for Prometheus", () => {
   it("fail this check with a syntax error, and with a metric that does not exist", () => {
     expect(faultsOf("max(balsa_raft_term) >")).toEqual([expect.stringMatching(/^no PromQL at/)]);
     expect(faultsOf("rate(balsa_gone_total[5m]) > 0")).toEqual(["no node serves balsa_gone_total"]);
+  });
+});
+
+describe("the Helm chart", () => {
+  /** Renders one resource, for a release whose name YAML would read as a boolean. */
+  function specOf(monitoring: object): unknown {
+    const values = `--set-json=monitoring=${JSON.stringify(monitoring)}`;
+    const words = ["template", "true", "deploy", "--show-only=templates/monitoring.yaml", values];
+    return (parse(execFileSync("helm", words, { encoding: "utf8" })) as { spec: unknown }).spec;
+  }
+
+  it.each([[null], [[{ action: "labeldrop", regex: "cluster" }]]])(
+    "sets the labels that copied rules and queries rely on, and then applies %j",
+    (own) => {
+      const relabelings = [
+        { targetLabel: "job", replacement: "balsa" },
+        { targetLabel: "cluster", replacement: "true" },
+        { targetLabel: "instance" },
+        ...(own ?? []),
+      ];
+
+      const spec = specOf({ podMonitor: true, relabelings: own });
+      expect(spec).toMatchObject({ podMetricsEndpoints: [{ relabelings }] });
+    },
+  );
+
+  it.each(["production", ""])(
+    "routes alerts by the external label cluster=%j",
+    async (external) => {
+      const rules = JSON.stringify(specOf({ rules: true }));
+      const [stopped, cutOff] = [await record(STOPPED), await record("a voter is cut off")];
+      const clusters = Object.entries({ a: stopped, b: stopped, c: cutOff, "": stopped });
+      const input_series = clusters.flatMap(([cluster, { scrapes }]) =>
+        seriesOf(scrapes, { job: "balsa", ...(cluster && { cluster }) }, rules),
+      );
+
+      const promql_expr_test = clusters.map(([own, { alerts }]) => {
+        // ALERTS shows the template of a label that came out empty.
+        const of = own
+          ? `cluster="${external || own}",balsa_cluster="${own}"`
+          : 'balsa_cluster=~"[{].*"';
+        return {
+          expr: `count by (alertname) (ALERTS{alertstate="firing",${of}})`,
+          eval_time: `${MINUTES - 1}m`,
+          exp_samples: alerts.map((name) => ({ labels: `{alertname="Balsa${name}"}`, value: 1 })),
+        };
+      });
+      const external_labels = external ? { cluster: external } : {};
+      expectPromtoolPasses(rules, { external_labels, input_series, promql_expr_test });
+    },
+  );
+
+  it("has the rules of their file, and changes only the labels of alerts", () => {
+    const text = JSON.stringify(specOf({ rules: true }))
+      .replaceAll(/"(balsa_)?cluster":".*?",/g, "")
+      .replaceAll(/label_replace\((ALERTS\{.*?\}), .*?\(\.\+\)\\"\)/g, "$1");
+    expect(JSON.parse(text)).toEqual(parse(RULES_TEXT));
   });
 });
 

@@ -232,6 +232,13 @@ const OF_NODES: readonly Scenario[] = [
     play: (cluster) => cluster.deletePods("n4", "n5"),
   },
   {
+    title: "two of five pods are gone, and one of them led",
+    options: { nodes: 5 },
+    alerts: ["MemberGone", "MemberGone", "OneFailureLeft"],
+    spare: 0,
+    play: (cluster) => cluster.deletePods("n1", "n5"),
+  },
+  {
     title: "a new pod was never added",
     alerts: ["NodeNotAdded"],
     spare: 1,

@@ -1,7 +1,8 @@
 // Stands in for the kubelet, DNS and a provisioner of volumes, inside the namespaces of `run`. Each
 // pod gets its own network, a read-only root with its volumes, and the checkout as its image.
+// An image with the tag `missing` cannot be pulled.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { appendFileSync, chownSync, mkdirSync, writeFileSync } from "node:fs";
+import { appendFileSync, chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { IPersistentVolumeClaim, IPod, ISecret, IVolume } from "kubernetes-models/v1";
@@ -10,6 +11,9 @@ import { environmentOf, expand } from "../deploy/environments.ts";
 const { STATE, CHECKOUT, TOKEN } = process.env;
 const addresses = new Map<string, string>();
 const processes = new Map<string, ChildProcess>();
+const stopping = new Set<ChildProcess>();
+/** What OpenShift gives a pod that names no ids. */
+const CHOSEN_IDS = { runAsUser: 1_000_680_000, runAsGroup: 0, fsGroup: 1_000_680_000 };
 
 async function api<Reply>(path: string, method = "GET", body?: object): Promise<Reply> {
   const type = method === "PATCH" ? "strategic-merge-patch+json" : "json";
@@ -61,21 +65,23 @@ function connect({ metadata: { name, namespace }, spec: { subdomain } }: IPod): 
   return address;
 }
 
-async function folderOf({ metadata, spec }: IPod, volume: IVolume): Promise<string> {
-  const path = volume.secret
-    ? `secrets/${volume.secret.secretName}`
-    : `persistentvolumeclaims/${volume.persistentVolumeClaim.claimName}`;
+async function folderOf({ metadata }: IPod, volume: IVolume, group: number): Promise<string> {
+  const { name, secret, configMap, persistentVolumeClaim: claim } = volume;
+  const path =
+    (secret && `secrets/${secret.secretName}`) ??
+    (configMap && `configmaps/${configMap.name}`) ??
+    `persistentvolumeclaims/${claim.claimName}`;
   const source = await api<ISecret>(`namespaces/${metadata.namespace}/${path}`);
-  const folder = `${STATE}/volumes/${volume.secret ? metadata.uid : source.metadata.uid}`;
+  const folder = `${STATE}/volumes/${claim ? source.metadata.uid : `${metadata.uid}-${name}`}`;
 
   mkdirSync(folder, { recursive: true, mode: 0o770 });
-  chownSync(folder, 0, spec.securityContext.fsGroup);
-  for (const [name, data] of Object.entries(source.data ?? {})) {
-    writeFileSync(`${folder}/${name}`, data, {
-      encoding: "base64",
-      mode: volume.secret.defaultMode,
+  chownSync(folder, 0, group);
+  for (const [file, data] of Object.entries(source.data ?? {})) {
+    writeFileSync(`${folder}/${file}`, data, {
+      encoding: secret ? "base64" : "utf8",
+      mode: (secret ?? configMap).defaultMode,
     });
-    chownSync(`${folder}/${name}`, 0, spec.securityContext.fsGroup);
+    chownSync(`${folder}/${file}`, 0, group);
   }
   return folder;
 }
@@ -84,7 +90,7 @@ async function folderOf({ metadata, spec }: IPod, volume: IVolume): Promise<stri
 async function start(pod: IPod): Promise<ChildProcess> {
   const { name, namespace, uid } = pod.metadata;
   const [{ env, volumeMounts, command = ["balsa", "start"] }] = pod.spec.containers;
-  const { runAsUser, runAsGroup } = pod.spec.securityContext;
+  const { runAsUser, runAsGroup, fsGroup } = { ...CHOSEN_IDS, ...pod.spec.securityContext };
   const environment = environmentOf(env, name, namespace);
   const variables = Object.entries(environment).map(([key, value]) => `'${key}=${value}'`);
 
@@ -92,7 +98,8 @@ async function start(pod: IPod): Promise<ChildProcess> {
   for (const mount of volumeMounts) {
     const volume = pod.spec.volumes.find((one) => one.name === mount.name);
     const mode = mount.readOnly ? "ro" : "rw";
-    mounts.push(`mount -m -o bind,${mode} ${await folderOf(pod, volume)} .${mount.mountPath}`);
+    const source = await folderOf(pod, volume, fsGroup);
+    mounts.push(`mount -m -o bind,${mode} ${source} .${mount.mountPath}`);
   }
 
   const folder = `${STATE}/pods/${uid}`;
@@ -107,16 +114,29 @@ async function start(pod: IPod): Promise<ChildProcess> {
     mount -m -o bind,ro ${CHECKOUT} balsa
     mount -m -o bind,ro $(dirname ${process.execPath}) node
     ${mounts.join("\n")}
-    exec chroot --userspec=${runAsUser}:${runAsGroup} . env -i PATH=/node:/balsa/bin:/usr/bin \
-      BALSA_DATA_DIR=/data/log ${variables.join(" ")} "$@"`;
+    exec chroot --userspec=${runAsUser}:${runAsGroup} --groups=${fsGroup} . env -i \
+      PATH=/node:/balsa/bin:/usr/bin BALSA_DATA_DIR=/data/log ${variables.join(" ")} "$@"`;
   writeFileSync(`${folder}/enter`, script, { mode: 0o755 });
 
   const words = command.map((word) => expand(word, environment));
-  const child = spawn(`${folder}/enter`, words);
+  const child = spawn("unshare", ["--pid", "--fork", "--mount-proc", `${folder}/enter`, ...words]);
   for (const stream of [child.stdout, child.stderr]) {
     stream.on("data", (data) => appendFileSync(`${STATE}/logs/${namespace}.${name}`, data));
   }
   return child;
+}
+
+/** Only the first process gets the signals. When it ends, the kernel kills the others. */
+function stop(child: ChildProcess, deadline: string): void {
+  const first = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
+  if (first === "") return;
+
+  if (Date.now() > Date.parse(deadline)) {
+    process.kill(Number(first), "SIGKILL");
+  } else if (!stopping.has(child)) {
+    stopping.add(child);
+    process.kill(Number(first), "SIGTERM");
+  }
 }
 
 async function passesProbe(pod: IPod): Promise<boolean> {
@@ -143,12 +163,13 @@ async function reconcile(pod: IPod): Promise<void> {
   if (deletionTimestamp !== undefined) {
     if (!isRunning) {
       await api(path, "DELETE", { gracePeriodSeconds: 0, preconditions: { uid } });
-    } else if (!child.killed) {
-      child.kill();
+    } else {
+      stop(child, deletionTimestamp);
     }
     return;
   }
   if (pod.spec.nodeName === undefined || /Succeeded|Failed/.test(pod.status.phase)) return;
+  if (pod.spec.containers[0].image.endsWith(":missing")) return;
 
   let phase = "Running";
   if (!isRunning && child !== undefined && pod.spec.restartPolicy === "Never") {

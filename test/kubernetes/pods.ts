@@ -112,6 +112,8 @@ async function start(pod: IPod): Promise<ChildProcess> {
     for path in /usr /dev /proc; do mount -m -o rbind,ro $path .$path; done
     mount -m -o bind,ro ${STATE}/etc etc
     mount -m -o bind,ro ${CHECKOUT} balsa
+    modules=$(realpath ${CHECKOUT}/node_modules) # It may be a link.
+    mount -m -o bind,ro $modules .$modules
     mount -m -o bind,ro $(dirname ${process.execPath}) node
     ${mounts.join("\n")}
     exec chroot --userspec=${runAsUser}:${runAsGroup} --groups=${fsGroup} . env -i \

@@ -1,5 +1,5 @@
 # Each value of the chart at its smallest. The others are empty by default.
-image: b
+image: b0
 founders: 1
 replicas: 1
 storage: 1Mi

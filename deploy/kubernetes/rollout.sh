@@ -1,6 +1,6 @@
 #!/bin/sh
 # Replaces the pods that do not run the newest template, one at a time. It deletes a member's
-# pod only when `balsa check --stop` agrees. After an interruption, run it again.
+# pod only when `balsa check --stop` agrees, or it is alone. After an interruption, run it again.
 # usage: deploy/kubernetes/rollout.sh [OPTIONS OF KUBECTL, such as --context NAME]
 # ROLLOUT_TIMEOUT is the number of seconds that each step may take (default: 600).
 # STATEFULSET is the name of the cluster (default: balsa).
@@ -63,8 +63,9 @@ is_no_member() {
   ! ask "check --stop $pod" "$@" && [ "$code" = 3 ]
 }
 
+# A single pod has no others to wait for, so its logs pause until it is back.
 may_stop() {
-  ask "check --stop $pod" "$@" || is_no_member "$@"
+  [ "$replicas" = 1 ] || ask "check --stop $pod" "$@" || is_no_member "$@"
 }
 
 is_updated() {

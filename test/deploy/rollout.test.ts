@@ -8,11 +8,11 @@ import { parseAllDocuments } from "yaml";
 const OLD_PODS = { "balsa-0": "old True", "balsa-1": "old True", "balsa-2": "old True" };
 
 /** Runs the script against the stand-in `kubectl` of this folder, whose state is `files`. */
-function rollOut(files: Readonly<Record<string, string>>) {
+function rollOut(files: Readonly<Record<string, string>>, pods: object = OLD_PODS) {
   const cwd = mkdtempSync(join(tmpdir(), "balsa-rollout-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   for (const [name, text] of Object.entries({
-    ...OLD_PODS,
+    ...pods,
     next: "new True",
     calls: "",
     ...files,
@@ -67,6 +67,11 @@ describe("a rollout on Kubernetes", () => {
   it("replaces a pod that is not a member, and does not wait until it is ready", () => {
     const calls = ["delete balsa-3", ...replaced(0, 1, 2)];
     expect(rollOut({ "balsa-3": "old False" })).toMatchObject({ status: 0, calls });
+  });
+
+  it("replaces a single pod, which has no other to ask", () => {
+    const single = { "balsa-0": "old True" };
+    expect(rollOut({}, single)).toMatchObject({ status: 0, calls: ["delete balsa-0"] });
   });
 
   it("deletes no member when the check fails with an invalid value", () => {

@@ -14,7 +14,11 @@ backup:
   folder: team's backups/2027
   storage: 2000000000
   storageClass: test
-monitoring: { podMonitor: true, rules: true, labels: { example.com/prometheus: "true" } }
+monitoring:
+  podMonitor: true
+  rules: true
+  labels: { example.com/prometheus: "true" }
+  relabelings: [{ targetLabel: team, replacement: payments }]
 nodeSelector: { pool: logs }
 tolerations: [{ key: pool, operator: Exists }]
 podAnnotations: { example.com/team: "1" }

@@ -31,11 +31,12 @@
  * - 10: the catalogue remembers which topics were deleted.
  * - 11: `control: reencrypt`.
  * - 12: the checkpoint in a remote object lists at most one earlier object.
+ * - 13: the settings `segment.records` and `compaction.window.ms`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 12;
+export const CLUSTER_VERSION = 13;
 
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
@@ -69,4 +70,6 @@ export const SINCE_VERSION = {
   rememberedDeletions: 10,
   reencryption: 11,
   shortObjectLists: 12,
+  segmentRecords: 13,
+  compactionWindow: 13,
 } as const;

@@ -20,6 +20,8 @@ export const MAX_SETTING_MS = 3650 * 86_400_000;
 export interface LogSettings {
   readonly segmentBytes: number;
   readonly segmentMs: number | null;
+  /** The most records in a segment. A batch is never split, so a larger one gets its own segment. */
+  readonly segmentRecords: number | null;
   /**
    * The age after which retention may delete a record. Retention deletes whole segments, so a
    * record can stay for up to `segmentMs` longer.
@@ -30,6 +32,8 @@ export interface LogSettings {
   readonly retentionKeepUnprocessed: boolean;
   readonly cleanupPolicy: "delete" | "compact" | "compact,delete";
   readonly compactionStrategy: "key" | "merge" | "time-window" | "tiered";
+  /** The length of the windows that the strategy `time-window` compacts separately. */
+  readonly compactionWindowMs: number;
   /** A ratio from 0 to 1. */
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
@@ -59,7 +63,10 @@ export type SettingName = keyof LogSettings;
 
 type ValueType<Value> = Value extends number
   ?
-      | { readonly kind: "size" | "duration"; readonly range: readonly [min: number, max: number] }
+      | {
+          readonly kind: "size" | "duration" | "count";
+          readonly range: readonly [min: number, max: number];
+        }
       | { readonly kind: "ratio" }
   : Value extends string
     ? { readonly kind: "choice"; readonly choices: readonly string[] }
@@ -106,6 +113,13 @@ const TABLE = {
     kafka: "log.roll.ms",
     describe: "Age at which the leader starts a new segment; proposed by the first leader",
   },
+  segmentRecords: {
+    key: "log.segment.records",
+    kind: "count",
+    range: [1, Number.MAX_SAFE_INTEGER],
+    since: "segmentRecords",
+    describe: "Most records in a segment; a batch is never split; proposed by the first leader",
+  },
   retentionMs: {
     key: "log.retention.ms",
     kind: "duration",
@@ -147,6 +161,14 @@ const TABLE = {
     choices: COMPACTION_STRATEGIES,
     default: "key",
     describe: "Which segments are rewritten together when the policy compacts",
+  },
+  compactionWindowMs: {
+    key: "log.compaction.window.ms",
+    kind: "duration",
+    range: [1, MAX_SETTING_MS],
+    default: 86_400_000,
+    since: "compactionWindow",
+    describe: "Length of the windows that the strategy time-window compacts separately",
   },
   minCleanableDirtyRatio: {
     key: "log.min.cleanable.dirty.ratio",

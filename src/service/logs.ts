@@ -1,5 +1,6 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
+import { SETTINGS, shortKey } from "../common/log-settings.ts";
 import {
   checkLogName,
   DEFAULT_LOG,
@@ -229,6 +230,8 @@ export async function createLog(
   return {
     id,
     partitions,
+    knownSettings: SETTINGS.map(({ key }) => shortKey(key)),
+    // Older clients read these in place of the list.
     knowsKeyIndex: true,
     knowsKeepUnprocessed: true,
     knowsMaxCompactionLag: true,

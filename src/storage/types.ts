@@ -132,7 +132,7 @@ export interface LogEnd {
 export interface LogTail extends LogEnd {
   readonly segmentBytes: number;
   readonly segmentFirstTimestamp: number;
-  readonly segmentHasRecords: boolean;
+  readonly segmentRecords: number;
   /** How many of `segmentBytes` belong to entries without records. */
   readonly segmentNonDataBytes: number;
   /** Whether the last entry is `control: roll`, so that the next entry starts a segment. */
@@ -142,13 +142,15 @@ export interface LogTail extends LogEnd {
 /** The settings that decide where segments end; replicated by a `control: settings` entry. */
 export interface RollSettings {
   /**
-   * A segment that has many entries without records is sealed early, before it reaches
+   * A segment that has many records, or many entries without records, is sealed before it reaches
    * `segmentBytes`, but only once it is larger than this.
    */
   readonly minBytes?: number;
   readonly segmentBytes: number;
   /** The age at which a segment rolls. If undefined, segments do not roll by age. */
   readonly segmentMs: number | undefined;
+  /** The most records in a segment, unless its first batch has more. */
+  readonly segmentRecords?: number | undefined;
 }
 
 /** One entry to be stamped by the leader. */

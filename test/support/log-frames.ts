@@ -24,7 +24,7 @@ export function nextTail(
     segmentFirstIndex: header.segmentFirstIndex,
     segmentBytes: starts ? frameBytes : tail.segmentBytes + frameBytes,
     segmentFirstTimestamp: starts ? header.timestamp : tail.segmentFirstTimestamp,
-    segmentHasRecords: header.recordCount > 0 || (!starts && tail.segmentHasRecords),
+    segmentRecords: (starts ? 0 : tail.segmentRecords) + header.recordCount,
     segmentNonDataBytes:
       (starts ? 0 : tail.segmentNonDataBytes) + (header.recordCount === 0 ? frameBytes : 0),
     rollRequested,

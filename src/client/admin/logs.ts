@@ -216,7 +216,8 @@ function checkSettingsKnown(
   changes: ChangeSettingsRequest["changes"],
   created: CreateLogResponse,
 ): void {
-  const isKnown: Record<SettingFeature, boolean | undefined> = {
+  // A leader that sends no list has a field for each feature.
+  const isKnown: Partial<Record<SettingFeature, boolean | undefined>> = {
     // Remote storage is older than named logs.
     remoteStorage: true,
     keyIndex: created.knowsKeyIndex,
@@ -228,7 +229,7 @@ function checkSettingsKnown(
   };
 
   for (const [feature, { key }] of featuresOf(changes ?? {})) {
-    if (isKnown[feature] === true) continue;
+    if (created.knownSettings.includes(shortKey(key)) || isKnown[feature] === true) continue;
     const missing = feature === "keyIndex" ? "an index" : "that setting";
     throw settingIgnored(shortKey(key), `it has created the log ${name} without ${missing}`);
   }

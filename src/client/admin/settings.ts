@@ -78,12 +78,17 @@ function checked(key: string, value: number, given: unknown = value): number {
   throw invalid(`${key} cannot be ${shownOption(given)}`);
 }
 
+const UNITS: Partial<Record<Setting["kind"], string>> = {
+  duration: "milliseconds",
+  size: "bytes",
+  count: "records",
+};
+
 /** Rejects strings that Protobuf would misread: "1h" as 1, and "false" as true. */
 function checkedType({ kind, name: key }: Setting, value: string | boolean): string | boolean {
   const refusal = (hint: string) => invalid(`${key} cannot be ${JSON.stringify(value)}`, hint);
-  if ((kind === "duration" || kind === "size") && !/^\d+$/.test(String(value))) {
-    throw refusal(`give a number of ${kind === "duration" ? "milliseconds" : "bytes"}`);
-  }
+  const unit = UNITS[kind];
+  if (unit !== undefined && !/^\d+$/.test(String(value))) throw refusal(`give a number of ${unit}`);
   if (kind === "switch" && String(value) !== String(Boolean(value))) {
     throw refusal("give true or false");
   }

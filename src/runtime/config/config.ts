@@ -124,6 +124,7 @@ function parserOf(setting: Setting): Parse<unknown> {
   if (setting.kind === "ratio") return parseRatio;
   if (setting.kind === "choice") return choice(setting.choices);
   const [min, max] = setting.range;
+  if (setting.kind === "count") return count(min, max);
   if (setting.kind === "duration") {
     return duration(min, max, setting.key.endsWith(".ms") ? "ms" : undefined);
   }

@@ -257,7 +257,7 @@ export function definitionOf(setting: Setting): ConfigKey {
 }
 
 function defaultText({ default: value, kind }: Setting): string | undefined {
-  if (typeof value !== "number" || kind === "ratio") return value?.toString();
+  if (typeof value !== "number" || kind === "ratio" || kind === "count") return value?.toString();
   return kind === "size" ? formatSize(value) : formatDuration(value);
 }
 

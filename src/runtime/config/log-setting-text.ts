@@ -6,6 +6,7 @@ import {
   InvalidValue,
   parseChoice,
   parseDurationMs,
+  parseInteger,
   parseRatio,
   parseSizeBytes,
   parseSwitch,
@@ -29,6 +30,7 @@ export function settingValueOf(name: SettingName, text: string): LogSettings[Set
   if (text === UNLIMITED) throw new InvalidValue("cannot be unlimited");
   if (kind === "size") return parseSizeBytes(text);
   if (kind === "duration") return parseDurationMs(text, "ms");
+  if (kind === "count") return parseInteger(text);
   if (kind === "ratio") return parseRatio(text);
   if (kind === "switch") return parseSwitch(text);
   return parseChoice(choices, text) as LogSettings[SettingName];

@@ -23,6 +23,8 @@ const FEATURE_NAMES = {
   keepLastRecord: "compaction.keep.last.record",
   createTime: "message.timestamp.type=CreateTime",
   topicSettings: "max.message.bytes",
+  segmentRecords: "segment.records",
+  compactionWindow: "compaction.window.ms",
   kafka: "Kafka producers and groups",
 } as const;
 

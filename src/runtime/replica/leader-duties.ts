@@ -44,9 +44,9 @@ export class LeaderDuties {
     if (isDone || !this.#proposals.open) return;
 
     // Each run adds entries to the active segment, so it would never become old enough to end.
-    const { segmentFirstTimestamp, segmentHasRecords } = log.tail;
+    const { segmentFirstTimestamp, segmentRecords } = log.tail;
     const limitMs = state.settings && deletes(state.settings) && state.settings.retentionMs;
-    if (segmentHasRecords && limitMs && segmentFirstTimestamp + limitMs <= clock.wallMs()) {
+    if (segmentRecords > 0 && limitMs && segmentFirstTimestamp + limitMs <= clock.wallMs()) {
       this.#append([{ control: "roll" }]);
     }
 

@@ -401,7 +401,7 @@ function tailOf(
     segmentFirstIndex: segment.firstIndex,
     segmentBytes: indexEntries.frameBytes,
     segmentFirstTimestamp: segment.firstTimestamp,
-    segmentHasRecords: indexEntries.nextOffset > segment.baseOffset,
+    segmentRecords: indexEntries.nextOffset - segment.baseOffset,
     segmentNonDataBytes: segment.nonDataBytes,
     rollRequested: segment.rollRequested,
   };

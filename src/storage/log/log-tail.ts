@@ -37,7 +37,7 @@ export function tailBehind(start: LogStart): LogTail {
     segmentFirstIndex: 0 as LogIndex,
     segmentBytes: 0,
     segmentFirstTimestamp: 0,
-    segmentHasRecords: false,
+    segmentRecords: 0,
     segmentNonDataBytes: 0,
     rollRequested: false,
   };
@@ -75,16 +75,20 @@ function startsSegment(
   settings: RollSettings,
   frameBytes: number,
   timestamp: number,
-  hasRecords: boolean,
+  recordCount: number,
 ): boolean {
   if (tail.segmentBytes === 0 || tail.rollRequested) return true;
 
   const bytes = tail.segmentBytes + frameBytes;
-  if (!hasRecords && !tail.segmentHasRecords && bytes <= MIN_BYTES_WITHOUT_RECORDS) return false;
+  const records = tail.segmentRecords + recordCount;
+  if (records === 0 && bytes <= MIN_BYTES_WITHOUT_RECORDS) return false;
   if (bytes > settings.segmentBytes) return true;
-  if (tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES && bytes > (settings.minBytes ?? 0)) {
-    return true;
-  }
+
+  // The first batch always fits, and so does an entry without records.
+  const hasTooMany =
+    tail.segmentRecords > 0 && recordCount > 0 && records > (settings.segmentRecords ?? Infinity);
+  const isFull = hasTooMany || tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES;
+  if (isFull && bytes > (settings.minBytes ?? 0)) return true;
 
   if (settings.segmentMs === undefined) return false;
   return timestamp - tail.segmentFirstTimestamp >= settings.segmentMs;
@@ -139,10 +143,10 @@ export function stampBlock(
     const startsPeriod = isTimePeriod(type, payload);
     if (startsPeriod) stamp.timestamp = nowWallMs;
     const isDue = startsPeriod || (at === 0 && passesTermMark(tail, settings, term));
-    if (isDue || startsSegment(end, settings, length, stamp.timestamp, recordCount > 0)) {
+    if (isDue || startsSegment(end, settings, length, stamp.timestamp, recordCount)) {
       stamp.segmentFirstIndex = stamp.index;
       end.segmentBytes = 0;
-      end.segmentHasRecords = false;
+      end.segmentRecords = 0;
       end.segmentNonDataBytes = 0;
       end.segmentFirstTimestamp = stamp.timestamp;
     }
@@ -153,7 +157,7 @@ export function stampBlock(
     end.chain = encodeFrameInto(bytes, view, at, stamp, payload, end.chain, encryptorOf(type));
 
     end.segmentBytes += length;
-    end.segmentHasRecords ||= recordCount > 0;
+    end.segmentRecords += recordCount;
     if (recordCount === 0) end.segmentNonDataBytes += length;
     end.rollRequested = isRollRequest(type, payload);
 

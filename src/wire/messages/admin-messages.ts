@@ -77,6 +77,9 @@ export interface WireLogSettings {
    * supports this setting always includes it in its answers. An older node ignores the setting.
    */
   readonly compactionKeepLastRecord?: boolean | undefined;
+  /** An older node ignores these two settings, and leaves them unset in its answers. */
+  readonly segmentRecords?: number | undefined;
+  readonly compactionWindowMs?: number | undefined;
 }
 
 export type GetSettingsRequest = object;
@@ -440,6 +443,11 @@ export interface CreateLogResponse {
    * partition.
    */
   readonly partitions?: number | undefined;
+  /**
+   * The settings that the leader knows, such as "segment.records". It has ignored all others. A node
+   * before cluster version 13 leaves this empty, and sets only the fields below.
+   */
+  readonly knownSettings: readonly string[];
   /** An older node leaves this unset. It has ignored the setting key_index. */
   readonly knowsKeyIndex?: boolean | undefined;
   /**

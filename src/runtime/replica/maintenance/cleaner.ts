@@ -26,8 +26,6 @@ import type { ReleasablePin, TransferPins } from "./transfer-pins.ts";
 const RETRY_MS = 1000;
 /** While the log is idle, `tick` runs the cleaner only this often, since there is no new work. */
 const PASS_AT_REST_EVERY_MS = 9500;
-/** The length of a window of the compaction strategy `time-window`. */
-const COMPACTION_WINDOW_MS = 86_400_000;
 /** A compaction that did not fit is tried again when the free space has grown by this factor. */
 const MORE_ROOM = 1.1;
 /** A compaction without a deadline lets others go first for this long, so it does not starve. */
@@ -524,7 +522,7 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
       minCompactionLagMs,
       minCleanableDirtyRatio,
       segmentBytes,
-      windowMs: COMPACTION_WINDOW_MS,
+      windowMs: settings.compactionWindowMs,
     },
   };
 }

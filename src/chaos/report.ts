@@ -149,7 +149,7 @@ function logReportOf(
 }
 
 const VERDICTS: Readonly<Record<RunVerdict, string>> = {
-  kept: "every promise was kept",
+  kept: "every checked promise was kept",
   violated: "A PROMISE WAS BROKEN",
   unknown: "unknown: nothing was found, but not everything could be checked",
 };
@@ -223,8 +223,8 @@ function logText({ acknowledged, deleted, verdict }: LogReport): string {
 }
 
 function checksOf(skipped: Verdict["skipped"]): string {
-  const names = [...new Set(skipped.map(({ name }) => name))];
-  return `${names.join(", ")} (--json says why)`;
+  const { size } = new Set(skipped.map(({ name }) => name));
+  return `${size} of the checks, for which this run has no data; --json lists them`;
 }
 
 function counts(names: readonly string[]): Record<string, number> {

@@ -49,6 +49,31 @@ describe("a local cluster in the foreground", () => {
     expect(existsSync(cluster.path("data", "n1", "node.ndjson"))).toBe(true);
   });
 
+  it.runIf(process.platform === "linux")("is named by commands in another folder", async () => {
+    await using cluster = await TemporaryCluster.withOneNode();
+    await using other = await TemporaryCluster.withOneNode();
+    cpSync(cluster.path("cluster"), other.path("cluster"), { recursive: true });
+    await cluster.up();
+
+    for (const command of ["cluster up", "status", "cluster status", "cluster down"]) {
+      const { stderr } = await other.balsa(command.split(" "));
+      expect(stderr, command).toContain(` in ${cluster.directory}`);
+    }
+    expect((await cluster.balsa(["status"])).stderr).toBe("");
+  });
+
+  it("gets JSON from a node whose line asks for words, as Balsa's Procfile does", async () => {
+    await using cluster = await TemporaryCluster.withOneNode();
+    const line = readFileSync(cluster.path("Procfile"), "utf8").trimEnd();
+    writeFileSync(cluster.path("Procfile"), `${line} --log-format human\n`);
+
+    await cluster.up();
+
+    const log = cluster.path("data", "n1", "node.ndjson");
+    await eventually("an event", () => existsSync(log) && readFileSync(log).includes('"event":'));
+    expect(readFileSync(log, "utf8")).not.toContain('"level":"error"');
+  });
+
   it("reports a port that is in use before it starts any node", async () => {
     await using cluster = await TemporaryCluster.create();
     const taken = createServer();

@@ -4,7 +4,7 @@ import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, waitForOutput } from "./guide-folder.ts";
 import { adapted, blockWith, FAULTS, shellBlocks } from "./pages.ts";
 
-const KEPT = /^verdict +every promise was kept$/gm;
+const KEPT = /^verdict +every checked promise was kept$/gm;
 const REPAIRED = /n3 entry \d+ is repaired, from n[12]$/m;
 
 /** In the first tier, `run-chaos.long.test.ts` runs this scenario on its own nodes already. */

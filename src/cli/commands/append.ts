@@ -321,8 +321,16 @@ class AppendRun {
   }
 
   #showProgress(): () => void {
-    if (this.#args.quiet || process.stderr.isTTY !== true) return () => {};
+    // Each drawing erases its line, and with it what the user is typing.
+    const isTyped = this.#args.value.length === 0 && process.stdin.isTTY === true;
+    if (this.#args.quiet || isTyped || process.stderr.isTTY !== true) return () => {};
+
+    // A user may also type into a pipe, so only new records cause a drawing.
+    let drawn = 0;
     const timer = setInterval(() => {
+      const { records } = this.#progress.summary();
+      if (records === drawn) return;
+      drawn = records;
       process.stderr.write(`\r\u001B[K${this.#progress.line()}`);
     }, PROGRESS_INTERVAL_MS);
     return () => {

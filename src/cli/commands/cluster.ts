@@ -9,7 +9,9 @@ import { currentContext, LOCAL } from "../connection/contexts.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { type OutputFormat, printObject } from "../output/output.ts";
 import { PROGRAM } from "../../server/package-files.ts";
-import { askSupervisor, findSupervisor } from "../supervisor/control.ts";
+import { localAddress } from "../connection/project.ts";
+import { folderOfClusterAt } from "../supervisor/cluster-elsewhere.ts";
+import { askSupervisor, findSupervisor, noClusterHere } from "../supervisor/control.ts";
 import {
   type ClusterFile,
   clusterFilePath,
@@ -82,6 +84,7 @@ export const up = defineCommand({
   async run({ procfile, detach, fresh, faults, proxies, failpoints, writeOut }) {
     const cluster = await readLocalCluster(procfile);
     await requireNoOther(procfile);
+    await requireNoneElsewhere(cluster);
     await requireFreePorts(cluster.processes);
     await requireOwnAddresses(cluster);
 
@@ -135,6 +138,18 @@ export const up = defineCommand({
     process.exitCode = await supervisor.run();
   },
 });
+
+async function requireNoneElsewhere({ processes }: LocalCluster): Promise<void> {
+  const folder = await folderOfClusterAt(processes.map((node) => localAddress(node.listenClient)));
+  if (folder === undefined) return;
+
+  throw new Failure(
+    EXIT.io,
+    "IO",
+    `the ports are in use: a cluster runs in ${folder}`,
+    "work in that folder, or run `balsa cluster down` there first",
+  );
+}
 
 async function requireNoOther(procfile: string): Promise<void> {
   const found = await findSupervisor(procfile);
@@ -274,14 +289,7 @@ export const down = defineCommand({
   async run({ procfile, writeOut }) {
     const found = await findSupervisor(procfile);
     if (found.kind !== "running") await requireNoOtherTool(procfile);
-    if (found.kind === "none") {
-      throw new Failure(
-        EXIT.cannotConnect,
-        "UNAVAILABLE",
-        "no cluster runs here",
-        "run this in the directory of `balsa cluster up`, or give --procfile",
-      );
-    }
+    if (found.kind === "none") throw await noClusterHere();
 
     const { supervisor } = found.file;
     if (found.kind === "gone") await cleanUpAfter(found.file, found.path);

@@ -1,3 +1,4 @@
+import { fstatSync } from "node:fs";
 import { defineCommand } from "../command.ts";
 import { saveCompileCache } from "../compile-cache.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
@@ -35,7 +36,8 @@ export const start = defineCommand({
     const { openNodeLogger } = await import("../../server/node-logger.ts");
 
     const resolved = await loadConfig(configFlagsIn(args));
-    const logger = openNodeLogger(resolved.config.node.nodeId, args.logFormat);
+    const format = writesToSupervisor() ? "json" : args.logFormat;
+    const logger = openNodeLogger(resolved.config.node.nodeId, format);
     exitOnUnexpected(logger);
     saveCompileCache();
 
@@ -53,3 +55,11 @@ export const start = defineCommand({
     process.exit();
   },
 });
+
+/**
+ * The supervisor needs JSON, whatever the Procfile asks for, and prints words itself. Its pipes are
+ * sockets, unlike those of a line that sends its output elsewhere.
+ */
+function writesToSupervisor(): boolean {
+  return process.env["BALSA_SUPERVISED"] !== undefined && fstatSync(1).isSocket();
+}

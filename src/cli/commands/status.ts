@@ -24,7 +24,8 @@ import { asTable, type Column, printObject, printRows, wrapped, write } from "..
 import { Screen } from "../output/screen.ts";
 import { replacedUpTo, stillKeptText } from "../output/snapshot-text.ts";
 import { onCtrlC } from "../stop-signals.ts";
-import { exitWhenReaderLeaves } from "../output/terminal.ts";
+import { folderOfOtherCluster } from "../supervisor/cluster-elsewhere.ts";
+import { exitWhenReaderLeaves, say } from "../output/terminal.ts";
 
 export const status = defineCommand({
   details:
@@ -52,6 +53,8 @@ export const status = defineCommand({
 
     const endpoints = await resolveEndpoints(args.endpoints);
     await requireReachable(endpoints);
+    if (writeOut === "table") await sayWhereItRuns(args.endpoints);
+
     const { log, nodes } = await askStatusOfLog(args);
     if (writeOut === "table") await write(statusText(nodes, log) + (await otherLogs(args, nodes)));
     else if (writeOut === "json") await printObject("json", { ...statusSummary(nodes), log }, "");
@@ -69,6 +72,14 @@ export const status = defineCommand({
     }
   },
 });
+
+/** Without this note, the table would contradict `cluster down`, which finds no cluster here. */
+async function sayWhereItRuns(flag: string | undefined): Promise<void> {
+  if (flag !== undefined || process.env["BALSA_ENDPOINTS"]) return;
+
+  const folder = await folderOfOtherCluster();
+  if (folder !== undefined) say(`this cluster runs in ${folder}`);
+}
 
 /** Returns the status of all nodes, and the name of the log unless it is the default log. */
 async function askStatusOfLog(

@@ -32,7 +32,7 @@ export function findProject(): Project | undefined {
 }
 
 /** Above the current folder only the user's own files count, so that nobody redirects a command. */
-function projectIn(directory: string, mustOwn: boolean): Project | undefined {
+export function projectIn(directory: string, mustOwn: boolean): Project | undefined {
   const has = (path: string): boolean => {
     try {
       const stats = statSync(path);

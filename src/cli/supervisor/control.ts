@@ -11,6 +11,7 @@ import {
   type ProcessReport,
   readClusterFile,
 } from "./cluster-file.ts";
+import { folderOfOtherCluster } from "./cluster-elsewhere.ts";
 import { requireNoOtherTool } from "./other-tool.ts";
 import { projectAbove } from "../connection/project.ts";
 
@@ -280,15 +281,20 @@ export async function requireAnswer(
   if (answer !== undefined) return answer;
 
   await requireNoOtherTool(procfile);
-  const above = projectAbove();
-  throw new Failure(
+  throw await noClusterHere(file);
+}
+
+/** @param left the file that a killed supervisor has left */
+export async function noClusterHere(left?: ClusterFile): Promise<Failure> {
+  const folder = projectAbove() ?? (await folderOfOtherCluster());
+  return new Failure(
     EXIT.cannotConnect,
     "UNAVAILABLE",
-    file === undefined
+    left === undefined
       ? "no cluster runs here"
-      : `no cluster runs here: its supervisor (process ${file.supervisor.pid}) is gone`,
-    above !== undefined
-      ? `run this in ${above}, which has a cluster, or give --procfile`
+      : `no cluster runs here: its supervisor (process ${left.supervisor.pid}) is gone`,
+    folder !== undefined
+      ? `run this in ${folder}, which has a cluster, or give --procfile`
       : "`balsa cluster up` starts one; run this in the same directory, or give --procfile",
   );
 }

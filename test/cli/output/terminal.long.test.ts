@@ -45,6 +45,20 @@ class OnTerminal implements AsyncDisposable {
 const DRAWN = "\u001B[J";
 
 describe.runIf(process.platform === "linux")("on a terminal", () => {
+  it("`append` erases nothing while the user types", async () => {
+    await using node = await SingleNode.start();
+    await using terminal = new OnTerminal(".", ["append", "--endpoints", node.address]);
+    await terminal.shows("Ctrl-D ends");
+
+    terminal.press("first\n");
+    await balsa(["tail", "-o", "start", "-n", "1", "--endpoints", node.address]);
+    terminal.press("second\n\u0004");
+    await terminal.ended;
+
+    expect(terminal.shown).toContain("2 records");
+    expect(terminal.shown).not.toContain("\u001B[K");
+  });
+
   it("`status --watch` prints nothing but its table, also after many updates", async () => {
     await using node = await SingleNode.start();
     const words = ["status", "--watch", "100ms", "--endpoints", node.address];

@@ -19,7 +19,9 @@ describe("the project's Procfile", () => {
   it("has plain `exec` commands that any other runner can start", () => {
     const commands = parseProcfile(readFileSync("Procfile", "utf8"), "Procfile");
     expect(commands.map(({ command }) => command)).toEqual(
-      ["n1", "n2", "n3"].map((name) => `exec bin/balsa start --config cluster/${name}.yaml`),
+      ["n1", "n2", "n3"].map(
+        (name) => `exec bin/balsa start --config cluster/${name}.yaml --log-format human`,
+      ),
     );
   });
 

@@ -24,7 +24,7 @@ interface Setting {
 }
 
 const SETTINGS: readonly Setting[] = [
-  { name: "three nodes, default faults", share: 0.61, flags: [] },
+  { name: "three nodes, default faults", share: 0.6, flags: [] },
   { name: "five nodes, default faults", share: 0.02, flags: ["--nodes", "5"] },
   { name: "members change", share: 0.04, flags: ["--faults", "members"] },
   { name: "network only", share: 0.04, flags: ["--faults", "network"] },
@@ -34,6 +34,7 @@ const SETTINGS: readonly Setting[] = [
   { name: "restored disks", share: 0.02, flags: ["--faults", "restores"] },
   { name: "forked histories", share: 0.02, flags: ["--faults", "forks"] },
   { name: "all features", share: 0.04, flags: ["--faults", "everything"] },
+  { name: "short segments", share: 0.01, flags: ["--faults", "segments"] },
   { name: "policies change", share: 0.01, flags: ["--faults", "policies"] },
   { name: "one fault stays", share: 0.01, flags: ["--faults", "lasting"] },
   { name: "shared faults", share: 0.01, flags: ["--faults", "shared"] },

@@ -20,7 +20,7 @@ export const MAX_SETTING_MS = 3650 * 86_400_000;
 export interface LogSettings {
   readonly segmentBytes: number;
   readonly segmentMs: number | null;
-  /** The most records in a segment. A batch is never split, so a larger one gets its own segment. */
+  /** The most records in a segment. A larger batch is not split, but gets its own segment. */
   readonly segmentRecords: number | null;
   /**
    * The age after which retention may delete a record. Retention deletes whole segments, so a

@@ -27,7 +27,12 @@ import {
   OPERATION,
   RESOURCE,
 } from "./protocol/configs.ts";
-import { changesOf, type TopicSetting, withOthersReset } from "./topic-settings.ts";
+import {
+  changesOf,
+  requireVersionOf,
+  type TopicSetting,
+  withOthersReset,
+} from "./topic-settings.ts";
 
 /**
  * The time limit for a change, because the request has no timeout of its own. It is below the 30
@@ -118,6 +123,7 @@ async function alter(
     try {
       const log = await logOfTopic(context, name, "admin", call);
       const changes = changesOf(settings, await committedSettings(log, node), node);
+      requireVersionOf(changes, knownClusterVersion(node));
       checkTopicSettings(node, log, changes);
 
       scope.signal.throwIfAborted();

@@ -8,10 +8,12 @@ import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { nearest } from "../common/nearest.ts";
 import { SETTING_NAMES, settingValueOf } from "../runtime/config/log-setting-text.ts";
 import {
+  featuresOf,
   MAX_KAFKA_MESSAGE_BYTES,
   type SettingName,
   settingByName,
   SETTINGS,
+  shortKey,
 } from "../common/log-settings.ts";
 import { InvalidValue } from "../runtime/config/quantity.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
@@ -135,6 +137,21 @@ export function changesOf(
 
   if (changes["cleanupPolicy"] === "") Object.assign(changes, KEEP_ALL);
   return { ...changes, ...impliedBy({ ...current, ...changes }, knownClusterVersion(node)) };
+}
+
+/**
+ * Refuses changes that need a newer cluster version. They may be passed on to a leader of an older
+ * release, which would ignore them. The caller has confirmed that this node is not behind.
+ */
+export function requireVersionOf(changes: Partial<LogSettings>, clusterVersion: number): void {
+  for (const [feature, { key }] of featuresOf(changes)) {
+    if (clusterVersion >= SINCE_VERSION[feature]) continue;
+    throw new KafkaError(
+      "INVALID_CONFIG",
+      `${shortKey(key)} needs cluster version ${SINCE_VERSION[feature]}; ` +
+        "start the new program on all nodes, and run `balsa upgrade`, which cannot be undone",
+    );
+  }
 }
 
 function unknownSetting(key: string, fixedKeys: readonly string[]): InvalidValue {

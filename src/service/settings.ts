@@ -7,7 +7,7 @@ import { sleep } from "../common/scope.ts";
 import type { LogApi, NodeApi } from "../runtime/node-api.ts";
 import { areSameSettings, type LogSettings } from "../runtime/settings-api.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../wire/messages/admin-messages.ts";
-import { MILLION, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
+import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { confirmedLogs } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 
@@ -135,6 +135,7 @@ export function requestedChanges({
   const settings: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(same)) if (value !== undefined) settings[key] = value;
   if (ratio !== undefined) settings["minCleanableDirtyRatio"] = ratio / MILLION;
+  if (same.segmentRecords === UNLIMITED_RECORDS) settings["segmentRecords"] = undefined;
 
   const names = [...UNLIMITED_SETTINGS.values()];
   for (const name of unlimited) {

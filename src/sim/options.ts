@@ -255,6 +255,14 @@ export function drawMaxLag(random: Random, options: SimulationOptions): Simulati
   return { ...options, settings: { ...options.settings, maxCompactionLagMs } };
 }
 
+/** Draws small values of `segment.records` and `compaction.window.ms`. */
+export function drawShortSegments(
+  random: Random,
+): Readonly<Record<"segmentRecords" | "compactionWindowMs", number>> {
+  const oneOf = chooser(random);
+  return { segmentRecords: oneOf(1, 5, 20), compactionWindowMs: oneOf(1, 500, 3000) };
+}
+
 /** Draws a compacted log that can change to remote storage, often during a slow compaction. */
 export function drawPolicySwitches(random: Random): Partial<SimulationOptions> {
   return {

@@ -10,3 +10,9 @@ export const UNLIMITED_SETTINGS: ReadonlyMap<string, string> = new Map(
     name.replace(/[A-Z]/g, "_$&").toLowerCase(),
   ]),
 );
+
+/**
+ * This value of `segment_records` removes the limit. An older leader would refuse the name in
+ * `unlimited`, and so fail a program that only writes back the settings that it has read.
+ */
+export const UNLIMITED_RECORDS = 0;

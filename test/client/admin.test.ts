@@ -35,6 +35,8 @@ describe("settings", () => {
       messageTimestampType: "LogAppendTime",
       maxMessageBytes: null,
       compactionKeepLastRecord: false,
+      segmentRecords: null,
+      compactionWindowMs: 86_400_000,
     });
   });
 
@@ -72,6 +74,9 @@ describe("settings", () => {
   it.each([
     [{ segmentBytes: null }, "segmentBytes cannot be unlimited"],
     [{ segmentByte: 1 }, "there is no setting segmentByte"],
+    [{ segmentRecords: 0 }, "segmentRecords cannot be 0"],
+    [{ segmentRecords: "5k" }, 'segmentRecords cannot be "5k"'],
+    [{ compactionWindowMs: null }, "compactionWindowMs cannot be unlimited"],
     [{ retentionMs: -1 }, "retentionMs cannot be -1"],
     [{ retentionMs: 1.5 }, "retentionMs cannot be 1.5"],
     [{ minCleanableDirtyRatio: Number.NaN }, "minCleanableDirtyRatio cannot be NaN"],

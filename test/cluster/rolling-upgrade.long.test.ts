@@ -17,6 +17,7 @@ import { type Library, PreviousRelease, RELEASES } from "../support/previous-rel
 import { Reminders } from "../support/reminders.ts";
 
 const INDEXED = { keyIndex: true };
+const COUNTED = { segmentRecords: 5, compactionWindowMs: 1000 };
 
 /** The number of new acknowledgements to wait for before the next node is restarted. */
 const PROGRESS = 50;
@@ -100,6 +101,21 @@ async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): P
   if (!hasNamedLogs) return;
   const folder = join(cluster.directory, "backups");
   expect(await balsaAt(cluster, "backup", "create", folder)).toContain("3 logs");
+}
+
+/** Checks that the client notices when an old leader ignores the settings of version 13. */
+async function expectNoCounting({ admin, logs }: present.Client, hasNamedLogs: boolean) {
+  const tooOld = "too old for compaction.window.ms";
+  await expect(admin.changeSettings(COUNTED)).rejects.toThrow("too old for segment.records");
+  await expect(admin.changeSettings({ compactionWindowMs: 1000 })).rejects.toThrow(tooOld);
+
+  // A program may write back the defaults that it has read.
+  const { compactionWindowMs, segmentRecords } = await admin.settings();
+  await admin.changeSettings({ compactionWindowMs, segmentRecords });
+
+  if (!hasNamedLogs) return;
+  await expect(logs.create("counted", COUNTED)).rejects.toThrow("too old for segment.records");
+  await logs.delete("counted");
 }
 
 async function needsUpgrade(call: Promise<unknown>): Promise<void> {
@@ -193,6 +209,8 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
     await using client = await present.connect({ endpoints: cluster.endpoints });
     if (!hasQueues) await expectNoQueues(cluster, hasNamedLogs);
 
+    await expectNoCounting(client, hasNamedLogs);
+
     const restart = async (nodeId: string, { program = BALSA, hasRound = false } = {}) => {
       await underLoad(clients, () => cluster.kill(nodeId, "SIGTERM"));
       cluster.start(nodeId, program);
@@ -221,6 +239,8 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
       await needsUpgrade(client.logs.create("keyed", INDEXED));
       for (const log of queueLogs) await needsUpgrade(firstJobIn(log));
     }
+    await needsUpgrade(client.admin.changeSettings(COUNTED));
+    await needsUpgrade(client.logs.create("orders", COUNTED));
     const upgraded = await underLoad(clients, () => client.admin.upgrade());
     expect(upgraded).toEqual({ clusterVersion: CLUSTER_VERSION });
     for (const log of queueLogs) expect(await firstJobIn(log)).toBe(0);
@@ -239,7 +259,9 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
     }
 
     // Although another log exists, the older client still uses the default log.
-    const orders = await client.logs.create("orders");
+    const orders = await client.logs.create("orders", COUNTED);
+    expect(await orders.admin.settings()).toMatchObject(COUNTED);
+    expect(await client.admin.changeSettings(COUNTED)).toMatchObject(COUNTED);
     expect(await orders.producer().append({ value: "first" })).toMatchObject({ offset: 0 });
     await progress(...clients);
     expect(await seenBy(library, cluster)).toEqual(seen);

@@ -1,3 +1,6 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
@@ -204,5 +207,33 @@ describe(`a diverged state on disk of release ${REMEMBERING}`, () => {
     for (const node of [upgraded, n2, n3]) await node.readable(CALL);
     const { stdout } = await balsa(["check", "--json", ...flagsToReach(cluster)]);
     expect(String(stdout).match(/n\d(?=: the state of its program differs)/g)).toEqual(["n1"]);
+  });
+});
+
+describe("a directory that `open` of 0.8.0 wrote", () => {
+  it("takes segment.records after the upgrade that the refusal advises", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-opened-"));
+    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+    const old = await new PreviousRelease("205b0aab").embedding();
+    const { open } = present;
+    const options = { settings: { segmentRecords: 5 } };
+    const append = async (opening: ReturnType<typeof open>, count: number) => {
+      await using log = await opening;
+      for (let at = 0; at < count; at++) await log.producer().append({ value: "x" });
+    };
+    await append(old.open(directory), 2);
+
+    const hint = expect.stringContaining("admin.upgrade()");
+    await expect(open(directory, options)).rejects.toMatchObject({ hint });
+    await append(old.open(directory), 1);
+    {
+      await using log = await open(directory);
+      await log.admin.upgrade();
+    }
+    await append(open(directory, options), 9);
+
+    await using log = await open(directory);
+    const [own] = await log.admin.segments();
+    expect(own?.segments.map(({ baseOffset }) => baseOffset)).toEqual([0, 5, 10]);
   });
 });

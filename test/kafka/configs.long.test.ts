@@ -140,6 +140,7 @@ describe("a topic that MirrorMaker copies", () => {
     const foreign =
       "segment.bytes=1048575 key.index=true retention.keep.unprocessed=true " +
       "compaction.strategy=merge compaction.keep.last.record=true " +
+      "segment.records=5 compaction.window.ms=2000 " +
       "snapshot.max.interval=5000 snapshot.max.record.bytes.between=5000";
     expect(await admin.create(foreign)).toBe("NONE");
     expect(await admin.copied()).toContain(`${UNLIMITED} cleanup.policy=delete`);
@@ -351,5 +352,19 @@ describe("a change of a topic that an upgrade has not reached", () => {
     const status = { ...defaultLog.status(), clusterVersion: 8 };
     vi.spyOn(defaultLog, "status").mockReturnValue(status);
     expect(await admin.alter("retention.ms=60000")).toMatch(/^POLICY_VIOLATION.*balsa upgrade/);
+  });
+
+  it("is not passed on to a leader that may not know the setting", async () => {
+    const { admin, cluster } = await started();
+    const { defaultLog, nodeId } = (await cluster.follower()).node as LogNode;
+    const [old, fresh] = [adminOf(cluster, nodeId), adminOf(cluster, nodeId, "new")];
+    expect(await admin.alter("segment.records=7")).toBe("NONE");
+
+    vi.spyOn(defaultLog.replica(), "clusterVersion").mockReturnValue(12);
+    vi.spyOn(defaultLog, "status").mockReturnValue({ ...defaultLog.status(), clusterVersion: 12 });
+
+    expect(await old.alter("segment.records=5")).toMatch(/^INVALID_CONFIG.*balsa upgrade/);
+    expect(await fresh.create("compaction.window.ms=1000")).toBe("INVALID_CONFIG");
+    expect(await fresh.create("retention.ms=60000")).toBe("NONE");
   });
 });

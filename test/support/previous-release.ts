@@ -19,6 +19,7 @@ export const RELEASES = [
   { commit: "9aa2f0c4", clusterVersion: 11 },
   { commit: "2fdcd24d", clusterVersion: 11 },
   { commit: "bdace309", clusterVersion: 12 },
+  { commit: "205b0aab", clusterVersion: 12 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -103,19 +103,19 @@ export class SmallCluster {
     return promise;
   }
 
-  /** Appends one record; tries again until a leader has acknowledged it. */
-  async append(key: string, value: string | undefined): Promise<AppendAck> {
+  /** Offers one record to `log` once. */
+  propose(log: LogApi, key: string, value: string | undefined): Promise<AppendAck | LogError> {
     const record = { key: Buffer.from(key), value: value && Buffer.from(value), headers: [] };
     const payload = encodeRecordBatch([{ ...record, value: record.value || undefined }]);
+    return new Promise((settle) =>
+      log.replica().proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
+    );
+  }
+
+  /** Appends one record; tries again until a leader has acknowledged it. */
+  async append(key: string, value: string | undefined): Promise<AppendAck> {
     for (;;) {
-      const leader = await this.leadingLog();
-      const answer = await this.result(
-        new Promise<AppendAck | LogError>((settle) =>
-          leader
-            .replica()
-            .proposals.append({ payload, recordCount: 1, producer: undefined }, settle),
-        ),
-      );
+      const answer = await this.result(this.propose(await this.leadingLog(), key, value));
       if (!(answer instanceof LogError)) return answer;
       await this.simulation.runFor(50);
     }

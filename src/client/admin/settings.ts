@@ -11,7 +11,7 @@ import {
   type LogSettings,
 } from "../../common/log-settings.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages/admin-messages.ts";
-import { MILLION, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
+import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
 import { checkIsGiven, shownOption } from "../producer/append-arguments.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { atConfirmedLeader } from "./member-calls.ts";
@@ -49,7 +49,13 @@ export function toWireChanges(changes: Partial<LogSettings>): ChangeSettingsRequ
   for (const [key, value] of Object.entries(changes)) {
     const setting = SETTINGS.find(({ name }) => name === key);
     if (setting === undefined) throw unknownSetting(key);
-    if (value === null) {
+    if (key === "segmentRecords" && value !== null && Number(value) === UNLIMITED_RECORDS) {
+      const hint = "give 1 or more; null, or unlimited in a command, removes the limit";
+      throw invalid(`${key} cannot be ${shownOption(value)}`, hint);
+    }
+
+    if (key === "segmentRecords" && value === null) wire[key] = UNLIMITED_RECORDS;
+    else if (value === null) {
       const name = UNLIMITED_SETTINGS.get(key);
       if (name === undefined) throw invalid(`${key} cannot be unlimited`);
       unlimited.push(name);

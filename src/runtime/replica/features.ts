@@ -28,7 +28,7 @@ const FEATURE_NAMES = {
   kafka: "Kafka producers and groups",
 } as const;
 
-type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "leader" | "state">;
+type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "isGuest" | "leader" | "state">;
 
 /**
  * Refuses a call that needs a newer cluster version than its log has.
@@ -36,7 +36,7 @@ type FeatureContext = Pick<ReplicaContext, "core" | "defaultLog" | "leader" | "s
  *   cluster may be upgraded already and this replica has not learned of it yet
  */
 export function requireFeature(context: FeatureContext, feature: keyof typeof FEATURE_NAMES): void {
-  const { core, defaultLog, leader, state } = context;
+  const { core, defaultLog, isGuest, leader, state } = context;
   if (state.clusterVersion >= SINCE_VERSION[feature]) return;
   // The cluster version is stored in the log. Only a leader that has applied its log is sure to
   // know the current one, so any other node refuses with a retryable error.
@@ -44,11 +44,12 @@ export function requireFeature(context: FeatureContext, feature: keyof typeof FE
   refuseDuringUpgrade(defaultLog?.clusterVersion() ?? 0, feature);
 
   const message = `this cluster does not know ${FEATURE_NAMES[feature]} yet`;
-  throw new LogError("INVALID_ARGUMENT", message, {
-    hint:
-      "start the new program on all nodes, and then run `balsa upgrade`; " +
-      "after that, no node can go back to the old program",
-  });
+  const hint = isGuest
+    ? "open the directory without that, and call admin.upgrade() once; " +
+      "after that, the old release cannot open it"
+    : "start the new program on all nodes, and then run `balsa upgrade`; " +
+      "after that, no node can go back to the old program";
+  throw new LogError("INVALID_ARGUMENT", message, { hint });
 }
 
 /**
@@ -73,13 +74,21 @@ const NEVER_DROPPED: ReadonlySet<SettingFeature> = new Set([
   "keyIndex",
   "keepUnprocessed",
   "purges",
+  "segmentRecords",
+  "compactionWindow",
 ]);
 
-/** Returns the configured settings without those that this cluster version does not support. */
-export function configuredSettings(settings: LogSettings, clusterVersion: number): LogSettings {
+/**
+ * Returns the configured settings without those that this cluster version does not support.
+ * @param kept the features that stay anyway, because the caller will refuse them
+ */
+export function configuredSettings(
+  settings: LogSettings,
+  clusterVersion: number,
+  kept: ReadonlySet<SettingFeature> = NEVER_DROPPED,
+): LogSettings {
   return settingsFrom(({ default: unset, name, since }) => {
-    const isKept =
-      since === undefined || NEVER_DROPPED.has(since) || clusterVersion >= SINCE_VERSION[since];
+    const isKept = since === undefined || kept.has(since) || clusterVersion >= SINCE_VERSION[since];
     return isKept ? settings[name] : unset;
   });
 }

@@ -2,6 +2,7 @@ import type { Admin } from "../../client/admin/admin.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
+import { drawShortSegments } from "../options.ts";
 import type { ClientEvent } from "../rare-states/list.ts";
 import { Program, type Run } from "./program.ts";
 
@@ -48,7 +49,11 @@ export class Operator extends Program {
 
   #drawSettings(): Partial<LogSettings> {
     const { random } = this;
-    const { keyIndex, keys, segmentBytes } = this.operations.simulation.options;
+    const { keyIndex, keys, segmentBytes, settings } = this.operations.simulation.options;
+    if (settings?.segmentRecords !== undefined && random.next() < 0.5) {
+      return drawShortSegments(random);
+    }
+
     const draw = random.next();
     if (draw < 0.3) return { segmentBytes: segmentBytes << randomInteger(random, 0, 2) };
     if (draw < 0.6) return { retentionBytes: segmentBytes * randomInteger(random, 1, 8) };

@@ -7,6 +7,7 @@ import {
   drawMaxLag,
   drawPolicySwitches,
   drawRemoteStorage,
+  drawShortSegments,
   drawSimulationOptions,
   journalBytes,
   type OptionOverrides,
@@ -32,6 +33,7 @@ const KEEP_UNPROCESSED_SHARE = 1 / 3;
  */
 const KAFKA_TOPIC_SHARE = 3 / 4;
 const KAFKA_TOPIC = { messageTimestampType: "CreateTime", compactionKeepLastRecord: true } as const;
+const TIME_WINDOWS = { compactionStrategy: "time-window" } as const;
 /**
  * The disk space that a node reserves in runs with a queue and remote storage. A queue must keep
  * working on a nearly full disk, using reserved space. The default amount would run out, because
@@ -112,6 +114,9 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
     limits: has("small limits") ? drawLimits(seededRandom(seed ^ 0x0011_3175)) : undefined,
     ...optionsForPast(run, drawn),
     ...(parseMix(faults).switchesPolicy && drawPolicySwitches(random)),
+    ...(parseMix(faults).countsRecords && {
+      settings: { ...lagged.settings, ...TIME_WINDOWS, ...drawShortSegments(random) },
+    }),
     ...planted,
   });
 }

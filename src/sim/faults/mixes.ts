@@ -113,6 +113,8 @@ export interface Mix {
   readonly isLight?: true;
   /** If true, an operator switches the log between compaction and remote storage. */
   readonly switchesPolicy?: true;
+  /** If true, segments end after few records, windows of time are short, and both change. */
+  readonly countsRecords?: true;
   /** If set, each run has one of the kinds in this pattern, and no random faults. */
   readonly pattern?: FaultPattern;
 }
@@ -168,6 +170,8 @@ export const FAULT_MIXES = {
     kinds: [...REMOTE_STORE_FAULTS, ...PROCESSES, ...NETWORK_FAULTS],
     switchesPolicy: true,
   },
+  /** The faults of `all`, on a log with `segment.records` and `compaction.window.ms`. */
+  segments: { kinds: ALL, features: ["compaction"], countsRecords: true },
   /**
    * The faults of `all`, with named producers that crash and continue, and with consumer groups.
    */

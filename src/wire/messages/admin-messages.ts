@@ -77,8 +77,12 @@ export interface WireLogSettings {
    * supports this setting always includes it in its answers. An older node ignores the setting.
    */
   readonly compactionKeepLastRecord?: boolean | undefined;
-  /** An older node ignores these two settings, and leaves them unset in its answers. */
+  /**
+   * In a change, 0 removes the limit. An older node ignores this setting, also that value, but it
+   * refuses the name in `unlimited`.
+   */
   readonly segmentRecords?: number | undefined;
+  /** An older node ignores this setting, and leaves it unset in its answers. */
   readonly compactionWindowMs?: number | undefined;
 }
 
@@ -444,8 +448,8 @@ export interface CreateLogResponse {
    */
   readonly partitions?: number | undefined;
   /**
-   * The settings that the leader knows, such as "segment.records". It has ignored all others. A node
-   * before cluster version 13 leaves this empty, and sets only the fields below.
+   * The settings that the leader knows, such as "segment.records". It has ignored all others. An
+   * older node leaves this empty, and sets only the fields below.
    */
   readonly knownSettings: readonly string[];
   /** An older node leaves this unset. It has ignored the setting key_index. */

@@ -135,6 +135,7 @@ describe("settings", () => {
       keyIndex: false,
       retentionKeepUnprocessed: false,
       compactionKeepLastRecord: false,
+      compactionWindowMs: 86_400_000,
       remoteStorageEnable: false,
       messageTimestampType: "LogAppendTime",
     });
@@ -180,7 +181,7 @@ describe("settings", () => {
       const refused = await one.admin.call("ChangeSettings", { changes: {}, unlimited: [name] });
       expect(refused).toBeInstanceOf(LogError);
       expect(refused).toMatchObject({ code: "INVALID_ARGUMENT" });
-      expect((refused as LogError).hint).toContain("segment_ms, retention_ms, retention_bytes");
+      expect((refused as LogError).hint).toContain("segment_ms, segment_records, retention_ms");
     }
     expect(one.node.maintenance.calls).toEqual([]);
   });

@@ -55,6 +55,14 @@ describe("a simulated log", () => {
     });
   });
 
+  it("survives segments of few records and short windows of time, which change", async () => {
+    await sweep({
+      faults: "segments",
+      seeds: byTier(1, 8),
+      moreThan: eachOf(["event compaction.finished"]),
+    });
+  });
+
   it("has correct timestamps after clocks were wrong by days and years", async () => {
     const seeds = byTier(1, 4);
     await sweep({

@@ -95,6 +95,16 @@ describe("a leader's stamp", () => {
     expect(segmentsOf(settings, [{ at: 1, inputs }])).toEqual([1, 1, 3, 3, 5, 6]);
   });
 
+  it("starts a segment when a batch would exceed segment.records, and splits none", () => {
+    const settings = { segmentBytes: 1 << 20, segmentMs: undefined, segmentRecords: 5 };
+    const inputs = [0, 9, 0, 2, 3, 0, 4, 2].map((n, at) => (n > 0 ? data(at, n) : other("noop")));
+    const expected = [1, 1, 1, 4, 4, 4, 7, 8];
+
+    expect(segmentsOf(settings, [{ at: 1, inputs }])).toEqual(expected);
+    const singly = inputs.map((input) => ({ at: 1, inputs: [input] }));
+    expect(segmentsOf(settings, singly)).toEqual(expected);
+  });
+
   it("starts a segment when the first entry is segment.ms old", () => {
     const settings = { segmentBytes: 1 << 20, segmentMs: 100 };
     const groups = [0, 99, 100, 200].map((at) => ({ at, inputs: [data(at), data(at)] }));

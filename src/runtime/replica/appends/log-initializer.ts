@@ -43,24 +43,14 @@ export class LogInitializer {
     const key = this.#keys.next();
     if (key === "awaited") return this.#beginLater();
 
-    const mayBeRemote = state.clusterVersion >= SINCE_VERSION.remoteStorage;
-    const remoteStorageEnable = mayBeRemote && options.settings.remoteStorageEnable;
-    const keyIndex = options.settings.keyIndex && state.clusterVersion >= SINCE_VERSION.keyIndex;
     const cannotWait =
       options.settings.retentionKeepUnprocessed &&
       state.clusterVersion < SINCE_VERSION.keepUnprocessed;
     const settings = {
-      ...configuredSettings(options.settings, state.clusterVersion),
-      keyIndex,
-      remoteStorageEnable,
-      ...(state.clusterVersion < SINCE_VERSION.purges && { maxCompactionLagMs: undefined }),
+      ...configuredSettings(options.settings, state.clusterVersion, new Set()),
       // The configuration asks to keep unprocessed records, which this cluster version cannot do.
       // So the size and age limits are turned off too, because they could delete such records.
-      ...(cannotWait && {
-        retentionKeepUnprocessed: false,
-        retentionBytes: undefined,
-        retentionMs: undefined,
-      }),
+      ...(cannotWait && { retentionBytes: undefined, retentionMs: undefined }),
     };
 
     const entry = { control: "settings", settings } as const;

@@ -102,7 +102,10 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   const { settings } = input;
   const { bytes } = segment;
   if (segment.state === "active") {
-    return ["active", `takes appends; ${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`];
+    const size = `${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`;
+    const limit = settings.segmentRecords;
+    const records = `, ${segment.nextOffset - segment.baseOffset} of ${limit} records`;
+    return ["active", `takes appends; ${size}${limit === undefined ? "" : records}`];
   }
 
   const compacted = survey.compacted.has(segment);

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { CLUSTER_VERSION } from "../../../../src/common/cluster-version.ts";
 import { LogIndex, Offset } from "../../../../src/common/brand.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
 import type * as api from "../../../../src/runtime/replica/maintenance/maintenance-api.ts";
@@ -234,7 +235,7 @@ async function upgraded(seed: number): Promise<RemoteCluster> {
 }
 
 /** Returns a segment that only the store has, and whose checkpoint has this cluster version. */
-async function objectAt(cluster: RemoteCluster, version: 11 | 12) {
+async function objectAt(cluster: RemoteCluster, version: number) {
   const log = await cluster.leadingLog();
   const { segments = [] } = log.replica().state.remote ?? {};
   for (const segment of segments.filter((one) => one.nextOffset > one.baseOffset)) {
@@ -246,7 +247,7 @@ async function objectAt(cluster: RemoteCluster, version: 11 | 12) {
     const { clusterVersion, remote } = decodeStateImage(decoded.checkpoint.state);
     const listed = remote?.segments.length ?? 0;
     if (clusterVersion !== version || listed < (version === 11 ? 2 : 1)) continue;
-    expect(listed === 1).toBe(version === 12);
+    expect(listed === 1).toBe(version > 11);
     expect(segment.lastIndex).toBeLessThan(log.status().segments[0]?.firstIndex ?? 0);
     return { ...segment, checkpointBytes: file.length };
   }
@@ -276,7 +277,7 @@ async function expectRestored(restored: RemoteCluster, from: number, end: number
 describe("a store with objects from before and after cluster version 12", () => {
   it("is read, backed up and restored from an object of each kind", async () => {
     const cluster = await upgraded(6);
-    const [older, newer] = [await objectAt(cluster, 11), await objectAt(cluster, 12)];
+    const [older, newer] = [await objectAt(cluster, 11), await objectAt(cluster, CLUSTER_VERSION)];
     for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(100));
     const disk = new SimDisk();
     const backups: Backup[] = [];

@@ -23,6 +23,11 @@ describe("the retention status of a segment", () => {
     ]);
   });
 
+  it("counts the records of the active segment if they are limited", () => {
+    const settings = settingsOf({ segmentRecords: 50 });
+    expect(told({ settings }).at(-1)).toMatch(/1000 B of 1000 B, 10 of 50 records$/);
+  });
+
   it("names the distance to the limits", () => {
     const settings = settingsOf({ retentionBytes: 4500, retentionMs: 600_000 });
     expect(told({ settings })[1]).toBe(

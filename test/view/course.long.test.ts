@@ -41,9 +41,43 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     await lesson.getByRole("radio").nth(question.answer).check();
     await student.click("Begin");
     await SOLUTIONS[id]?.(student);
-    expect(await lesson.innerText()).toContain("Your answer was right.");
+    expect(await student.readAnswer()).toContain("Your answer was right.");
     if (SCREENSHOTS !== undefined) await page.screenshot({ path: `${SCREENSHOTS}/${id}.png` });
     if (id !== COURSE.at(-1)?.id) await student.click(/^Next: /);
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  it("sets the pace with the keyboard, and gets no tick for a wrong answer", async () => {
+    if (student === undefined) return;
+    const { page, lesson } = student;
+    const press = async (...keys: string[]): Promise<void> => {
+      for (const key of keys) await page.keyboard.press(key);
+    };
+    await page.goto("about:blank");
+    await page.goto(url);
+    await lesson.getByText("Begin with lesson 1").waitFor();
+
+    await press("Tab", "Enter", "Enter");
+    await lesson.getByRole("radio").first().waitFor();
+    await press("Tab", "Space", "Enter");
+    await lesson.getByText("Look here first.").waitFor();
+    expect((await lesson.locator("> div").innerText()).split(/\s+/).length).toBeLessThan(60);
+    expect(await page.evaluate("[viewer.isPlaying, viewer.nowMs]")).toEqual([false, 1200]);
+
+    // At this speed, one frame could do both steps.
+    await page.evaluate(`viewer.speed = "4"`);
+    for (const step of [1, 2]) {
+      await press("Enter");
+      await lesson.locator(`.steps li:nth-child(${step}).done`).waitFor();
+      const state = "[viewer.isPlaying, viewer.lesson.stepsDone]";
+      expect(await page.evaluate(state)).toEqual([false, step]);
+    }
+
+    expect(await student.readAnswer()).toContain("Your answer was wrong.");
+    expect(await lesson.locator(".tick").count()).toBe(0);
+
+    await page.reload();
+    await lesson.getByText("All steps are done.").waitFor();
     expect(errors.splice(0)).toEqual([]);
   });
 
@@ -81,9 +115,10 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     for (const step of [1, 2, 3]) {
       await lesson.locator(`.steps li:nth-child(${step})`).getByText("Hint").click();
       await student.click("Do it for me");
-      await lesson.locator(`.finished, .steps li:nth-child(${step}).done`).waitFor();
+      await lesson.locator(`.steps li:nth-child(${step}).done`).waitFor();
     }
     expect(page.url()).toMatch(/\.append,\d+\.start\.n\d&/);
+    await student.readAnswer();
     const href = await lesson.getByRole("link", { name: "snapshots.md" }).getAttribute("href");
     expect(await (await fetch(url + href)).text()).toContain("<h1>");
     expect(errors.splice(0)).toEqual([]);
@@ -135,6 +170,8 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     if (!page.url().includes("lesson=lookup")) await page.goto(`${url}#lesson=lookup`);
     await student.click("Find");
     await student.type("Time", "2026-01-01T00:00:02.000Z");
+    await details.getByText("Step 1 of").waitFor();
+    expect(await details.getByRole("button", { name: "Pause the steps" }).count()).toBe(0);
     await details.locator(".stepper output").click();
     await page.keyboard.press("Home");
     for (let step = 1; step < 8; step++) await page.keyboard.press("ArrowRight");
@@ -169,7 +206,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     await lesson.locator(".steps li:nth-child(4)").getByText("Hint").click();
     await student.click("Do it for me");
     await student.until(4);
-    expect(await lesson.innerText()).toContain("Your answer was right.");
+    expect(await student.readAnswer()).toContain("Your answer was right.");
     expect(page.url()).toMatch(/3932\.reconnect,\d+\.kill\.n2,\d+\.start\.n3&/);
     expect(errors.splice(0)).toEqual([]);
   });

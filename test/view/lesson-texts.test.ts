@@ -48,6 +48,11 @@ describe("lessons", () => {
     expect(withBatches.map(({ id }) => id)).toEqual(["entry", "lookup", "recovery"]);
   });
 
+  it("name no shade that a theme reverses, and nothing that a phone lacks", () => {
+    const unseen = /\b(pale|darker|lighter|bright|white|black)\b|[@#]\d|arrow key|\(Space\)/i;
+    for (const lesson of COURSE) expect(JSON.stringify(lesson), lesson.id).not.toMatch(unseen);
+  });
+
   it("reset each setting that their steps change, and never within a step", () => {
     const settingsIn = (text = "") => text.match(/[\w.]+(?==)/g) ?? [];
     for (const { id, steps, resetCommand } of COURSE) {

@@ -224,7 +224,6 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(await page.locator("#tools button, #stage button").allInnerTexts()).toEqual([
       ...["All controls", "Restart", "Kill", "Kill", "Kill"],
     ]);
-    await student.click("Pause");
     await page.setViewportSize({ width: 1920, height: 1080 });
     await until(`document.querySelector("#timeline").clientHeight === 1.5 * 112`);
     await until(`!viewer.isDirty && stage.layout.logRight > 800 && stage.layout.logRight < 1000`);

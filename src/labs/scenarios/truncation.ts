@@ -115,7 +115,7 @@ const NOT_APPLIED: Scenario = {
 
 const RETENTION: Scenario = {
   name: "retention",
-  story: "The log grew beyond retention.bytes.",
+  story: "The client appended more than retention.bytes, and the node had time to delete segments.",
   nodes: 1,
   sizes: LIMITED,
   async play(cluster, client) {

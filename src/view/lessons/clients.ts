@@ -136,7 +136,7 @@ export const EXACTLY_ONCE: Lesson = {
     },
     {
       text: "Wait until the client knows what became of each of them.",
-      hint: "Two nodes must run. Press Play if time stands still.",
+      hint: "Two nodes must run. Click Continue if time stands still.",
       watch: (begin) => (now) => unresolvedAppends(begin.earlier(UNKNOWN_SINCE_MS), now) === 0,
     },
     {

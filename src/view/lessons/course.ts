@@ -104,20 +104,31 @@ export class LessonRun {
     return this.stepsDone === this.lesson.steps.length;
   }
 
+  /** The time at which the last finished step was done, or else the lesson began. */
+  get stepBeganMs(): number {
+    return this.#beginOf(this.stepsDone).timeMs;
+  }
+
   /** Judges the new part of the history, up to `untilMs`. Returns whether another step is done. */
   judge(untilMs: number): boolean {
+    let isAnyDone = false;
+    while (this.judgeStep(untilMs)) isAnyDone = true;
+    return isAnyDone;
+  }
+
+  /** Judges as `judge` does, but no further than the end of the current step. */
+  judgeStep(untilMs: number): boolean {
     this.#undoForked();
-    const before = this.stepsDone;
+    const isDone = this.lesson.steps[this.stepsDone]?.watch(this.#beginOf(this.stepsDone));
+    if (isDone === undefined) return false;
+
     const lastMs = Math.min(untilMs, this.#history.endMs) - JUDGED_EVERY_MS;
-    for (const step of this.lesson.steps.slice(before)) {
-      const isDone = step.watch(this.#beginOf(this.stepsDone));
-      do {
-        if (this.#judgedMs >= lastMs) return this.stepsDone > before;
-        this.#judgedMs += JUDGED_EVERY_MS;
-      } while (!isDone(new Moment(this.#history, this.#judgedMs)));
-      this.#doneMs.push(this.#judgedMs);
-    }
-    return this.stepsDone > before;
+    do {
+      if (this.#judgedMs >= lastMs) return false;
+      this.#judgedMs += JUDGED_EVERY_MS;
+    } while (!isDone(new Moment(this.#history, this.#judgedMs)));
+    this.#doneMs.push(this.#judgedMs);
+    return true;
   }
 
   /**

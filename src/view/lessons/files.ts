@@ -36,8 +36,8 @@ export const LOOKUP: Lesson = {
     "An index that lists every entry is dense. One that lists only some is sparse.",
   watchFor: [
     "Find draws each step of the node: which segment, which entry of its index, which bytes of " +
-      "its file. Its arrows go back and forth.",
-    "Each comparison rules out about half of the grey boxes, which are still possible.",
+      "its file. Its arrows show the next step, or the one before.",
+    "Each comparison rules out about half of the boxes that are still possible.",
     "Below that, compare the dense index with a sparse one: its size, and the way to the batch.",
   ],
   question: {

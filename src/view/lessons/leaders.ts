@@ -24,16 +24,13 @@ export const WHO_LEADS: Lesson = {
   title: "Who leads?",
   minutes: 3,
   text:
-    "You see three nodes. A node is one program with its own disk. Together they keep one log: a " +
-    "list of records that only grows at its end. The nodes must agree on the order of the " +
-    "records. So one of them becomes the leader, and only the leader adds records. The nodes " +
-    "elect it. Each election has a number, the term.",
+    "Each circle is a node: a program with its own disk. The three keep one log, a list of " +
+    "records. They elect a leader, and only the leader adds records.",
   watchFor: [
-    "Each circle is a node. The ring around it is the time that it still waits.",
-    "When a ring has run out, that node asks for votes: first on trial, then for real.",
-    "The leader's circle is filled. Its colour is the colour of the term.",
-    "Each box is an entry of the log, counted from #1. A tall box holds a record, and records " +
-      "are counted from @0. A low box is a note that the nodes wrote for themselves.",
+    "The ring around each circle is a timer. When it runs out, that node asks for votes.",
+    "Each election has a number, the term. The leader's circle is filled, and shows its term.",
+    "Each box is an entry of the log. A tall box holds a record. A low box is a note that the " +
+      "nodes wrote for themselves.",
   ],
   question: {
     text: "All three nodes start at the same moment. Which one will lead?",
@@ -58,17 +55,15 @@ export const WHO_LEADS: Lesson = {
   steps: [
     {
       text: "Wait until one node leads.",
-      hint: "Press Play if time stands still. Watch whose ring runs out first.",
+      hint: "Click Continue if time stands still. Watch whose ring runs out first.",
       watch: () => (now) => now.leader !== undefined,
     },
     {
-      text:
-        "Wait until five records are committed: the tall boxes @0 to @4 are in full colour. " +
-        "The low boxes are entries too, but hold no record.",
+      text: "Wait until the leader has five tall, filled boxes: five records are committed.",
       commands: ["seq 5 | balsa append"],
       hint:
-        "A client appends by itself, as soon as there is a leader. Press Play if time stands " +
-        "still.",
+        "A client appends by itself, as soon as there is a leader. Click Continue if time " +
+        "stands still.",
       watch: () => (now) => now.records >= 5,
     },
   ],
@@ -89,8 +84,8 @@ export const KILL_THE_LEADER: Lesson = {
     "The leader is a program like any other, and programs end. Everything that was committed is " +
     "on the disks of a majority. So at least one of the other nodes has it, and can continue.",
   watchFor: [
-    "Committed entries are drawn full. Count them before and after.",
-    "The new leader has a new colour, because a new term has begun.",
+    "Filled boxes are committed entries. Does any of them disappear?",
+    "The new leader's circle shows a higher term.",
   ],
   question: {
     text: "You kill the leader. What happens to the records that were committed?",
@@ -126,7 +121,7 @@ export const KILL_THE_LEADER: Lesson = {
     },
     {
       text: "Wait until another node leads a later term.",
-      hint: "Two nodes must run. Press Play if time stands still.",
+      hint: "Two nodes must run. Click Continue if time stands still.",
       wrongTurn: (now) =>
         now.stopped.some((node) => now.ledBefore(node))
           ? undefined
@@ -169,8 +164,8 @@ export const TWO_OF_THREE: Lesson = {
     "is no majority, however healthy it is. It cannot know whether the others are dead, or " +
     "work on without it.",
   watchFor: [
-    "New entries of the leader stay pale: they are on its disk, but not committed.",
-    "The line above the nodes says whether anything can be appended.",
+    "New entries of the leader stay faint: they are on its disk, but not committed.",
+    "The line at the top of the page says whether anything can be appended.",
   ],
   question: {
     text: "Two of three nodes are dead. What does the last one do with new records?",
@@ -208,7 +203,7 @@ export const TWO_OF_THREE: Lesson = {
     {
       text: "Wait for a second. Nothing is committed any more, so an append fails.",
       commands: ["balsa append --timeout 2s hello"],
-      hint: "Leave both nodes down. Press Play if time stands still.",
+      hint: "Leave both nodes down. Click Continue if time stands still.",
       wrongTurn: (now) =>
         now.running.length < 2
           ? undefined
@@ -247,9 +242,9 @@ export const UNHEARD_LEADER: Lesson = {
     "know that yet. It still accepts records, but it cannot commit them. Meanwhile the others " +
     "elect a new leader. For a moment two nodes may believe that they lead.",
   watchFor: [
-    "The old leader's new entries stay pale: they are on one disk only.",
-    "The new leader has another colour: it leads another term.",
-    "After the links work again, the pale entries disappear.",
+    "The old leader's new entries stay faint: they are on one disk only.",
+    "The new leader's circle shows a higher term than the old one's.",
+    "After the links work again, the faint entries disappear.",
   ],
   question: {
     text: "Two nodes say that they lead. Can both commit records?",
@@ -320,7 +315,7 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
     "the others it looks dead. When it goes on, it may still believe that it leads. Terms " +
     "protect the log from it.",
   watchFor: [
-    "The rings of the other two run out, because they hear nothing.",
+    "The rings of the two followers run out when they hear nothing from the leader.",
     "Every message carries a term. A node that sees a higher term than its own gives up leading.",
   ],
   question: {
@@ -402,7 +397,7 @@ export const SPLIT_VOTE: Lesson = {
     "for votes. Each node has one vote in each term: for the first that asks, if its log is up " +
     "to date.",
   watchFor: [
-    "Play slowly, or step by step. Votes travel between the circles: green is yes, red is no.",
+    "Votes travel between the circles: ✓ is yes, and × is no.",
     "Count the votes of the two candidates, drawn with a dashed circle. Each also votes for " +
       "itself.",
   ],
@@ -426,8 +421,8 @@ export const SPLIT_VOTE: Lesson = {
     "hear each other.",
   steps: [
     {
-      text: "Play slowly, until two nodes are candidates in the same term.",
-      hint: "Do nothing to the nodes: press Play, or Next event.",
+      text: "Wait until two nodes are candidates in the same term.",
+      hint: "Do nothing to the nodes, and click Continue.",
       wrongTurn: (now, begin) =>
         now.timeMs < begin.timeMs + SPLIT_WITHIN_MS
           ? undefined
@@ -436,7 +431,7 @@ export const SPLIT_VOTE: Lesson = {
     },
     {
       text: "Wait until a node leads. Which term is it?",
-      hint: "Press Play if time stands still.",
+      hint: "Click Continue if time stands still.",
       watch: (begin) => (now) =>
         now.readyLeader !== undefined && now.termOf(now.readyLeader) > (splitTermOf(begin) ?? 0),
     },

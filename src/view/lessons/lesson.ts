@@ -24,7 +24,10 @@ export interface Lesson {
   readonly minutes: number;
   /** What the learner must know first, and what this lesson is about. */
   readonly text: string;
-  /** What to look at on the page. */
+  /**
+   * What to look at on the page, the most important first. The words must hold on a phone, where
+   * boxes have no numbers, and in both themes.
+   */
   readonly watchFor: readonly string[];
   /** The question that the learner answers before the first step. */
   readonly question: Question;

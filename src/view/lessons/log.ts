@@ -19,10 +19,11 @@ export const WAY_OF_AN_ENTRY: Lesson = {
     "followers. Each of them writes them to its own disk, and answers. An entry is committed " +
     "once the leader that created it has it on a majority of the disks.",
   watchFor: [
-    "Dashed outline: the node has received the entry.",
-    "Pale: the entry is synced, so it is on this node's disk even after a power cut.",
-    "Full: the node knows that the entry is committed. It stays.",
-    "The low boxes are entries without records. They have an index (#), but no offset (@).",
+    "A new box is dashed when the node has received it, faint when it is on the node's disk, " +
+      "and filled when the node knows that it is committed.",
+    "A faint entry is synced: it is still there after a power cut.",
+    "Click a box to see its numbers. The index counts entries, and the offset counts records. " +
+      "A low box has no records, and so no offset.",
   ],
   question: {
     text: "When does the client hear that its record is safe?",
@@ -52,7 +53,7 @@ export const WAY_OF_AN_ENTRY: Lesson = {
       watch: (begin) => (now) => now.records >= begin.records + RECORDS_AT_ONCE,
     },
     {
-      text: "Wait until the entries are full on all three nodes.",
+      text: "Wait until the entries are filled on all three nodes.",
       hint: "Followers learn of a commit with the next message. All three must run.",
       needsAllNodes: true,
       watch: () => (now) =>
@@ -80,7 +81,7 @@ export const POWER_CUT: Lesson = {
     "the process ends, that is harmless. If the power fails, everything that was not synced is " +
     "gone. To sync means to wait until the disk has it.",
   watchFor: [
-    "Pale and full entries are synced. A power cut takes only those with a dashed outline.",
+    "Faint and filled entries are synced. A power cut takes only those with a dashed outline.",
     "After the start, each node reads its log from its disk. Then they elect a leader.",
   ],
   question: {
@@ -239,7 +240,7 @@ export const RETENTION: Lesson = {
     "retention: here, about five segments. The oldest segment is deleted as a whole. Readers " +
     "may ask any node, so Balsa wants the log to begin at the same record on all of them.",
   watchFor: [
-    "The first frame at the left is crossed out, on one node after the other. A grey block " +
+    "The oldest segment is crossed out, on one node after the other. A grey block " +
       "takes its place: the snapshot, which the next lesson explains.",
     "“What happened” says which segment was deleted, and by which rule.",
     "Segments says why each one still exists. In Settings you can change retention.bytes.",
@@ -485,7 +486,7 @@ export const ONE_BIT: Lesson = {
     "change, it does not fit any more. The nodes read their old segments again and again, and " +
     "look for that.",
   watchFor: [
-    "The corrupt entry is red, on one node only.",
+    "The corrupt entry gets a red cross, on one node only.",
     "“What happened” says in which file it is, and which node sent the right bytes.",
   ],
   question: {
@@ -527,7 +528,7 @@ export const ONE_BIT: Lesson = {
     },
     {
       text: "Wait until it has repaired its file.",
-      hint: "The node must reach another one. Press Play if time stands still.",
+      hint: "The node must reach another one. Click Continue if time stands still.",
       watch: (begin) => (now) =>
         now.happened("segment.rebuilt", begin.earlier(REPAIRED_WITHIN_MS)) &&
         now.nodes.every((node) => now.viewOf(node).firstFaulty === undefined),

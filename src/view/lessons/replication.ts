@@ -27,7 +27,7 @@ export const LOG_MATCHING: Lesson = {
     "refuses, and the leader tries an earlier place.",
   watchFor: [
     "“What happened” says when a follower refuses, and why.",
-    "Stop the time (Space), and click on a message: prevLogIndex and prevLogTerm name the " +
+    "Stop the time, and click on a message: prevLogIndex and prevLogTerm name the " +
       "entry before.",
   ],
   question: {
@@ -99,7 +99,7 @@ export const LOG_MATCHING: Lesson = {
         now.eventsSince(begin, "entries.refused").some(({ node }) => node === begin.strandedLeader),
     },
     {
-      text: "Start the dead node. All three logs have the same colours again.",
+      text: "Start the dead node. All three logs become equal again.",
       hint: "Click Start in the row of the node that is down.",
       solution: startAgain,
       needsAllNodes: true,
@@ -167,8 +167,8 @@ export const FIGURE_8: Lesson = {
     "entry of its own term. To give you time, this network loses that entry when the second " +
     "and the third leader send theirs. Older entries still arrive.",
   watchFor: [
-    "The pale entries of the first leader. Click on one: is it committed, and why not?",
-    "The second leader has an entry of another colour at the same index.",
+    "The leader's newest entries. When they stay faint, click one: is it committed?",
+    "The second leader has an entry of a later term at the same place in its log.",
   ],
   question: {
     text: "A leader has copied an entry of an earlier term to a majority. Is it committed?",
@@ -189,7 +189,7 @@ export const FIGURE_8: Lesson = {
   balsa: "A new leader accepts no records until its no-op is committed.",
   steps: [
     {
-      text: "Isolate the leader. Wait until it has pale entries, and another node leads.",
+      text: "Isolate the leader. Wait until it has faint entries, and another node leads.",
       hint: "Click Isolate in the row of the filled circle, and leave it cut off.",
       solution: isolateLeader,
       watch: () => (now) => {
@@ -212,7 +212,7 @@ export const FIGURE_8: Lesson = {
       text:
         "Reconnect the first leader. It wins again, and copies its " +
         "old entries. Two of three have " +
-        "them, and they stay pale.",
+        "them, and they stay faint.",
       hint: "Click Reconnect, and leave the second leader down.",
       solution: reconnect,
       wrongTurn: (now) =>

@@ -73,7 +73,7 @@ export const STREAM: Lesson = {
     },
     {
       text: "Wait. An answer frees a slot. The other entries share one message, and need one sync.",
-      hint: "Press Play if time stands still. The left arrow key goes back to see it again.",
+      hint: "Click Continue if time stands still. Click the timeline to see it again.",
       needsAllNodes: true,
       watch: (begin) => (now) => hasSharedSync(now, begin),
     },
@@ -102,7 +102,7 @@ export const STREAM: Lesson = {
     },
     {
       text: "Wait until it has caught up. Of all nodes, it needs the fewest syncs.",
-      hint: "Press Play if time stands still.",
+      hint: "Click Continue if time stands still.",
       needsAllNodes: true,
       watch: (begin) => (now) => hasSharedSync(now, begin),
     },

@@ -8,7 +8,7 @@ import { ForeignDetails } from "./foreign-details.tsx";
 import { Icon } from "./icon.tsx";
 import { isDown, type Lane, stateText } from "./layout.ts";
 import { Legend } from "./legend.tsx";
-import { LessonButtons, LessonPanel } from "./lesson-panel.tsx";
+import { LessonButtons, LessonPanel, SkipToLesson } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
 import { MessageNote } from "./message-marks.tsx";
 import { Part, shortNames, withCode } from "./panel.tsx";
@@ -41,6 +41,7 @@ export function App({ viewer, state, stage }: AppProps) {
 
   return (
     <>
+      <SkipToLesson viewer={viewer} />
       <Part name="its first line">
         <Header viewer={viewer} state={state} />
       </Part>

@@ -8,7 +8,7 @@ type Shape = readonly [styles: string, meaning: string, letters?: string];
 /** The shapes on the canvases that the first line of the legend has no room for. */
 const MORE_SHAPES: Readonly<Record<string, readonly Shape[]>> = {
   Logs: [
-    ["wide full", "many entries, paler if not committed"],
+    ["wide full", "many entries, faint if not committed"],
     ["bad", "corrupt entry", "×"],
     ["wide grey pale", "full segment, named after its first offset"],
     ["wide grey active", "active segment, and how full it is"],
@@ -40,7 +40,7 @@ const MORE_SHAPES: Readonly<Record<string, readonly Shape[]>> = {
     ["bare", "used and free slot of a window", "■□"],
   ],
   Timeline: [
-    ["wide full", "leads; pale while paused"],
+    ["wide full", "leads; faint while paused"],
     ["wide line", "runs"],
     ["wide line bad dotted", "down; grey while it starts"],
     ["bare", "message; red if lost", "╱"],

@@ -3,6 +3,7 @@ import type { LessonStep } from "../lessons/lesson.ts";
 import { CopyButton } from "./copy-button.tsx";
 import { Icon } from "./icon.tsx";
 import type { Viewer } from "./viewer.ts";
+import { wideViewOf } from "./wide-views.tsx";
 
 interface Props {
   readonly viewer: Viewer;
@@ -11,9 +12,8 @@ interface Props {
 
 /** The panel of the course, in which the learner chooses a lesson, answers and does its steps. */
 export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
-  const { course, lesson: run, head, shown } = viewer;
-  if (course === undefined || head === undefined) return null;
-  if (shown.source === "run" || shown.source === "recording") return null;
+  const { lesson: run } = viewer;
+  if (!hasLessons(viewer)) return null;
 
   return (
     <section class="lesson" aria-label="Lesson">
@@ -40,14 +40,31 @@ export function LessonPanel({ viewer }: { readonly viewer: Viewer }) {
       {run !== undefined && !viewer.hasBegun && (
         <Opening key={run.lesson.id} viewer={viewer} run={run} />
       )}
-      {run !== undefined && viewer.hasBegun && !run.isFinished && (
+      {run !== undefined && viewer.hasBegun && !viewer.showsAnswer && (
         <Doing viewer={viewer} run={run} />
       )}
-      {run !== undefined && viewer.hasBegun && run.isFinished && (
+      {run !== undefined && viewer.hasBegun && viewer.showsAnswer && (
         <Result viewer={viewer} run={run} />
       )}
     </section>
   );
+}
+
+/** The first stop of the Tab key. Without it, the buttons of all nodes come before the lesson. */
+export function SkipToLesson({ viewer }: { readonly viewer: Viewer }) {
+  if (!hasLessons(viewer) || wideViewOf(viewer) !== undefined) return null;
+  const skip = (): void =>
+    document.querySelector<HTMLElement>(".lesson :is(input, .primary, nav button)")?.focus();
+
+  return (
+    <button type="button" class="skip" onClick={skip}>
+      Go to the lesson
+    </button>
+  );
+}
+
+function hasLessons({ course, head, shown: { source } }: Viewer): boolean {
+  return course !== undefined && head !== undefined && source !== "run" && source !== "recording";
 }
 
 /** A lesson's buttons, which the page shows above the nodes. */
@@ -142,8 +159,12 @@ function Opening({ viewer, run: { lesson } }: Props) {
 
 function Doing({ viewer, run }: Props) {
   const { text, watchFor, steps } = run.lesson;
+  const [first, ...more] = watchFor;
   return (
     <div>
+      <p class="first">
+        <b>Look here first.</b> {first}
+      </p>
       <ol class="steps">
         {steps.map((step, at) => (
           <li
@@ -157,14 +178,38 @@ function Doing({ viewer, run }: Props) {
           </li>
         ))}
       </ol>
-      <h3>What to look at</h3>
-      <WatchFor lines={watchFor} />
+      <GoOn viewer={viewer} run={run} />
+      <details open={run.stepsDone > 0} hidden={more.length === 0}>
+        <summary>More to look at</summary>
+        <WatchFor lines={more} />
+      </details>
       <Reset viewer={viewer} run={run} />
       <details>
         <summary>Read the introduction again</summary>
         <p>{text}</p>
       </details>
     </div>
+  );
+}
+
+/** The button that sets the pace. It changes its words and stays, so that it keeps the focus. */
+function GoOn({ viewer, run: { lesson, stepsDone, isFinished } }: Props) {
+  const { isPlaying, isSandbox } = viewer;
+  if (!isSandbox && !isFinished) return null;
+  // The click that a step asks for also lets the time run.
+  const isNext = isFinished || (!isPlaying && lesson.steps[stepsDone]?.solution === undefined);
+
+  return (
+    <nav>
+      <button
+        type="button"
+        class={isNext ? "primary" : ""}
+        ref={takeFocus}
+        onClick={() => (isFinished ? viewer.showAnswer() : viewer.play())}
+      >
+        {isFinished ? "Show the answer" : isPlaying ? "Stop the time" : "Continue"}
+      </button>
+    </nav>
   );
 }
 
@@ -244,18 +289,22 @@ function Result({ viewer, run }: Props) {
   const next = course[course.indexOf(run.lesson) + 1];
   const given = question.choices[shown.answer ?? -1];
   const isRight = shown.answer === question.answer;
+  const isWrong = !isRight && given !== undefined;
 
   return (
     <div class="finished">
-      <h3>
-        <span class="tick">
-          <Icon name="check" />
-        </span>
+      <h3 ref={bringIntoView}>
+        {!isWrong && (
+          <span class="tick">
+            <Icon name="check" />
+          </span>
+        )}
         All steps are done. {isRight && "Your answer was right."}
+        {isWrong && "Your answer was wrong."}
       </h3>
       <Reset viewer={viewer} run={run} />
       <p>
-        {question.text} {!isRight && given !== undefined && `Not: “${given}”. `}
+        {question.text} {isWrong && `Not: “${given}”. `}
         <b>{question.choices[question.answer]}.</b> {question.why}
       </p>
       {guide !== undefined && (
@@ -303,6 +352,10 @@ function Result({ viewer, run }: Props) {
 
 function bringIntoView(element: HTMLElement | null): void {
   element?.scrollIntoView({ block: "nearest" });
+}
+
+function takeFocus(element: HTMLElement | null): void {
+  element?.focus({ preventScroll: true });
 }
 
 function stepClass(at: number, done: number): string {

@@ -11,9 +11,9 @@ import { SceneHistory } from "../history.ts";
 import type { Chapter, LessonRun, RewindRun } from "../lessons/course.ts";
 import type { Control, Emphasis, Lesson } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
+import { AutoPace } from "../pace.ts";
 import { type Programs, programsOf } from "../programs.ts";
 import type { BrokenRule, Request } from "../sandbox/messages.ts";
-import { transfersAt } from "../snapshots.ts";
 import { type StoryItem, storyOf } from "../story.ts";
 import {
   addressOf,
@@ -95,6 +95,8 @@ export class Viewer {
   hasBegun = false;
   /** True if the learner has asked for the controls that the lesson does not need. */
   showsAllControls = false;
+  /** True once the learner has asked for the answer to the lesson's question. */
+  #wantsAnswer = false;
   /** The user's last action. */
   #acted: SandboxAction | undefined;
   /** The step for which "Do it for me" goes on appending. Any other action ends that. */
@@ -104,7 +106,7 @@ export class Viewer {
   #story: readonly StoryItem[] = [];
   #programs: Programs = new Map();
   #storyVersion = -1;
-  #pace = 0.1;
+  readonly #pace = new AutoPace(this.history);
   /** For running nodes, the scene's time minus this browser's time. */
   #liveOffsetMs: number | undefined;
 
@@ -200,6 +202,7 @@ export class Viewer {
     this.banner = undefined;
     this.snapshotNote = undefined;
     this.lesson = undefined;
+    this.#wantsAnswer = false;
     this.#acted = undefined;
     this.#appendingStep = undefined;
     this.#liveOffsetMs = undefined;
@@ -271,7 +274,7 @@ export class Viewer {
     else this.go(`#lesson=${id}&live`);
   }
 
-  /** Records the learner's answer to the question, and begins the steps. */
+  /** Records the learner's answer, and shows the steps. A sandbox waits while they are read. */
   begin(answer: number): void {
     this.shown = { ...this.shown, answer };
     this.hasBegun = true;
@@ -283,7 +286,20 @@ export class Viewer {
     else if (this.lesson !== undefined && this.#LessonRun !== undefined) {
       this.lesson = new this.#LessonRun(this.lesson.lesson, this.history, this.nowMs);
     }
-    this.play(true);
+    this.play(!this.isSandbox);
+  }
+
+  /** Whether the answer replaces the steps. The link to a finished run shows it at once. */
+  get showsAnswer(): boolean {
+    if (this.lesson?.isFinished !== true) return false;
+    return (
+      this.#wantsAnswer || (this.isSandbox && this.lesson.stepBeganMs < (this.shown.atMs ?? 0))
+    );
+  }
+
+  showAnswer(): void {
+    this.#wantsAnswer = true;
+    this.isDirty = true;
   }
 
   /** What is left to do in the current step of the lesson, at the latest moment that was shown. */
@@ -312,10 +328,9 @@ export class Viewer {
     if (this.isPlaying && isDue) this.solveStep();
   }
 
-  /** Continues the run from the beginning of a step. The browser's Back button returns. */
+  /** Goes back to the beginning of a step, and waits. The browser's Back button returns. */
   goBack({ scenario, atMs }: RewindRun): void {
     this.go(addressOf({ ...this.shown, source: "sandbox", scenario }, atMs));
-    this.play(!prefersStill());
   }
 
   openFile(text: string): void {
@@ -481,12 +496,23 @@ export class Viewer {
     if (this.isPlaying) {
       if (this.head?.isLive === true) this.#followLive();
       else this.#advanceBy(Math.min(LONGEST_FRAME_MS, frameMs));
+      if (this.isSandbox) this.#waitAfterStep();
       this.isDirty = true;
     }
     this.#seenMs = Math.max(this.#seenMs, this.nowMs);
     if (this.lesson?.judge(this.isSandbox ? this.#seenMs : this.nowMs) === true) this.#stepDone();
     this.#appendAgain();
     this.source?.reach(this.nowMs);
+  }
+
+  /** Stops the time where a step of the lesson comes true, however far the frame has gone. */
+  #waitAfterStep(): void {
+    if (this.lesson?.judgeStep(this.nowMs) !== true) return;
+    // A link must lie after the moment that it is to have judged.
+    this.nowMs = Math.max(this.#seenMs, this.lesson.stepBeganMs + 1);
+    this.#seenMs = this.nowMs;
+    this.play(false);
+    this.#stepDone();
   }
 
   /**
@@ -504,23 +530,10 @@ export class Viewer {
   }
 
   #advanceBy(frameMs: number): void {
-    const wanted = this.speed === "auto" ? this.#autoPace() : SPEED_FACTORS[this.speed];
-    this.#pace += (wanted - this.#pace) * 0.15;
-    const next = this.nowMs + frameMs * (this.speed === "auto" ? this.#pace : wanted);
-    this.nowMs = Math.max(this.nowMs, Math.min(next, this.history.endMs));
-  }
-
-  /**
-   * Returns the playback speed, which is slow while votes, entries or snapshots are in transit, and
-   * faster otherwise.
-   */
-  #autoPace(): number {
-    const near = this.history.messagesBetween(this.nowMs - 2, this.nowMs + 30);
-    if (near.some(({ type }) => type.startsWith("RequestVote"))) return 0.015;
-    const isSending = (inMs: number): boolean =>
-      transfersAt(this.history, this.nowMs + inMs).some(({ arrives }) => arrives);
-    if (isSending(0) || isSending(30)) return 0.04;
-    return near.some(({ entries }) => entries !== undefined) ? 0.06 : 0.3;
+    const { speed, nowMs } = this;
+    const next =
+      speed === "auto" ? this.#pace.after(nowMs, frameMs) : nowMs + frameMs * SPEED_FACTORS[speed];
+    this.nowMs = Math.max(nowMs, Math.min(next, this.history.endMs));
   }
 
   #followLive(): void {

@@ -60,7 +60,7 @@ export class Student {
 
   /** Lets time pass until the lesson shows this many steps as done. */
   async until(steps: number, again?: () => Promise<void>): Promise<void> {
-    const done = this.lesson.locator(`.finished, .steps li:nth-child(${steps}).done`);
+    const done = this.lesson.locator(`.steps li:nth-child(${steps}).done`);
     const limitMs = Number(await this.page.evaluate("viewer.nowMs")) + 60_000;
     while ((await done.count()) === 0) {
       if (Number(await this.page.evaluate("viewer.nowMs")) > limitMs) {
@@ -69,5 +69,11 @@ export class Student {
       await again?.();
       await this.skip();
     }
+  }
+
+  /** Asks for the answer of a lesson whose steps are done, and returns what the lesson says. */
+  async readAnswer(): Promise<string> {
+    await this.click("Show the answer");
+    return this.lesson.locator(".finished").innerText();
   }
 }

@@ -83,7 +83,7 @@ function sentencesOf({ records, keys, before, after }: CompactionDrawing): reado
 
 function Figure({ drawing }: { readonly drawing: CompactionDrawing }) {
   const sentences = sentencesOf(drawing);
-  const steps = useSteps(sentences.length, false);
+  const steps = useSteps(sentences.length, "last");
 
   const { before, after, untouched } = drawing;
   const scale = scaleOf([...before, ...after]);

@@ -37,7 +37,7 @@ export function DiskPlayer({ viewer }: { readonly viewer: Viewer }) {
 }
 
 function Player({ recording }: { readonly recording: DiskRecording }) {
-  const steps = useSteps(recording.steps.length, false);
+  const steps = useSteps(recording.steps.length, "last");
   const { at } = steps;
   const { directory, bars, powerCut } = useMemo(() => drawDisk(recording, at), [recording, at]);
   const { kind, text, touched } = recording.steps[at] as DiskStep;

@@ -11,7 +11,6 @@ import {
 } from "../../drawings/lookup.ts";
 import { indexText, offsetRangeText, offsetText } from "../../numbers.ts";
 import { shortNames } from "../panel.tsx";
-import { prefersStill } from "../viewer.ts";
 import { Bytes, Funnel, type Share } from "./file-bar.tsx";
 import { Stepper, useSteps } from "./stepper.tsx";
 
@@ -31,7 +30,7 @@ const DRAWN_RECORDS = 15;
  * index, an enlarged part of it, its file, and the batch that holds the record.
  */
 export function LookupFigure({ lookup, files }: Props) {
-  const steps = useSteps(lookup.steps.length, !prefersStill());
+  const steps = useSteps(lookup.steps.length, "first");
   const drawing = drawLookup(lookup, files, steps.at);
   const { segments, file, entries, frame, read } = drawing;
   const { index = 0, offset = 0 } = lookup.found ?? {};

@@ -16,11 +16,14 @@ export interface Steps {
 }
 
 /**
- * A hook that tracks which of a drawing's `count` steps is shown. If `plays` is true, playback
- * starts at the first step. Otherwise the drawing is paused at the last step.
+ * A hook that tracks which of a drawing's `count` steps is shown. The drawing waits at the step
+ * `start`, because playback replaces sentences that the reader may not have read.
  */
-export function useSteps(count: number, plays: boolean): Steps {
-  const [{ at, wantsToPlay }, set] = useState({ at: plays ? 0 : count - 1, wantsToPlay: plays });
+export function useSteps(count: number, start: "first" | "last"): Steps {
+  const [{ at, wantsToPlay }, set] = useState({
+    at: start === "first" ? 0 : count - 1,
+    wantsToPlay: false,
+  });
   const isPlaying = wantsToPlay && at < count - 1;
   useEffect(() => {
     if (!isPlaying) return undefined;

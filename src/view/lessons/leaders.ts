@@ -84,7 +84,7 @@ export const KILL_THE_LEADER: Lesson = {
     "The leader is a program like any other, and programs end. Everything that was committed is " +
     "on the disks of a majority. So at least one of the other nodes has it, and can continue.",
   watchFor: [
-    "Filled boxes are committed entries. Does any of them disappear?",
+    "Does any filled box disappear?",
     "The new leader's circle shows a higher term.",
   ],
   question: {

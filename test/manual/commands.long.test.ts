@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { NOT_RUN, RUN_ELSEWHERE } from "./exceptions.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { FAULTS, markedBlocks, ONE_PROCESS, REPLICATION, WITH_OUTPUT } from "./pages.ts";
+import { ELECTIONS, FAULTS, markedBlocks, ONE_PROCESS, REPLICATION, WITH_OUTPUT } from "./pages.ts";
 import { PAGES, runnableBlocks } from "./runnable.ts";
 import { runLines } from "../support/surface/command-lines.ts";
 
@@ -87,6 +87,7 @@ describe("the commands of the manual", () => {
   it("are all run, unless they are templates or named exceptions", () => {
     const runnable = PAGES.filter((page) => runnableBlocks(page).length > 0);
     const followed = [
+      ELECTIONS,
       FAULTS,
       ONE_PROCESS,
       REPLICATION,

@@ -45,11 +45,13 @@ describe("the guide to faults", () => {
 
   it("keeps each record once through the faults that a reader causes by hand", async () => {
     const folder = await GuideFolder.create();
-    const printed = await typeAll(folder, script.slice(0, automatic));
+    // The test's folder is new already, and its Procfile has the free ports.
+    const byHand = adapted(script.slice(0, automatic), { "mkdir faults && cd faults\n": "" });
+    const printed = await typeAll(folder, byHand);
     expect(printed).toMatch(/^apple\nbanana\ncherry\n(?!cherry|damson)/m);
     expect(printed).toMatch(/^n\d .* running .*isolated/m);
-    expect(printed).toMatch(/^n\d .*append\.committed.*offset 4/m);
-    expect(printed).toMatch(/^apple\nbanana\ncherry\ndamson\nelderberry\n(?!elderberry)/m);
+    expect(printed).toMatch(/^n\d .*append\.committed.*offset 3/m);
+    expect(printed).toMatch(/^apple\nbanana\ncherry\ndamson\n(?!damson)/m);
     expect(printed).toMatch(
       /n3 CORRUPT: entry \d+, 0{20}\.log at byte \d+; asks the others for it/,
     );
@@ -62,11 +64,22 @@ describe("the guide to faults", () => {
       "run leader-kills": "run leader-kills --seed 1",
       "--seeds 100": `--seeds 1 ${BRIEFLY}`,
       "--faults all": `--faults all ${BRIEFLY}`,
-      "--view": `--view ${BRIEFLY}`,
     });
     const printed = await typeAll(await GuideFolder.create(), forTier(shortened));
     expect(printed.match(KEPT)).toHaveLength(CHAOS_RUNS);
     expect(printed).toMatch(/^ {2}every checked promise was kept$/m);
+  });
+
+  it("names a seed whose run has three new nodes, and halts none", async () => {
+    const [line = ""] = /^balsa sim run .*/m.exec(script) ?? [];
+    const folder = await GuideFolder.create();
+
+    const printed = await folder.run(line);
+
+    expect(printed).toMatch(/ of 3 nodes
+ +past +none
+/);
+    expect(printed).not.toMatch(/halted|\bn[4-9]\b/);
   });
 });
 

@@ -18,6 +18,9 @@ export const WITH_OUTPUT = [
 /** This page is followed line by line, because some of its commands fail or keep running. */
 export const FAULTS = "docs/guide/faults.md";
 
+/** Any node may win this page's first election, so its test looks for the pattern of the votes. */
+export const ELECTIONS = "docs/guide/elections.md";
+
 /** The numbers in this page's output vary, so its test compares them with each other. */
 export const REPLICATION = "docs/guide/replication.md";
 

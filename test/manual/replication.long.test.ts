@@ -9,9 +9,11 @@ const WITHOUT_TIMES = {
     "until grep -q watching messages; do kill -0 $watcher; sleep 0.1; done",
   "balsa cluster restart":
     "balsa cluster restart\nuntil grep -q 'watching n3 from now' messages; do sleep 0.1; done",
+  // The test's folder has no earlier cluster, and its Procfile has the free ports.
+  "balsa cluster down\nmkdir replication && cd replication\n": "",
   "balsa cluster down": "kill $watcher; wait $watcher || cat messages; balsa cluster down",
   "seq -f 'order %g' 40": "until [ -e cut ]; do echo order; sleep 0.1; done | tee orders",
-  "--rate 4 &\nsleep 3": "--print-acks > acks &\nuntil [ -s acks ]; do sleep 0.1; done",
+  "--rate 4 & sleep 3": "--print-acks > acks &\nuntil [ -s acks ]; do sleep 0.1; done",
   "wait $!":
     "sleep 1; touch cut; wait $!; echo sent $(wc -l < orders)\n" +
     "until curl -s 127.0.0.1:7301/metrics | grep -q '^balsa_raft_is_leader 0'; do sleep 0.2; done",

@@ -9,8 +9,8 @@ const TOUR = [...read("README.md").matchAll(/^(\d+)\. \[(.*)\]\((.*)\)$/gm)].map
 );
 
 describe("the tour", () => {
-  it("has twelve pages, with the numbers and titles of the index", () => {
-    expect(TOUR).toHaveLength(12);
+  it("has fourteen pages, with the numbers and titles of the index", () => {
+    expect(TOUR).toHaveLength(14);
 
     for (const [at, { title, text }] of TOUR.entries()) {
       expect(Number.parseInt(title, 10)).toBe(at + 1);

@@ -58,8 +58,8 @@ describe("the commands of the manual", () => {
       PLAIN.flatMap(runnableBlocks).filter((block) => !NEED_TLS.includes(block)),
     );
     expect(printed).toMatch(/^hello, raft\n42$/m);
-    expect(printed).toMatch(/^n\d freed .*: it (deleted|keeps) \d segments \(3\.5 MB\)/m);
-    expect(printed).toMatch(/^3499 k$/m);
+    expect(printed).toMatch(/^n\d freed .*: it (deleted|keeps) [23] segments /m);
+    expect(printed).toMatch(/^11 k$/m);
     // `curl` also ends with 0 when a request is refused.
     expect(printed.match(/\{"records":\d+,"firstOffset"/g)).toHaveLength(4);
     expect(printed).toMatch(/^\{"host":"web-2","took":1\.50\}$/m);

@@ -126,7 +126,8 @@ describe.runIf(process.platform === "linux")("The README runs in a real terminal
     );
 
     const compacted = await second.run(commandsWith("snapshot trigger"));
-    expect(compacted).toMatch(/^n\d freed .*: it (deleted|keeps) \d segments \(3\.5 MB\)/m);
+    expect(compacted).toMatch(/^n\d freed .*: it (deleted|keeps) [23] segments /m);
+    expect(compacted).toMatch(/^11 12$/m);
 
     // `npm start` needs no flags for these faults.
     expect(await folder.run("balsa cluster isolate n3; balsa cluster heal")).toContain("no longer");

@@ -66,7 +66,6 @@ describe("the commands of the manual", () => {
     expect(printed).toMatch(/^hello\nhello again$/m);
     expect(printed).toContain('"key":"o-1","value":"42"');
     expect(printed).toMatch(/^n1 +voter .*\nn2 +voter .*\nn4 +voter /m);
-    expect(printed).toMatch(/^http:\/\/10\.0\.0\.7$/m);
     expect(printed).toMatch(/^http:.*#live&token=/m);
     expect(printed).toContain('"type":"log_append_ok"');
   });

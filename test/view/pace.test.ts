@@ -21,7 +21,7 @@ function shownElectionMs(history: SceneHistory, framesPerSecond: number): number
   return shownMs;
 }
 
-it("shows an election in slow motion for equally long at 15 and at 60 frames a second", async () => {
+it("shows an election slowly, and equally long at 15 and at 60 frames a second", async () => {
   const history = new SceneHistory();
   for (const record of await sceneOf(WHO_LEADS.scenario, END_MS)) history.add(record);
 

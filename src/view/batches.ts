@@ -1,5 +1,5 @@
 // This file tracks the record offsets of the log entries that the web page draws.
-import type { BatchRun } from "../common/scene/scene.ts";
+import type { BatchRun, NodePicture } from "../common/scene/scene.ts";
 
 /**
  * The most runs to remember. A run is a sequence of entries with equal record counts. This limit is
@@ -19,23 +19,41 @@ export function batchAt(
 }
 
 /**
- * Merges two lists of {@link BatchRun}s. Where they overlap, `newest` replaces `known`. If there is
- * a gap between the two lists, or their offsets do not match, only `newest` is returned, because
- * the log may have changed in between.
+ * Merges two lists of {@link BatchRun}s. From its first entry on, `newest` replaces `known`. The
+ * known entries from `staleIndex` on are dropped, because the log has replaced them.
  */
 export function withNewest(
   known: readonly BatchRun[] = [],
   newest: readonly BatchRun[],
+  staleIndex = Infinity,
 ): readonly BatchRun[] {
   const [first, ...rest] = newest;
-  if (first === undefined) return known;
-  const before = batchAt(known, first.firstIndex - 1);
-  const kept = known.filter(({ firstIndex }) => firstIndex < first.firstIndex);
-  const last = kept.pop();
-  if (!last || !before || before.offset + before.records !== first.baseOffset) return newest;
+  const end = Math.min(staleIndex, first?.firstIndex ?? Infinity);
+  const kept = known
+    .filter(({ firstIndex }) => firstIndex < end)
+    .map((run) => (run.lastIndex < end ? run : { ...run, lastIndex: end - 1 }));
+  const last = kept.at(-1);
+  if (first === undefined) return kept;
+  if (last?.lastIndex !== first.firstIndex - 1) return [...kept, ...newest].slice(-RUNS_MAX);
+
+  const nextOffset = last.baseOffset + (first.firstIndex - last.firstIndex) * last.recordCount;
+  if (nextOffset !== first.baseOffset) return newest;
   const joined =
     last.recordCount === first.recordCount
       ? [{ ...last, lastIndex: first.lastIndex }]
-      : [{ ...last, lastIndex: first.firstIndex - 1 }, first];
-  return [...kept, ...joined, ...rest].slice(-RUNS_MAX);
+      : [last, first];
+  return [...kept.slice(0, -1), ...joined, ...rest].slice(-RUNS_MAX);
 }
+
+/** Returns the first index at which two lists of terms name different terms, or Infinity. */
+export function firstDifference(before: Terms = [], now: Terms = []): number {
+  const termAt = (terms: Terms, index: number): number | undefined =>
+    terms.findLast(([first]) => first <= index)?.[1];
+  const differing = [...before, ...now].flatMap(([index]) => {
+    const [old, current] = [termAt(before, index), termAt(now, index)];
+    return old === undefined || current === undefined || old === current ? [] : [index];
+  });
+  return Math.min(...differing);
+}
+
+type Terms = NodePicture["terms"];

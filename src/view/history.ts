@@ -8,7 +8,7 @@ import type {
   SceneRecord,
 } from "../common/scene/scene.ts";
 import { changedBy } from "../common/scene/scene-changes.ts";
-import { withNewest } from "./batches.ts";
+import { firstDifference, withNewest } from "./batches.ts";
 
 /** A node at one moment. Values that are not known yet are undefined. */
 export type NodeView = Partial<NodePicture>;
@@ -201,10 +201,12 @@ export class SceneHistory {
 }
 
 function changed(before: NodeView | undefined, record: NodeRecord): NodeView {
-  const { batches } = record.change;
+  const { batches, terms } = record.change;
+  // Entries with the same index and term are equal, so only a changed term shows a truncation.
+  const staleIndex = batches && terms ? firstDifference(before?.terms, terms) : Infinity;
   const now = Object.entries({
     ...changedBy(before ?? {}, record),
-    ...(batches && { batches: withNewest(before?.batches, batches) }),
+    ...(batches && { batches: withNewest(before?.batches, batches, staleIndex) }),
   });
   return Object.fromEntries(now.filter(([, value]) => value !== null));
 }

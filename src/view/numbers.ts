@@ -9,6 +9,10 @@ export function offsetText(offset: number): string {
   return `@${offset}`;
 }
 
+export function termText(term: number): string {
+  return `T${term}`;
+}
+
 /** Formats the indexes from `first` to `last`, both included, as `#39–#51`. */
 export function indexRangeText(first: number, last: number): string {
   return first === last ? indexText(first) : `${indexText(first)}–${indexText(last)}`;

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { BatchRun } from "../../src/common/scene/scene.ts";
 import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
 import { batchAt, withNewest } from "../../src/view/batches.ts";
-import { SceneHistory } from "../../src/view/history.ts";
+import { type NodeView, SceneHistory } from "../../src/view/history.ts";
 
 function run(
   firstIndex: number,
@@ -16,14 +16,32 @@ function run(
 describe("the records of the entries in the picture", () => {
   const known = [run(1, 2, 0, 0), run(3, 9, 0, 2)];
 
-  it("are continued, replaced after a conflict, and forgotten after a gap", () => {
+  it("are continued, replaced after a conflict, and kept before a gap", () => {
     expect(withNewest(known, [run(10, 11, 14, 2)])).toEqual([run(1, 2, 0, 0), run(3, 11, 0, 2)]);
     expect(withNewest(known, [run(5, 5, 4, 0)]).slice(1)).toEqual([
       run(3, 4, 0, 2),
       run(5, 5, 4, 0),
     ]);
-    expect(withNewest(known, [run(12, 12, 14, 2)])).toEqual([run(12, 12, 14, 2)]);
+    expect(withNewest(known, [run(12, 12, 14, 2)])).toEqual([...known, run(12, 12, 14, 2)]);
     expect(withNewest(known, [])).toEqual(known);
+  });
+
+  it("are forgotten where a new term has replaced them, if the node reports no others", () => {
+    const history = new SceneHistory();
+    const tell = (timeMs: number, change: NodeView) =>
+      history.add({ kind: "node", timeMs, node: "n1", change });
+    tell(0, { batches: known, terms: [[1, 1]] });
+
+    tell(1, {
+      batches: [run(12, 12, 14, 2)],
+      terms: [
+        [1, 1],
+        [6, 2],
+      ],
+    });
+
+    const { batches } = history.at("n1", 1) ?? {};
+    expect(batches).toEqual([run(1, 2, 0, 0), run(3, 5, 0, 2), run(12, 12, 14, 2)]);
   });
 
   it("agree with what the client was told, also after a truncation", async () => {

@@ -17,7 +17,7 @@ import type {
   RecordLocation,
   SegmentStatus,
 } from "../types.ts";
-import { newestBatches } from "./batch-runs.ts";
+import { NewestBatches } from "./batch-runs.ts";
 import { EntryRewriter } from "./entry-rewriter.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { IndexEntryPages } from "./index-pages.ts";
@@ -49,6 +49,7 @@ export class WriteAheadLog {
   readonly #repair: EntryRewriter;
   readonly #startMover: LogStartMover;
   readonly #lookup: Lookup;
+  readonly #newestBatches: NewestBatches;
   readonly #scrubber: SegmentVerifier;
   readonly #journal: LogJournal | undefined;
 
@@ -91,6 +92,7 @@ export class WriteAheadLog {
       checkpoints,
     );
     this.#lookup = new Lookup(contents, files, indexEntries, reader);
+    this.#newestBatches = new NewestBatches(indexEntries);
     this.#scrubber = new SegmentVerifier(contents, files, indexEntries, reader, sealedRepair);
 
     contents.onCorrupt = (entries) => {
@@ -169,7 +171,7 @@ export class WriteAheadLog {
   }
 
   newestBatches(from: number): readonly BatchRun[] {
-    return newestBatches(this.#contents.segments.all, from);
+    return this.#newestBatches.of(this.#contents.segments.all, from);
   }
 
   /** Lists the segments, oldest first. With `upTo`, lists only those that end at or before it. */

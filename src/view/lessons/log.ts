@@ -312,8 +312,9 @@ export const SNAPSHOT: Lesson = {
     "deleted after a while. If the node was away for too long, nobody has those entries any more.",
   watchFor: [
     "The log of the stopped node stays where it was. Those of the others move away from it.",
-    "Deleted segments are crossed out. A grey block, the snapshot, takes their place.",
-    "When the node is back, a copy of that block travels to it from the leader.",
+    "Each frame is a segment. Those that the snapshot covers get its solid grey. Then they are " +
+      "crossed out and deleted.",
+    "When the node is back, a copy of the snapshot travels to it from the leader.",
   ],
   question: {
     text: "A node needs entries that all others have deleted. What can it do?",
@@ -324,9 +325,9 @@ export const SNAPSHOT: Lesson = {
     ],
     answer: 1,
     why:
-      "That state is called a snapshot. It holds what the deleted entries led to, as far as it " +
-      "still counts. The node replaces its old log with it, and then receives the entries that " +
-      "follow.",
+      "That state is called a snapshot. It holds the result of the deleted entries, such as the " +
+      "settings and the members. The node replaces its old log with it, and then receives the " +
+      "entries that follow.",
   },
   raft:
     "A leader that has discarded entries which a follower needs sends it a snapshot, with " +

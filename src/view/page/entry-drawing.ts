@@ -1,13 +1,17 @@
 import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";
-import { indexText, offsetText } from "../numbers.ts";
-import { type Layout, stageText, termOf } from "./layout.ts";
+import { indexText, offsetText, termText } from "../numbers.ts";
+import { type Lane, type Layout, stageText, termOf } from "./layout.ts";
+import type { LogSpan } from "./log-axis.ts";
 import { type Pen, termColour } from "./pen.ts";
+import type { Spot } from "./selection.ts";
 
 /** The box of an entry without records has this share of the usual height. */
 const LOW_SHARE = 0.5;
 /** The smallest readable font size. Numbers that would have to be smaller are not drawn. */
 const TEXT_PX_MIN = 7;
+/** The height of the tag with the number of a term. */
+const TAG_PX = 13;
 
 interface Cell {
   readonly view: NodeView;
@@ -58,6 +62,34 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   if (isSelected) {
     pen.box(x - 0.5, y - 2, width + 4, cellHeight + 4, 5).stroke(theme.ink, { width: 2 });
   }
+}
+
+/**
+ * Prints the number of each term above its first entry, which is a low box and so leaves room.
+ * Terms that begin too close together share a tag.
+ */
+export function drawTerms(pen: Pen, axis: LogSpan, { node, view, cellY }: Lane): readonly Spot[] {
+  const { terms = [], firstIndex = 1, lastIndex = 0 } = view;
+  const style = { size: 11, weight: 700, fill: pen.theme.on };
+  const tags: { x: number; width: number; first: number; last: number; label: string }[] = [];
+  for (const [at, [start, term]] of terms.entries()) {
+    const index = Math.max(start, firstIndex);
+    if (index > lastIndex || index >= (terms[at + 1]?.[0] ?? Infinity)) continue;
+
+    const [own, before] = [{ x: axis.x(index) + 1.5, first: term }, tags.at(-1)];
+    const isClose = before !== undefined && own.x < before.x + before.width;
+    const { x, first } = (isClose ? tags.pop() : undefined) ?? own;
+    const label = first === term ? termText(term) : `${termText(first)}–${term}`;
+    tags.push({ x, width: pen.widthOf(label, style) + 6, first, last: term, label });
+  }
+
+  const y = cellY - TAG_PX / 2;
+  return tags.map(({ x, width, first, last, label }): Spot => {
+    pen.box(x, y, width, TAG_PX, 3).fill(termColour(pen.theme, last)).stroke(pen.theme.panel);
+    pen.text(label, x + 3, cellY + 0.5, style);
+    const which = first === last ? `term ${last}` : `terms ${first} to ${last}`;
+    return { x, y, width, height: TAG_PX, text: `Here ${node} has entries of ${which}.` };
+  });
 }
 
 /** Returns the tooltip of an entry. */

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { termText } from "../numbers.ts";
 import type { Lane } from "./layout.ts";
 import { TERM_COLOURS, termCssColour } from "./pen.ts";
 
@@ -15,6 +16,7 @@ const MORE_SHAPES: Readonly<Record<string, readonly Shape[]>> = {
     ["wide grey pale dashed", "segment only in remote storage"],
     ["wide bad dashed", "deleted segment", "×"],
     ["wide grey full", "snapshot; in a frame if compacted"],
+    ["wide covered full", "segment that the newest snapshot covers"],
     ["wide ink bracket", "one sync"],
     ["ink bare", "position in the log", "▲"],
   ],
@@ -81,7 +83,7 @@ export function Legend({ lanes, showsSyncs }: Props) {
           term
           {newest.map((term) => (
             <b key={term} class="swatch" style={{ background: termCssColour(term) }}>
-              {term}
+              {termText(term)}
             </b>
           ))}
         </li>

@@ -1,6 +1,8 @@
+import type { SegmentPicture } from "../../common/scene/scene.ts";
 import type { NodeView, SceneHistory } from "../history.ts";
+import type { Emphasis } from "../lessons/lesson.ts";
 import { replacedIndexOf } from "../snapshots.ts";
-import { type Lane, type Layout, showsStreams } from "./layout.ts";
+import { isDown, type Lane, type Layout, segmentsOf, showsStreams } from "./layout.ts";
 
 /** The horizontal position of each entry, which is the same in all lanes. */
 export interface LogSpan {
@@ -12,19 +14,28 @@ export interface LogSpan {
   readonly from: number;
   readonly cellWidth: number;
   readonly isMoving: boolean;
-  x(index: number): number;
+  readonly x: (index: number) => number;
 }
 
 interface Moment {
   readonly history: SceneHistory;
   readonly nowMs: number;
   readonly isPlaying: boolean;
+  readonly emphasis: Emphasis | undefined;
   /** How long a deleted segment stays visible before the remaining entries slide into its place. */
   readonly lingerMs: number;
 }
 
 /** The part of the width that the squeezed older entries may take. */
 const PRESSED_SHARE = 0.24;
+/** If they lie in many segments, they take this width for each, up to half of the row. */
+const SEGMENT_PX = 44;
+/** But they leave room for this many cells. */
+const CELLS_MIN = 10;
+/** In a lesson on files, a log with more segments than this is drawn whole, at one scale. */
+const FEW_SEGMENTS = 3;
+/** Thinner segments cannot be told apart. */
+const SEGMENT_PX_MIN = 12;
 /** When many entries arrive, they get thinner, so that about this much time fits. */
 const SHOWN_MS = 1200;
 /** Entries get this much wider from index 100 on, so that their numbers need not shrink. */
@@ -44,19 +55,31 @@ export class LogAxis {
 
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
-    // If disk syncs are shown, the entries keep their full width, so that the user can count the
-    // entries that each sync covers. Beside a polygon, the few that fit must keep their numbers.
-    const cellWidth =
-      layout.isPolygon || lanes.some(({ view }) => showsStreams(view))
-        ? layout.cellWidth
-        : this.#glideWidth(layout, last, width, moment);
+    // Some cells stay free for the entries that arrive next.
+    const end = last + (layout.isSmall ? 2 : 3);
+    const segments = Math.max(0, ...lanes.map(({ view }) => segmentsOf(view).length));
+    const isWhole = moment.emphasis === "files" && segments > FEW_SEGMENTS;
+    // At this width the log fills the row, so entries never need to be thinner.
+    const filling = width / Math.max(1, end - first);
+    const usual = Math.min(layout.cellWidth, filling);
+    const fitting = isWhole
+      ? usual
+      : Math.max(usual, widthForArrivals(layout, last, width, moment));
+    const glided = fixedWidthOf(layout, lanes) ?? this.#glideWidth(fitting, moment);
+    const cellWidth = isWhole ? Math.min(glided, filling) : glided;
 
     const room = Math.floor(width / cellWidth);
-    const isTooLong = last - first + 3 > room;
+    const isTooLong = !isWhole && cellWidth > filling;
     const perEntry = cellWidth > 4 ? 4 : 2;
-    const pressed = isTooLong ? Math.min(width * PRESSED_SHARE, (last - first) * perEntry) : 0;
+    const forEntries = Math.min(width * PRESSED_SHARE, (last - first) * perEntry);
+    const forSegments = Math.min(
+      width / 2,
+      width - CELLS_MIN * cellWidth,
+      (segments - 1) * SEGMENT_PX,
+    );
+    const pressed = isTooLong ? Math.max(forEntries, forSegments) : 0;
     const shown = (width - pressed) / cellWidth;
-    const wanted = isTooLong ? last + 3 - Math.floor(shown) : first;
+    const wanted = isTooLong ? end - Math.floor(shown) : first;
 
     const isFar = Math.abs(wanted - this.#from) > room / 2;
     const isMoving = moment.isPlaying && !isFar && Math.abs(wanted - this.#from) > 0.01;
@@ -81,27 +104,68 @@ export class LogAxis {
         firstPlaceOf(before?.firstIndex === undefined ? view : before),
       );
     });
-    const wanted = Math.max(1, ...firsts);
+    // The axis begins with the longest log that has kept up, so that its segments get their room.
+    const latest = Math.max(1, ...firsts);
+    const keptUp = lanes.map(({ view }) => !isDown(view) && (view.lastIndex ?? 0) >= latest);
+    const wanted = Math.max(1, Math.min(latest, ...firsts.filter((_, at) => keptUp[at])));
     const isGliding = isPlaying && wanted - this.#first > 0.05;
     this.#first = isGliding ? this.#first + (wanted - this.#first) * 0.25 : wanted;
     return this.#first;
   }
 
-  #glideWidth(
-    { cellWidth, isSmall }: Layout,
-    last: number,
-    width: number,
-    { history, nowMs, isPlaying }: Moment,
-  ): number {
-    const before = history.nodes.map((node) => history.at(node, nowMs - SHOWN_MS)?.lastIndex ?? 0);
-    const arrived = last - Math.max(1, ...before);
-    let fitting = cellWidth + (last > 99 && !isSmall ? DIGIT_PX : 0);
-    while (fitting > 0.001 && arrived * 1.2 * fitting > width * (1 - PRESSED_SHARE)) fitting /= 2;
+  #glideWidth(fitting: number, { isPlaying }: Moment): number {
     const current = this.#cellWidth ?? fitting;
     const next = isPlaying ? current + (fitting - current) * 0.12 : fitting;
     this.#cellWidth = Math.abs(next - fitting) < 0.01 * fitting ? fitting : next;
     return this.#cellWidth;
   }
+}
+
+/**
+ * If disk syncs are shown, the entries keep one width, so that the user can count the entries that
+ * each sync covers. Beside a polygon, the few that fit must keep their numbers.
+ */
+function fixedWidthOf(layout: Layout, lanes: readonly Lane[]): number | undefined {
+  const { isPolygon, isSmall, cellWidth } = layout;
+  if (lanes.some(({ view }) => showsStreams(view))) return isSmall ? cellWidth / 2 : cellWidth;
+  return isPolygon ? cellWidth : undefined;
+}
+
+/** Returns a width at which the entries that have just arrived fit into the row. */
+function widthForArrivals(
+  { cellWidth, isSmall }: Layout,
+  last: number,
+  width: number,
+  { history, nowMs }: Moment,
+): number {
+  const before = history.nodes.map((node) => history.at(node, nowMs - SHOWN_MS)?.lastIndex ?? 0);
+  const arrived = last - Math.max(1, ...before);
+  let fitting = cellWidth + (last > 99 ? DIGIT_PX / (isSmall ? 2 : 1) : 0);
+  while (fitting > 0.001 && arrived * 1.2 * fitting > width * (1 - PRESSED_SHARE)) fitting /= 2;
+  return fitting;
+}
+
+/** One segment, or the sum of `count` neighbours that are drawn in one frame. */
+export type SegmentGroup = SegmentPicture & { readonly count: number };
+
+/** Puts segments that are too thin to be told apart into groups with their like. */
+export function groupsOf(
+  segments: readonly SegmentPicture[],
+  { x }: LogSpan,
+): readonly SegmentGroup[] {
+  const groups: SegmentGroup[] = [];
+  let isLastThin = false;
+  for (const segment of segments) {
+    const isThin = x(segment.lastIndex + 1) - x(segment.firstIndex) < SEGMENT_PX_MIN;
+    const last = groups.at(-1);
+    if (isThin && isLastThin && last?.state === segment.state) {
+      const { lastIndex, nextOffset } = segment;
+      const sums = { bytes: last.bytes + segment.bytes, count: last.count + 1 };
+      groups[groups.length - 1] = { ...last, lastIndex, nextOffset, ...sums };
+    } else groups.push({ ...segment, count: 1 });
+    isLastThin = isThin;
+  }
+  return groups;
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   transferText,
 } from "../snapshots.ts";
 import { type Lane, type Layout, segmentsOf } from "./layout.ts";
-import { firstPlaceOf, type LogSpan } from "./log-axis.ts";
+import { firstPlaceOf, groupsOf, type LogSpan } from "./log-axis.ts";
 import type { Pen } from "./pen.ts";
 import type { Spot } from "./selection.ts";
 
@@ -47,20 +47,22 @@ export function drawDeleted(
   const { node, view, cellY } = lane;
   const { bad, panel } = pen.theme;
   const [y, height] = [cellY - 5, layout.cellHeight + 10];
-  const spots = segmentsOf(before)
+  const deleted = segmentsOf(before)
     // Skip the segments that end before the first drawn entry. They would lie over the snapshot at
     // the left, and hide its label.
-    .filter((segment) => isReplaced(segment, view) && segment.lastIndex >= axis.first)
-    .map(({ file, firstIndex, lastIndex }): Spot => {
-      const x = axis.x(Math.max(firstIndex, axis.first));
-      const text = `${node} has just deleted ${file}. Its snapshot replaces those entries.`;
-      return { x, y, width: axis.x(lastIndex + 1) - x, height, text };
-    });
+    .filter((segment) => isReplaced(segment, view) && segment.lastIndex >= axis.first);
+  const spots = groupsOf(deleted, axis).map(({ file, count, firstIndex, lastIndex }): Spot => {
+    const x = axis.x(Math.max(firstIndex, axis.first));
+    const files = count > 1 ? `${file} and ${count - 1} more` : file;
+    const text = `${node} has just deleted ${files}. Its snapshot replaces those entries.`;
+    return { x, y, width: axis.x(lastIndex + 1) - x, height, text };
+  });
 
   for (const { x, width } of spots) {
-    pen.box(x, y, width - 1, height, 5).fill(panel, 0.85);
+    pen.box(x + 1.5, y, width - 3, height, 5).fill(panel, 0.85);
     pen.stroke(bad, { width: 1.5, dash: [4, 3] });
-    if (width > CROSSED_PX_MIN) pen.cross(x + width / 2, y + height / 2, 4, bad);
+    if (width > CROSSED_PX_MIN)
+      pen.cross(x + width / 2, y + height / 2, Math.min(8, width / 5), bad);
   }
 
   const last = spots.at(-1);

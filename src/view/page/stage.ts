@@ -6,8 +6,8 @@ import { Moment } from "../moment.ts";
 import { indexRangeText, offsetRangeText, shortNames } from "../numbers.ts";
 import { transfersAt } from "../snapshots.ts";
 import { drawCursors } from "./cursors.ts";
-import { cellText, drawCell } from "./entry-drawing.ts";
-import { LogAxis, type LogSpan } from "./log-axis.ts";
+import { cellText, drawCell, drawTerms } from "./entry-drawing.ts";
+import { groupsOf, LogAxis, type LogSpan, type SegmentGroup } from "./log-axis.ts";
 import { drawMessage, isDrawn } from "./message-drawing.ts";
 import {
   badgeText,
@@ -29,8 +29,8 @@ import { drawSyncs, drawWindow } from "./stream-drawing.ts";
 
 /** The ring around a node is full when this much time is left before the node campaigns. */
 const FULL_RING_MS = 1000;
-/** Thinner segments would merge into one grey smear, so only the table of segments shows them. */
-const SEGMENT_PX_MIN = 2;
+/** Thinner entries are drawn as one bar for each segment, because stripes would hide its ends. */
+const CELL_PX_MIN = 12;
 /** A corrupt entry has this width among entries that are too thin to be seen singly. */
 const CORRUPT_PX = 14;
 /** A learner's circle is smaller, because it has no vote. */
@@ -43,7 +43,7 @@ const TITLE_PX = 24;
  * How long a deleted segment stays visible. It is measured in the recording's time, so it lasts
  * longer on screen when the recording plays in slow motion.
  */
-const LINGER_MS = 250;
+const LINGER_MS = 400;
 /** How long a deleted segment or a snapshot transfer stays visible when a live cluster is shown. */
 const LIVE_LINGER_MS = 1500;
 
@@ -136,7 +136,9 @@ export class Stage {
 
     const now = new Moment(scene.history, scene.nowMs);
     if (!layout.isPolygon) {
-      for (const segment of segmentsOf(view)) this.#drawSegment(pen, axis, lane, segment);
+      for (const group of groupsOf(segmentsOf(view), axis)) {
+        this.#drawSegment(pen, axis, lane, group);
+      }
     } else if (!isDown(view) && (view.lastIndex ?? 0) === 0) drawEmptyLog(pen, layout, lane);
 
     // The snapshot's clickable area goes below all others, so that clicks reach the compacted and
@@ -154,6 +156,7 @@ export class Stage {
 
     // Nothing is faded on a node that is down, because pale entries mean uncommitted ones.
     this.#drawEntries(pen, axis, lane, scene);
+    this.spots.push(...drawTerms(pen, axis, lane));
     if (!isDown(view)) this.spots.push(...drawCursors(pen, layout, axis, lane));
   }
 
@@ -197,30 +200,31 @@ export class Stage {
 
   /**
    * Draws a segment. A sealed segment has a full outline. An active or compacted segment has a thin
-   * bar that shows its size.
+   * bar that shows its size. One that the newest snapshot covers has the snapshot's colour.
    */
-  #drawSegment(pen: Pen, axis: LogSpan, lane: Lane, segment: SegmentPicture): void {
+  #drawSegment(pen: Pen, axis: LogSpan, lane: Lane, segment: SegmentGroup): void {
     const { layout } = this;
     if (layout === undefined) return;
 
     const { theme } = pen;
     const { node, cellY, view } = lane;
-    const { firstIndex, lastIndex, bytes, state, file } = segment;
+    const { firstIndex, lastIndex, bytes, state, file, count } = segment;
 
     // The first compacted segment is drawn from the left edge, because it also represents the
     // earlier entries that compaction has removed.
-    const isFirstPart = state === "compacted" && segment === view.segments?.[0];
+    const isFirstPart = state === "compacted" && file === view.segments?.[0]?.file;
     const left = isFirstPart ? layout.logLeft : Math.max(layout.logLeft, axis.x(firstIndex));
     const right = axis.x(lastIndex + 1);
-    const isTooThin = state !== "active" && right - left < SEGMENT_PX_MIN;
-    if (right < layout.logLeft || isTooThin) return;
+    if (right < layout.logLeft) return;
 
     const width = Math.max(right - left, 6);
     const isClosed = state !== "active";
     const share = Math.min(1, bytes / (view.segmentBytes ?? Infinity));
-    pen.box(left - 0.5, cellY - 5, width + 0.5, layout.cellHeight + 10, 5);
+    const gap = axis.cellWidth < CELL_PX_MIN || lastIndex < axis.from ? 1.5 : -0.25;
+    pen.box(left + gap, cellY - 5, width - 2 * gap, layout.cellHeight + 10, 5);
     const dash = state === "remote" ? [3, 3] : [];
-    pen.fill(isClosed ? theme.soft : theme.panel);
+    const isCovered = state === "sealed" && lastIndex <= (view.snapshotIndex ?? 0);
+    pen.fill(isCovered ? theme.quiet : isClosed ? theme.soft : theme.panel);
     pen.stroke(isClosed ? theme.quiet : theme.line, { dash });
 
     const style = { size: 12, fill: theme.quiet };
@@ -240,13 +244,14 @@ export class Stage {
     }
 
     const size = `${contentsText(segment)}, ${bytes} bytes`;
+    const name = count > 1 ? `${count} segments from ${file}` : file;
     this.spots.push({
       x: left,
       y: cellY - layout.labelGap - 9,
       width,
       height: layout.cellHeight + layout.labelGap + 14,
-      text: `${file} on ${node}: ${size}, ${state}.\n${SEGMENT_TEXTS[state]}`,
-      selection: { kind: "segment", node, segment },
+      text: `${name} on ${node}: ${size}, ${state}.\n${SEGMENT_TEXTS[state]}`,
+      selection: count > 1 ? { kind: "node", node } : { kind: "segment", node, segment },
     });
   }
 
@@ -256,7 +261,7 @@ export class Stage {
     const { lastIndex = 0, firstIndex = 1 } = view;
     if (layout === undefined) return;
 
-    const hasCells = axis.cellWidth >= 7;
+    const hasCells = axis.cellWidth >= CELL_PX_MIN;
     const from = hasCells ? Math.max(firstIndex, Math.ceil(axis.from - 0.01)) : lastIndex + 1;
     this.#drawPressed(pen, axis, lane, from);
 
@@ -286,7 +291,7 @@ export class Stage {
     const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
     if (layout === undefined) return;
 
-    const known = segmentsOf(view);
+    const known = groupsOf(segmentsOf(view), axis);
     // Treat all entries before the first known segment as one segment. Live nodes report only their
     // newest segments, and a recorded test has no segments at all.
     const older = { firstIndex, lastIndex: (known[0]?.firstIndex ?? lastIndex + 1) - 1 };
@@ -299,8 +304,9 @@ export class Stage {
         const after = Math.min(to, segment.lastIndex + 1);
         if (after <= first) continue;
 
-        const x = Math.max(layout.logLeft, axis.x(first)) + 1.5;
-        const width = Math.max(0.75, axis.x(after) - x - 1.5);
+        const [before, behind] = [first === segment.firstIndex, after > segment.lastIndex];
+        const x = Math.max(layout.logLeft, axis.x(first)) + (before ? 4 : 0.5);
+        const width = Math.max(0.75, axis.x(after) - x - (behind ? 4 : 0.5));
         pen.box(x, cellY, width, layout.cellHeight, 3).fill(colour, opacity);
       }
     };
@@ -365,9 +371,11 @@ function contentsText({ firstIndex, lastIndex, baseOffset, nextOffset }: Segment
  * Returns alternative labels for a segment, longest first, so that the caller can pick one that
  * fits. `share` is how full the segment is, from 0 to 1.
  */
-function labelsOf(segment: SegmentPicture, share: number): readonly string[] {
-  const { state, bytes, storedBytes, file, firstIndex, lastIndex } = segment;
+function labelsOf(segment: SegmentGroup, share: number): readonly string[] {
+  const { state, bytes, storedBytes, file, firstIndex, lastIndex, count } = segment;
   if (state === "compacted") return [`${state}, ${sizeText(bytes)}`, state];
+  if (count > 1) return [`${count} segments: ${contentsText(segment)}`, `${count} segments`];
+
   const word = storedBytes === undefined ? state : "compressed";
   const contents = contentsText(segment);
   const named = `${shortNames(file)}: ${contents}`;

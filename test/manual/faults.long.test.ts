@@ -76,9 +76,7 @@ describe("the guide to faults", () => {
 
     const printed = await folder.run(line);
 
-    expect(printed).toMatch(/ of 3 nodes
- +past +none
-/);
+    expect(printed).toMatch(/ of 3 nodes\n +past +none\n/);
     expect(printed).not.toMatch(/halted|\bn[4-9]\b/);
   });
 });

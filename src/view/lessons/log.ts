@@ -312,8 +312,8 @@ export const SNAPSHOT: Lesson = {
     "deleted after a while. If the node was away for too long, nobody has those entries any more.",
   watchFor: [
     "The log of the stopped node stays where it was. Those of the others move away from it.",
-    "Each frame is a segment. Those that the snapshot covers get its solid grey. Then they are " +
-      "crossed out and deleted.",
+    "Each frame is a segment. A thick frame means that a snapshot covers the segment. It is " +
+      "then deleted, and crossed out.",
     "When the node is back, a copy of the snapshot travels to it from the leader.",
   ],
   question: {

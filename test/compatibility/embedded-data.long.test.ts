@@ -233,7 +233,7 @@ describe("a directory that `open` of 0.8.0 wrote", () => {
     await append(open(directory, options), 9);
 
     await using log = await open(directory);
-    const [own] = await log.admin.segments();
-    expect(own?.segments.map(({ baseOffset }) => baseOffset)).toEqual([0, 5, 10]);
+    const { segments } = await log.admin.segments();
+    expect(segments.map(({ baseOffset }) => baseOffset)).toEqual([0, 5, 10]);
   });
 });

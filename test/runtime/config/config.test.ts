@@ -193,7 +193,8 @@ describe("a setting", () => {
       maxAppendEntriesBytes: 1 << 20,
     });
     const absent = [
-      ...["log.retention.ms", "log.retention.bytes", "listen.http", "cluster.join"],
+      ...["log.segment.records", "log.retention.ms", "log.retention.bytes"],
+      ...["listen.http", "cluster.join"],
       ...["advertise.client", "advertise.peer", "remote.storage.location"],
       ...["log.local.retention.ms", "log.local.retention.bytes", "log.max.compaction.lag.ms"],
       ...["tls.cert", "tls.key", "tls.ca", "access.file", "log.max.message.bytes"],

@@ -299,7 +299,7 @@ describe("a store with objects from before and after cluster version 12", () => 
 
   it("is complete after a rescue, and in a backup of the rescued log", async () => {
     const cluster = await upgraded(7);
-    const { baseOffset } = await objectAt(cluster, 12);
+    const { baseOffset } = await objectAt(cluster, CLUSTER_VERSION);
     const before = [...cluster.store.objects.keys()];
     const [n1] = cluster.simulation.hosts as [SimHost];
     for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
@@ -319,7 +319,7 @@ describe("a store with objects from before and after cluster version 12", () => 
 
   it("gives a backup an object's checkpoint as it is, and a peer only a whole one", async () => {
     const cluster = await upgraded(8);
-    const { baseOffset, checkpointBytes, firstIndex } = await objectAt(cluster, 12);
+    const { baseOffset, checkpointBytes, firstIndex } = await objectAt(cluster, CLUSTER_VERSION);
     const { fileServer } = (await cluster.leadingLog()).replica();
     const file = { kind: "checkpoint", index: LogIndex(firstIndex - 1) } as const;
     const forPeer = async () => {

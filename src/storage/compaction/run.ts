@@ -284,9 +284,14 @@ function planMerge(task: CompactionTask): readonly Step[] {
 
 /** Merges each complete time window separately. Newer segments are compacted one by one. */
 function planWindows({ inputs, order }: CompactionTask): readonly Step[] {
-  const current = Math.floor(order.snapshotTimestamp / order.rules.windowMs);
+  const { minCompactionLagMs, segmentBytes, windowMs } = order.rules;
+  const current = Math.floor(order.snapshotTimestamp / windowMs);
+  const firstYoung = Math.floor((order.snapshotTimestamp - minCompactionLagMs) / windowMs);
+
   return runsOf(inputs, (input) => windowOf(input, order)).flatMap(({ members, label }) => {
-    return label < current ? closeWindow(members) : members.map(keep);
+    if (label >= current) return members.map(keep);
+    // A window with young records must not settle, because a later merge has to drop some of them.
+    return label >= firstYoung ? [mergeOf(members, segmentBytes / 2)] : closeWindow(members);
   });
 }
 

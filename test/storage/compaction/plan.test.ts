@@ -85,6 +85,26 @@ describe("the strategy `time-window`", () => {
     expect((await readAll(compacted)).map(({ offset }) => offset)).toEqual([2, 3, 4, 5, 6]);
   });
 
+  it("compacts a window again whose records were too young when it ended", async () => {
+    const { take, files, compacted, source } = await bench({
+      strategy: "time-window",
+      windowMs: 1000,
+      minCompactionLagMs: 5000,
+    });
+    const offsets = async () => (await readAll(compacted)).map(({ offset }) => offset);
+    await take("a");
+    await take("a");
+
+    source.timestamp = 2000;
+    await take("b");
+    expect(files()).toHaveLength(2);
+    expect(await offsets()).toEqual([0, 1, 2]);
+
+    source.timestamp = 7000;
+    await take("c");
+    expect(await offsets()).toEqual([1, 2, 3]);
+  });
+
   it("compares all windows in a purge, and keeps their files apart", async () => {
     const { take, change, files, compacted, source } = await bench({
       strategy: "time-window",

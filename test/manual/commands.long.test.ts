@@ -1,7 +1,15 @@
 import { describe, expect, it } from "vitest";
 import { NOT_RUN, RUN_ELSEWHERE } from "./exceptions.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { ELECTIONS, FAULTS, markedBlocks, ONE_PROCESS, REPLICATION, WITH_OUTPUT } from "./pages.ts";
+import {
+  COMPACTION,
+  ELECTIONS,
+  FAULTS,
+  markedBlocks,
+  ONE_PROCESS,
+  REPLICATION,
+  WITH_OUTPUT,
+} from "./pages.ts";
 import { PAGES, runnableBlocks } from "./runnable.ts";
 import { runLines } from "../support/surface/command-lines.ts";
 
@@ -87,6 +95,7 @@ describe("the commands of the manual", () => {
     const runnable = PAGES.filter((page) => runnableBlocks(page).length > 0);
     const followed = [
       ELECTIONS,
+      COMPACTION,
       FAULTS,
       ONE_PROCESS,
       REPLICATION,

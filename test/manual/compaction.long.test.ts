@@ -68,7 +68,10 @@ describe("the guide to compaction", () => {
   ])(
     "shows its output if a command takes $commandMs ms, and the reader $typingSeconds s",
     async ({ commandMs, typingSeconds }) => {
-      await using cluster = await createTestCluster(byTier(1, 3), { seed: 1, maxSimulatedMs: 600_000 });
+      await using cluster = await createTestCluster(byTier(1, 3), {
+        seed: 1,
+        maxSimulatedMs: 600_000,
+      });
       const client = await cluster.connect();
       const script = BLOCKS.map((block) => block.text).join(`sleep ${typingSeconds}\n`);
       const shell = spawn("bash", ["--norc", "-ec", ASKING_COMMANDS + script]);

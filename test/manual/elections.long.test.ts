@@ -8,8 +8,13 @@ const WITHOUT_TIMES = {
 };
 
 /** These are the events of an election in which one node has voted for the winner. */
-const ELECTION =
-  / (n\d) +(\d+) +election\.started .*\n[^]* n\d +\2 +vote\.granted +candidateId=\1 standingFor=\2 preVote=false\n[^]* \1 +\2 +election\.won +term=\2$/m;
+const ELECTION = new RegExp(
+  [
+    String.raw` (n\d) +(\d+) +election\.started `,
+    String.raw` n\d +\2 +vote\.granted +candidateId=\1 standingFor=\2 preVote=false\n`,
+    String.raw` \1 +\2 +election\.won +term=\2\n`,
+  ].join("[^]*"),
+);
 
 it("The guide to elections shows the votes, and a node that is behind never wins", async () => {
   const folder = await GuideFolder.create();

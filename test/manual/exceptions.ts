@@ -22,6 +22,7 @@ export const RUN_ELSEWHERE: Exceptions = {
   "docs/guide/http.md": { "text/event-stream": TERMINALS },
   "docs/guide/kubernetes.md": {
     "create namespace": KUBERNETES,
+    "security.yaml": KUBERNETES,
     "balsa:next": KUBERNETES,
     "members replace": KUBERNETES,
     "members add": KUBERNETES,

@@ -45,7 +45,7 @@ async function answer(cluster: TestCluster, client: Client, command: string): Pr
   }
   if (command.startsWith("tail")) {
     const records = await cluster.read({ log: name });
-    return records.map(({ key, offset }) => `${key}@${offset}\n`).join("");
+    return records.map(({ key, offset }) => `${String(key)}@${offset}\n`).join("");
   }
 
   if (command.startsWith("sleep")) await cluster.sleep(1000 * Number(words[1]));

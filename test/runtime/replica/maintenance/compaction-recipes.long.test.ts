@@ -90,6 +90,7 @@ describe("compaction by age", () => {
     });
 
     const ages = await fill(cluster);
+    const filledMs = cluster.simulation.time.nowMs;
 
     const aged = (offsets: Iterable<number>, fromMs: number, toMs: number): number[] =>
       [...offsets].filter((offset) => ages[offset]! >= fromMs && ages[offset]! < toMs);
@@ -98,7 +99,10 @@ describe("compaction by age", () => {
     for (const node of cluster.nodes) {
       const kept = await offsetsOn(cluster, node);
       const keptOlder = aged(kept, 40_000, 69_000);
-      expect(aged(kept, 0, 20_000)).toEqual(aged(ages.keys(), 0, 20_000));
+      // The records go on ageing while they are read.
+      const youngMs = 20_000 - (cluster.simulation.time.nowMs - filledMs);
+      expect(youngMs).toBeGreaterThan(10_000);
+      expect(aged(kept, 0, youngMs)).toEqual(aged(ages.keys(), 0, youngMs));
       expect(keptOlder).toEqual(expect.arrayContaining(unique));
       expect(keptOlder.length).toBeLessThan(older.length / 2);
       expect(aged(kept, 85_000, Number.POSITIVE_INFINITY)).toEqual([]);

@@ -36,9 +36,9 @@ export class NewestBatches {
 
       for (const { index, offset, recordCount } of entries) {
         const last = runs.at(-1);
-        if (last?.recordCount === recordCount)
+        if (last?.recordCount === recordCount) {
           runs[runs.length - 1] = { ...last, lastIndex: index };
-        else runs.push({ firstIndex: index, lastIndex: index, baseOffset: offset, recordCount });
+        } else runs.push({ firstIndex: index, lastIndex: index, baseOffset: offset, recordCount });
       }
     }
     return runs;

@@ -56,7 +56,7 @@ export class LogAxis {
     const first = this.#glideFirst(lanes, moment);
     const last = Math.max(1, ...lanes.map(({ view }) => view.lastIndex ?? 0));
     // Some cells stay free for the entries that arrive next.
-    const end = last + (layout.isSmall ? 2 : 3);
+    const end = last + (layout.isSmall || layout.isPolygon ? 2 : 3);
     const segments = Math.max(0, ...lanes.map(({ view }) => segmentsOf(view).length));
     const isWhole = moment.emphasis === "files" && segments > FEW_SEGMENTS;
     // At this width the log fills the row, so entries never need to be thinner.

@@ -61,8 +61,8 @@ export function drawDeleted(
   for (const { x, width } of spots) {
     pen.box(x + 1.5, y, width - 3, height, 5).fill(panel, 0.85);
     pen.stroke(bad, { width: 1.5, dash: [4, 3] });
-    if (width > CROSSED_PX_MIN)
-      pen.cross(x + width / 2, y + height / 2, Math.min(8, width / 5), bad);
+    const radius = Math.min(8, width / 5);
+    if (width > CROSSED_PX_MIN) pen.cross(x + width / 2, y + height / 2, radius, bad);
   }
 
   const last = spots.at(-1);

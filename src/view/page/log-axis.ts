@@ -46,8 +46,13 @@ export class LogAxis {
   #first = 1;
   #from = 1;
   #cellWidth: number | undefined;
+  #placedMs = 0;
+  #frameMs = 0;
 
   place(layout: Layout, lanes: readonly Lane[], moment: Moment): LogSpan {
+    this.#frameMs = performance.now() - this.#placedMs;
+    this.#placedMs += this.#frameMs;
+
     const hasSnapshot = lanes.some(({ view }) => replacedIndexOf(view) > 0);
     const snapshotWidth = hasSnapshot ? layout.snapshotWidth : 0;
     const logLeft = layout.logLeft + snapshotWidth;
@@ -83,7 +88,7 @@ export class LogAxis {
 
     const isFar = Math.abs(wanted - this.#from) > room / 2;
     const isMoving = moment.isPlaying && !isFar && Math.abs(wanted - this.#from) > 0.01;
-    this.#from = isMoving ? this.#from + (wanted - this.#from) * 0.18 : wanted;
+    this.#from = isMoving ? this.#eased(this.#from, wanted, 85) : wanted;
     // The newest entry is always in sight.
     this.#from = Math.max(this.#from, last + 2 - shown);
     const from = Math.max(first, this.#from);
@@ -109,15 +114,20 @@ export class LogAxis {
     const keptUp = lanes.map(({ view }) => !isDown(view) && (view.lastIndex ?? 0) >= latest);
     const wanted = Math.max(1, Math.min(latest, ...firsts.filter((_, at) => keptUp[at])));
     const isGliding = isPlaying && wanted - this.#first > 0.05;
-    this.#first = isGliding ? this.#first + (wanted - this.#first) * 0.25 : wanted;
+    this.#first = isGliding ? this.#eased(this.#first, wanted, 60) : wanted;
     return this.#first;
   }
 
   #glideWidth(fitting: number, { isPlaying }: Moment): number {
     const current = this.#cellWidth ?? fitting;
-    const next = isPlaying ? current + (fitting - current) * 0.12 : fitting;
+    const next = isPlaying ? this.#eased(current, fitting, 130) : fitting;
     this.#cellWidth = Math.abs(next - fitting) < 0.01 * fitting ? fitting : next;
     return this.#cellWidth;
+  }
+
+  /** Moves two thirds of the way in `easingMs`, whatever the frame rate is. */
+  #eased(current: number, wanted: number, easingMs: number): number {
+    return wanted + (current - wanted) * Math.exp(-this.#frameMs / easingMs);
   }
 }
 

@@ -274,6 +274,10 @@ function planMerge(task: CompactionTask): readonly Step[] {
   const { inputs, order } = task;
   const { rules } = order;
   if (isMajorDue(task)) return [everything(inputs, rules)];
+  return joinSmall(inputs, rules);
+}
+
+function joinSmall(inputs: readonly MergeInput[], rules: CompactionRules): readonly Step[] {
   const smallBelow = rules.segmentBytes / 2;
   const merges = ({ kind, bytes }: MergeInput) => kind === "sealed" || bytes < smallBelow;
   return runsOf(inputs, merges).flatMap(({ members, label }) => {
@@ -284,23 +288,29 @@ function planMerge(task: CompactionTask): readonly Step[] {
 
 /** Merges each complete time window separately. Newer segments are compacted one by one. */
 function planWindows({ inputs, order }: CompactionTask): readonly Step[] {
-  const { minCompactionLagMs, segmentBytes, windowMs } = order.rules;
+  const { minCompactionLagMs, windowMs } = order.rules;
   const current = Math.floor(order.snapshotTimestamp / windowMs);
   const firstYoung = Math.floor((order.snapshotTimestamp - minCompactionLagMs) / windowMs);
 
   return runsOf(inputs, (input) => windowOf(input, order)).flatMap(({ members, label }) => {
     if (label >= current) return members.map(keep);
-    // A window with young records must not settle, because a later merge has to drop some of them.
-    return label >= firstYoung ? [mergeOf(members, segmentBytes / 2)] : closeWindow(members);
+    return planWindow(members, label >= firstYoung, order.rules);
   });
 }
 
 /** Merges the inputs of a complete window, except for files that are already settled. */
-function closeWindow(members: readonly MergeInput[]): readonly Step[] {
+function planWindow(
+  members: readonly MergeInput[],
+  isYoung: boolean,
+  rules: CompactionRules,
+): readonly Step[] {
   const isSettled = (input: MergeInput) => input.kind === "compacted" && input.file.settled;
-  return runsOf(members, isSettled).flatMap(({ members: run, label }) =>
-    label ? run.map(keep) : [mergeOf(run, Number.POSITIVE_INFINITY, true)],
-  );
+  return runsOf(members, isSettled).flatMap(({ members: run, label }) => {
+    if (label) return run.map(keep);
+    // A young window must not settle, because a later merge has to drop some of its records. Until
+    // then its large files are left alone, or each compaction would read all young records.
+    return isYoung ? joinSmall(run, rules) : [mergeOf(run, Number.POSITIVE_INFINITY, true)];
+  });
 }
 
 /** The files of a tier are up to four times larger than those of the tier below. */

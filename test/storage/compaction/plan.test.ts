@@ -105,6 +105,43 @@ describe("the strategy `time-window`", () => {
     expect(await offsets()).toEqual([1, 2, 3]);
   });
 
+  it("does not read the merged files of a young window in each compaction", async () => {
+    const { take, compacted, source } = await bench({
+      strategy: "time-window",
+      windowMs: 1000,
+      minCompactionLagMs: 1_000_000,
+    });
+    const bytesReadAt = async (timestamp: number): Promise<number> => {
+      const before = compacted.counters.bytesRead;
+      source.timestamp = timestamp;
+      await take(...range(40));
+      return compacted.counters.bytesRead - before;
+    };
+
+    const read: number[] = [];
+    for (const window of range(8)) read.push(await bytesReadAt(2000 + 1000 * window));
+
+    expect(read.at(-1)).toBe(read[2]);
+  });
+
+  it("leaves merged windows alone when a longer window is young", async () => {
+    const { take, change, compacted, source } = await bench({
+      strategy: "time-window",
+      windowMs: 1000,
+      minCompactionLagMs: 1000,
+    });
+    for (const timestamp of [2000, 3000, 4000, 8000]) {
+      source.timestamp = timestamp;
+      await take("a");
+    }
+
+    change({ windowMs: 10_000 });
+    source.timestamp = 10_500;
+    await take("b");
+
+    expect((await readAll(compacted)).map(({ offset }) => offset)).toEqual([0, 1, 2, 3, 4]);
+  });
+
   it("compares all windows in a purge, and keeps their files apart", async () => {
     const { take, change, files, compacted, source } = await bench({
       strategy: "time-window",

@@ -116,10 +116,13 @@ export function toWireSettings(settings: Partial<LogSettings>): WireLogSettings 
 
 /** Builds the request for these changes. It is the inverse of {@link requestedChanges}. */
 export function requestOf(changes: Partial<LogSettings>): ChangeSettingsRequest {
-  const unlimited = Object.entries(changes).flatMap(([key, value]) =>
+  const sent = { ...changes };
+  if ("segmentRecords" in sent) sent.segmentRecords ??= UNLIMITED_RECORDS;
+
+  const unlimited = Object.entries(sent).flatMap(([key, value]) =>
     value === undefined ? (UNLIMITED_SETTINGS.get(key) ?? []) : [],
   );
-  return { changes: toWireSettings(changes), unlimited };
+  return { changes: toWireSettings(sent), unlimited };
 }
 
 /**

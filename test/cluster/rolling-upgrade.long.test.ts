@@ -116,6 +116,9 @@ async function expectNoCounting({ admin, logs }: present.Client, hasNamedLogs: b
   if (!hasNamedLogs) return;
   await expect(logs.create("counted", COUNTED)).rejects.toThrow("too old for segment.records");
   await logs.delete("counted");
+
+  await logs.create("copy", await admin.settings());
+  await logs.delete("copy");
 }
 
 async function needsUpgrade(call: Promise<unknown>): Promise<void> {

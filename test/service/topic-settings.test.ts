@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { changeTopicSettings } from "../../src/service/settings.ts";
+import { changeTopicSettings, requestedChanges, requestOf } from "../../src/service/settings.ts";
 import { LogsCluster } from "../runtime/logs/logs-cluster.ts";
 
 describe("a change back to the earlier settings of a topic", () => {
@@ -32,5 +32,16 @@ describe("a change back to the earlier settings of a topic", () => {
     simulation.network.restoreAll();
     await undo();
     expect(retentionOfSecond()).toBeUndefined();
+  });
+});
+
+describe("a change that a node passes on to the leader", () => {
+  it("removes segment.records without a name that an older leader refuses", () => {
+    const changes = { segmentRecords: undefined, retentionMs: undefined };
+
+    const request = requestOf(changes);
+
+    expect(request.unlimited).toEqual(["retention_ms"]);
+    expect(requestedChanges(request)).toStrictEqual(changes);
   });
 });

@@ -5,10 +5,7 @@ import { logAsLastWord } from "../../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { randomHex } from "../../common/ports.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
-import type {
-  ChangeSettingsRequest,
-  CreateLogResponse,
-} from "../../wire/messages/admin-messages.ts";
+import type { CreateLogResponse } from "../../wire/messages/admin-messages.ts";
 import {
   featuresOf,
   type LogSettings,
@@ -114,7 +111,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         if (partitions > 1 && created.partitions === undefined) {
           throw partitionsIgnored(name, partitions);
         }
-        checkSettingsKnown(name, changes, created);
+        checkSettingsKnown(name, settings, created);
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
         if (code !== "LOG_EXISTS") throw thrown;
@@ -213,7 +210,7 @@ export function logInfo({ bytes, id, name, notOpen, status, unconfirmed }: WireL
 /** @throws LogError if the leader's version is too old to know one of the new log's settings */
 function checkSettingsKnown(
   name: string,
-  changes: ChangeSettingsRequest["changes"],
+  settings: Partial<LogSettings>,
   created: CreateLogResponse,
 ): void {
   // A leader that sends no list has a field for each feature.
@@ -228,7 +225,7 @@ function checkSettingsKnown(
     keepLastRecord: created.knowsKeepLastRecord,
   };
 
-  for (const [feature, { key }] of featuresOf(changes ?? {})) {
+  for (const [feature, { key }] of featuresOf(settings)) {
     if (created.knownSettings.includes(shortKey(key)) || isKnown[feature] === true) continue;
     const missing = feature === "keyIndex" ? "an index" : "that setting";
     throw settingIgnored(shortKey(key), `it has created the log ${name} without ${missing}`);

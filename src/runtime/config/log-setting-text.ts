@@ -30,7 +30,7 @@ export function settingValueOf(name: SettingName, text: string): LogSettings[Set
   if (text === UNLIMITED) throw new InvalidValue("cannot be unlimited");
   if (kind === "size") return parseSizeBytes(text);
   if (kind === "duration") return parseDurationMs(text, "ms");
-  if (kind === "count") return parseInteger(text);
+  if (kind === "count") return parseCount(text);
   if (kind === "ratio") return parseRatio(text);
   if (kind === "switch") return parseSwitch(text);
   return parseChoice(choices, text) as LogSettings[SettingName];
@@ -62,4 +62,10 @@ export function strategyNote(settings: Pick<LogSettings, "cleanupPolicy">): stri
 export function isDefaultSetting(settings: LogSettings, name: SettingName): boolean {
   const { fallback = UNLIMITED } = definitionOf(settingByName(name));
   return settings[name] === settingValueOf(name, fallback);
+}
+
+function parseCount(text: string): number {
+  const count = parseInteger(text);
+  if (count < 1) throw new InvalidValue(`must be 1 or more, or ${UNLIMITED}`);
+  return count;
 }

@@ -158,10 +158,12 @@ describe("a log view", () => {
     const property = fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const log = logOf([]);
       const naive = new NaiveLog();
+
       for (const [kind, a, b] of steps) {
         const { prev } = naive;
         const length = naive.terms.length;
         const held = length - prev;
+
         if (kind < 2) {
           const term = (naive.terms.at(-1) ?? 0) + (a % 3);
           log.append({ term: Term(term), count: 1 + b });
@@ -185,8 +187,10 @@ describe("a log view", () => {
           naive.persisted(index, term);
         }
       }
+
       agree(log, naive);
     });
+
     fc.assert(property, { numRuns: 200 });
   });
 });

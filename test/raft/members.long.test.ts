@@ -145,7 +145,9 @@ describe("any schedule in which the members change", () => {
         },
       });
     });
+
     fc.assert(property, { numRuns: rounds(byTier(50, 100)) });
+
     expect(repairsWithPast).toBeGreaterThan(0);
   });
 
@@ -173,8 +175,10 @@ describe("any schedule in which the members change", () => {
         },
       });
     });
+
     const numRuns = byTier(50, 200);
     fc.assert(property, { numRuns, seed: 1 });
+
     expect(seen.changed).toBeGreaterThan(5 * numRuns);
     expect(seen.joint).toBeGreaterThan(1.5 * numRuns);
     expect(seen.refused).toBeGreaterThan(numRuns / 2);

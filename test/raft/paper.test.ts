@@ -50,6 +50,7 @@ describe("section 5.1, terms", () => {
 
   it("a request with a stale term is rejected, and the answer contains the newer one", () => {
     const solo = follower({ log: [3] });
+
     expect(solo.receive("n2", append(2, "n2"))).toMatchObject([{ term: 3, matchIndex: 0 }]);
     expect(solo.receive("n2", requestVote(2, "n2", { index: 9, term: 2 }))).toMatchObject([
       { term: 3, voteGranted: false },
@@ -71,6 +72,7 @@ describe("section 5.2, leader election", () => {
 
   it("a follower remains one as long as it hears from a leader", () => {
     const solo = follower({ log: [1] });
+
     for (let tick = 0; tick < 100; tick++) {
       solo.nowMs += 100;
       solo.receive("n2", append(1, "n2", { prev: [1, 1] }));
@@ -87,9 +89,11 @@ describe("section 5.2, leader election", () => {
 
   it("a candidate raises its term, votes for itself and asks each of the others", () => {
     const solo = follower({ log: [1, 2] });
+
     solo.timeOut();
     solo.receive("n2", vote(3, { preVote: true }));
     solo.sync();
+
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 3, votedFor: "n1" });
     const last = { index: 2, term: 2 };
     const request = requestVote(3, "n1", last);
@@ -109,11 +113,14 @@ describe("section 5.2, leader election", () => {
 
   it("each server votes for one candidate a term, first come, first served", () => {
     const solo = follower({ voters: FIVE });
+
     solo.receive("n2", requestVote(1, "n2"));
     solo.sync();
     expect(solo.sent()).toMatchObject([{ voteGranted: true }]);
+
     expect(solo.receive("n3", requestVote(1, "n3"))).toMatchObject([{ voteGranted: false }]);
     expect(solo.receive("n2", requestVote(1, "n2"))).toMatchObject([{ voteGranted: true }]);
+
     expect(solo.receive("n3", requestVote(2, "n3"))).toEqual([]);
     solo.sync();
     expect(solo.sent()).toMatchObject([{ term: 2, voteGranted: true }]);
@@ -135,9 +142,11 @@ describe("section 5.2, leader election", () => {
 
   it("a candidate that neither wins nor loses tries again in a newer term", () => {
     const solo = candidate();
+
     solo.receive("n2", vote(1, { voteGranted: false }));
     solo.timeOut();
     solo.receive("n2", vote(2, { preVote: true }));
+
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2, votedFor: "n1" });
   });
 
@@ -152,6 +161,7 @@ describe("section 5.2, leader election", () => {
     const solo = leader();
     solo.sync();
     for (const peer of ["n2", "n3"]) solo.receive(peer, appended(1, 1));
+
     for (let beat = 0; beat < 3; beat++) {
       solo.sent();
       solo.timeOut();
@@ -185,9 +195,11 @@ describe("section 5.3, log replication", () => {
 
   it("an entry is committed once a majority has it on disk", () => {
     const solo = settledLeader();
+
     solo.node.propose(["x"]);
     solo.sync();
     expect(solo.status.commitIndex).toBe(1);
+
     solo.receive("n3", appended(1, 2));
     expect(solo.status.commitIndex).toBe(2);
   });
@@ -206,8 +218,10 @@ describe("section 5.3, log replication", () => {
 
   it("a follower rejects entries if it does not have the one before them", () => {
     const solo = follower({ log: [1, 1] });
+
     const [answer] = solo.receive("n2", append(2, "n2", { prev: [3, 1], terms: [2] }));
     expect(answer).toBeUndefined();
+
     solo.sync();
     expect(solo.sent()).toMatchObject([
       { conflict: { prevLogIndex: 3, conflictIndex: 3, conflictTerm: undefined } },
@@ -229,8 +243,10 @@ describe("section 5.3, log replication", () => {
   it("a leader goes back until the logs agree, and replaces the follower's later entries", () => {
     const solo = leader({ log: [1, 1, 1], voters: ["n1", "n2", "n3"] });
     solo.sync();
+
     solo.receive("n2", refused(2, 3, 2));
     expect(solo.effects).toMatchObject([{ type: "sendEntries", prev: { index: 1, term: 1 } }]);
+
     solo.sync();
     solo.receive("n2", appended(2, 4));
     expect(solo.status.peers[0]).toMatchObject({ matchIndex: 4, state: "replicate" });
@@ -259,8 +275,10 @@ describe("section 5.4.1, election restriction", () => {
     [[], { index: 0, term: 0 }, true, "empty, like the voter's"],
   ])("a voter with %j and a candidate with %j: %s (%s)", (log, last, voteGranted) => {
     const solo = follower({ log });
+
     solo.receive("n2", requestVote(5, "n2", last));
     solo.sync();
+
     expect(solo.sent()).toMatchObject([{ term: 5, voteGranted }]);
   });
 });
@@ -269,8 +287,10 @@ describe("section 5.4.2, entries of earlier terms", () => {
   it("only entries of the leader's term are committed by counting copies", () => {
     const solo = leader({ log: [1, 2] });
     solo.sync();
+
     solo.receive("n2", appended(3, 2));
     expect(solo.status.commitIndex).toBe(0);
+
     solo.receive("n2", appended(3, 3));
     expect(solo.status.commitIndex).toBe(3);
   });
@@ -282,6 +302,7 @@ describe("section 5.5, crashes", () => {
     const message = append(1, "n2", { terms: [1, 1], commit: 2 });
     solo.receive("n2", message);
     solo.sync();
+
     expect(solo.receive("n2", message)).toMatchObject([{ matchIndex: 2 }]);
     expect(solo.effects.map(({ type }) => type)).toEqual(["send"]);
   });
@@ -290,6 +311,7 @@ describe("section 5.5, crashes", () => {
     const solo = follower();
     solo.receive("n2", requestVote(1, "n2"));
     solo.sync();
+
     const [first] = solo.sent();
     expect(solo.receive("n2", requestVote(1, "n2"))).toEqual([first]);
   });
@@ -307,16 +329,19 @@ describe("section 8, client interaction", () => {
     const cluster = new CoreCluster(["n1", "n2", "n3"]);
     cluster.startAll();
     const old = cluster.elect();
+
     const others = cluster.ids.filter((id) => id !== old.nodeId);
     for (const id of others) {
       cluster.cut(id, old.nodeId);
       cluster.cut(old.nodeId, id);
     }
     cluster.run(250);
+
     old.step({ type: "readRequested", requestId: 1 });
     cluster.run(1_000);
     cluster.leader()?.propose(["newer"]);
     cluster.run(100);
+
     expect(cluster.properties.committedValues).toContain("newer");
     expect(old.status.role).not.toBe("leader");
   });
@@ -326,11 +351,13 @@ describe("the thesis", () => {
   it("4.2.3: a node that has a leader votes for no other node and keeps its term", () => {
     const solo = follower({ log: [1] });
     solo.receive("n2", append(1, "n2", { prev: [1, 1] }));
+
     solo.nowMs += 149;
     const last = { index: 9, term: 8 };
     expect(solo.receive("n3", requestVote(9, "n3", last))).toMatchObject([
       { term: 1, voteGranted: false },
     ]);
+
     solo.nowMs += 1;
     solo.receive("n3", requestVote(9, "n3", last));
     expect(solo.status).toMatchObject({ currentTerm: 9, votedFor: "n3" });
@@ -338,8 +365,10 @@ describe("the thesis", () => {
 
   it("6.2: a leader steps down when no majority answers for an election timeout", () => {
     const solo = leader();
+
     for (let beat = 0; beat < 6; beat++) solo.timeOut();
     expect(solo.status.role).toBe("leader");
+
     solo.timeOut();
     expect(solo.status).toMatchObject({ role: "follower", currentTerm: 1, votedFor: "n1" });
   });
@@ -348,9 +377,11 @@ describe("the thesis", () => {
     const solo = leader();
     solo.sync();
     solo.receive("n2", appended(1, 1));
+
     solo.node.step({ type: "readRequested", requestId: 5 });
     solo.receive("n2", appended(1, 1, 0));
     expect(solo.effects.some(({ type }) => type === "readReady")).toBe(false);
+
     solo.receive("n2", appended(1, 1, 1));
     expect(solo.effects).toContainEqual({ type: "readReady", requestId: 5, index: 1 });
   });
@@ -367,11 +398,14 @@ describe("the thesis", () => {
       const solo = follower({ log: [1], seed });
       solo.receive("n2", append(1, "n2", { prev: [1, 1] }));
       for (const peer of ["n2", "n3"]) solo.node.step({ type: "streamClosed", peer });
+
       expect(solo.node.deadlineMs).toBeLessThanOrEqual(50);
       solo.receive("n3", requestVote(2, "n3", { index: 1, term: 1 }, true));
+
       solo.nowMs = 49;
       solo.node.step({ type: "timedOut" });
       expect(solo.status.role).toBe("follower");
+
       solo.nowMs = 51;
       solo.node.step({ type: "timedOut" });
       expect(solo.status.role).toBe("preCandidate");
@@ -381,6 +415,7 @@ describe("the thesis", () => {
   it("10.2.1: a leader may commit before its own disk has synced", () => {
     const solo = leader();
     solo.node.answerSent();
+
     for (const peer of ["n2", "n3"]) solo.receive(peer, appended(1, 1));
     expect(solo.status).toMatchObject({ durableIndex: 0, commitIndex: 1 });
   });

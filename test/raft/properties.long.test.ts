@@ -53,8 +53,10 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
     const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
     });
+
     // The counts need a known seed. It is not the common one, whose schedules ran above.
     fc.assert(property, { numRuns: 300, seed: 2 });
+
     const rarest = {
       truncateSuffix: 10,
       "leader.steppedDown": 20,
@@ -64,8 +66,10 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
     for (const [what, least] of Object.entries(rarest)) {
       expect(census.of(what), what).toBeGreaterThan(least);
     }
+
     // Disks keep everything that was synced here, so such a report would be false.
     expect(census.of("peer.forgot")).toBe(0);
+
     const common = [
       "election.won",
       "commit",
@@ -96,8 +100,10 @@ describe("any schedule in which logs are truncated as well", () => {
     const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
     });
+
     // The counts need a known seed. It is not the common one, whose schedules ran above.
     fc.assert(property, { numRuns: 300, seed: 2 });
+
     const least = {
       prefixTruncated: 1_000,
       sendSnapshot: 500,

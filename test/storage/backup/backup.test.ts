@@ -29,15 +29,18 @@ describe("a backup", () => {
   it("has the sealed segments, and restores to a new cluster with the same entries", async () => {
     const { disk, backup } = await backedUp();
     expect(backup.files.map(({ kind }) => kind)).toEqual(["segment", "segment"]);
+
     const { clusterId, end } = await restore(disk.mount(), backup);
     expect(end.index).toBe(backup.end.index);
     for (const { path } of NODES) expect(lines(await verify(disk, path))).toEqual([]);
+
     const [one, other] = [
       await openRestored(disk.mount()),
       await openRestored(disk.mount(), "new/n2"),
     ];
     expect(one.cluster?.clusterId).toBe(clusterId);
     expect(clusterId).not.toBe("c1");
+
     expect(one.frames.length).toBeGreaterThan(500);
     const source = await framesOfSource();
     expect(Buffer.compare(one.frames, source.subarray(0, one.frames.length))).toBe(0);
@@ -81,17 +84,21 @@ describe("a backup", () => {
     const source = await writtenDisk();
     const disk = new SimDisk();
     const first = await backUp(disk.mount(), [nodeOn(source)]);
+
     const { log, heard, data } = await openLog(source.mount());
     log.committed(log.tail.last.index);
     await heard.until(() => heard.sealed.length === 2);
     await data.close();
     source.kill();
+
     const second = await backUp(disk.mount(), [nodeOn(source)]);
+
     expect(second?.files).toHaveLength(4);
     expect(second?.files.slice(0, 2)).toEqual(first?.files);
     const added = second?.files.slice(2).reduce((sum, { bytes }) => sum + bytes, 0);
     expect(second?.newBytes).toBe(added);
     expect(second?.id).not.toBe(first?.id);
+
     expect((await backUp(disk.mount(), [nodeOn(source)]))?.newBytes).toBe(0);
   });
 
@@ -101,11 +108,13 @@ describe("a backup", () => {
     corrupt.flip(`data/log/${segment?.file}`, 200);
     const notes: string[] = [];
     const disk = new SimDisk();
+
     await expect(backUp(disk.mount(), [nodeOn(corrupt)])).rejects.toThrow(
       /no node has an intact copy: .* of n2 is corrupt at byte 0/,
     );
     disk.kill();
     expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual([]);
+
     const sources = [nodeOn(corrupt), nodeOn(await writtenDisk(), "n3")] as const;
     const backup = await backUp(disk.mount(), sources, notes);
     expect(notes).toHaveLength(1);
@@ -154,6 +163,7 @@ describe("a backup", () => {
     const { disk, backup } = await backedUp();
     const names = (await disk.mount().list(`${FOLDER}/files`)) ?? [];
     expect(names).toHaveLength(2);
+
     for (const name of names) {
       const path = `${FOLDER}/files/${name}`;
       for (let byte = 0; byte < disk.readFile(path).length; byte += 13) {
@@ -165,6 +175,7 @@ describe("a backup", () => {
         await expect(restore(copy.mount(), backup)).rejects.toThrow(path);
       }
     }
+
     const list = `${FOLDER}/${backup.id}.backup`;
     for (let byte = 0; byte < disk.readFile(list).length; byte += 7) {
       const copy = disk.fork();

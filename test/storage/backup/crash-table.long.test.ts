@@ -22,6 +22,7 @@ describe("a backup that is interrupted", () => {
       await backUp(fileSystem, [nodeOn(source)]);
       told.done = true;
     };
+
     const found = new Set<number>();
     for await (const stopped of everyBoundary(() => ({ done: false }), run)) {
       for (const { disk, label } of fewOutcomes(stopped.disk)) {
@@ -30,14 +31,17 @@ describe("a backup that is interrupted", () => {
           names === undefined
             ? { backups: [], corrupt: [] }
             : await listBackups(disk.mount(), FOLDER);
+
         expect(corrupt, `${stopped.label}; ${label}`).toEqual([]);
         if (stopped.notes.done) expect(backups).toHaveLength(1);
         found.add(backups.length);
         await expectIntact(disk.mount(), backups);
+
         const next = await backUp(disk.mount(), [nodeOn(source)]);
         await expectIntact(disk.mount(), [next as Backup]);
       }
     }
+
     expect(found).toEqual(new Set([0, 1]));
   });
 });
@@ -48,6 +52,7 @@ describe("a restore that is interrupted", () => {
     const ends = new Set<string>();
     const run = async (fileSystem: FileSystem) => void (await restore(fileSystem, backup));
     disk.kill();
+
     for await (const stopped of everyBoundary(() => undefined, run, disk)) {
       for (const outcome of fewOutcomes(stopped.disk)) {
         const label = `${stopped.label}; ${outcome.label}`;
@@ -60,6 +65,7 @@ describe("a restore that is interrupted", () => {
         }
       }
     }
+
     expect(ends).toEqual(new Set(["complete", "empty", "refused"]));
   });
 });

@@ -66,6 +66,7 @@ describe("a flipped byte", () => {
     const { disk, compacted, file, records } = await smallLog();
     await scrubRound(compacted);
     expect(compacted.corruption).toEqual([]);
+
     const { length } = disk.readFile(file);
     for (let byte = 0; byte < length; byte++) {
       const corrupt = disk.fork();
@@ -73,6 +74,7 @@ describe("a flipped byte", () => {
       const hardState = Object.assign(new FakeHardState(), {
         current: { compactedTo: compacted.upTo.index },
       });
+
       const opened = await openOn(corrupt.mount(), hardState).catch((error: unknown) => error);
       if (opened instanceof Error) {
         expect(opened).toMatchObject({ name: "FatalError", kind: "corruption" });
@@ -80,10 +82,12 @@ describe("a flipped byte", () => {
         expect(opened.message).toMatch(/byte \d+/);
         continue;
       }
+
       const { compacted: again } = opened as { compacted: CompactedLog };
       const seen = await readAll(again).catch((error: unknown) => error);
       if (seen instanceof Error) expect(seen).toMatchObject({ code: "CORRUPT" });
       else expect(seen).toEqual(records);
+
       await scrubRound(again);
       expect(again.corruption.length).toBeGreaterThan(0);
       for (const { file: name, position } of again.corruption) {
@@ -100,6 +104,7 @@ describe("a flipped byte", () => {
       const hardState = Object.assign(new FakeHardState(), {
         current: { compactedTo: compacted.upTo.index },
       });
+
       await expect(openOn(disk.mount(), hardState)).rejects.toThrow(manifest);
       if (byte % 16 === 0) {
         await scrubRound(compacted);
@@ -107,6 +112,7 @@ describe("a flipped byte", () => {
           { position: 0, what: "the manifest is corrupt" },
         ]);
       }
+
       disk.flip(manifest, byte);
     }
   });
@@ -117,15 +123,18 @@ describe("a flipped byte", () => {
     const { file } = source.seal(disk);
     const before = disk.files();
     disk.flip(`${LOG}/${file}`, 90);
+
     const order = orderTo(source);
     await expect(compacted.compact(order, source.segments.slice(1))).rejects.toMatchObject({
       code: "CORRUPT",
       message: expect.stringContaining(`${file}: byte 0`) as string,
     });
+
     expect(disk.files()).toEqual(before);
     expect(await readAll(compacted)).toEqual(records);
     expect(hardState.current.compactedTo).toBe(2);
     expect(compacted.corruption).toEqual([]);
+
     disk.flip(`${LOG}/${file}`, 90);
     await compactAll(compacted, source);
     expect((await readAll(compacted)).map(({ offset }) => offset)).toEqual([2, 3, 4, 5]);
@@ -162,7 +171,9 @@ describe("the start", () => {
     ];
     for (const name of leftovers) disk.put(`${SNAPSHOTS}/${name}`, Buffer.from("x"));
     disk.put(`${SNAPSHOTS}/00000000000000000002.checkpoint`, Buffer.from("not ours"));
+
     const { compacted, notes } = await openOn(disk.mount(), hardState);
+
     expect(await readAll(compacted)).toEqual(records);
     expect(notes).toHaveLength(1);
     const names = disk.files().map((path) => path.slice(path.lastIndexOf("/") + 1));

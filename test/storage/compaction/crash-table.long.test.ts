@@ -131,16 +131,19 @@ describe("a crash at any file operation", () => {
     const source = new SourceLog();
     for (let i = 0; i < 9; i++) source.entry({ key: `k${i % 4}`, value: "1" });
     source.seal(disk);
+
     const whole = disk.fork();
     const { compacted } = await openOn(whole.mount(), new FakeHardState());
     await compacted.compact(orderTo(source), source.segments);
     const states = new Map([[compacted.upTo.index as number, await readAll(compacted)]]);
+
     const { current: compactedTo } = new FakeHardState();
     const run = async (fileSystem: FileSystem, hardState: FakeHardState): Promise<void> => {
       const opened = await openOn(fileSystem, hardState);
       await opened.compacted.compact(orderTo(source), source.segments);
     };
     const runs = everyBoundary(() => hardStateOf({ compactedTo }), run, disk);
+
     for await (const { disk: stopped, notes } of runs) {
       for (const outcome of sampledOutcomes(stopped, LIMITS)) {
         const again = await openOn(

@@ -68,19 +68,23 @@ describe("the strategy `time-window`", () => {
       strategy: "time-window",
       windowMs: 1000,
     });
+
     await take("a", "a", "b");
     await take("a");
     expect(files()).toHaveLength(2);
+
     source.timestamp = 2000;
     await take("a");
     expect(files()).toHaveLength(2);
     const records = await readAll(compacted);
     expect(records.map(({ offset }) => offset)).toEqual([2, 3, 4]);
+
     const [settled] = files();
     source.timestamp = 3000;
     await take("a");
     source.timestamp = 4000;
     await take("b");
+
     expect(files()[0]).toBe(settled);
     expect((await readAll(compacted)).map(({ offset }) => offset)).toEqual([2, 3, 4, 5, 6]);
   });

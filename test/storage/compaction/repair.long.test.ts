@@ -90,17 +90,21 @@ describe("a start with a corrupt file that peers can repair", () => {
     for (const path of files) {
       const disk = corrupt.fork();
       strike(disk, path);
+
       const { compacted } = await openCorrupt(disk.mount(), twin);
       expect(compacted.corruption.map(({ file }) => `${SNAPSHOTS}/${file}`)).toEqual([path]);
       expect(compacted.upTo).toEqual(twin.upTo);
       await expect(readAll(compacted)).rejects.toMatchObject({ code: "CORRUPT" });
       await expect(compacted.exportFiles()).rejects.toMatchObject({ code: "CORRUPT" });
+
       await scrubRound(compacted);
       await repairFrom(compacted, twin, disk.mount());
       expect(compacted.corruption).toEqual([]);
       expect(await readAll(compacted)).toEqual(records);
+
       await scrubRound(compacted);
       expect(compacted.corruption).toEqual([]);
+
       disk.kill();
       const again = await openOn(disk.mount(), hardStateOf(twin));
       expect(await readAll(again.compacted)).toEqual(records);
@@ -166,6 +170,7 @@ describe("a repair", () => {
       const fileSystem = corrupt.mount();
       const { compacted } = await openCorrupt(fileSystem, twin);
       expect(compacted.corruption).toHaveLength(1);
+
       const exported = await twin.exportFiles();
       const staged = [];
       for (const [at, { name, bytes, read }] of exported.files.entries()) {
@@ -178,10 +183,12 @@ describe("a repair", () => {
         await file.close();
         staged.push({ name, path });
       }
+
       const prepared = await compacted.install(staged);
       prepared.show();
       expect(compacted.corruption).toEqual([]);
       expect(await readAll(compacted)).toEqual(records);
+
       await prepared.adopt();
       await scrubRound(compacted);
       expect(await readAll(compacted)).toEqual(records);
@@ -205,14 +212,17 @@ describe("a repair", () => {
     const fileSystem = corrupt.mount();
     const { compacted } = await openCorrupt(fileSystem, twin);
     await scrubRound(compacted);
+
     const staged = new FetchedFiles(fileSystem, SNAPSHOTS);
     const [file] = twin.manifest === undefined ? [] : compacted.lacking(twin.manifest);
     if (file === undefined) throw new Error("a file is corrupt");
+
     const zeros = () => Promise.resolve(new Uint8Array(file.bytes));
     expect(await staged.fetch(file, zeros)).toBe(false);
     expect(await staged.fetch(file, () => Promise.resolve(undefined))).toBe(false);
     expect(staged.paths.size).toBe(0);
     expect(corrupt.files().filter((path) => path.includes("mending"))).toEqual([]);
+
     const { manifest } = twin;
     if (manifest === undefined) throw new Error("the twin is whole");
     await expect(compacted.repair(manifest, staged.paths)).rejects.toMatchObject({

@@ -45,6 +45,7 @@ function supersede(source: SourceLog, disk: SimDisk): void {
 describe("a reader", () => {
   it("sees every newest record once while files are replaced", async () => {
     const { disk, source, compacted } = await bench();
+
     const seen: SourceRecord[] = [];
     for (let next = 0; next < compacted.upTo.nextOffset; ) {
       const grows = source.segments.length < 5;
@@ -53,6 +54,7 @@ describe("a reader", () => {
         compacted.read(next as Offset, 200),
         grows ? compactAll(compacted, source) : undefined,
       ]);
+
       for (const record of recordsOfRun(read)) {
         if (record.offset < next) continue;
         expect(record.offset).toBeGreaterThan(seen.at(-1)?.offset ?? -1);
@@ -60,6 +62,7 @@ describe("a reader", () => {
       }
       next = read.nextOffset;
     }
+
     expect(viewOf(seen)).toEqual(viewOf(source.records));
     expect(await readAll(compacted)).toHaveLength(60);
   });
@@ -68,16 +71,20 @@ describe("a reader", () => {
     const { disk, source, compacted, hardState } = await bench();
     const before = new Map((await readAll(compacted)).map((record) => [record.offset, record]));
     const exported = await compacted.exportFiles();
+
     supersede(source, disk);
     await compactAll(compacted, source);
+
     const [first] = exported.files.slice(1);
     const bytes = new Uint8Array(first?.bytes ?? 0);
     expect(await first?.read(bytes, 0)).toBe(first?.bytes);
     expect(disk.files()).toContain(`${SNAPSHOTS}/${first?.name}`);
+
     await exported.release();
     await exported.release();
     expect(disk.files()).not.toContain(`${SNAPSHOTS}/${first?.name}`);
     expect(before.size).toBe(60);
+
     disk.kill();
     const again = await openOn(disk.mount(), hardState);
     expect(again.notes).toEqual([]);
@@ -90,6 +97,7 @@ describe("a compaction run", () => {
     const before = disk.files();
     supersede(source, disk);
     await compacted.close();
+
     let pauses = 0;
     const stopping = new AbortController();
     const workers = inlineWorkers({
@@ -100,17 +108,20 @@ describe("a compaction run", () => {
       },
     });
     const again = await openOn(fileSystem, hardState, { workers, bytesPerSecond: 500 });
+
     const order = orderTo(source);
     const fresh = source.segments.slice(1);
     const { signal } = stopping;
     await expect(again.compacted.compact(order, fresh, { signal })).rejects.toMatchObject({
       code: "ABORTED",
     });
+
     const log = source.segments.map(({ file }) => `data/log/${file}`);
     expect(disk.files().filter((path) => !log.includes(path))).toEqual(
       before.filter((path) => !log.includes(path)),
     );
     expect(again.compacted.upTo.index).toBe(60);
+
     await again.compacted.compact(order, fresh);
     expect(await readAll(again.compacted)).toHaveLength(60);
   });
@@ -118,6 +129,7 @@ describe("a compaction run", () => {
   it("reads and writes within its rate limit", async () => {
     const { disk, fileSystem, hardState, source } = await bench();
     supersede(source, disk);
+
     let pausedMs = 0;
     const workers = inlineWorkers({
       fileSystem,
@@ -127,7 +139,9 @@ describe("a compaction run", () => {
       },
     });
     const { compacted } = await openOn(fileSystem, hardState, { workers, bytesPerSecond: 1000 });
+
     await compactAll(compacted, source);
+
     const { bytesRead, bytesWritten } = compacted.counters;
     expect(pausedMs).toBeLessThanOrEqual(bytesRead + bytesWritten);
     expect(pausedMs).toBeGreaterThan(bytesRead + bytesWritten - 1000);
@@ -171,14 +185,17 @@ describe("an installed compacted log", () => {
     await compactAll(leader.compacted, leader.source);
     const follower = await bench(10);
     const staged = await stage(leader.compacted, follower.fileSystem);
+
     const own = await readAll(follower.compacted);
     const prepared = await follower.compacted.install(staged);
     expect(await readAll(follower.compacted)).toEqual(own);
     expect(prepared).toMatchObject(leader.compacted.upTo);
+
     await follower.hardState.update({ compactedTo: prepared.index });
     await prepared.adopt();
     const records = await readAll(leader.compacted);
     expect(await readAll(follower.compacted)).toEqual(records);
+
     follower.disk.kill();
     const again = await openOn(follower.disk.mount(), follower.hardState);
     expect(await readAll(again.compacted)).toEqual(records);

@@ -74,20 +74,24 @@ describe("a compressed compacted file", () => {
   it("is read, scrubbed, exported and compacted like a plain one", async () => {
     const made = await compressedDisk();
     const compacted = await opened(inflatingFileSystem(made.disk.mount()), made);
+
     expect(compacted.segments().length).toBeGreaterThan(1);
     for (const { file, bytes, storedBytes } of compacted.segments()) {
       expect(storedBytes).toBe(made.disk.readFile(`${SNAPSHOTS}/${file}`).length);
       expect(storedBytes).toBeLessThan(bytes);
     }
     expect(await readAll(compacted)).toEqual(made.records);
+
     await scrubRound(compacted);
     expect(compacted.corruption).toEqual([]);
+
     const exported = await compacted.exportFiles();
     for (const { bytes, read } of exported.files) {
       const into = new Uint8Array(bytes + 1);
       expect(await read(into, 0)).toBe(bytes);
     }
     await exported.release();
+
     await compactAll(compacted, made.source);
     const keys = new Set(made.records.map(({ key }) => key));
     const after = await readAll(compacted);
@@ -100,18 +104,22 @@ describe("a compressed compacted file", () => {
     const made = await compressedDisk();
     const [path] = made.disk.files().filter((name) => name.endsWith(".compacted"));
     const { length } = made.disk.readFile(path as string);
+
     for (let byte = 0; byte < length; byte++) {
       if (!isOneIn(16, byte)) continue;
       const disk = made.disk.fork();
       disk.flip(path as string, byte, 1 << (byte % 8));
+
       const compacted = await opened(inflatingFileSystem(disk.mount()), made).catch(String);
       if (typeof compacted === "string") {
         expect(compacted).toMatch(/byte \d+/);
         continue;
       }
+
       const seen = await readAll(compacted).catch((error: unknown) => error);
       if (Array.isArray(seen)) expect(seen).toEqual(made.records);
       else expect(seen).toMatchObject({ code: "CORRUPT" });
+
       await scrubRound(compacted);
       // A corrupt head loses no data, and the file must be compressed again.
       if (compacted.corruption.length === 0) {
@@ -132,6 +140,7 @@ describe("compressing the files of a compacted log", () => {
       const mount = inflatingFileSystem(beneath);
       await compressAll(mount, await opened(mount, made));
     };
+
     for await (const { label, disk } of everyBoundary(() => undefined, run, made.disk)) {
       for (const outcome of sampledOutcomes(disk, LIMITS)) {
         cells++;
@@ -139,6 +148,7 @@ describe("compressing the files of a compacted log", () => {
         const digest = digestOf(outcome.disk);
         if (seen.has(digest)) continue;
         seen.add(digest);
+
         const compacted = await opened(inflatingFileSystem(outcome.disk.mount()), made);
         expect(await readAll(compacted), `stopped ${label}; ${outcome.label}`).toEqual(
           made.records,
@@ -149,6 +159,7 @@ describe("compressing the files of a compacted log", () => {
         expect(left, `stopped ${label}; ${outcome.label}`).toEqual([]);
       }
     }
+
     expect(cells).toBeGreaterThan(byTier(50, 100));
   });
 

@@ -22,6 +22,7 @@ describe("the pool of files for reads", () => {
     const pool = new FilePool(files.fileSystem);
     const end = deferred<void>();
     let done = 0;
+
     const reads = Array.from({ length: 100 }, (_, segment) =>
       pool
         .use(`logs/${segment % 2 === 0 ? "1" : "10"}/${segment}.log`, () => end.promise)
@@ -29,13 +30,16 @@ describe("the pool of files for reads", () => {
     );
     await turns(5);
     expect(files.open).toBe(32);
+
     // A file that is open already has room for any number of readers.
     await pool.use("logs/1/0.log", () => Promise.resolve());
+
     end.resolve();
     await Promise.all(reads);
     expect(done).toBe(100);
     // One is opened while the one that makes room for it is closed.
     expect(files.most).toBeLessThanOrEqual(64);
+
     await pool.close("logs/1");
     expect(files.open).toBe(16);
     await pool.close("logs/10");

@@ -131,6 +131,7 @@ describe("hard state after a crash", () => {
       for (const handle of handles) await handle.write([bytes], 0);
       for (const handle of handles) await handle.sync();
     };
+
     const trusted = new Set<boolean>();
     for await (const stopped of everyBoundary(() => undefined, wrong, from)) {
       const bothTorn = stopped.disk.fork();
@@ -138,6 +139,7 @@ describe("hard state after a crash", () => {
       bothTorn.crash({ write: () => torn, truncate: () => "kept", entry: () => "kept" });
       trusted.add((await open(bothTorn.mount())).trusted);
     }
+
     expect(trusted).toContain(false);
   });
 });
@@ -163,6 +165,7 @@ describe("a first boot after a crash", () => {
   it("is repeated, and keeps a reported disk id and cluster", async () => {
     let cells = 0;
     const fresh = (): { diskId?: string; formed?: boolean } => ({});
+
     for await (const stopped of everyBoundary(fresh, boot)) {
       for (const outcome of crashOutcomes(stopped.disk)) {
         const label = `${stopped.label}; ${outcome.label}`;
@@ -170,6 +173,7 @@ describe("a first boot after a crash", () => {
           nodeId: "n1",
           random: seededRandom(2),
         });
+
         const { diskId, cluster: known } = directory.identity.current;
         const { trusted } = directory.hardState;
         expect({ label, trusted, diskId, known }).toEqual({
@@ -181,6 +185,7 @@ describe("a first boot after a crash", () => {
         cells++;
       }
     }
+
     expect(cells).toBeGreaterThan(200);
   });
 });

@@ -40,6 +40,7 @@ describe("an overlay", () => {
       const before = await contentsOf(beneath.mount());
       const changed = beneath.fork().mount();
       const overlay = overlayOf(beneath.mount());
+
       for (let step = 0; step < 30; step++) {
         const change = drawChange(draw);
         const failed = await change(changed).then(
@@ -50,6 +51,7 @@ describe("an overlay", () => {
         await change(overlay);
         expect(await contentsOf(overlay)).toEqual(await contentsOf(changed));
       }
+
       expect(await contentsOf(beneath.mount())).toEqual(before);
     }
   });

@@ -93,6 +93,7 @@ describe("a record file", () => {
       },
       trusted: false,
     };
+
     expect(decodeRecord(HARD_STATE_FORMAT, encodeRecord(HARD_STATE_FORMAT, 9, longest))).toEqual({
       kind: "valid",
       generation: 9,

@@ -98,7 +98,9 @@ describe("the fields", () => {
       recordCount: 1,
       producer: { id: 2 ** 53 - 1, epoch: 7, sequence: 11 },
     };
+
     encodeFrameInto(bytes, viewOf(bytes), 0, stamp, payload, 77);
+
     expect(valuesOf(bytes, FRAME_FIELDS)).toMatchObject({
       version: "1",
       type: "1 (data)",
@@ -128,8 +130,10 @@ describe("the fields", () => {
       timestamp: 5,
       chain: 3,
     };
+
     writeIndexEntry(viewOf(bytes), 0, start, indexEntry);
     signIndexEntry(viewOf(bytes), 0, 2, indexEntrySeed(start));
+
     expect(valuesOf(bytes, indexEntryFields(start))).toMatchObject({
       index: "2 (entry 32)",
       position: "456",
@@ -151,6 +155,7 @@ describe("the fields", () => {
       firstIndex: "30",
       prevTerm: "4",
     });
+
     expect(valuesOf(encodeFooter(footer), footerFields(footer))).toMatchObject({
       nextOffset: "900",
       lastChain: "00abcdef",

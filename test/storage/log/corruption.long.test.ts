@@ -93,10 +93,12 @@ describe("a flipped byte", () => {
     await directory.close();
     disk.kill();
     disk.cut(`${FIRST}.index`, 48 + 2 * INDEX_ENTRY_BYTES);
+
     for (let byte = 2 * FRAME_BYTES; byte < 5 * FRAME_BYTES; byte++) {
       if (!isSampled(byte)) continue;
       const harmed = disk.fork();
       harmed.flip(`${FIRST}.log`, byte);
+
       const verdict = await look(harmed, { frames });
       const left = frames.slice(0, Math.floor(byte / FRAME_BYTES));
       expect(verdict.kind === "clean" && verdict.bytes.equals(bytesOf(left))).toBe(true);
@@ -188,9 +190,11 @@ describe("a log directory with wrong files", () => {
       ["00000000000000000016", "names segments before or after it"],
     ] as const) {
       const made = await threeSegments(1);
+
       const without = made.disk.fork();
       without.remove(`${LOG}/${base}.index`);
       expectWhole(await look(without, made), made);
+
       made.disk.remove(`${LOG}/${base}.log`);
       expect(placeOf(await look(made.disk, made))).toMatch(
         new RegExp(`${base}.log: absent, although .*${why}`),
@@ -226,6 +230,7 @@ describe("a log directory with wrong files", () => {
     const listener = new Heard();
     const strange = { clusterId: "c2", voters: [], formed: true };
     const chainSeed = initialChain(strange);
+
     await expect(
       openSegmentedLog({
         fileSystem,
@@ -251,11 +256,13 @@ describe("a log directory with wrong files", () => {
     await heard.until(() => heard.durable === 5);
     await directory.close();
     disk.kill();
+
     disk.cut(`${FIRST}.index`, 48 + INDEX_ENTRY_BYTES);
     disk.flip(`${FIRST}.log`, 200);
     // The payload is corrupt but the header is intact, so the entry can be identified without its
     // index entry.
     expect(faultyOf(await look(disk.fork(), { frames }))).toEqual([2]);
+
     disk.flip(`${FIRST}.log`, 90);
     expect(placeOf(await look(disk, { frames }))).toMatch(
       /byte 88 \(entry 2\): the frame's header .*the frame at byte \d+ was written only after/,
@@ -271,9 +278,11 @@ describe("a log directory with wrong files", () => {
     await heard.until(() => heard.durable === 3);
     await directory.close();
     disk.kill();
+
     disk.cut(`${FIRST}.index`, 48 + 2 * INDEX_ENTRY_BYTES);
     disk.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 100);
     expect(faultyOf(await look(disk.fork(), { frames }))).toEqual([3]);
+
     disk.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 20);
     expect(placeOf(await look(disk, { frames }))).toMatch(
       /byte 296 \(entry 3\): the frame's header .*a later index entry knows that it was committed/,
@@ -285,6 +294,7 @@ describe("a log directory with wrong files", () => {
     const active = `${LOG}/00000000000000000016`;
     const footerAt = 4 * 148;
     const { length } = disk.readFile(`${FIRST}.log`);
+
     for (const { path, versionAt, sumAt, from } of [
       { path: `${active}.log`, versionAt: 0, sumAt: 80, from: 0 },
       { path: `${active}.index`, versionAt: 8, sumAt: 44, from: 0 },
@@ -296,9 +306,11 @@ describe("a log directory with wrong files", () => {
       sum.setUint32(0, crc32(newer.readFile(path).subarray(from, sumAt)), true);
       newer.patch(path, sumAt, new Uint8Array(sum.buffer));
       const before = newer.files().map((name) => Buffer.from(newer.readFile(name)));
+
       expect(placeOf(await look(newer, { frames: [] }))).toMatch(
         /of a version that this program does not know/,
       );
+
       const log = newer.files().filter((name) => name.startsWith(LOG));
       for (const name of log) {
         expect(before[newer.files().indexOf(name)]?.equals(newer.readFile(name))).toBe(true);

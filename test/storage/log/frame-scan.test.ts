@@ -178,12 +178,14 @@ describe("a walk through a segment", () => {
       { length: FRAME_HEADER_BYTES - 1 },
       { length: FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES + 1 },
     ];
+
     for (const change of wrong) {
       expect(
         await storyOf(bytes, { entries: entriesWith(change) }),
         JSON.stringify(change),
       ).toMatch(/^1, 2, lost at 3 \(.*its index entry does not continue the entry before it/);
     }
+
     for (const length of [FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES]) {
       expect(await storyOf(bytes, { entries: entriesWith({ length }) })).toContain("3 corrupt");
     }
@@ -204,21 +206,27 @@ describe("a walk through a segment", () => {
     }
     const rest = BYTES.subarray(positionOf(4));
     const repeated = Buffer.concat([first.bytes, second.bytes, second.bytes, Buffer.of(0), rest]);
+
     expect(await storyOf(repeated)).toBe(
       `1, 2, 3 corrupt (another entry's frame is there; it was synced), 4, 5, ${END}`,
     );
+
     const other = encodeFrame(third.header, third.bytes.subarray(FRAME_HEADER_BYTES), 99);
     expect(await storyOf(repeated, { entries: [] })).toMatch(/^1, 2, lost at 3 .*, 4, 5, end at 6/);
+
     const [, , , fourth] = FRAMES;
     const early = Buffer.concat([first.bytes, second.bytes, fourth?.bytes ?? rest, rest]);
     expect(await storyOf(early, { entries: [] })).toMatch(/^1, 2, lost at 3 .*, 4, 5, end at 6/);
+
     repeated[positionOf(3) + IN_PAYLOAD] = 1;
     expect(await storyOf(repeated)).toContain(`3 corrupt (${PAYLOAD}`);
+
     const foreign = Buffer.concat([first.bytes, second.bytes, other.bytes, rest]);
     expect(await storyOf(foreign)).toMatch(/^1, 2, 3 corrupt \(the frame does not continue/);
     expect(await storyOf(foreign, { entries: entriesWith(undefined) })).toMatch(
       /^1, 2, lost at 3 \(.*unknown which entry it was/,
     );
+
     foreign[positionOf(4) + IN_HEADER] = 9;
     expect(await storyOf(foreign, { entries: entriesWith(undefined) })).toMatch(
       /^1, 2, lost at 3 .*, 4 corrupt \(.*\), 5, end at 6/,
@@ -231,6 +239,7 @@ describe("a walk through a segment", () => {
       { baseOffset: Offset(9) },
       { segmentFirstIndex: LogIndex(9) },
     ];
+
     for (const at of [1, 3]) {
       for (const change of wrong) {
         const { header, bytes } = FRAMES[at - 1] ?? failInvariant("there are five entries");
@@ -239,6 +248,7 @@ describe("a walk through a segment", () => {
         const frame = encodeFrame({ ...header, ...change }, payload, chain);
         const changed = Buffer.from(BYTES);
         changed.set(frame.bytes, positionOf(at));
+
         expect(await storyOf(changed)).toContain(`${at} corrupt (another entry's frame is there`);
         expect(await storyOf(changed, { entries: [] })).toMatch(/unknown which entry it was/);
       }

@@ -95,6 +95,7 @@ describe("format version 1", () => {
 
   it("encodes a footer as fixed bytes", () => {
     const bytes = encodeFooter(FOOTER);
+
     expect(hex(bytes)).toMatchInlineSnapshot(`
       [
         "42414c5341454e440100000000000100",
@@ -112,6 +113,7 @@ describe("format version 1", () => {
         "41454e44",
       ]
     `);
+
     expect(decodeFooter(bytes)).toEqual(FOOTER);
   });
 

@@ -116,10 +116,12 @@ describe("a log with a journal", () => {
     await heard.until(() => heard.durable === 1);
     append(log, 1, [data(1, 1, 3000)], HUGE_SEGMENTS);
     await heard.until(() => heard.durable === 2);
+
     const stopped = disk.stopAtOperation(/write.*\.log/, "after");
     const half = (4 << 20) - 1000;
     append(log, 1, [data(1, 1, half), data(2, 1, half), data(3, 1, 100)], HUGE_SEGMENTS);
     await stopped;
+
     disk.crash({
       ...ALL_LOST,
       write: ({ position }) => ({
@@ -128,6 +130,7 @@ describe("a log with a journal", () => {
         arrived: (grain) => grain * 512 >= position + 3500,
       }),
     });
+
     expect((await openLog(disk.mount())).log.tail.last.index).toBe(2);
   });
 
@@ -144,17 +147,20 @@ describe("a log with a journal", () => {
       }
       return file;
     };
+
     const { log, heard } = await openLog(fileSystem, new Heard(), timers);
     for (const index of [1, 2]) {
       append(log, 1, [data(index)], HUGE_SEGMENTS);
       await heard.until(() => heard.durable === index);
     }
+
     indexDisk = new Promise(() => undefined);
     timers.fire();
     for (const index of [3, 4]) {
       append(log, 1, [data(index)], HUGE_SEGMENTS);
       await heard.until(() => heard.durable === index);
     }
+
     expect(log.durable).toBe(4);
   });
 

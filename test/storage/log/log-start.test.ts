@@ -37,7 +37,9 @@ describe("deleting a prefix", () => {
     const opened = await openLog(disk.mount());
     const { log } = opened;
     const wanted = startAfterSegment(log, 8);
+
     const gone = await drop(opened, 8);
+
     expect(gone.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex])).toEqual([
       [1, 4],
       [5, 8],
@@ -52,6 +54,7 @@ describe("deleting a prefix", () => {
       ],
     });
     expect(log.chainAt(LogIndex(8))).toBe(wanted.chain);
+
     expect(opened.data.hardState.current).toMatchObject({
       lastIncluded: { index: 8, term: 1 },
       firstSegment: { baseOffset: 8, firstIndex: 9 },
@@ -111,6 +114,7 @@ describe("deleting a prefix", () => {
       start: startAfterSegment(log, 16),
       state: new Uint8Array(2),
     });
+
     const going = drop(opened, 16);
     await expect(log.read(LogIndex(15), 100, LogIndex(20))).rejects.toThrow(/no longer in the log/);
     await going;
@@ -231,11 +235,14 @@ describe("reads while a prefix is deleted", () => {
     const fileSystem = disk.mount();
     const gate = gated(fileSystem, only);
     const opened = await openLog(gate.wrapped);
+
     gate.close();
     const answer = ask(opened).catch((thrown: unknown) => thrown);
     while (gate.reading.length === 0) await new Promise(setImmediate);
+
     await drop(opened, 8);
     gate.open();
+
     const found = await answer;
     if (found instanceof Error) expect(found).toMatchObject({ code: "OFFSET_TRIMMED" });
     expect(opened.heard.failures).toEqual([]);
@@ -263,7 +270,9 @@ describe("a log that is reset to a snapshot", () => {
   it("is empty, and continues after the snapshot", async () => {
     const opened = await openLog(disk.mount());
     const { log } = opened;
+
     await anew(opened);
+
     expect(log.start).toEqual(FAR_AHEAD);
     expect(log.tail).toMatchObject({ ...FAR_AHEAD, segmentBytes: 0 });
     expect(log.durable).toBe(40);
@@ -275,9 +284,11 @@ describe("a log that is reset to a snapshot", () => {
       firstSegment: { baseOffset: 9, firstIndex: 41 },
       activeSegment: { baseOffset: 9, firstIndex: 41 },
     });
+
     append(log, 8, [data(1), data(2)], undefined, 6_000);
     await opened.heard.until(() => opened.heard.durable === 42);
     await opened.data.close();
+
     const again = await openLog(disk.mount());
     expect(again.notes).toEqual([]);
     expect(again.log.start).toEqual(FAR_AHEAD);
@@ -303,9 +314,11 @@ describe("a log that is reset to a snapshot", () => {
     const opened = await openLog(disk.mount());
     const { log } = opened;
     await log.read(LogIndex(6), 500, LogIndex(8));
+
     const start = { ...FAR_AHEAD, nextOffset: Offset(4) };
     await opened.data.checkpoints.save({ start, state: new Uint8Array(2) });
     await log.reset(start);
+
     append(
       log,
       8,
@@ -316,8 +329,10 @@ describe("a log that is reset to a snapshot", () => {
     await opened.heard.until(() => opened.heard.durable === 49);
     log.committed(LogIndex(49));
     await opened.heard.until(() => log.segments()[1]?.state === "sealed");
+
     expect(log.segments()[0]?.file).toBe("00000000000000000004.log");
     expect(await log.locate(Offset(5))).toMatchObject({ index: 42, term: 8 });
+
     await opened.data.close();
     const again = await openLog(disk.mount());
     expect((await again.log.read(LogIndex(42), 1, LogIndex(49))).first).toBe(42);

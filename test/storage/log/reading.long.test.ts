@@ -84,11 +84,13 @@ describe("a log that is read from disk", () => {
     const { log, frames, count } = await coldLog();
     const random = seededRandom(1);
     expect(log.segments().filter(({ state }) => state === "sealed").length).toBeGreaterThan(0);
+
     for (let i = 0; i < 300; i++) {
       const offset = randomInteger(random, 0, log.tail.nextOffset - 1);
       count.reads = 0;
       const { index, baseOffset, recordCount } = await log.locate(offset as Offset);
       expect(count.reads).toBeLessThanOrEqual(2);
+
       const { header } = holding(frames, offset);
       expect([index, baseOffset, recordCount]).toEqual([
         header.index,
@@ -111,11 +113,13 @@ describe("a log that is read from disk", () => {
     const { log, frames, count } = await coldLog({ leaps: true });
     const random = seededRandom(3);
     for (let i = 0; i < 200; i++) {
+
       const offset = randomInteger(random, 0, log.tail.nextOffset - 1);
       count.reads = 0;
       const { index } = await log.locate(offset as Offset);
       expect(count.reads).toBeLessThanOrEqual(2);
       expect(index).toBe(holding(frames, offset).header.index);
+
       const time = randomInteger(random, 990, log.tail.timestamp);
       count.reads = 0;
       const found = await log.locateTime(time);
@@ -132,6 +136,7 @@ describe("a log that is read from disk", () => {
       (frame) => frame !== undefined,
     )) {
       if (header.type !== "data") continue;
+
       const { file, position, length } = await log.locate(header.baseOffset);
       const found = disk.readFile(`${LOG}/${file}`).subarray(position, position + length);
       expect(Buffer.compare(found, bytes)).toBe(0);
@@ -145,7 +150,9 @@ describe("a log that is read from disk", () => {
       const from = randomInteger(random, 1, frames.length);
       const upTo = Math.min(frames.length, from + randomInteger(random, 0, 50));
       const maxBytes = randomInteger(random, 1, 3_000);
+
       const run = await log.read(from as LogIndex, maxBytes, upTo as LogIndex);
+
       const expected = frames.slice(from - 1, run.last.index);
       expect(Buffer.concat(run.chunks).equals(bytesOf(expected))).toBe(true);
       expect(run.first).toBe(from);
@@ -165,6 +172,7 @@ describe("a log that is read from disk", () => {
   it("returns an empty run at the end, with the chain that the next frame continues", async () => {
     const { log } = await coldLog();
     const { last, chain } = log.tail;
+
     const next = (last.index + 1) as LogIndex;
     const run = await log.read(next, 100, next);
     expect(run).toEqual({ first: next, last, prevChain: chain, chunks: [], byteLength: 0 });
@@ -172,8 +180,10 @@ describe("a log that is read from disk", () => {
 
   it("yields every frame that is not data, with few reads", async () => {
     const { log, frames, count } = await coldLog();
+
     const found: Frame[] = [];
     for await (const frame of log.nonDataFrames()) found.push(frame);
+
     expect(found).toEqual(frames.filter(({ header }) => header.type !== "data"));
     expect(count.reads).toBeLessThan(found.length * 2 + 10);
   });
@@ -181,9 +191,11 @@ describe("a log that is read from disk", () => {
   it("reads again when a suffix is cut during a read", async () => {
     const { log, frames, heard } = await coldLog();
     const from = (frames.length - 5) as LogIndex;
+
     const reading = log.read(from, 1 << 20, frames.length as LogIndex);
     log.truncateSuffix((from + 2) as LogIndex);
     const run = await reading;
+
     expect(run.last.index).toBe(from + 1);
     expect(heard.failures).toEqual([]);
   });
@@ -193,6 +205,7 @@ describe("sealed segments", () => {
   it("are byte-identical on nodes that got the same entries in other groups", async () => {
     const inputs = Array.from({ length: 60 }, (_, at) => data(at, 1 + (at % 3), at * 3));
     const logs: ReadonlyMap<string, Buffer>[] = [];
+
     for (const size of [1, 7, 60]) {
       const disk = await newDisk();
       const { log, heard, data: directory } = await openLog(disk.mount());
@@ -206,16 +219,19 @@ describe("sealed segments", () => {
         }
         log.committed(Math.max(0, log.tail.last.index - 3) as LogIndex);
       }
+
       await heard.until(() => log.durable === log.tail.last.index);
       log.committed(log.tail.last.index);
       const closed = log.segments().length - 1;
       await heard.until(() => heard.sealed.length === closed);
       await directory.close();
+
       const names = log.segments().slice(0, closed);
       logs.push(
         new Map(names.map(({ file }) => [file, Buffer.from(disk.readFile(`${LOG}/${file}`))])),
       );
     }
+
     const [first, ...others] = logs;
     expect(first?.size).toBeGreaterThan(5);
     for (const one of others) expect(one).toEqual(first);

@@ -34,13 +34,16 @@ interface Made {
 async function logOf(count: number, segments = SMALL_SEGMENTS, committed = 0): Promise<Made> {
   const disk = await newDisk();
   const { log, heard, data: directory } = await openLog(disk.mount());
+
   const frames = append(log, 1, entries(count), segments);
   await heard.until(() => heard.durable === count);
+
   log.committed(committed as LogIndex);
   const closed = log
     .segments()
     .filter(({ firstIndex }) => firstIndex > 1 && firstIndex <= committed);
   await heard.until(() => heard.sealed.length === closed.length);
+
   await directory.close();
   disk.kill();
   return { disk, frames };
@@ -62,10 +65,12 @@ async function recover(disk: SimDisk): Promise<{ found: Buffer; notes: string; f
   const found = await readAll(first.log);
   const notes = first.notes.join("; ");
   disk.kill();
+
   const second = await openLog(disk.mount());
   expect(second.notes).toEqual([]);
   expect((await readAll(second.log)).equals(found)).toBe(true);
   disk.kill();
+
   const files = disk.files().filter((path) => path.startsWith(`${LOG}/`));
   return { found, notes, files };
 }
@@ -78,7 +83,9 @@ describe("recovery after a crash", () => {
   it("keeps frames without index entries, and adds the index entries", async () => {
     const { disk, frames } = await logOf(4);
     disk.cut(`${FIRST}.index`, HEADER + INDEX_ENTRY_BYTES);
+
     const { found, notes } = await recover(disk);
+
     expect(holds(found, frames)).toBe(true);
     expect(notes).toContain(
       `wrote entries 2 to 4 of ${FIRST}.log again: they had no index entries`,
@@ -90,7 +97,9 @@ describe("recovery after a crash", () => {
     const { disk, frames } = await logOf(4);
     disk.cut(`${FIRST}.index`, HEADER + INDEX_ENTRY_BYTES);
     disk.patch(`${FIRST}.log`, 2 * FRAME + 100, new Uint8Array(40));
+
     const { found, notes } = await recover(disk);
+
     expect(holds(found, frames.slice(0, 2))).toBe(true);
     expect(notes).toContain(`cut ${2 * FRAME} bytes (never acknowledged) off ${FIRST}.log`);
   });
@@ -99,7 +108,9 @@ describe("recovery after a crash", () => {
     const { disk, frames } = await logOf(3);
     disk.cut(`${FIRST}.index`, HEADER + 2 * INDEX_ENTRY_BYTES);
     disk.cut(`${FIRST}.log`, 2 * FRAME + 50);
+
     const { found, notes } = await recover(disk);
+
     expect(holds(found, frames.slice(0, 2))).toBe(true);
     expect(notes).toContain("cut 50 bytes");
   });
@@ -107,7 +118,9 @@ describe("recovery after a crash", () => {
   it("keeps entries with torn index entries, and writes the index entries again", async () => {
     const { disk, frames } = await logOf(4);
     disk.patch(`${FIRST}.index`, HEADER + INDEX_ENTRY_BYTES, new Uint8Array(2 * INDEX_ENTRY_BYTES));
+
     const { found, notes } = await recover(disk);
+
     expect(holds(found, frames)).toBe(true);
     expect(notes).toBe(`added 2 missing index entries to ${FIRST}.index`);
   });
@@ -115,7 +128,9 @@ describe("recovery after a crash", () => {
   it("cuts zeros after the last frame", async () => {
     const { disk, frames } = await logOf(2);
     disk.cut(`${FIRST}.log`, 2 * FRAME + 5_000);
+
     const { found } = await recover(disk);
+
     expect(holds(found, frames)).toBe(true);
     expect(disk.readFile(`${FIRST}.log`).length).toBe(2 * FRAME);
   });
@@ -124,7 +139,9 @@ describe("recovery after a crash", () => {
     const { disk, frames } = await logOf(4);
     disk.put(`${SECOND}.log`, new Uint8Array(0));
     disk.put(`${SECOND}.index`, new Uint8Array(HEADER));
+
     const { found, notes, files } = await recover(disk);
+
     expect(holds(found, frames)).toBe(true);
     expect(notes).toMatch(/removed .*4\.log: empty.*removed .*4\.index: empty/);
     expect(files).toEqual([`${FIRST}.index`, `${FIRST}.log`]);
@@ -134,7 +151,9 @@ describe("recovery after a crash", () => {
     const { disk, frames } = await logOf(5);
     disk.cut(`${SECOND}.index`, HEADER);
     disk.cut(`${SECOND}.log`, 0);
+
     const { found, notes, files } = await recover(disk);
+
     expect(holds(found, frames.slice(0, 4))).toBe(true);
     expect(notes).toContain(`removed ${SECOND}.log: its first entry was never written`);
     expect(files).toEqual([`${FIRST}.index`, `${FIRST}.log`]);
@@ -144,8 +163,10 @@ describe("recovery after a crash", () => {
     const { disk } = await logOf(1);
     disk.cut(`${FIRST}.index`, HEADER);
     disk.cut(`${FIRST}.log`, 0);
+
     const { found } = await recover(disk);
     expect(found.length).toBe(0);
+
     const { log, heard } = await openLog(disk.mount());
     append(log, 2, entries(2));
     await heard.until(() => log.durable === 2);
@@ -156,9 +177,11 @@ describe("recovery after a crash", () => {
     const { disk, frames } = await logOf(5, SMALL_SEGMENTS, 5);
     const sealed = Buffer.from(disk.readFile(`${FIRST}.log`));
     disk.cut(`${FIRST}.log`, 4 * FRAME + 100);
+
     const { found, notes } = await recover(disk);
     expect(holds(found, frames)).toBe(true);
     expect(notes).toBe(`cut 100 bytes (an unfinished footer) off ${FIRST}.log`);
+
     const { log, heard } = await openLog(disk.mount());
     log.committed(5 as LogIndex);
     await heard.until(() => heard.sealed.length === 1);
@@ -169,6 +192,7 @@ describe("recovery after a crash", () => {
     const { disk } = await logOf(5, SMALL_SEGMENTS, 5);
     disk.cut(`${SECOND}.index`, HEADER);
     disk.cut(`${SECOND}.log`, 0);
+
     await expect(recover(disk)).rejects.toThrow(
       /4\.log: byte 0 \(entry 5\): the file ends before it, and the footer of the segment before/,
     );
@@ -177,7 +201,9 @@ describe("recovery after a crash", () => {
   it("keeps frames whose index entries an unfinished cut removed", async () => {
     const { disk, frames } = await logOf(6, LARGE_SEGMENTS);
     disk.cut(`${FIRST}.index`, HEADER + 2 * INDEX_ENTRY_BYTES);
+
     const { found } = await recover(disk);
+
     expect(holds(found, frames)).toBe(true);
   });
 
@@ -186,7 +212,9 @@ describe("recovery after a crash", () => {
     disk.cut(`${SECOND}.index`, HEADER);
     disk.cut(`${SECOND}.log`, 0);
     await nameActive(disk, THE_FIRST);
+
     const { found, files } = await recover(disk);
+
     expect(holds(found, frames.slice(0, 4))).toBe(true);
     expect(files).toEqual([`${FIRST}.index`, `${FIRST}.log`]);
   });
@@ -196,7 +224,9 @@ describe("recovery after a crash", () => {
     disk.cut(`${SECOND}.index`, HEADER);
     disk.remove(`${SECOND}.log`);
     await nameActive(disk, THE_FIRST);
+
     const { found, files } = await recover(disk);
+
     expect(holds(found, frames.slice(0, 4))).toBe(true);
     expect(files).toEqual([`${FIRST}.index`, `${FIRST}.log`]);
   });
@@ -204,6 +234,7 @@ describe("recovery after a crash", () => {
   it("halts at an old manifest, and deletes no entries", async () => {
     const { disk } = await logOf(5);
     await nameActive(disk, THE_FIRST);
+
     await expect(recover(disk)).rejects.toThrow(
       /4\.log: byte 0: the segment holds entries, but the hard state names no such segment/,
     );

@@ -118,6 +118,7 @@ describe("repair", () => {
   it("refuses bytes that are not exactly that entry", async () => {
     const made = await oneSegment();
     const { log } = await corrupt(made, [2]);
+
     const stranger = await oneSegment();
     const otherHistory = append((await openLog((await newDisk()).mount())).log, 3, [
       data(7, 2, 60),
@@ -131,6 +132,7 @@ describe("repair", () => {
       frameAt(made.frames, 2).subarray(0, 90),
       bytesOf(stranger.frames.slice(1, 3)),
     ]) {
+
       await expect(log.repair(bytes)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     }
     expect(indexes(log.corrupt)).toEqual([2]);
@@ -186,9 +188,11 @@ describe("repair", () => {
     await heard.until(() => heard.durable === 10);
     log.committed(9 as LogIndex);
     await heard.until(() => heard.sealed.length === 2);
+
     disk.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 100);
     await scrubRound(log);
     expect(indexes(heard.corruption)).toEqual([3]);
+
     await heard.until(() => heard.rebuilt.length > 0);
     await scrubRound(log);
     expect(log.corrupt).toEqual([]);
@@ -207,14 +211,17 @@ describe("a log with corrupt entries", () => {
       const { tail } = opened.log;
       await opened.data.close();
       disk.kill();
+
       for (let byte = FRAME_BYTES; byte < disk.readFile(`${FIRST}.log`).length; byte++) {
         const harmed = disk.fork();
         harmed.flip(`${FIRST}.log`, byte);
         const { log } = await openLog(harmed.mount());
+
         expect(log.terms()).toEqual(opened.log.terms());
         expect(log.chainAt(2 as LogIndex)).toBe(tail.chain);
         expect(log.durable).toBe(2);
         expect({ ...log.tail, rollRequested: tail.rollRequested }).toEqual(tail);
+
         // Only the corrupt bytes say whether the entry asks for a new segment.
         await log.repair(frameAt(frames, 2));
         expect(log.tail).toEqual(tail);
@@ -254,16 +261,19 @@ describe("a log with corrupt entries", () => {
   it("returns the entries before and after them, and leaves them out of lists", async () => {
     const made = await threeSegments(2);
     const { log } = await corrupt(made, [2, 10]);
+
     const run = await log.read(1 as LogIndex, 1 << 20, 10 as LogIndex);
     expect(run.last.index).toBe(1);
     expect(indexes(log.corrupt)).toEqual([10]);
     await expect(read(log, 2)).rejects.toMatchObject({ code: "CORRUPT" });
     expect((await log.read(3 as LogIndex, 1 << 20, 10 as LogIndex)).last.index).toBe(4);
+
     const listed: number[] = [];
     const leftOut: number[] = [];
     const frames = log.nonDataFrames(1 as LogIndex, (index) => void leftOut.push(index));
     for await (const { header } of frames) listed.push(header.index);
     expect({ listed, leftOut }).toEqual({ listed: [], leftOut: [10] });
+
     await log.repair(frameAt(made.frames, 10));
     for await (const { header } of log.nonDataFrames()) listed.push(header.index);
     expect(listed).toEqual([10]);
@@ -272,15 +282,18 @@ describe("a log with corrupt entries", () => {
   it("reports whether it has an entry, has it corrupt, or does not have it", async () => {
     const made = await threeSegments(2);
     const { log } = await corrupt(made, [2, 9]);
+
     for (const { header, bytes } of made.frames) {
       const { index, term, chain } = header;
       const possession = await log.possession({ index, term, chain });
       if (index === 2 || index === 9) expect(possession).toEqual({ kind: "haveFaulty" });
       else expect(possession).toEqual({ kind: "have", frame: Buffer.from(bytes) });
+
       // The answer is never `dontHave`: an index and term identify one entry, so one copy is
       // corrupt.
       const divergent = await log.possession({ index, term, chain: chain ^ 1 });
       expect(divergent).toEqual({ kind: "haveFaulty" });
+
       for (const stranger of [
         { index, term: (term + 1) as Term, chain },
         { index: (index + 10) as LogIndex, term, chain },
@@ -288,6 +301,7 @@ describe("a log with corrupt entries", () => {
         expect(await log.possession(stranger)).toEqual({ kind: "dontHave" });
       }
     }
+
     const empty = await openLog((await newDisk()).mount());
     const anyEntry = { index: 1 as LogIndex, term: 1 as Term, chain: 0 };
     expect(await empty.log.possession(anyEntry)).toEqual({ kind: "dontHave" });
@@ -310,16 +324,19 @@ describe("the scrubber", () => {
     await opened.heard.until(() => opened.heard.sealed.length === 2);
     await opened.data.close();
     disk.kill();
+
     for (const { file } of opened.log.segments().slice(0, 2)) {
       const { length } = disk.readFile(`${LOG}/${file}`);
       for (let byte = 5_000; byte < length; byte += 1 << 16) {
         const harmed = disk.fork();
         const { log, heard } = await openLog(harmed.mount());
         await log.scrub(100_000);
+
         harmed.flip(`${LOG}/${file}`, byte);
         await scrubRound(log, 50_000);
         await scrubRound(log, 50_000);
         expect(heard.corruption.length + heard.rebuilt.length).toBe(1);
+
         for (const { index } of log.corrupt) await log.repair(frameAt(frames, index));
         const whole = Buffer.from(disk.readFile(`${LOG}/${file}`));
         expect(whole.equals(harmed.readFile(`${LOG}/${file}`))).toBe(true);

@@ -130,10 +130,13 @@ describe("the cache of recent frames", () => {
       for (const { header, bytes } of added) tail = nextTail(tail, header, bytes.length, false);
       cache.append(FrameBlock.of(added));
     }
+
     cache.evict(0 as LogIndex);
     expect(cache.firstIndex).toBe(1);
+
     cache.evict(5 as LogIndex);
     expect(cache.firstIndex).toBe(6);
+
     cache.evict(20 as LogIndex);
     expect(cache.byteLength(cache.firstIndex, 20 as LogIndex)).toBeLessThanOrEqual(LIMIT);
   });
@@ -153,6 +156,7 @@ describe("the cache of recent frames", () => {
       // The slabs of the earlier size go first.
       return Math.max(...sizes.slice(200));
     };
+
     expect(peakWithin(16 << 20)).toBeGreaterThan(MAX_TAIL_CACHE_BYTES);
     expect(peakWithin(400_000)).toBeLessThan(400_000);
     expect(peakWithin(16 << 20)).toBeGreaterThan(MAX_TAIL_CACHE_BYTES);
@@ -163,13 +167,16 @@ describe("the cache of recent frames", () => {
     const { log, heard } = await openLog(disk.mount());
     const inputs = Array.from({ length: 40 }, (_, at) => data(at, 1, 1 << 20));
     const settings = { segmentBytes: 1 << 29, segmentMs: undefined };
+
     const frames = inputs.flatMap((input) => append(log, 1, [input], settings));
     expect(bytesOf(frames).length).toBeGreaterThan(MAX_TAIL_CACHE_BYTES);
     const first = log.read(1 as LogIndex, 1, 40 as LogIndex);
     expect(first).not.toBeInstanceOf(Promise);
+
     await heard.until(() => heard.durable === 40);
     const groups = Math.ceil(bytesOf(frames).length / MAX_GROUP_BYTES);
     expect(heard.persistedEntries.length).toBeGreaterThanOrEqual(groups / 2);
+
     const cold = log.read(1 as LogIndex, 1, 40 as LogIndex);
     expect(cold).toBeInstanceOf(Promise);
     expect(Buffer.concat((await cold).chunks).equals(bytesOf(frames.slice(0, 1)))).toBe(true);
@@ -185,6 +192,7 @@ describe("the cache of recent frames", () => {
       const disk = await newDisk({ random, after });
       const opened = await openLog(disk.mount(), new Heard(), undefined, 1500);
       const { log, heard } = opened;
+
       let bytes: Uint8Array[] = [];
       for (let step = 1; step <= 100; step++) {
         const count = randomInteger(random, 1, 4);
@@ -199,8 +207,10 @@ describe("the cache of recent frames", () => {
         }
         if (random.next() < 0.5) await new Promise((resolve) => setImmediate(resolve));
       }
+
       await opened.data.close();
       expect(heard.failures).toEqual([]);
+
       const again = await openLog(disk.mount());
       const last = LogIndex(bytes.length);
       for (let index = 1; index <= last; ) {

@@ -111,12 +111,14 @@ describe("verify of a compacted log", () => {
       fork.remove(path);
       return fork;
     };
+
     const [manifest, ...others] = lines(await verify(without(MANIFEST)));
     expect(manifest).toBe(
       `absent ${MANIFEST}: absent; the hard state says that the log is compacted to entry 27`,
     );
     // Without the manifest, no compacted file may be called a leftover.
     expect(others).toEqual([]);
+
     expect(lines(await verify(without(COMPACTED)))).toEqual([
       `absent ${COMPACTED}: absent; ${"27".padStart(20, "0")}.manifest names it`,
     ]);
@@ -131,17 +133,22 @@ describe("verify of a compacted log", () => {
       other.put(MANIFEST, encodeManifest({ ...manifest, ...changed }));
       return verify(other).then(lines);
     };
+
     const sha256 = "0".repeat(64);
     expect(await checked({ files: [{ ...file, sha256 }] })).toEqual([
       `damaged ${COMPACTED}:0: its SHA-256 is not the one in its manifest`,
     ]);
+
     expect((await checked({ files: [{ ...file, records: file.records + 1 }] })).join()).toContain(
       "its manifest has another records",
     );
+
     expect((await checked({ files: [{ ...file, bytes: 7 }] })).join()).toContain(
       "its manifest says 7",
     );
+
     expect((await checked({ files: [file, file] })).join()).toContain("overlaps the file before");
+
     expect((await checked({ index: LogIndex(9) })).join()).toContain("the manifest of entry 9");
   });
 
@@ -156,7 +163,9 @@ describe("verify of a compacted log", () => {
     ];
     for (const name of left) disk.put(`${SNAPSHOTS}/${name}`, new Uint8Array(3));
     disk.put(`${SNAPSHOTS}/holiday.jpg`, new Uint8Array(3));
+
     const found = await verify(disk);
+
     expect(found.filter(isCorruption)).toEqual([]);
     const reported = lines(found).map((line) => line.replace(`${SNAPSHOTS}/`, ""));
     for (const name of left.slice(0, 4)) {
@@ -188,11 +197,13 @@ describe("verify during a compaction", () => {
       compactedTo = LogIndex(27);
       return Promise.resolve(found);
     };
+
     const counts = noCounts();
     const stale = [...names, old];
     for await (const one of checkCompactedLog(disk.mount(), SNAPSHOTS, stale, now, counts)) {
       found.push(one);
     }
+
     expect(lines(found)).toEqual([]);
     expect(counts).toMatchObject({ manifests: 1, compactedFiles: 1 });
   });
@@ -205,6 +216,7 @@ describe("verify during a compaction", () => {
       const hardState = new FakeHardState();
       const source = new SourceLog();
       const { compacted } = await openOn(live.mount(), hardState);
+
       const write = (text: string) => {
         for (let i = 0; i < 40; i++) source.entry({ key: `k${i % 25}`, value: text.repeat(60) });
         source.seal(live);
@@ -212,9 +224,11 @@ describe("verify during a compaction", () => {
       write("a");
       await compactAll(compacted, source);
       write("b");
+
       const before = hardState.current.compactedTo;
       const working = compactAll(compacted, source).then(() => compacted.trim(Offset(60)));
       for (let turn = 0; turn < moment * 4; turn++) await Promise.resolve();
+
       const seen: (LogIndex | undefined)[] = [];
       const now = () => {
         seen.push(hardState.current.compactedTo);
@@ -225,11 +239,14 @@ describe("verify during a compaction", () => {
       for await (const one of checkCompactedLog(live.mount(), SNAPSHOTS, names, now, noCounts())) {
         found.push(one);
       }
+
       if (seen[0] === before && hardState.current.compactedTo > before) replaced++;
       expect(lines(found.filter(isCorruption)), `moment ${moment}`).toEqual([]);
+
       await working;
       await compacted.close();
     }
+
     expect(replaced).toBeGreaterThan(0);
   });
 

@@ -53,15 +53,18 @@ describe("an offline repair", () => {
         (d) => d.put(`${FIRST}.index.repair`, Uint8Array.of(1)),
       ],
     ];
+
     for (const [expected, harm] of harms) {
       const { disk } = await threeSegments(2);
       const whole = logFiles(disk);
       harm(disk);
       const before = contents(disk);
+
       const would = lines(await repair(disk, false));
       expect(would).toHaveLength(1);
       expect(would[0]).toMatch(expected);
       expect(contents(disk)).toEqual(before);
+
       expect(lines(await repair(disk, true))).toEqual(would);
       expect(await repair(disk, false)).toEqual([]);
       expect(logFiles(disk)).toEqual(whole);
@@ -76,7 +79,9 @@ describe("an offline repair", () => {
       disk.flip(`${LOG}/${String(base).padStart(20, "0")}.log`, ((index - 1) % 4) * FRAME_BYTES);
     }
     const before = logFiles(made.disk);
+
     const found = await repair(made.disk, true);
+
     expect(found.map(({ kind, index }) => `${kind} ${index}`)).toEqual([
       "peers 2",
       "peers 6",
@@ -109,10 +114,12 @@ describe("an offline repair", () => {
         },
       ],
     ];
+
     for (const [expected, harm] of harms) {
       const { disk } = await threeSegments(2);
       harm(disk);
       const before = contents(disk);
+
       expect(lines(await repair(disk, true)).join("\n")).toMatch(expected);
       expect(contents(disk)).toEqual(before);
     }

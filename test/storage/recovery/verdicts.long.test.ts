@@ -186,6 +186,7 @@ describe("`verify`", () => {
   it("agrees with a start after a kill, with a corrupt file, journal, or both", async () => {
     const disk = await killedDisk();
     const journal = "data/journal";
+
     const ofJournal: readonly InflictedFault[] = [
       { kind: "missing", file: journal },
       { kind: "cut", file: journal, length: 9000 },
@@ -194,6 +195,7 @@ describe("`verify`", () => {
         (position) => ({ kind: "flip", file: journal, position }) as const,
       ),
     ];
+
     const others = disk
       .files()
       .filter((file) => file !== journal && file !== "data/LOCK")
@@ -204,6 +206,7 @@ describe("`verify`", () => {
           { kind: "cut", file, length: at },
         ]);
       });
+
     const one = [...ofJournal, ...sampleOf(others)].map((corruption) => [corruption]);
     const two = ofJournal.flatMap((first) => sampleOf(others).map((second) => [first, second]));
     expect(await disagreements(disk, [...one, ...sampleOf(two)])).toEqual([]);
@@ -218,6 +221,7 @@ describe("`verify`", () => {
     const [logBytes, indexBytes] = [log, index].map(
       (file) => image.disks.get("n1")?.get(file)?.length ?? 0,
     ) as [number, number];
+
     const ofIndex: readonly InflictedFault[] = [
       { kind: "missing", file: index },
       ...[0, 20, 48, 60, indexBytes - 48, indexBytes - 10].map(
@@ -227,6 +231,7 @@ describe("`verify`", () => {
         (position) => ({ kind: "flip", file: index, position }) as const,
       ),
     ];
+
     const ofLog: readonly InflictedFault[] = [
       ...[0, 10, last.position, last.position + 10, last.position + 100, logBytes + 500].map(
         (length) => ({ kind: "cut", file: log, length }) as const,
@@ -235,6 +240,7 @@ describe("`verify`", () => {
         (position) => ({ kind: "flip", file: log, position }) as const,
       ),
     ];
+
     const cases = ofIndex.flatMap((one) => ofLog.map((other) => [one, other]));
     expect(await disagreements(diskOf(image), cases)).toEqual([]);
   });

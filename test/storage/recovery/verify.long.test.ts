@@ -26,7 +26,9 @@ describe("verify, on a clean directory", () => {
     const states = segments.map(({ state }) => state);
     expect(states).toEqual(["sealed", "sealed", "closed", "closed", "active"]);
     expect(segments.some(({ file }) => file.includes("-"))).toBe(true);
+
     expect(lines(await verify(disk))).toEqual([]);
+
     const last = segments.at(-1);
     const logFiles = disk.files().filter((file) => file.startsWith("data/log/"));
     expect(await counted(disk)).toEqual({
@@ -77,6 +79,7 @@ describe("verify, with one byte flipped", () => {
   it("names the file and reports corruption, for bytes all over every file", async () => {
     const disk = await writtenDisk();
     const active = (await listSegments(disk.mount(), "data")).at(-1)?.file.replace(".log", "");
+
     let flips = 0;
     for (const file of disk.files()) {
       for (const byte of bytesToFlip(file, disk.readFile(file).length)) {
@@ -85,11 +88,13 @@ describe("verify, with one byte flipped", () => {
         fork.flip(file, byte, 1 << (byte & 7));
         const found = (await verify(fork)).filter((finding) => finding.file === file);
         flips++;
+
         if (found.length === 0) expect.fail(`byte ${byte} of ${file} went unseen`);
         // The last index entry of the active segment may be a torn write; everything else is not.
         if (!found.some(isCorruption)) expect(file).toBe(`data/log/${active}.index`);
       }
     }
+
     expect(flips).toBeGreaterThan(byTier(1_000, 4_000));
   });
 
@@ -354,6 +359,7 @@ describe("verify, with files that do not belong together", () => {
       reset: undefined,
     } as never;
     disk.put("data/hard-state.1", encodeRecord(HARD_STATE_FORMAT, 1, { record, trusted: true }));
+
     expect(lines(await verify(disk))[0]).toMatch(
       /^damaged data\/hard-state\.1:16: it is \d+ generations behind the other file$/,
     );

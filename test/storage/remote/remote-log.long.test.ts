@@ -142,19 +142,23 @@ describe("a segment in the remote store", () => {
   it("stays in a cache within its limit, and is fetched again when that is corrupt", async () => {
     const { cache, disk, fetched, log, source } = await stored(2 * BLOCK_BYTES);
     const end = source.nextOffset;
+
     await readFrom(log, 0, end);
     expect(cache.bytes).toBeLessThanOrEqual(2 * BLOCK_BYTES);
     const kept = disk.files().filter((path) => path.startsWith("data/remote-cache/"));
     expect(kept.length).toBeGreaterThan(0);
+
     for (const path of kept) {
       // Each call of `flip` would copy the whole file.
       const start = disk.readFile(path).subarray(0, 5000);
       const flipped = start.map((byte, at) => (at % 7 === 0 ? byte ^ 1 : byte));
       disk.patch(path, 0, flipped);
     }
+
     const before = fetched.length;
     expect(await readFrom(log, 0, end)).toHaveLength(end);
     expect(fetched.length).toBeGreaterThan(before);
+
     await log.freeSpace();
     expect(disk.files().filter((path) => path.startsWith("data/remote-cache/"))).toEqual([]);
   });
@@ -184,11 +188,13 @@ describe("a folder that hangs", () => {
     const list = (path: string) => (paths.push(path), hangs.promise);
     const clock = { ms: 0, nowMs: () => clock.ms };
     const store = new FolderStore({ ...mount, list }, "share", clock);
+
     const calls = [store.list("c1"), store.list("c2"), store.list("c3")];
     const settled = Promise.allSettled(calls);
     await Promise.resolve();
     clock.ms = 60_000;
     hangs.resolve([]);
+
     const [, ...late] = await settled;
     for (const call of late) expect(call).toMatchObject({ status: "rejected" });
     expect(paths).toEqual(["share", "share/c1"]);
@@ -201,6 +207,7 @@ describe("a process whose share hangs", () => {
     mkdirSync(join(folder, "c1"));
     // Opening a named pipe blocks until somebody writes to it.
     execFileSync("mkfifo", [join(folder, "c1/1")]);
+
     const built = new URL("../../../dist/storage/node-remote-store.js", import.meta.url);
     const program = `
       import { openRemoteStore } from "${built.href}";
@@ -208,9 +215,11 @@ describe("a process whose share hangs", () => {
       store.get("c1/1", 0, 1);
       setTimeout(() => process.exit(), 1500);
     `;
+
     const words = ["--input-type=module", "-e", program];
     const { signal } = spawnSync(process.execPath, words, { timeout: 20_000 });
     rmSync(folder, { recursive: true });
+
     expect(signal).toBe("SIGKILL");
   });
 });
@@ -222,6 +231,7 @@ describe("an upload", () => {
     const content = async function* () {
       yield new Uint8Array(1);
     };
+
     for (const call of [
       () => store.put("c1/1", content()),
       () => store.get("c1/1", 0, 1),
@@ -245,10 +255,12 @@ describe("an upload", () => {
       delete: (name) => store.delete(name),
       list: (clusterId) => store.list(clusterId),
     };
+
     const segment = source.segments[1] as SegmentStatus;
     const uploaded = withFile(disk.mount(), `${LOG}/${segment.file}`, "read", (opened) =>
       upload(lying, "c1/00000000000000000009-0", opened, segment, CHECKPOINT),
     );
+
     await expect(uploaded).rejects.toThrow("what was read back is not what was written");
   });
 });
@@ -276,6 +288,7 @@ describe("a scan of the remote storage", () => {
     const all = await named(log, remote, first);
     const found = { ...all, local: undefined };
     expect(await scan(store, found)).toEqual([]);
+
     const path = `share/${second.object}`;
     const size = disk.readFile(path).length;
     for (let at = 0; at < size; at += Math.floor(size / byTier(10, 40))) {
@@ -285,6 +298,7 @@ describe("a scan of the remote storage", () => {
       expect(findings[0]?.means).toContain("only nodes that still have the segment");
       disk.flip(path, at);
     }
+
     await store.delete(second.object);
     const [absent, ...more] = await scan(store, all);
     expect(absent).toMatchObject({ kind: "absent", file: path, index: second.firstIndex });

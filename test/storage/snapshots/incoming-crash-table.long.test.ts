@@ -41,6 +41,7 @@ describe("a snapshot that is being received, after a crash", () => {
     let cells = 0;
     const seen = new Set<string>();
     const fresh = (): Told => ({ finished: false, extracted: false, discarded: false });
+
     for await (const stopped of everyBoundary(fresh, run)) {
       for (const { label: outcome, disk } of crashOutcomes(stopped.disk)) {
         const label = `${stopped.label}; ${outcome}`;
@@ -48,6 +49,7 @@ describe("a snapshot that is being received, after a crash", () => {
         const { staged } = incoming;
         const of = [FIRST, SECOND].find(({ offer }) => offer.hash === staged?.offer.hash);
         seen.add(staged === undefined ? "nothing" : `${staged.offer.hash} ${staged.bytes}`);
+
         if (staged !== undefined) {
           // It survives the next power loss as well.
           const content = disk.readDurable(`${DIRECTORY}/incoming`).subarray(0, staged.bytes);
@@ -60,11 +62,13 @@ describe("a snapshot that is being received, after a crash", () => {
           expect(staged?.bytes, label).toBe(SECOND.content.length);
         }
         if (stopped.notes.discarded) expect(staged, label).toBeUndefined();
+
         await stage(incoming, SECOND);
         await incoming.finish();
         cells++;
       }
     }
+
     // Every step of the way was met: nothing, both records of the first, several of the second.
     expect(seen.size).toBeGreaterThanOrEqual(4);
     expect(cells).toBeGreaterThan(300);

@@ -63,7 +63,7 @@ describe("a message that no correct member sends", () => {
   it.each<[string, ReceivedMessage]>([
     ["entries", runs([3, MAX_RECEIVED_NUMBER])],
     ["a snapshot", snapshotUpTo(MAX_RECEIVED_NUMBER + 1)],
-  ])("is refused if its indexes are too large to increase: %s", (_what, message) => {
+  ])("is refused if its indexes are too large to increment: %s", (_what, message) => {
     const { node } = follower();
     expect(() => node.step({ type: "received", from: "n3", message })).toThrow("n3 is honest, but");
   });

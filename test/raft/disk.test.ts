@@ -49,7 +49,7 @@ describe("a disk that hangs", () => {
     expect(solo.sent().length).toBeLessThanOrEqual(64);
   });
 
-  it("is told from a slow one, because every finished write restarts the timeout", () => {
+  it("differs from a slow one, whose finished writes each restart the timeout", () => {
     const solo = new Solo();
     solo.lead("n2");
     solo.sync();

@@ -54,7 +54,7 @@ describe("a pre-candidate that is asked by another one", () => {
     expect(solo.receive("n0", preVoteOf(equal))).toMatchObject([{ voteGranted: true }]);
   });
 
-  it("does not take the answer to an earlier request for a refusal", () => {
+  it("does not count the answer to an earlier request as a refusal", () => {
     const solo = preCandidate();
     solo.receive("n0", vote(2, { voteGranted: false }));
     expect(solo.receive("n0", preVoteOf(equal))).toMatchObject([{ voteGranted: false }]);

@@ -72,7 +72,7 @@ describe("a leader that has run late", () => {
     expect(solo.status.role).toBe("follower");
   });
 
-  it("does not take its disk for stalled", () => {
+  it("does not conclude that its disk has stalled", () => {
     const solo = new Solo();
     solo.lead("n2");
     expect(solo.status.durableIndex).toBeLessThan(solo.status.lastIndex);

@@ -70,7 +70,7 @@ describe("section 5.2, leader election", () => {
     expect(follower().status).toMatchObject({ role: "follower", currentTerm: 0, ready: false });
   });
 
-  it("a follower remains one as long as it hears from a leader", () => {
+  it("a follower remains a follower as long as it hears from a leader", () => {
     const solo = follower({ log: [1] });
 
     for (let tick = 0; tick < 100; tick++) {
@@ -105,7 +105,7 @@ describe("section 5.2, leader election", () => {
     [5, ["n2"], "candidate"],
     [5, ["n2", "n2", "n2"], "candidate"],
     [5, ["n2", "n5"], "leader"],
-  ])("of %i servers, %j and itself make it a %s", (size, voters, role) => {
+  ])("among %i servers, a candidate with the votes of %j is a %s", (size, voters, role) => {
     const solo = candidate({ voters: FIVE.slice(0, size) });
     for (const voter of voters) solo.receive(voter, vote(1));
     expect(solo.status.role).toBe(role);
@@ -134,7 +134,7 @@ describe("section 5.2, leader election", () => {
     }
   });
 
-  it("a candidate that hears from a leader of an older term remains one", () => {
+  it("a candidate remains a candidate if it hears from a leader of an older term", () => {
     const solo = candidate({ log: [4] });
     expect(solo.receive("n3", append(4, "n3"))).toMatchObject([{ term: 5 }]);
     expect(solo.status.role).toBe("candidate");
@@ -273,14 +273,17 @@ describe("section 5.4.1, election restriction", () => {
     [[1, 1], { index: 1, term: 2 }, true, "shorter, of a newer term"],
     [[1, 2], { index: 9, term: 1 }, false, "longer, of an older term"],
     [[], { index: 0, term: 0 }, true, "empty, like the voter's"],
-  ])("a voter with %j and a candidate with %j: %s (%s)", (log, last, voteGranted) => {
-    const solo = follower({ log });
+  ])(
+    "a voter with the log %j answers a candidate whose log ends at %j with %s (%s)",
+    (log, last, voteGranted) => {
+      const solo = follower({ log });
 
-    solo.receive("n2", requestVote(5, "n2", last));
-    solo.sync();
+      solo.receive("n2", requestVote(5, "n2", last));
+      solo.sync();
 
-    expect(solo.sent()).toMatchObject([{ term: 5, voteGranted }]);
-  });
+      expect(solo.sent()).toMatchObject([{ term: 5, voteGranted }]);
+    },
+  );
 });
 
 describe("section 5.4.2, entries of earlier terms", () => {

@@ -62,7 +62,7 @@ describe("a follower that has asked for a read index", () => {
 });
 
 describe("a node that does not lead", () => {
-  it("says so to a follower that asks it for a read index", () => {
+  it("refuses a follower's request for a read index", () => {
     const solo = new Solo({ term: 1 });
     const question = { type: "ReadIndex", term: Term(1), requestId: 9 } as const;
     expect(solo.receive("n3", question)).toEqual([

@@ -84,7 +84,7 @@ describe("a received snapshot", () => {
     expect(solo.status).toMatchObject({ prev: id(3, 2), lastIndex: 5, commitIndex: 3 });
   });
 
-  it("is discarded if its term is older, and its sender is told the newer term", () => {
+  it("is discarded if its term is older, and its sender receives the newer term", () => {
     const solo = follower([1]);
     expect(solo.receive("n3", snapshot(2, "n3", [7, 2]))).toMatchObject([{ term: 3 }]);
     expect(asked(solo)).toEqual(["discardSnapshot"]);

@@ -71,7 +71,7 @@ describe("dump of a compacted log", () => {
 });
 
 describe("the list of compacted segments", () => {
-  it("does not take a missing manifest for a log that was never compacted", async () => {
+  it("does not treat a log whose manifest is missing as never compacted", async () => {
     expect(await listCompacted(disk.mount(), "data")).toHaveLength(1);
     await disk.mount().unlink(MANIFEST);
     await expect(listCompacted(disk.mount(), "data")).rejects.toThrow(`${MANIFEST}: the manifest`);

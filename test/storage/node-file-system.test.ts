@@ -89,7 +89,7 @@ describe("a file on the real disk", () => {
     await file.close();
   });
 
-  it("takes large writes", async () => {
+  it("accepts large writes", async () => {
     const file = await nodeFileSystem.open(at("f"), "create");
     const large = new Uint8Array(1 << 20).fill(7);
     await file.write([large, bytes("end")], 0);

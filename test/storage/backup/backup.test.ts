@@ -229,7 +229,7 @@ describe("pruning", () => {
     expect(await listBackups(fileSystem, FOLDER)).toEqual({ backups: [], corrupt: [] });
   });
 
-  it("leaves files alone that no backup has made", async () => {
+  it("keeps files that no backup has written", async () => {
     const disk = new SimDisk();
     const fileSystem = disk.mount();
     const names = ["film.part", "letter.txt"];

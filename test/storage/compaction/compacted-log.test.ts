@@ -101,7 +101,7 @@ describe("the compacted log", () => {
     expect(offsets(await readAll(compacted))).toEqual([2, 3]);
   });
 
-  it("tells readers where the last dropped tombstone was, also after a restart", async () => {
+  it("reports the offset of the last dropped tombstone, also after a restart", async () => {
     const { disk, source, compacted, hardState } = await bench();
     const droppedTo = async (log = compacted) =>
       (await log.read(0 as Offset, 1)).deletionsDroppedTo;

@@ -162,7 +162,7 @@ describe("a first boot after a crash", () => {
     told.formed = true;
   }
 
-  it("is repeated, and keeps a reported disk id and cluster", async () => {
+  it("keeps the disk id and the cluster that the interrupted boot reported", async () => {
     let cells = 0;
     const fresh = (): { diskId?: string; formed?: boolean } => ({});
 

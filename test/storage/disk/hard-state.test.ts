@@ -76,7 +76,7 @@ describe("hard state", () => {
     }
   });
 
-  it("fails for good once a sync has failed", async () => {
+  it("fails permanently once a sync has failed", async () => {
     const disk = new SimDisk();
     const store = await open(disk, true);
     disk.fault({ operation: "sync", path: /hard-state\.1$/, effect: "fail" });

@@ -134,7 +134,10 @@ describe("a record file", () => {
     ["a vote for nobody", { votedFor: "" }],
     ["a segment without an index", { activeSegment: { baseOffset: 1 } }],
     ["a snapshot without a term", { snapshot: { index: 1 } }],
-    ["a log made anew behind nothing", { reset: { nextOffset: 1, chain: 1, timestamp: 1 } }],
+    [
+      "a reset of the log without a last entry",
+      { reset: { nextOffset: 1, chain: 1, timestamp: 1 } },
+    ],
     ["compaction to nowhere", { compactedTo: -1 }],
     ["no word about trust", { trusted: undefined }],
   ])("is corrupt if it has %s, though its checksum is right", (_, wrong) => {

@@ -75,7 +75,7 @@ describe("every layout", () => {
   it.each([
     ["frame header", FRAME_FIELDS, FRAME_HEADER_BYTES],
     ["index header", INDEX_HEADER_FIELDS, INDEX_HEADER_BYTES],
-    ["row", indexEntryFields(start), INDEX_ENTRY_BYTES],
+    ["single index entry", indexEntryFields(start), INDEX_ENTRY_BYTES],
     ["footer", footerFields(footer), encodeFooter(footer).length],
   ])("names each byte of a %s once", (_, fields, length) => {
     let next = 0;

@@ -84,7 +84,7 @@ describe("a crash at any disk operation of logs that share a journal", () => {
     await survivesEveryCrash(disk, node, () => node.append(100, DEFAULT, A, B));
   });
 
-  it("loses nothing when records of two slots go round, and one wraps around", async () => {
+  it("loses nothing when two-slot records fill the ring, and one wraps around", async () => {
     const { disk, node } = await busyNode();
     while (node.journal.ring.next < TINY_SLOTS - 3) await node.append(100, A);
     const before = disk.operations.length;

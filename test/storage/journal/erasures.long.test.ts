@@ -62,7 +62,7 @@ const REMOVALS: Record<string, (node: JournalNode) => Promise<void>> = {
 };
 
 describe("a value on a quiet node", () => {
-  it.each(Object.entries(REMOVALS))("leaves every file when %s", async (_, remove) => {
+  it.each(Object.entries(REMOVALS))("is erased from every file when %s", async (_, remove) => {
     const { disk, node } = await nodeWithSecret();
     await remove(node);
     await node.rest();
@@ -70,14 +70,14 @@ describe("a value on a quiet node", () => {
     expect(filesWithSecret(disk)).toEqual([]);
   });
 
-  it("leaves every file when the default log deletes its segment", async () => {
+  it("is erased from every file when the default log deletes its segment", async () => {
     const { disk, node } = await nodeWithSecret(DEFAULT);
     await node.deleteSegments(DEFAULT);
     await node.rest();
     expect(filesWithSecret(disk)).toEqual([]);
   });
 
-  it("leaves every file from any slot, also one just ahead of the newest record", async () => {
+  it("is erased from any slot, also one just ahead of the newest record", async () => {
     for (let records = 0; records <= TINY_SLOTS; records++) {
       const { disk, node } = await nodeWithSecret(A, TINY_SLOTS);
       for (let count = 0; count < records; count++) await node.append(100, B);
@@ -89,7 +89,7 @@ describe("a value on a quiet node", () => {
     }
   });
 
-  it("leaves every file at the start after a crash that came before the erasure", async () => {
+  it("is erased at the next start if a crash came before the erasure", async () => {
     const { disk, node } = await nodeWithSecret();
     await node.delete(A);
     disk.crash(ALL_LOST);

@@ -140,7 +140,7 @@ describe.each(EXTENT_FILLS)("an extent of %s", (fill) => {
     it.each([
       { side: "before", slot: next - REACH - 1, which: 1 as const },
       { side: "behind", slot: next, which: 0 as const },
-    ])("is corrupt if it takes one copy $side the announced slots", async ({ slot, which }) => {
+    ])("is corrupt if it covers one copy $side the announced slots", async ({ slot, which }) => {
       const position = copiesOf(shape, slot)[which];
       overwriteSlots(next - REACH, REACH, copy);
       // A flipped bit beside a torn write must not be taken for a destroyed range of slots.
@@ -175,20 +175,20 @@ describe.each(EXTENT_FILLS)("an extent of %s", (fill) => {
       expect((await contents()).corruptCopies).toHaveLength(10);
     });
 
-    it("is corrupt if it takes a newer record and the slots of an announced erasure", async () => {
+    it("is corrupt if it covers a newer record and the slots of an announced erasure", async () => {
       await ring.erase({ from: next - 14, to: next - 10 }, next - 10);
       overwriteSlots(next - 14, 4, copy);
       overwriteSlots(ring.next, 1, copy);
       expect((await contents()).lost?.byte).toBe(copiesOf(shape, ring.next)[0]);
     });
 
-    it("is corrupt if it takes all records behind erased slots", async () => {
+    it("is corrupt if it covers all records behind erased slots", async () => {
       await ring.erase({ from: next - 14, to: next - 10 }, next - 10);
       overwriteSlots(next - 10, 11, copy);
       expect((await contents()).lost?.byte).toBe(copiesOf(shape, next - 10)[0]);
     });
 
-    it.each([REACH + 1, 8])("is corrupt if it takes %i small records", async (count) => {
+    it.each([REACH + 1, 8])("is corrupt if it covers %i small records", async (count) => {
       overwriteSlots(next - count, count, copy);
       expect((await contents()).lost?.byte).toBe(copiesOf(shape, next - count)[0]);
     });
@@ -206,7 +206,7 @@ describe("an announcement", () => {
 });
 
 describe("the journal of a release that announces nothing and leaves zeros in unused slots", () => {
-  it("opens whole after the longest torn write, and no longer one", async () => {
+  it("opens whole after the longest possible torn write, but not after a longer one", async () => {
     await create(MANY_SLOTS);
     await fillUpTo(11, 10);
     for (let position = 0; position < MANY_SLOTS * SLOT_BYTES; position += SLOT_BYTES) {
@@ -228,7 +228,7 @@ describe("the journal of a release that announces nothing and leaves zeros in un
 describe("a journal", () => {
   beforeEach(() => create(SLOTS));
 
-  it("does not take a misplaced newer copy for a slot that was reused", async () => {
+  it("does not mistake a misplaced newer copy for a reused slot", async () => {
     await fillUpTo(11, 10);
     const [wrong] = copiesOf(shape, 3);
     disk.patch(PATH, wrong, disk.readPart(PATH, copiesOf(shape, 9)[0], JOURNAL_COPY_BYTES));

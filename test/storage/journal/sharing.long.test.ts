@@ -196,7 +196,7 @@ describe("a start", () => {
     expect(node.root.journal.writer).toBeDefined();
   });
 
-  it("goes on without a journal if the disk fills up while the new one is made", async () => {
+  it("continues without a journal if the disk fills up while it creates one", async () => {
     const { disk, promises } = await crashed();
     disk.fault({ operation: "write", path: /journal$/, effect: "fail", code: "ENOSPC" });
     const node = await new JournalNode(disk.mount(), promises).start();

@@ -221,7 +221,11 @@ function gated(fileSystem: FileSystem, path: RegExp) {
 
 describe("reads while a prefix is deleted", () => {
   const asks: readonly (readonly [string, RegExp, (opened: OpenLog) => Promise<unknown>])[] = [
-    ["read, at its rows", /\.index$/, async ({ log }) => log.read(LogIndex(2), 99, LogIndex(14))],
+    [
+      "read, at its index entries",
+      /\.index$/,
+      async ({ log }) => log.read(LogIndex(2), 99, LogIndex(14)),
+    ],
     ["read, at its frames", /\.log$/, async ({ log }) => log.read(LogIndex(2), 99, LogIndex(14))],
     ["locate", /\.index$/, ({ log }) => log.locate(Offset(2))],
     ["locateTime", /\.index$/, ({ log }) => log.locateTime(0)],

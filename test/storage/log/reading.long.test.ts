@@ -69,7 +69,7 @@ function holding(frames: readonly Frame[], offset: number): Frame {
 }
 
 describe("a log that is read from disk", () => {
-  it("finds many entries without records in few reads", async () => {
+  it("needs fewer than one read for every two entries without records", async () => {
     const { log, frames, count } = await coldLog();
     const wanted = frames.filter(({ header }) => header.type !== "data");
 
@@ -113,7 +113,6 @@ describe("a log that is read from disk", () => {
     const { log, frames, count } = await coldLog({ leaps: true });
     const random = seededRandom(3);
     for (let i = 0; i < 200; i++) {
-
       const offset = randomInteger(random, 0, log.tail.nextOffset - 1);
       count.reads = 0;
       const { index } = await log.locate(offset as Offset);
@@ -143,7 +142,7 @@ describe("a log that is read from disk", () => {
     }
   });
 
-  it("returns runs within maxBytes and upTo, but at least one frame", async () => {
+  it("returns the frames that fit maxBytes and upTo, and always at least one", async () => {
     const { log, frames } = await coldLog();
     const random = seededRandom(2);
     for (let i = 0; i < 300; i++) {
@@ -163,7 +162,7 @@ describe("a log that is read from disk", () => {
     }
   });
 
-  it("reads a whole segment in pieces of a mebibyte, one read each", async () => {
+  it("reads a whole segment with one disk read for each mebibyte", async () => {
     const { log, frames, count } = await coldLog();
     expect((await readAll(log)).equals(bytesOf(frames))).toBe(true);
     expect(count.reads).toBeLessThanOrEqual(3 * log.segments().length);

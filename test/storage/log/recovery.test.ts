@@ -104,7 +104,7 @@ describe("recovery after a crash", () => {
     expect(notes).toContain(`cut ${2 * FRAME} bytes (never acknowledged) off ${FIRST}.log`);
   });
 
-  it("cuts a part of a frame", async () => {
+  it("cuts an incomplete last frame", async () => {
     const { disk, frames } = await logOf(3);
     disk.cut(`${FIRST}.index`, HEADER + 2 * INDEX_ENTRY_BYTES);
     disk.cut(`${FIRST}.log`, 2 * FRAME + 50);
@@ -173,7 +173,7 @@ describe("recovery after a crash", () => {
     expect(log.segments().map(({ file }) => file)).toEqual(["00000000000000000000.log"]);
   });
 
-  it("cuts a part of a footer, and writes it again once the commit is known", async () => {
+  it("cuts an incomplete footer, and writes it again once the commit is known", async () => {
     const { disk, frames } = await logOf(5, SMALL_SEGMENTS, 5);
     const sealed = Buffer.from(disk.readFile(`${FIRST}.log`));
     disk.cut(`${FIRST}.log`, 4 * FRAME + 100);
@@ -231,7 +231,7 @@ describe("recovery after a crash", () => {
     expect(files).toEqual([`${FIRST}.index`, `${FIRST}.log`]);
   });
 
-  it("halts at an old manifest, and deletes no entries", async () => {
+  it("halts and deletes no entries if the manifest is older than the segments", async () => {
     const { disk } = await logOf(5);
     await nameActive(disk, THE_FIRST);
 

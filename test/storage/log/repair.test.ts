@@ -132,7 +132,6 @@ describe("repair", () => {
       frameAt(made.frames, 2).subarray(0, 90),
       bytesOf(stranger.frames.slice(1, 3)),
     ]) {
-
       await expect(log.repair(bytes)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     }
     expect(indexes(log.corrupt)).toEqual([2]);
@@ -203,7 +202,7 @@ describe("repair", () => {
 });
 
 describe("a log with corrupt entries", () => {
-  it("has the same tail, even if the last entry is corrupt", async () => {
+  it("recovers the same tail if its last entry is corrupt", async () => {
     for (const last of [data(1, 5, 60), other("noop", "x".repeat(60)), other("control", roll)]) {
       const disk = await newDisk();
       const opened = await openLog(disk.mount());

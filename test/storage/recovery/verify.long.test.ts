@@ -45,7 +45,7 @@ describe("verify, on a clean directory", () => {
     });
   });
 
-  it("finds nothing in a directory that was just made", async () => {
+  it("finds nothing in a new directory", async () => {
     const disk = new SimDisk();
     await openLog(disk.mount());
     expect(lines(await verify(disk))).toEqual([]);

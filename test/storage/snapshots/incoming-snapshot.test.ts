@@ -49,7 +49,7 @@ describe("a snapshot that is being received", () => {
     expect(disk.files()).toEqual([]);
   });
 
-  it("continues after a broken stream", async () => {
+  it("continues after its stream was interrupted", async () => {
     const incoming = await open(new SimDisk().mount());
     await stage(incoming, SNAPSHOT, 700);
     expect(await incoming.begin(SNAPSHOT.offer)).toBe(700);

@@ -113,8 +113,8 @@ describe("repair of a compacted log", () => {
     ["a flipped byte of the manifest", () => disk.flip(MANIFEST, 30), MANIFEST, sumOfManifest],
     ["a file that is cut", () => disk.cut(COMPACTED, 900), COMPACTED, () => 900],
     ["a file that is missing", () => disk.remove(COMPACTED), COMPACTED, () => undefined],
-  ])("repairs nothing else, and says what to do: %s", async (_, harm, file, where) => {
-    harm();
+  ])("repairs nothing else, and says what to do: %s", async (_, injectFault, file, where) => {
+    injectFault();
     const byte = where();
     const before = disk.files().map((path) => [path, disk.readFile(path)]);
     const found = await repair(true);

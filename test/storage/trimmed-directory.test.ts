@@ -144,9 +144,9 @@ describe("verify of a log whose prefix was deleted", () => {
     await data.checkpoints.save({ start: { ...start, chain: 7 }, state: new Uint8Array(2) });
     await data.close();
     disk.kill();
-    const told = "the segment does not continue the checkpoint of entry 8";
-    expect(lines(await verify(disk))).toEqual([`damaged ${FIRST}.log:0 (entry 9): ${told}`]);
-    await expect(openLog(disk.mount())).rejects.toThrow(told);
+    const message = "the segment does not continue the checkpoint of entry 8";
+    expect(lines(await verify(disk))).toEqual([`damaged ${FIRST}.log:0 (entry 9): ${message}`]);
+    await expect(openLog(disk.mount())).rejects.toThrow(message);
   });
 
   it("reports an unfinished reset, and nothing about the files that it replaces", async () => {

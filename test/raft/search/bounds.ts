@@ -51,7 +51,7 @@ function within(name: string, voters: number, budget: Bound["budget"], joiners =
   return { name, voters, joiners, budget };
 }
 
-/** This often needs fewer states than a high limit, because paths need not be told apart by it. */
+/** This often needs fewer states than a high limit, because it need not distinguish paths. */
 const ANY = Number.POSITIVE_INFINITY;
 
 /** These run with the long tests. Each has so few kinds of event that every path is finished. */

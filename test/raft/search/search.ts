@@ -8,7 +8,7 @@
  * The core's invariants are checked, too.
  *
  * The search has no repeated messages, and no late answers about a corrupt entry. The messages of
- * one hop arrive in order. Founders that no move has told apart count as interchangeable, although
+ * one hop arrive in order. Founders that no move distinguishes count as interchangeable, although
  * their names break ties.
  *
  * See "The exhaustive search" in docs/internals/testing.md.
@@ -60,7 +60,7 @@ interface State extends Cluster {
   readonly held: readonly Delivery[];
   /** The side of the partition that has the first node, as bits. */
   readonly partition: number;
-  /** Bit `i` is set while no move has told the nodes `i` and `i + 1` apart. */
+  /** Bit `i` is set while no move has distinguished the nodes `i` and `i + 1`. */
   readonly twins: number;
   readonly last: Move | undefined;
 }

@@ -129,16 +129,16 @@ export class Scenario {
       ...this.#core,
       founders,
       config: config as Partial<RaftConfig>,
-      onStep: (node, event, effects) => this.#tell(node, event, effects),
+      onStep: (node, event, effects) => this.#narrate(node, event, effects),
     });
   }
 
-  #tell(node: TestNode, event: RaftEvent, effects: readonly Effect[]): void {
-    const told = effects.map(describeEffect).filter((line) => line !== undefined);
-    if (told.length === 0 && SILENT.has(event.type)) return;
+  #narrate(node: TestNode, event: RaftEvent, effects: readonly Effect[]): void {
+    const described = effects.map(describeEffect).filter((line) => line !== undefined);
+    if (described.length === 0 && SILENT.has(event.type)) return;
     this.#lines.push(
       `${node.nodeId} ${describeEvent(event)}`,
-      ...told.map((line) => `    ${line}`),
+      ...described.map((line) => `    ${line}`),
     );
   }
 

@@ -110,7 +110,7 @@ export class TestNode {
   #incomingFirst = 0;
   #proposed: readonly string[] = [];
   readonly #peerDisks: Map<NodeId, string>;
-  /** Whether this node and each peer count, as far as the core was told. */
+  /** Whether this node and each peer count, according to the events that the core received. */
   readonly #admitted = new Map<NodeId, boolean>();
   /** How far this node's clock is ahead of the simulation's. */
   #aheadMs = 0;

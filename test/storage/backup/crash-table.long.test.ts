@@ -18,9 +18,9 @@ import { fewOutcomes } from "../support/few-outcomes.ts";
 describe("a backup that is interrupted", () => {
   it("exists only when it is complete, wherever the copy is interrupted", async () => {
     const source = await writtenDisk();
-    const run = async (fileSystem: FileSystem, told: { done: boolean }) => {
+    const run = async (fileSystem: FileSystem, reported: { done: boolean }) => {
       await backUp(fileSystem, [nodeOn(source)]);
-      told.done = true;
+      reported.done = true;
     };
 
     const found = new Set<number>();

@@ -34,7 +34,7 @@ async function scrubRound(compacted: CompactedLog): Promise<void> {
 }
 
 describe("a read that fails", () => {
-  // Story: simulator seed 71763. One EIO while the manifest was looked at was taken for corruption,
+  // Simulator seed 71763. One EIO while the manifest was looked at was taken for corruption,
   // and the node compacted nothing for ever, though its files were whole.
   it.each([/\.manifest$/, /\.compacted$/])(
     "halts the node and is not mistaken for corruption: %s",

@@ -80,37 +80,40 @@ async function scrubRound(compacted: CompactedLog): Promise<void> {
 }
 
 describe("a start with a corrupt file that peers can repair", () => {
-  const harm: readonly (readonly [string, (disk: SimDisk, path: string) => void])[] = [
+  const faults: readonly (readonly [string, (disk: SimDisk, path: string) => void])[] = [
     ["is absent", (disk, path) => disk.remove(path)],
     ["lost its end", (disk, path) => disk.cut(path, disk.readFile(path).length - 10)],
     ["has a corrupt last byte", (disk, path) => disk.flip(path, disk.readFile(path).length - 1)],
   ];
-  it.each(harm)("names each file that %s, and serves nothing of it", async (_what, strike) => {
-    const { corrupt, twin, records, files } = await pair();
-    for (const path of files) {
-      const disk = corrupt.fork();
-      strike(disk, path);
+  it.each(faults)(
+    "names each file that %s, and serves nothing of it",
+    async (_what, injectFault) => {
+      const { corrupt, twin, records, files } = await pair();
+      for (const path of files) {
+        const disk = corrupt.fork();
+        injectFault(disk, path);
 
-      const { compacted } = await openCorrupt(disk.mount(), twin);
-      expect(compacted.corruption.map(({ file }) => `${SNAPSHOTS}/${file}`)).toEqual([path]);
-      expect(compacted.upTo).toEqual(twin.upTo);
-      await expect(readAll(compacted)).rejects.toMatchObject({ code: "CORRUPT" });
-      await expect(compacted.exportFiles()).rejects.toMatchObject({ code: "CORRUPT" });
+        const { compacted } = await openCorrupt(disk.mount(), twin);
+        expect(compacted.corruption.map(({ file }) => `${SNAPSHOTS}/${file}`)).toEqual([path]);
+        expect(compacted.upTo).toEqual(twin.upTo);
+        await expect(readAll(compacted)).rejects.toMatchObject({ code: "CORRUPT" });
+        await expect(compacted.exportFiles()).rejects.toMatchObject({ code: "CORRUPT" });
 
-      await scrubRound(compacted);
-      await repairFrom(compacted, twin, disk.mount());
-      expect(compacted.corruption).toEqual([]);
-      expect(await readAll(compacted)).toEqual(records);
+        await scrubRound(compacted);
+        await repairFrom(compacted, twin, disk.mount());
+        expect(compacted.corruption).toEqual([]);
+        expect(await readAll(compacted)).toEqual(records);
 
-      await scrubRound(compacted);
-      expect(compacted.corruption).toEqual([]);
+        await scrubRound(compacted);
+        expect(compacted.corruption).toEqual([]);
 
-      disk.kill();
-      const again = await openOn(disk.mount(), hardStateOf(twin));
-      expect(await readAll(again.compacted)).toEqual(records);
-      expect(disk.files().filter((file) => file.includes("mending"))).toEqual([]);
-    }
-  });
+        disk.kill();
+        const again = await openOn(disk.mount(), hardStateOf(twin));
+        expect(await readAll(again.compacted)).toEqual(records);
+        expect(disk.files().filter((file) => file.includes("mending"))).toEqual([]);
+      }
+    },
+  );
 
   it("fails when no peer can repair it", async () => {
     const { corrupt, twin, files } = await pair();

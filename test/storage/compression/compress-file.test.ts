@@ -70,10 +70,10 @@ describe("compressing a file", () => {
   it("fails for each flipped byte of the plain file", async () => {
     const { disk, path, plain } = await sealedSegment();
     for (let byte = 0; byte < plain.length; byte += 3) {
-      const harmed = disk.fork();
-      harmed.flip(path, byte);
-      expect(await compress(harmed.mount(), path)).toEqual({ kind: "corrupt" });
-      expect(besideOf(harmed)).toEqual([]);
+      const corrupted = disk.fork();
+      corrupted.flip(path, byte);
+      expect(await compress(corrupted.mount(), path)).toEqual({ kind: "corrupt" });
+      expect(besideOf(corrupted)).toEqual([]);
     }
   });
 

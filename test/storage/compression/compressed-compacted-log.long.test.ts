@@ -20,7 +20,7 @@ import { compress } from "./support/compress.ts";
 const LIMITS = { grainBytes: 512, maxTears: 3, maxSubsetOf: 3 };
 const VALUE = "some value, ".repeat(8);
 
-interface Made {
+interface CompactedDisk {
   readonly disk: SimDisk;
   readonly source: SourceLog;
   readonly compactedTo: FakeHardState["current"];
@@ -28,7 +28,7 @@ interface Made {
 }
 
 /** A compacted log of two files, and a segment behind it that supersedes some of its records. */
-async function compactedDisk(): Promise<Made> {
+async function compactedDisk(): Promise<CompactedDisk> {
   const disk = new SimDisk();
   await newDirectory(disk);
   const hardState = new FakeHardState();
@@ -44,7 +44,10 @@ async function compactedDisk(): Promise<Made> {
   return { disk, source, compactedTo: hardState.current, records };
 }
 
-async function opened(fileSystem: FileSystem, { compactedTo }: Made): Promise<CompactedLog> {
+async function opened(
+  fileSystem: FileSystem,
+  { compactedTo }: CompactedDisk,
+): Promise<CompactedLog> {
   const hardState = Object.assign(new FakeHardState(), { current: compactedTo });
   return (await openOn(fileSystem, hardState)).compacted;
 }
@@ -58,12 +61,12 @@ async function compressAll(fileSystem: FileSystem, compacted: CompactedLog): Pro
   }
 }
 
-async function compressedDisk(): Promise<Made> {
-  const made = await compactedDisk();
-  const mount = inflatingFileSystem(made.disk.mount());
-  await compressAll(mount, await opened(mount, made));
-  made.disk.kill();
-  return made;
+async function compressedDisk(): Promise<CompactedDisk> {
+  const written = await compactedDisk();
+  const mount = inflatingFileSystem(written.disk.mount());
+  await compressAll(mount, await opened(mount, written));
+  written.disk.kill();
+  return written;
 }
 
 async function scrubRound(compacted: CompactedLog): Promise<void> {
@@ -72,15 +75,15 @@ async function scrubRound(compacted: CompactedLog): Promise<void> {
 
 describe("a compressed compacted file", () => {
   it("is read, scrubbed, exported and compacted like a plain one", async () => {
-    const made = await compressedDisk();
-    const compacted = await opened(inflatingFileSystem(made.disk.mount()), made);
+    const written = await compressedDisk();
+    const compacted = await opened(inflatingFileSystem(written.disk.mount()), written);
 
     expect(compacted.segments().length).toBeGreaterThan(1);
     for (const { file, bytes, storedBytes } of compacted.segments()) {
-      expect(storedBytes).toBe(made.disk.readFile(`${SNAPSHOTS}/${file}`).length);
+      expect(storedBytes).toBe(written.disk.readFile(`${SNAPSHOTS}/${file}`).length);
       expect(storedBytes).toBeLessThan(bytes);
     }
-    expect(await readAll(compacted)).toEqual(made.records);
+    expect(await readAll(compacted)).toEqual(written.records);
 
     await scrubRound(compacted);
     expect(compacted.corruption).toEqual([]);
@@ -92,38 +95,38 @@ describe("a compressed compacted file", () => {
     }
     await exported.release();
 
-    await compactAll(compacted, made.source);
-    const keys = new Set(made.records.map(({ key }) => key));
+    await compactAll(compacted, written.source);
+    const keys = new Set(written.records.map(({ key }) => key));
     const after = await readAll(compacted);
     expect(new Set(after.map(({ key }) => key))).toEqual(keys);
     expect(after).toHaveLength(keys.size);
-    expect(made.disk.files().filter((path) => path.endsWith(".deflate"))).toEqual([]);
+    expect(written.disk.files().filter((path) => path.endsWith(".deflate"))).toEqual([]);
   });
 
   it("is never served with a flipped byte, which is reported unless it is in a head", async () => {
-    const made = await compressedDisk();
-    const [path] = made.disk.files().filter((name) => name.endsWith(".compacted"));
-    const { length } = made.disk.readFile(path as string);
+    const written = await compressedDisk();
+    const [path] = written.disk.files().filter((name) => name.endsWith(".compacted"));
+    const { length } = written.disk.readFile(path as string);
 
     for (let byte = 0; byte < length; byte++) {
       if (!isOneIn(16, byte)) continue;
-      const disk = made.disk.fork();
+      const disk = written.disk.fork();
       disk.flip(path as string, byte, 1 << (byte % 8));
 
-      const compacted = await opened(inflatingFileSystem(disk.mount()), made).catch(String);
+      const compacted = await opened(inflatingFileSystem(disk.mount()), written).catch(String);
       if (typeof compacted === "string") {
         expect(compacted).toMatch(/byte \d+/);
         continue;
       }
 
       const seen = await readAll(compacted).catch((error: unknown) => error);
-      if (Array.isArray(seen)) expect(seen).toEqual(made.records);
+      if (Array.isArray(seen)) expect(seen).toEqual(written.records);
       else expect(seen).toMatchObject({ code: "CORRUPT" });
 
       await scrubRound(compacted);
       // A corrupt head loses no data, and the file must be compressed again.
       if (compacted.corruption.length === 0) {
-        expect(seen).toEqual(made.records);
+        expect(seen).toEqual(written.records);
         const plain = compacted.segments().filter(({ storedBytes }) => storedBytes === undefined);
         expect(plain).toHaveLength(1);
       }
@@ -133,15 +136,15 @@ describe("a compressed compacted file", () => {
 
 describe("compressing the files of a compacted log", () => {
   it("leaves the same records after a crash at any boundary", async () => {
-    const made = await compactedDisk();
+    const written = await compactedDisk();
     let cells = 0;
     const seen = new Set<string>();
     const run = async (beneath: FileSystem): Promise<void> => {
       const mount = inflatingFileSystem(beneath);
-      await compressAll(mount, await opened(mount, made));
+      await compressAll(mount, await opened(mount, written));
     };
 
-    for await (const { label, disk } of everyBoundary(() => undefined, run, made.disk)) {
+    for await (const { label, disk } of everyBoundary(() => undefined, run, written.disk)) {
       for (const outcome of sampledOutcomes(disk, LIMITS)) {
         cells++;
         // Different crashes often leave the same bytes.
@@ -149,9 +152,9 @@ describe("compressing the files of a compacted log", () => {
         if (seen.has(digest)) continue;
         seen.add(digest);
 
-        const compacted = await opened(inflatingFileSystem(outcome.disk.mount()), made);
+        const compacted = await opened(inflatingFileSystem(outcome.disk.mount()), written);
         expect(await readAll(compacted), `stopped ${label}; ${outcome.label}`).toEqual(
-          made.records,
+          written.records,
         );
         await scrubRound(compacted);
         expect(compacted.corruption).toEqual([]);
@@ -164,22 +167,22 @@ describe("compressing the files of a compacted log", () => {
   });
 
   it("deletes the compressed copy of a file that is no longer in use", async () => {
-    const made = await compactedDisk();
-    const mount = inflatingFileSystem(made.disk.mount());
-    const compacted = await opened(mount, made);
+    const written = await compactedDisk();
+    const mount = inflatingFileSystem(written.disk.mount());
+    const compacted = await opened(mount, written);
     const [first] = compacted.manifest?.files ?? [];
     if (first === undefined) throw new Error("the fixture has files");
     const result = await compress(mount, `${SNAPSHOTS}/${first.name}`);
     await compacted.trim(first.nextOffset);
     const { storedBytes } = result as { storedBytes: number };
     expect(await compacted.takeDeflated(first, storedBytes)).toBe(false);
-    expect(made.disk.files().filter((path) => path.includes(first.name))).toEqual([]);
+    expect(written.disk.files().filter((path) => path.includes(first.name))).toEqual([]);
   });
 
   it("refuses the copy of another file with the same name", async () => {
-    const made = await compactedDisk();
-    const mount = inflatingFileSystem(made.disk.mount());
-    const compacted = await opened(mount, made);
+    const written = await compactedDisk();
+    const mount = inflatingFileSystem(written.disk.mount());
+    const compacted = await opened(mount, written);
     const [first] = compacted.manifest?.files ?? [];
     if (first === undefined) throw new Error("the fixture has files");
     const { storedBytes } = (await compress(mount, `${SNAPSHOTS}/${first.name}`)) as {
@@ -187,6 +190,6 @@ describe("compressing the files of a compacted log", () => {
     };
     const another = { ...first, sha256: "another" };
     expect(await compacted.takeDeflated(another, storedBytes)).toBe(false);
-    expect(await readAll(compacted)).toEqual(made.records);
+    expect(await readAll(compacted)).toEqual(written.records);
   });
 });

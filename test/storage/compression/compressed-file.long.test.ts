@@ -23,9 +23,9 @@ import {
 } from "./support/compress.ts";
 
 async function compressedSegment() {
-  const made = await sealedSegment();
-  await compressOffline(made.disk, made.path);
-  return made;
+  const written = await sealedSegment();
+  await compressOffline(written.disk, written.path);
+  return written;
 }
 
 function mounted(disk: SimDisk): FileSystem {
@@ -70,9 +70,9 @@ describe("a compressed file", () => {
     const blocks = Math.ceil(plain.length / BLOCK_BYTES);
     const headBytes = headBytesFor(blocks);
     for (let byte = 0; byte < stored; byte++) {
-      const harmed = disk.fork();
-      harmed.flip(path, byte, 1 << (byte % 8));
-      const file = await mounted(harmed).open(path, "read");
+      const corrupted = disk.fork();
+      corrupted.flip(path, byte, 1 << (byte % 8));
+      const file = await mounted(corrupted).open(path, "read");
       const found = new Uint8Array(await file.size());
       await file.read(found, 0);
       const fault = (await headFaultOf(file))?.what;
@@ -88,17 +88,17 @@ describe("a compressed file", () => {
     const stored = disk.readFile(path).length;
     const headBytes = headBytesFor(Math.ceil(plain.length / BLOCK_BYTES));
     for (let length = stored - 1; length >= headBytes; length--) {
-      const harmed = disk.fork();
-      harmed.cut(path, length);
-      const mount = mounted(harmed);
+      const corrupted = disk.fork();
+      corrupted.cut(path, length);
+      const mount = mounted(corrupted);
       lostBlocks(await readWhole(mount, path), plain);
       const file = await mount.open(path, "read");
       expect((await headFaultOf(file))?.what).toBe("the last head is corrupt");
     }
     for (const length of [0, 1, 8, 32, headBytes - 1]) {
-      const harmed = disk.fork();
-      harmed.cut(path, length);
-      expect(await readWhole(mounted(harmed), path)).toHaveLength(length);
+      const corrupted = disk.fork();
+      corrupted.cut(path, length);
+      expect(await readWhole(mounted(corrupted), path)).toHaveLength(length);
     }
   });
 

@@ -13,7 +13,7 @@ import {
   FRAME_BYTES,
   frameAt,
   look,
-  type Made,
+  type WrittenLog,
   scrubRound,
   threeSegments,
 } from "../log/support/corruption-bench.ts";
@@ -30,11 +30,11 @@ const LIMITS = { grainBytes: 512, maxTears: 3, maxSubsetOf: 3 };
 const inflating = (disk: SimDisk): FileSystem => inflatingFileSystem(disk.mount());
 
 /** Three segments, two of them sealed, the first one compressed. */
-async function compressedLog(): Promise<Made & { readonly plain: Buffer }> {
-  const made = await threeSegments(2);
-  const plain = Buffer.from(made.disk.readFile(PATH));
-  await compressOffline(made.disk, PATH);
-  return { ...made, mount: inflating, plain };
+async function compressedLog(): Promise<WrittenLog & { readonly plain: Buffer }> {
+  const written = await threeSegments(2);
+  const plain = Buffer.from(written.disk.readFile(PATH));
+  await compressOffline(written.disk, PATH);
+  return { ...written, mount: inflating, plain };
 }
 
 /** The entries that have bytes in a given block of the compressed file. */
@@ -46,11 +46,11 @@ function entriesIn(block: number): readonly number[] {
 
 describe("a compressed segment", () => {
   it("is read and located like a plain one", async () => {
-    const made = await compressedLog();
-    const { disk, frames, plain } = made;
-    const verdict = await look(disk, made);
+    const written = await compressedLog();
+    const { disk, frames, plain } = written;
+    const verdict = await look(disk, written);
     expect(verdict.kind).toBe("clean");
-    expectWhole(verdict, made);
+    expectWhole(verdict, written);
     const { log } = await openLog(inflating(disk));
     const [first, second] = log.segments();
     const storedBytes = disk.readFile(PATH).length;
@@ -61,11 +61,11 @@ describe("a compressed segment", () => {
   });
 
   it("loses the entries of one block for a flipped byte, and gets them back", async () => {
-    const made = await compressedLog();
+    const written = await compressedLog();
     const allowed = [0, 1, 2, 3].map((block) => JSON.stringify(entriesIn(block)));
     const seen = new Set<string>();
-    await eachByte(made, PATH, (verdict) => {
-      expectWhole(verdict, made);
+    await eachByte(written, PATH, (verdict) => {
+      expectWhole(verdict, written);
       if (verdict.kind === "halt") return;
       const lost = JSON.stringify(verdict.corrupt.map(({ index }) => index as number));
       seen.add(lost);
@@ -75,8 +75,8 @@ describe("a compressed segment", () => {
   });
 
   it("loses the missing blocks when its end is missing, and gets them back by repair", async () => {
-    const made = await compressedLog();
-    await eachLength(made, PATH, (verdict) => expectWhole(verdict, made));
+    const written = await compressedLog();
+    await eachLength(written, PATH, (verdict) => expectWhole(verdict, written));
   });
 
   it("is replaced by the plain file when the scrubber finds a corrupt head", async () => {
@@ -100,10 +100,10 @@ async function compressAndTake(mount: FileSystem, path = PATH): Promise<void> {
   expect(await log.takeDeflated(nameOf(path), result.storedBytes)).toBe(true);
 }
 
-async function expectAll(disk: SimDisk, made: Made): Promise<void> {
+async function expectAll(disk: SimDisk, written: WrittenLog): Promise<void> {
   const { log, data } = await openLog(inflating(disk));
   expect(log.corrupt).toEqual([]);
-  expect(await readAll(log)).toEqual(bytesOf(made.frames));
+  expect(await readAll(log)).toEqual(bytesOf(written.frames));
   await scrubRound(log);
   expect(log.corrupt).toEqual([]);
   expect(disk.files().filter((path) => path.endsWith(".deflate"))).toEqual([]);
@@ -115,17 +115,17 @@ async function expectAll(disk: SimDisk, made: Made): Promise<void> {
 async function survivesEveryCrash(
   planted = (fileSystem: FileSystem): FileSystem => fileSystem,
 ): Promise<number> {
-  const made = await threeSegments(2);
+  const written = await threeSegments(2);
   let cells = 0;
   const boundaries = everyBoundary(
     () => undefined,
     (mount) => compressAndTake(inflatingFileSystem(planted(mount))),
-    made.disk,
+    written.disk,
   );
   for await (const { label, disk } of boundaries) {
     for (const outcome of sampledOutcomes(disk, LIMITS)) {
       cells++;
-      await expectAll(outcome.disk, made).catch((cause: unknown) => {
+      await expectAll(outcome.disk, written).catch((cause: unknown) => {
         throw new Error(`stopped ${label}; ${outcome.label}`, { cause });
       });
     }
@@ -145,8 +145,8 @@ describe("compressing a segment of a running log", () => {
   });
 
   it("changes nothing for readers", async () => {
-    const made = await threeSegments(2);
-    const mount = inflating(made.disk);
+    const written = await threeSegments(2);
+    const mount = inflating(written.disk);
     const { log } = await openLog(mount);
     const result = await compress(mount, PATH);
     const one = async (index: number) =>
@@ -155,10 +155,10 @@ describe("compressing a segment of a running log", () => {
     if (result.kind !== "done") throw new Error(result.kind);
     const taken = log.takeDeflated(nameOf(PATH), result.storedBytes);
     expect(await before).toEqual(
-      [1, 2, 3, 4].map((index) => Buffer.from(frameAt(made.frames, index))),
+      [1, 2, 3, 4].map((index) => Buffer.from(frameAt(written.frames, index))),
     );
     expect(await taken).toBe(true);
-    expect(await one(2)).toEqual(Buffer.from(frameAt(made.frames, 2)));
+    expect(await one(2)).toEqual(Buffer.from(frameAt(written.frames, 2)));
     expect(log.segments()[0]?.storedBytes).toBe(result.storedBytes);
   });
 
@@ -171,8 +171,8 @@ describe("compressing a segment of a running log", () => {
   });
 
   it("works during a repair of the same file", async () => {
-    const made = await threeSegments(2);
-    const { disk, frames } = made;
+    const written = await threeSegments(2);
+    const { disk, frames } = written;
     const mount = inflating(disk);
     const { log } = await openLog(mount);
     const result = await compress(mount, PATH);
@@ -180,9 +180,9 @@ describe("compressing a segment of a running log", () => {
     disk.flip(PATH, 100);
     await scrubRound(log);
     expect(log.corrupt.map(({ index }) => index)).toEqual([1]);
-    const mended = log.repair(frameAt(frames, 1));
+    const repairing = log.repair(frameAt(frames, 1));
     const taken = log.takeDeflated(nameOf(PATH), result.storedBytes);
-    await Promise.all([mended, taken]);
+    await Promise.all([repairing, taken]);
     expect(log.corrupt).toEqual([]);
     await scrubRound(log);
     expect(log.corrupt).toEqual([]);

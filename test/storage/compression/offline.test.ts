@@ -41,9 +41,9 @@ describe("a data directory with a compressed segment", () => {
     const { disk } = await compressedDisk();
     const { length } = disk.readFile(FIRST);
     for (let byte = 0; byte < length; byte += 3) {
-      const harmed = disk.fork();
-      harmed.flip(FIRST, byte, 1 << (byte % 8));
-      expect((await verify(harmed)).join()).toMatch(/^damaged data\/log\/0{20}\.log:\d+/);
+      const corrupted = disk.fork();
+      corrupted.flip(FIRST, byte, 1 << (byte % 8));
+      expect((await verify(corrupted)).join()).toMatch(/^damaged data\/log\/0{20}\.log:\d+/);
     }
   });
 

@@ -48,7 +48,7 @@ const VOTES = [
 interface Promised {
   asked: number;
   /** How many of {@link VOTES} were reported as persisted. */
-  told: number;
+  persisted: number;
 }
 
 async function vote(fileSystem: FileSystem, promised: Promised): Promise<void> {
@@ -56,7 +56,7 @@ async function vote(fileSystem: FileSystem, promised: Promised): Promise<void> {
   for (const patch of VOTES) {
     promised.asked++;
     await store.update(patch);
-    promised.told++;
+    promised.persisted++;
   }
 }
 
@@ -65,7 +65,7 @@ async function vote(fileSystem: FileSystem, promised: Promised): Promise<void> {
  */
 function expectNoLostVote(store: HardStateStore, promised: Promised, label: string): void {
   const allowed = [{ currentTerm: 3, votedFor: "n3" }, ...VOTES].slice(
-    promised.told,
+    promised.persisted,
     promised.asked + 1,
   );
   const { trusted, current } = store;
@@ -96,7 +96,7 @@ async function* afterTwoCrashes(outcome: CrashOutcome): AsyncIterable<CrashOutco
 describe("hard state after a crash", () => {
   it("keeps every reported vote after a crash at any point, and after a second one", async () => {
     const from = await diskWithVote();
-    const fresh = (): Promised => ({ asked: 0, told: 0 });
+    const fresh = (): Promised => ({ asked: 0, persisted: 0 });
     let cells = 0;
     for await (const stopped of everyBoundary(fresh, vote, from)) {
       for (const outcome of crashOutcomes(stopped.disk)) {
@@ -151,15 +151,15 @@ describe("a first boot after a crash", () => {
     formed: true,
   };
 
-  async function boot(fileSystem: FileSystem, told: { diskId?: string; formed?: boolean }) {
+  async function boot(fileSystem: FileSystem, reported: { diskId?: string; formed?: boolean }) {
     const directory = await openDataDirectory(fileSystem, "data/n1", {
       nodeId: "n1",
       random: seededRandom(1),
     });
     const { current } = directory.identity;
-    told.diskId = current.diskId;
+    reported.diskId = current.diskId;
     await directory.identity.save({ ...current, cluster });
-    told.formed = true;
+    reported.formed = true;
   }
 
   it("keeps the disk id and the cluster that the interrupted boot reported", async () => {

@@ -20,7 +20,7 @@ import {
 import type { PromisedLog } from "./support/promised-log.ts";
 
 const SEEDS = rounds(10);
-const LIVES = 4;
+const STARTS = 4;
 const SIZES = [20, 100, 100, 300, 1500, 3000, TWO_SLOTS, TWO_SLOTS, TOO_LARGE];
 
 /** Lets the disk do some of its work, but rarely all of it. */
@@ -30,7 +30,7 @@ async function someWork(random: Random): Promise<void> {
 }
 
 /** One process, which does random things to its logs. */
-class Life {
+class Workload {
   /** How often groups were seen waiting for room. */
   timesFull = 0;
   readonly #node: JournalNode;
@@ -97,20 +97,20 @@ async function crashedStart(disk: SimDisk, random: Random, before: Promises): Pr
 }
 
 /** Returns how often the journal was full. */
-async function lives(seed: number): Promise<number> {
+async function crashRepeatedly(seed: number): Promise<number> {
   const random = seededRandom(seed);
   const disk = new SimDisk();
   let { promises } = await newNode(disk, [1, 2, 3].map(idOf));
   let timesFull = 0;
   disk.kill();
-  for (let count = 0; count < LIVES; count++) {
+  for (let count = 0; count < STARTS; count++) {
     const slots = pick(random, [TINY_SLOTS, TINY_SLOTS + 1, 2 * TINY_SLOTS]);
     const node = await new JournalNode(disk.mount(), promises).start(slots);
-    const life = new Life(node, random);
-    for (let acts = randomInteger(random, 10, 200); acts > 0; acts--) await life.act();
-    timesFull += life.timesFull;
+    const workload = new Workload(node, random);
+    for (let acts = randomInteger(random, 10, 200); acts > 0; acts--) await workload.act();
+    timesFull += workload.timesFull;
     if (random.next() < 0.2) {
-      await life.settle();
+      await workload.settle();
       await Promise.race([node.close(), someWork(random)]);
     }
     node.expectNoFailure();
@@ -128,7 +128,7 @@ describe("logs that share a small journal", () => {
     let timesFull = 0;
     const missing = () => (timesFull > 0 ? [] : ["a full journal"]);
     for (const seed of seedsUntil(missing, { least: SEEDS, most: SEEDS + 30 })) {
-      timesFull += await lives(seed).catch((cause: unknown) => {
+      timesFull += await crashRepeatedly(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });
     }

@@ -38,51 +38,51 @@ vi.setConfig({ testTimeout: 1_200_000 });
 
 describe("a flipped byte", () => {
   it("makes one entry of a sealed .log file corrupt, or its footer is rebuilt", async () => {
-    const made = await threeSegments(2);
-    await eachByte(made, `${FIRST}.log`, (verdict, byte, harmed) => {
+    const written = await threeSegments(2);
+    await eachByte(written, `${FIRST}.log`, (verdict, byte, corrupted) => {
       const entry = Math.floor(byte / FRAME_BYTES) + 1;
       expect(faultyOf(verdict)).toEqual(entry <= 4 ? [entry] : []);
-      expectWhole(verdict, made);
-      expect(logFiles(harmed)).toEqual(logFiles(made.disk));
+      expectWhole(verdict, written);
+      expect(logFiles(corrupted)).toEqual(logFiles(written.disk));
     });
   });
 
   it("makes one entry of the last sealed .log file corrupt, or its footer is rebuilt", async () => {
-    const made = await threeSegments(1);
-    await eachByte(made, `${FIRST}.log`, (verdict, byte, harmed) => {
+    const written = await threeSegments(1);
+    await eachByte(written, `${FIRST}.log`, (verdict, byte, corrupted) => {
       const entry = Math.floor(byte / FRAME_BYTES) + 1;
       expect(faultyOf(verdict)).toEqual(entry <= 4 ? [entry] : []);
-      expectWhole(verdict, made);
-      expect(logFiles(harmed)).toEqual(logFiles(made.disk));
+      expectWhole(verdict, written);
+      expect(logFiles(corrupted)).toEqual(logFiles(written.disk));
     });
   });
 
   it("makes one entry of the active .log file corrupt", async () => {
-    const made = await oneSegment();
-    await eachByte(made, `${FIRST}.log`, (verdict, byte, harmed) => {
+    const written = await oneSegment();
+    await eachByte(written, `${FIRST}.log`, (verdict, byte, corrupted) => {
       expect(faultyOf(verdict)).toEqual([Math.floor(byte / FRAME_BYTES) + 1]);
-      expectWhole(verdict, made);
-      expect(logFiles(harmed)).toEqual(logFiles(made.disk));
+      expectWhole(verdict, written);
+      expect(logFiles(corrupted)).toEqual(logFiles(written.disk));
     });
   });
 
   it("is repaired from the frames in every .index file", async () => {
     for (const sealed of [0, 2] as const) {
-      const made = await threeSegments(sealed);
+      const written = await threeSegments(sealed);
       for (const base of [0, 8, 16]) {
-        await eachByte(made, `${LOG}/${String(base).padStart(20, "0")}.index`, (verdict) => {
+        await eachByte(written, `${LOG}/${String(base).padStart(20, "0")}.index`, (verdict) => {
           expect(faultyOf(verdict)).toEqual([]);
-          expectWhole(verdict, made);
+          expectWhole(verdict, written);
         });
       }
     }
   });
 
   it("makes one entry of a closed .log file corrupt", async () => {
-    const made = await threeSegments(0);
-    await eachByte(made, `${LOG}/00000000000000000008.log`, (verdict, byte) => {
+    const written = await threeSegments(0);
+    await eachByte(written, `${LOG}/00000000000000000008.log`, (verdict, byte) => {
       expect(faultyOf(verdict)).toEqual([Math.floor(byte / FRAME_BYTES) + 5]);
-      expectWhole(verdict, made);
+      expectWhole(verdict, written);
     });
   });
 
@@ -96,10 +96,10 @@ describe("a flipped byte", () => {
 
     for (let byte = 2 * FRAME_BYTES; byte < 5 * FRAME_BYTES; byte++) {
       if (!isSampled(byte)) continue;
-      const harmed = disk.fork();
-      harmed.flip(`${FIRST}.log`, byte);
+      const corrupted = disk.fork();
+      corrupted.flip(`${FIRST}.log`, byte);
 
-      const verdict = await look(harmed, { frames });
+      const verdict = await look(corrupted, { frames });
       const left = frames.slice(0, Math.floor(byte / FRAME_BYTES));
       expect(verdict.kind === "clean" && verdict.bytes.equals(bytesOf(left))).toBe(true);
     }
@@ -108,22 +108,22 @@ describe("a flipped byte", () => {
 
 describe("a cut file", () => {
   it("loses the last entries of the active .log file until they are repaired", async () => {
-    const made = await oneSegment(3);
-    await eachLength(made, `${FIRST}.log`, (verdict, length, harmed) => {
+    const written = await oneSegment(3);
+    await eachLength(written, `${FIRST}.log`, (verdict, length, corrupted) => {
       const from = Math.floor(length / FRAME_BYTES) + 1;
       expect(faultyOf(verdict)).toEqual([1, 2, 3].filter((index) => index >= from));
-      expectWhole(verdict, made);
-      expect(logFiles(harmed)).toEqual(logFiles(made.disk));
+      expectWhole(verdict, written);
+      expect(logFiles(corrupted)).toEqual(logFiles(written.disk));
     });
   });
 
   it("is rebuilt from the frames if it is an .index file", async () => {
     for (const sealed of [0, 2] as const) {
-      const made = await threeSegments(sealed);
+      const written = await threeSegments(sealed);
       for (const base of [0, 8, 16]) {
-        await eachLength(made, `${LOG}/${String(base).padStart(20, "0")}.index`, (verdict) => {
+        await eachLength(written, `${LOG}/${String(base).padStart(20, "0")}.index`, (verdict) => {
           expect(faultyOf(verdict)).toEqual([]);
-          expectWhole(verdict, made);
+          expectWhole(verdict, written);
         });
       }
     }
@@ -131,12 +131,12 @@ describe("a cut file", () => {
 
   it("loses entries or the footer of a sealed .log file until they are repaired", async () => {
     for (const sealed of [1, 2] as const) {
-      const made = await threeSegments(sealed);
-      await eachLength(made, `${FIRST}.log`, (verdict, length, harmed) => {
+      const written = await threeSegments(sealed);
+      await eachLength(written, `${FIRST}.log`, (verdict, length, corrupted) => {
         const from = Math.floor(length / FRAME_BYTES) + 1;
         expect(faultyOf(verdict)).toEqual([1, 2, 3, 4].filter((index) => index >= from));
-        expectWhole(verdict, made);
-        expect(logFiles(harmed)).toEqual(logFiles(made.disk));
+        expectWhole(verdict, written);
+        expect(logFiles(corrupted)).toEqual(logFiles(written.disk));
       });
     }
   });
@@ -144,14 +144,14 @@ describe("a cut file", () => {
 
 describe("an entry whose frame and index entry are corrupt", () => {
   it("stops the log, which names the entry", async () => {
-    const made = await oneSegment();
+    const written = await oneSegment();
     for (let entry = 1; entry <= 4; entry++) {
       for (const byte of [0, 9, 70, 83]) {
-        const harmed = made.disk.fork();
+        const corrupted = written.disk.fork();
         const position = (entry - 1) * FRAME_BYTES;
-        harmed.flip(`${FIRST}.log`, position + byte);
-        harmed.flip(`${FIRST}.index`, 48 + (entry - 1) * INDEX_ENTRY_BYTES + 13);
-        const verdict = await look(harmed, made);
+        corrupted.flip(`${FIRST}.log`, position + byte);
+        corrupted.flip(`${FIRST}.index`, 48 + (entry - 1) * INDEX_ENTRY_BYTES + 13);
+        const verdict = await look(corrupted, written);
         expect(placeOf(verdict)).toMatch(
           new RegExp(`0\\.log: byte ${position} \\(entry ${entry}.*its index entry is corrupt too`),
         );
@@ -160,24 +160,24 @@ describe("an entry whose frame and index entry are corrupt", () => {
   });
 
   it("is still identified if the header of its frame is intact", async () => {
-    const made = await oneSegment();
+    const written = await oneSegment();
     for (const byte of [88, FRAME_BYTES - 1]) {
-      const harmed = made.disk.fork();
-      harmed.flip(`${FIRST}.log`, FRAME_BYTES + byte);
-      harmed.flip(`${FIRST}.index`, 48 + INDEX_ENTRY_BYTES + 13);
-      const verdict = await look(harmed, made);
+      const corrupted = written.disk.fork();
+      corrupted.flip(`${FIRST}.log`, FRAME_BYTES + byte);
+      corrupted.flip(`${FIRST}.index`, 48 + INDEX_ENTRY_BYTES + 13);
+      const verdict = await look(corrupted, written);
       expect(faultyOf(verdict)).toEqual([2]);
-      expectWhole(verdict, made);
+      expectWhole(verdict, written);
     }
   });
 
   it("stops the log if all index entries of the segment are gone", async () => {
-    const made = await oneSegment();
+    const written = await oneSegment();
     for (const length of [0, 47]) {
-      const harmed = made.disk.fork();
-      harmed.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 3);
-      harmed.cut(`${FIRST}.index`, length);
-      expect(placeOf(await look(harmed, made))).toMatch(/byte 296 \(entry 3\).*cut off/);
+      const corrupted = written.disk.fork();
+      corrupted.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 3);
+      corrupted.cut(`${FIRST}.index`, length);
+      expect(placeOf(await look(corrupted, written))).toMatch(/byte 296 \(entry 3\).*cut off/);
     }
   });
 });
@@ -189,14 +189,14 @@ describe("a log directory with wrong files", () => {
       ["00000000000000000008", "names segments before or after it"],
       ["00000000000000000016", "names segments before or after it"],
     ] as const) {
-      const made = await threeSegments(1);
+      const written = await threeSegments(1);
 
-      const without = made.disk.fork();
+      const without = written.disk.fork();
       without.remove(`${LOG}/${base}.index`);
-      expectWhole(await look(without, made), made);
+      expectWhole(await look(without, written), written);
 
-      made.disk.remove(`${LOG}/${base}.log`);
-      expect(placeOf(await look(made.disk, made))).toMatch(
+      written.disk.remove(`${LOG}/${base}.log`);
+      expect(placeOf(await look(written.disk, written))).toMatch(
         new RegExp(`${base}.log: absent, although .*${why}`),
       );
     }

@@ -75,20 +75,20 @@ async function walkOf(bytes: Uint8Array, known: Known = {}): Promise<SegmentWalk
 }
 
 /** Summarizes in one line what a walk finds, and why it ends. */
-async function storyOf(bytes: Uint8Array, known?: Known): Promise<string> {
+async function summaryOf(bytes: Uint8Array, known?: Known): Promise<string> {
   const walk = await walkOf(bytes, known);
-  const story: string[] = [];
+  const summary: string[] = [];
   for (let found = await walk.examine(); found !== undefined; found = await walk.examine()) {
     if (found.kind === "frames") {
-      story.push(...found.frames.frames().map(({ header }) => String(header.index)));
+      summary.push(...found.frames.frames().map(({ header }) => String(header.index)));
     } else if (found.kind === "corrupt") {
-      story.push(`${found.indexEntry.index} corrupt (${found.what}; ${found.proof})`);
+      summary.push(`${found.indexEntry.index} corrupt (${found.what}; ${found.proof})`);
     } else {
-      story.push(`lost at ${found.fault.index} (${found.error.message}; ${found.proof})`);
-      if (!(await walk.skip(found.fault))) return [...story, "no more"].join(", ");
+      summary.push(`lost at ${found.fault.index} (${found.error.message}; ${found.proof})`);
+      if (!(await walk.skip(found.fault))) return [...summary, "no more"].join(", ");
     }
   }
-  return [...story, `end at ${walk.index}: ${walk.torn?.what}`].join(", ");
+  return [...summary, `end at ${walk.index}: ${walk.torn?.what}`].join(", ");
 }
 
 const PAYLOAD = "the payload does not match its checksum";
@@ -104,7 +104,7 @@ function entriesWith(change: Partial<IndexEntry> | undefined): readonly (IndexEn
 
 describe("a walk through a segment", () => {
   it("returns all frames, and says where the next segment begins", async () => {
-    expect(await storyOf(BYTES)).toBe(`1, 2, 3, 4, 5, ${END}`);
+    expect(await summaryOf(BYTES)).toBe(`1, 2, 3, 4, 5, ${END}`);
     const walk = await walkOf(BYTES);
     while ((await walk.next()) !== undefined);
     const { chain } = FRAMES[4]?.header ?? {};
@@ -114,7 +114,7 @@ describe("a walk through a segment", () => {
 
   it("returns frames that are larger than what it reads at once", async () => {
     const large = bytesOf(stamped(1, [10, MAX_BATCH_BYTES, 10, 1 << 20]));
-    expect(await storyOf(large, { proven: 0 })).toBe(
+    expect(await summaryOf(large, { proven: 0 })).toBe(
       "1, 2, 3, 4, end at 5: the file ends before it",
     );
   });
@@ -136,26 +136,26 @@ describe("a walk through a segment", () => {
 
   it("ends at a corrupt frame if nothing proves that it was synced", async () => {
     const bytes = flipped([3, IN_PAYLOAD]);
-    expect(await storyOf(bytes, { proven: 2 })).toBe(`1, 2, end at 3: ${PAYLOAD}`);
+    expect(await summaryOf(bytes, { proven: 2 })).toBe(`1, 2, end at 3: ${PAYLOAD}`);
     const cut = BYTES.subarray(0, positionOf(3) + 20);
-    expect(await storyOf(cut, { proven: 2 })).toBe("1, 2, end at 3: the frame is cut off");
+    expect(await summaryOf(cut, { proven: 2 })).toBe("1, 2, end at 3: the frame is cut off");
   });
 
   it("identifies a corrupt entry by its index entry", async () => {
-    expect(await storyOf(flipped([3, IN_PAYLOAD]))).toBe(
+    expect(await summaryOf(flipped([3, IN_PAYLOAD]))).toBe(
       `1, 2, 3 corrupt (${PAYLOAD}; it was synced), 4, 5, ${END}`,
     );
-    expect(await storyOf(flipped([3, IN_HEADER]))).toBe(
+    expect(await summaryOf(flipped([3, IN_HEADER]))).toBe(
       `1, 2, 3 corrupt (${HEADER}; it was synced), 4, 5, ${END}`,
     );
   });
 
   it("identifies a corrupt entry by its header if the index entry is corrupt as well", async () => {
     const entries = entriesWith(undefined);
-    expect(await storyOf(flipped([3, IN_PAYLOAD]), { entries })).toBe(
+    expect(await summaryOf(flipped([3, IN_PAYLOAD]), { entries })).toBe(
       `1, 2, 3 corrupt (${PAYLOAD}; it was synced), 4, 5, ${END}`,
     );
-    expect(await storyOf(flipped([3, IN_HEADER]), { entries })).toMatch(
+    expect(await summaryOf(flipped([3, IN_HEADER]), { entries })).toMatch(
       /^1, 2, lost at 3 \(.*unknown which entry it was.*; it was synced\), 4, 5, end at 6/,
     );
   });
@@ -181,22 +181,22 @@ describe("a walk through a segment", () => {
 
     for (const change of wrong) {
       expect(
-        await storyOf(bytes, { entries: entriesWith(change) }),
+        await summaryOf(bytes, { entries: entriesWith(change) }),
         JSON.stringify(change),
       ).toMatch(/^1, 2, lost at 3 \(.*its index entry does not continue the entry before it/);
     }
 
     for (const length of [FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + MAX_STORED_CONTROL_BYTES]) {
-      expect(await storyOf(bytes, { entries: entriesWith({ length }) })).toContain("3 corrupt");
+      expect(await summaryOf(bytes, { entries: entriesWith({ length }) })).toContain("3 corrupt");
     }
   });
 
   it("refuses an index entry that contradicts an intact header", async () => {
     const entries = entriesWith({ chain: 1 });
-    expect(await storyOf(flipped([3, IN_PAYLOAD]), { entries })).toMatch(
+    expect(await summaryOf(flipped([3, IN_PAYLOAD]), { entries })).toMatch(
       /^1, 2, lost at 3 \(.*its header and its index entry contradict each other/,
     );
-    expect(await storyOf(flipped([3, IN_HEADER]), { entries })).toContain("3 corrupt");
+    expect(await summaryOf(flipped([3, IN_HEADER]), { entries })).toContain("3 corrupt");
   });
 
   it("recognizes a frame from another position or another history", async () => {
@@ -207,28 +207,30 @@ describe("a walk through a segment", () => {
     const rest = BYTES.subarray(positionOf(4));
     const repeated = Buffer.concat([first.bytes, second.bytes, second.bytes, Buffer.of(0), rest]);
 
-    expect(await storyOf(repeated)).toBe(
+    expect(await summaryOf(repeated)).toBe(
       `1, 2, 3 corrupt (another entry's frame is there; it was synced), 4, 5, ${END}`,
     );
 
     const other = encodeFrame(third.header, third.bytes.subarray(FRAME_HEADER_BYTES), 99);
-    expect(await storyOf(repeated, { entries: [] })).toMatch(/^1, 2, lost at 3 .*, 4, 5, end at 6/);
+    expect(await summaryOf(repeated, { entries: [] })).toMatch(
+      /^1, 2, lost at 3 .*, 4, 5, end at 6/,
+    );
 
     const [, , , fourth] = FRAMES;
     const early = Buffer.concat([first.bytes, second.bytes, fourth?.bytes ?? rest, rest]);
-    expect(await storyOf(early, { entries: [] })).toMatch(/^1, 2, lost at 3 .*, 4, 5, end at 6/);
+    expect(await summaryOf(early, { entries: [] })).toMatch(/^1, 2, lost at 3 .*, 4, 5, end at 6/);
 
     repeated[positionOf(3) + IN_PAYLOAD] = 1;
-    expect(await storyOf(repeated)).toContain(`3 corrupt (${PAYLOAD}`);
+    expect(await summaryOf(repeated)).toContain(`3 corrupt (${PAYLOAD}`);
 
     const foreign = Buffer.concat([first.bytes, second.bytes, other.bytes, rest]);
-    expect(await storyOf(foreign)).toMatch(/^1, 2, 3 corrupt \(the frame does not continue/);
-    expect(await storyOf(foreign, { entries: entriesWith(undefined) })).toMatch(
+    expect(await summaryOf(foreign)).toMatch(/^1, 2, 3 corrupt \(the frame does not continue/);
+    expect(await summaryOf(foreign, { entries: entriesWith(undefined) })).toMatch(
       /^1, 2, lost at 3 \(.*unknown which entry it was/,
     );
 
     foreign[positionOf(4) + IN_HEADER] = 9;
-    expect(await storyOf(foreign, { entries: entriesWith(undefined) })).toMatch(
+    expect(await summaryOf(foreign, { entries: entriesWith(undefined) })).toMatch(
       /^1, 2, lost at 3 .*, 4 corrupt \(.*\), 5, end at 6/,
     );
   });
@@ -249,25 +251,25 @@ describe("a walk through a segment", () => {
         const changed = Buffer.from(BYTES);
         changed.set(frame.bytes, positionOf(at));
 
-        expect(await storyOf(changed)).toContain(`${at} corrupt (another entry's frame is there`);
-        expect(await storyOf(changed, { entries: [] })).toMatch(/unknown which entry it was/);
+        expect(await summaryOf(changed)).toContain(`${at} corrupt (another entry's frame is there`);
+        expect(await summaryOf(changed, { entries: [] })).toMatch(/unknown which entry it was/);
       }
     }
   });
 
   it("checks the first entry against the end of the segment before", async () => {
     const otherChain = { ...START, prevChain: 8 };
-    expect(await storyOf(BYTES, { start: otherChain })).toMatch(/^lost at 1 /);
+    expect(await summaryOf(BYTES, { start: otherChain })).toMatch(/^lost at 1 /);
     const laterTerm = { ...START, prevTerm: Term(4) };
-    expect(await storyOf(flipped([1, IN_PAYLOAD]), { start: laterTerm })).toMatch(/^lost at 1 /);
+    expect(await summaryOf(flipped([1, IN_PAYLOAD]), { start: laterTerm })).toMatch(/^lost at 1 /);
   });
 
   it("continues after a lost entry, at the next one that can be identified", async () => {
     const contradiction = entriesWith({ chain: 1 });
     expect(
-      await storyOf(flipped([3, IN_PAYLOAD], [4, IN_HEADER]), { entries: contradiction }),
+      await summaryOf(flipped([3, IN_PAYLOAD], [4, IN_HEADER]), { entries: contradiction }),
     ).toMatch(/^1, 2, lost at 3 .*, 4 corrupt \(.*\), 5, end at 6/);
-    expect(await storyOf(flipped([3, IN_HEADER], [4, IN_PAYLOAD]), { entries: [] })).toMatch(
+    expect(await summaryOf(flipped([3, IN_HEADER], [4, IN_PAYLOAD]), { entries: [] })).toMatch(
       /^1, 2, lost at 3 .*, 4 corrupt \(.*\), 5, end at 6/,
     );
     const walk = await walkOf(flipped([3, IN_HEADER]), { entries: [] });
@@ -284,19 +286,21 @@ describe("a walk through a segment", () => {
     bytes[at] = 2;
     bytes.writeUInt32LE(crc32(bytes.subarray(at, at + 80)), at + 80);
     const version = "a frame is of a version that this program does not know";
-    expect(await storyOf(bytes)).toContain(
+    expect(await summaryOf(bytes)).toContain(
       `1, 2, lost at 3 (log: byte ${at} (entry 3, term 3): ${version}`,
     );
-    expect(await storyOf(bytes, { proven: 2 })).toMatch(/^1, 2, lost at 3 .*was changed; \), 4, 5/);
+    expect(await summaryOf(bytes, { proven: 2 })).toMatch(
+      /^1, 2, lost at 3 .*was changed; \), 4, 5/,
+    );
   });
 
   it("trusts the first frame if the start of the segment is unknown", async () => {
     const behind = BYTES.subarray(positionOf(2));
-    expect(await storyOf(behind, { start: undefined })).toBe(`2, 3, 4, 5, ${END}`);
-    expect(await storyOf(flipped([1, IN_HEADER]), { start: undefined })).toMatch(
+    expect(await summaryOf(behind, { start: undefined })).toBe(`2, 3, 4, 5, ${END}`);
+    expect(await summaryOf(flipped([1, IN_HEADER]), { start: undefined })).toMatch(
       /^lost at 0 .*, 2, 3, 4, 5, end at 6/,
     );
-    expect(await storyOf(behind)).toMatch(/^1 corrupt \(another entry's frame is there/);
+    expect(await summaryOf(behind)).toMatch(/^1 corrupt \(another entry's frame is there/);
   });
 });
 

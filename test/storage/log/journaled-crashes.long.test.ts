@@ -21,7 +21,7 @@ import { expectRecovery, TrackedLog } from "./support/tracked-log.ts";
 import { byTier, rounds, SEED } from "../../support/seed.ts";
 
 const SEEDS = byTier(4, rounds(10));
-const LIVES = 3;
+const STARTS = 3;
 const SOME_SEGMENTS = { segmentBytes: 3000, segmentMs: undefined };
 const HUGE_SEGMENTS = { segmentBytes: 64 << 20, segmentMs: undefined };
 
@@ -59,12 +59,12 @@ async function framesOn(disk: SimDisk, tracked: TrackedLog): Promise<readonly Fr
   return (history ?? []).filter((frame) => (bytes += frame.bytes.length) <= found.length);
 }
 
-async function lives(seed: number): Promise<void> {
+async function crashRepeatedly(seed: number): Promise<void> {
   const random = seededRandom(seed);
   const disk = await newDisk();
   let frames: readonly Frame[] = [];
   let committed = 0;
-  for (let life = 0; life < LIVES; life++) {
+  for (let startNumber = 0; startNumber < STARTS; startNumber++) {
     const tracked = new TrackedLog(frames);
     const timers = new Timers();
     await tracked.open(disk.mount(), timers);
@@ -101,7 +101,7 @@ async function journaled(count: number): Promise<SimDisk> {
 describe("a log with a journal", () => {
   it(`keeps what it acknowledged when it loses power many times (${SEEDS} seeds)`, async () => {
     for (let seed = SEED; seed < SEED + SEEDS; seed++) {
-      await lives(seed).catch((cause: unknown) => {
+      await crashRepeatedly(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });
     }

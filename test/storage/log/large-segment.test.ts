@@ -11,9 +11,9 @@ const COUNT = 2 * WINDOW_SLOTS + 10;
 describe("the recovery of a segment with many entries", () => {
   it("holds one window of the index at a time, and finds corruption in each", async () => {
     const disk = await newDisk();
-    const made = await openLog(disk.mount());
-    append(made.log, 3, entries(COUNT), { segmentBytes: 64 << 20, segmentMs: undefined });
-    await made.data.close();
+    const written = await openLog(disk.mount());
+    append(written.log, 3, entries(COUNT), { segmentBytes: 64 << 20, segmentMs: undefined });
+    await written.data.close();
     disk.kill();
     // If a frame's header is corrupt, only the index file still identifies its entry.
     const corrupt = [2, WINDOW_SLOTS, WINDOW_SLOTS + 1, COUNT];

@@ -266,7 +266,7 @@ describe("reads while a prefix is deleted", () => {
 });
 
 describe("a log that is reset to a snapshot", () => {
-  async function anew(opened: OpenLog): Promise<void> {
+  async function resetToSnapshot(opened: OpenLog): Promise<void> {
     await opened.data.checkpoints.save({ start: FAR_AHEAD, state: new Uint8Array(2) });
     await opened.log.reset(FAR_AHEAD, { compactedTo: LogIndex(40) });
   }
@@ -275,7 +275,7 @@ describe("a log that is reset to a snapshot", () => {
     const opened = await openLog(disk.mount());
     const { log } = opened;
 
-    await anew(opened);
+    await resetToSnapshot(opened);
 
     expect(log.start).toEqual(FAR_AHEAD);
     expect(log.tail).toMatchObject({ ...FAR_AHEAD, segmentBytes: 0 });

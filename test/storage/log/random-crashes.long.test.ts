@@ -10,21 +10,21 @@ import { parseFrames } from "../../support/log-frames.ts";
 import { rounds, SEED } from "../../support/seed.ts";
 
 const SEEDS = rounds(20);
-const LIVES = 6;
+const STARTS = 6;
 
 /** Lets the disk do some of its work, but rarely all of it. */
 async function someWork(random: Random): Promise<void> {
   for (let ticks = randomInteger(random, 0, 60); ticks > 0; ticks--) await Promise.resolve();
 }
 
-async function act(tracked: TrackedLog, random: Random, life: number): Promise<void> {
+async function act(tracked: TrackedLog, random: Random, startNumber: number): Promise<void> {
   const { log } = tracked;
   const last = log.tail.last.index;
   const choice = random.next();
   if (choice < 0.6) {
     const count = randomInteger(random, 1, 6);
     tracked.append(
-      life * 10 + 1,
+      startNumber * 10 + 1,
       Array.from({ length: count }, (_, at) =>
         random.next() < 0.1
           ? other("control", '{"control":"roll"}')
@@ -38,17 +38,17 @@ async function act(tracked: TrackedLog, random: Random, life: number): Promise<v
 }
 
 /** Starts the same disk several times. Each process ends with a power loss at any moment. */
-async function lives(seed: number): Promise<void> {
+async function crashRepeatedly(seed: number): Promise<void> {
   const random = seededRandom(seed);
   const disk = await newDisk();
   let frames: readonly Frame[] = [];
   let committed = 0;
-  for (let life = 0; life < LIVES; life++) {
+  for (let startNumber = 0; startNumber < STARTS; startNumber++) {
     const tracked = new TrackedLog(frames);
     await tracked.open(disk.mount());
     tracked.commit(committed);
     for (let acts = randomInteger(random, 1, 12); acts > 0; acts--) {
-      await act(tracked, random, life);
+      await act(tracked, random, startNumber);
       await someWork(random);
     }
     expect(tracked.failures).toEqual([]);
@@ -74,9 +74,9 @@ async function recovered(disk: SimDisk): Promise<readonly Frame[]> {
  * writing the newest footer again.
  */
 describe("a log that loses power many times", () => {
-  it(`keeps what it acknowledged (${SEEDS} seeds, ${LIVES} starts each)`, async () => {
+  it(`keeps what it acknowledged (${SEEDS} seeds, ${STARTS} starts each)`, async () => {
     for (let seed = SEED; seed < SEED + SEEDS; seed++) {
-      await lives(seed).catch((cause: unknown) => {
+      await crashRepeatedly(seed).catch((cause: unknown) => {
         throw new Error(`seed ${seed}`, { cause });
       });
     }

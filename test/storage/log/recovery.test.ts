@@ -25,13 +25,13 @@ const FRAME = 148;
 const HEADER = 48;
 const entries = (count: number) => Array.from({ length: count }, (_, at) => data(at, 1, 60));
 
-interface Made {
+interface WrittenLog {
   readonly disk: SimDisk;
   readonly frames: readonly Frame[];
 }
 
 /** A log of `count` entries, four to a segment when they are `small`, stopped cleanly. */
-async function logOf(count: number, segments = SMALL_SEGMENTS, committed = 0): Promise<Made> {
+async function logOf(count: number, segments = SMALL_SEGMENTS, committed = 0): Promise<WrittenLog> {
   const disk = await newDisk();
   const { log, heard, data: directory } = await openLog(disk.mount());
 

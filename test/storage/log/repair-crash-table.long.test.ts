@@ -10,7 +10,7 @@ import {
   FRAME_BYTES,
   frameAt,
   logFiles,
-  type Made,
+  type WrittenLog,
   oneSegment,
   scrubRound,
   threeSegments,
@@ -22,17 +22,21 @@ import { fewOutcomes } from "../support/few-outcomes.ts";
 const LIMITS = { grainBytes: 128, maxTears: 4, maxSubsetOf: 3 };
 
 /** Entries that were reported as repaired. */
-interface Told {
+interface Reported {
   readonly repaired: Set<number>;
 }
 
 /** Finds the corrupt entries and repairs them, as a node does. */
-async function mend(fileSystem: FileSystem, told: Told, { frames }: Made): Promise<void> {
+async function repairAll(
+  fileSystem: FileSystem,
+  reported: Reported,
+  { frames }: WrittenLog,
+): Promise<void> {
   const { log, data: directory } = await openLog(fileSystem);
   await scrubRound(log);
   for (const { index } of log.corrupt) {
     await log.repair(frameAt(frames, index));
-    told.repaired.add(index);
+    reported.repaired.add(index);
   }
   // A later operation: a crash there must find what was reported.
   await directory.hardState.update({ votedFor: "n1" });
@@ -45,21 +49,22 @@ async function mend(fileSystem: FileSystem, told: Told, { frames }: Made): Promi
  * with their identity, and a second repair must restore all of them.
  */
 async function survivesEveryCrash(
-  made: Made,
-  harm: (disk: SimDisk) => void,
+  written: WrittenLog,
+  injectFault: (disk: SimDisk) => void,
   wrap = (fileSystem: FileSystem): FileSystem => fileSystem,
 ): Promise<number> {
-  const from = made.disk.fork();
-  harm(from);
+  const from = written.disk.fork();
+  injectFault(from);
   const seen = new Set<string>();
-  const run = (fileSystem: FileSystem, told: Told) => mend(wrap(fileSystem), told, made);
-  const stops = everyBoundary<Told>(() => ({ repaired: new Set() }), run, from);
-  for await (const { label, disk, notes: told } of stops) {
+  const run = (fileSystem: FileSystem, reported: Reported) =>
+    repairAll(wrap(fileSystem), reported, written);
+  const stops = everyBoundary<Reported>(() => ({ repaired: new Set() }), run, from);
+  for await (const { label, disk, notes: reported } of stops) {
     for (const outcome of fewOutcomes(disk, LIMITS)) {
-      const key = `${digestOf(outcome.disk)} ${[...told.repaired].join()}`;
+      const key = `${digestOf(outcome.disk)} ${[...reported.repaired].join()}`;
       if (seen.has(key)) continue;
       seen.add(key);
-      await expectRepairable(outcome.disk, made, told).catch((cause: unknown) => {
+      await expectRepairable(outcome.disk, written, reported).catch((cause: unknown) => {
         throw new Error(`stopped ${label}; ${outcome.label}`, { cause });
       });
     }
@@ -67,14 +72,18 @@ async function survivesEveryCrash(
   return seen.size;
 }
 
-async function expectRepairable(disk: SimDisk, made: Made, told: Told): Promise<void> {
-  const { frames, committed = 0 } = made;
+async function expectRepairable(
+  disk: SimDisk,
+  written: WrittenLog,
+  reported: Reported,
+): Promise<void> {
+  const { frames, committed = 0 } = written;
   const { log, heard, data: directory } = await openLog(disk.mount());
   expect(disk.files().filter((path) => path.endsWith(".repair"))).toEqual([]);
   await scrubRound(log);
   for (let index = 1; index <= frames.length; index++) {
     const bytes = await bytesAt(log, index);
-    if (told.repaired.has(index)) expect(bytes).toBeDefined();
+    if (reported.repaired.has(index)) expect(bytes).toBeDefined();
     if (bytes !== undefined) expect(bytes.equals(frameAt(frames, index))).toBe(true);
   }
   await Promise.all(log.corrupt.map(({ index }) => log.repair(frameAt(frames, index))));
@@ -87,7 +96,7 @@ async function expectRepairable(disk: SimDisk, made: Made, told: Told): Promise<
   await heard.until(() => heard.durable === frames.length + 1);
   expect(heard.failures).toEqual([]);
   await directory.close();
-  for (const file of logFiles(made.disk)) expect(logFiles(disk)).toContain(file);
+  for (const file of logFiles(written.disk)) expect(logFiles(disk)).toContain(file);
 }
 
 async function bytesAt(log: WriteAheadLog, index: number): Promise<Buffer | undefined> {
@@ -103,8 +112,8 @@ async function bytesAt(log: WriteAheadLog, index: number): Promise<Buffer | unde
 
 describe("a crash during a repair, before and after every disk operation,", () => {
   it("loses nothing in the active segment", async () => {
-    const made = await oneSegment();
-    const states = await survivesEveryCrash(made, (disk) => {
+    const written = await oneSegment();
+    const states = await survivesEveryCrash(written, (disk) => {
       disk.flip(`${FIRST}.log`, FRAME_BYTES + 100);
       disk.flip(`${FIRST}.log`, 3 * FRAME_BYTES + 10);
     });
@@ -112,8 +121,8 @@ describe("a crash during a repair, before and after every disk operation,", () =
   });
 
   it("leaves the old or the new file of a sealed segment", async () => {
-    const made = await threeSegments(2);
-    const states = await survivesEveryCrash(made, (disk) => {
+    const written = await threeSegments(2);
+    const states = await survivesEveryCrash(written, (disk) => {
       disk.flip(`${FIRST}.log`, FRAME_BYTES + 100);
       disk.flip(`${FIRST}.log`, 2 * FRAME_BYTES + 10);
     });
@@ -124,8 +133,8 @@ describe("a crash during a repair, before and after every disk operation,", () =
   // the frames would look unacknowledged and be rewritten in place, and a power loss then would
   // tear acknowledged entries.
   it("loses nothing when index entries, headers and footers are rebuilt", async () => {
-    const made = await threeSegments(2);
-    const harms: readonly ((disk: SimDisk) => void)[] = [
+    const written = await threeSegments(2);
+    const faults: readonly ((disk: SimDisk) => void)[] = [
       (disk) => disk.flip(`${FIRST}.index`, 100),
       (disk) => disk.remove(`${FIRST}.index`),
       (disk) => disk.cut(`${FIRST}.index`, 20),
@@ -137,7 +146,8 @@ describe("a crash during a repair, before and after every disk operation,", () =
       (disk) => disk.flip("data/log/00000000000000000016.index", 3),
       (disk) => disk.remove("data/log/00000000000000000016.index"),
     ];
-    for (const harm of harms) expect(await survivesEveryCrash(made, harm)).toBeGreaterThan(10);
+    for (const injectFault of faults)
+      expect(await survivesEveryCrash(written, injectFault)).toBeGreaterThan(10);
   });
 
   it("is caught by this test if a file is not synced", async () => {

@@ -10,7 +10,7 @@ import {
   FRAME_BYTES,
   frameAt,
   logFiles,
-  type Made,
+  type WrittenLog,
   oneSegment,
   scrubRound,
   threeSegments,
@@ -35,101 +35,101 @@ async function read(log: WriteAheadLog, index: number): Promise<Buffer> {
   return Buffer.concat(run.chunks);
 }
 
-/** The log of `made`, opened, with bytes of `entries` flipped in the file of their segment. */
-async function corrupt(made: Made, entries: readonly number[]) {
+/** The log of `written`, opened, with bytes of `entries` flipped in the file of their segment. */
+async function corrupt(written: WrittenLog, entries: readonly number[]) {
   for (const index of entries) {
     const base = index <= 4 ? 0 : index <= 8 ? 8 : 16;
     const path = `${LOG}/${String(base).padStart(20, "0")}.log`;
-    made.disk.flip(path, ((index - 1) % 4) * FRAME_BYTES + 100);
+    written.disk.flip(path, ((index - 1) % 4) * FRAME_BYTES + 100);
   }
-  return openLog(made.disk.mount());
+  return openLog(written.disk.mount());
 }
 
 describe("repair", () => {
   it("writes an entry of the active segment in place, durably", async () => {
-    const made = await oneSegment();
-    const { log, data: directory } = await corrupt(made, [2, 4]);
+    const written = await oneSegment();
+    const { log, data: directory } = await corrupt(written, [2, 4]);
     expect(indexes(log.corrupt)).toEqual([2, 4]);
-    await log.repair(frameAt(made.frames, 4));
+    await log.repair(frameAt(written.frames, 4));
     expect(indexes(log.corrupt)).toEqual([2]);
-    expect(await read(log, 4)).toEqual(Buffer.from(frameAt(made.frames, 4)));
-    await log.repair(frameAt(made.frames, 2));
+    expect(await read(log, 4)).toEqual(Buffer.from(frameAt(written.frames, 4)));
+    await log.repair(frameAt(written.frames, 2));
     expect(log.corrupt).toEqual([]);
-    expect(made.disk.pendingChanges()).toEqual([]);
+    expect(written.disk.pendingChanges()).toEqual([]);
     await directory.close();
   });
 
   it("writes the same sealed file again, and leaves no other file", async () => {
-    const made = await threeSegments(2);
-    const before = logFiles(made.disk);
-    const { log, heard } = await corrupt(made, [1, 3]);
+    const written = await threeSegments(2);
+    const before = logFiles(written.disk);
+    const { log, heard } = await corrupt(written, [1, 3]);
     expect(log.corrupt).toEqual([]);
     await scrubRound(log);
     expect(indexes(log.corrupt)).toEqual([1, 3]);
-    const gaveBack = [3, 1].map((index) => log.repair(frameAt(made.frames, index)));
+    const gaveBack = [3, 1].map((index) => log.repair(frameAt(written.frames, index)));
     await Promise.all(gaveBack);
     expect(log.corrupt).toEqual([]);
-    expect(logFiles(made.disk)).toEqual(before);
+    expect(logFiles(written.disk)).toEqual(before);
     expect(heard.rebuilt.join()).toMatch(/put back; equal to the footer's SHA-256/);
-    expect(made.disk.files().filter((path) => path.endsWith(".repair"))).toEqual([]);
+    expect(written.disk.files().filter((path) => path.endsWith(".repair"))).toEqual([]);
   });
 
   it("repairs one entry of a sealed file while another one is still corrupt", async () => {
-    const made = await threeSegments(2);
-    const { log } = await corrupt(made, [1, 3]);
+    const written = await threeSegments(2);
+    const { log } = await corrupt(written, [1, 3]);
     await scrubRound(log);
-    await log.repair(frameAt(made.frames, 1));
+    await log.repair(frameAt(written.frames, 1));
     expect(indexes(log.corrupt)).toEqual([3]);
-    expect(await read(log, 1)).toEqual(Buffer.from(frameAt(made.frames, 1)));
+    expect(await read(log, 1)).toEqual(Buffer.from(frameAt(written.frames, 1)));
     await expect(read(log, 3)).rejects.toMatchObject({ code: "CORRUPT" });
   });
 
   it("finds other corruption in the sealed file that it writes again", async () => {
-    const made = await threeSegments(2);
-    const { log, heard } = await corrupt(made, [1, 3]);
+    const written = await threeSegments(2);
+    const { log, heard } = await corrupt(written, [1, 3]);
     await expect(read(log, 1)).rejects.toMatchObject({ code: "CORRUPT" });
     expect(indexes(log.corrupt)).toEqual([1]);
-    await log.repair(frameAt(made.frames, 1));
+    await log.repair(frameAt(written.frames, 1));
     expect(indexes(log.corrupt)).toEqual([3]);
     expect(indexes(heard.corruption)).toEqual([1, 3]);
   });
 
   it("does not disturb reads that have the old file open", async () => {
-    const made = await threeSegments(2);
-    const { log } = await corrupt(made, [1]);
+    const written = await threeSegments(2);
+    const { log } = await corrupt(written, [1]);
     await expect(read(log, 1)).rejects.toMatchObject({ code: "CORRUPT" });
-    const mended = log.repair(frameAt(made.frames, 1));
+    const repairing = log.repair(frameAt(written.frames, 1));
     for (let round = 0; round < 50; round++) {
       for (const index of [2, 3, 4]) {
-        expect(await read(log, index)).toEqual(Buffer.from(frameAt(made.frames, index)));
+        expect(await read(log, index)).toEqual(Buffer.from(frameAt(written.frames, index)));
       }
     }
-    await mended;
+    await repairing;
   });
 
   it("does nothing for an entry that is not corrupt", async () => {
-    const made = await oneSegment();
-    const { log } = await openLog(made.disk.mount());
-    const { operationCount } = made.disk;
-    await log.repair(frameAt(made.frames, 2));
-    expect(made.disk.operationCount).toBe(operationCount);
+    const written = await oneSegment();
+    const { log } = await openLog(written.disk.mount());
+    const { operationCount } = written.disk;
+    await log.repair(frameAt(written.frames, 2));
+    expect(written.disk.operationCount).toBe(operationCount);
   });
 
   it("refuses bytes that are not exactly that entry", async () => {
-    const made = await oneSegment();
-    const { log } = await corrupt(made, [2]);
+    const written = await oneSegment();
+    const { log } = await corrupt(written, [2]);
 
     const stranger = await oneSegment();
     const otherHistory = append((await openLog((await newDisk()).mount())).log, 3, [
       data(7, 2, 60),
       data(8, 2, 60),
     ]);
-    const flipped = Uint8Array.from(frameAt(made.frames, 2));
+    const flipped = Uint8Array.from(frameAt(written.frames, 2));
     flipped[120] = (flipped[120] ?? 0) ^ 1;
     for (const bytes of [
       frameAt(otherHistory, 2),
       flipped,
-      frameAt(made.frames, 2).subarray(0, 90),
+      frameAt(written.frames, 2).subarray(0, 90),
       bytesOf(stranger.frames.slice(1, 3)),
     ]) {
       await expect(log.repair(bytes)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
@@ -138,16 +138,16 @@ describe("repair", () => {
   });
 
   it("keeps the order of appends and cuts", async () => {
-    const made = await oneSegment();
-    const { log, heard } = await corrupt(made, [2, 4]);
-    const first = log.repair(frameAt(made.frames, 2));
-    const last = log.repair(frameAt(made.frames, 4));
+    const written = await oneSegment();
+    const { log, heard } = await corrupt(written, [2, 4]);
+    const first = log.repair(frameAt(written.frames, 2));
+    const last = log.repair(frameAt(written.frames, 4));
     log.truncateSuffix(4 as LogIndex);
     const frames = append(log, 9, [data(1), data(2)], LARGE_SEGMENTS);
     await Promise.all([first, last]);
     await heard.until(() => heard.durable === 5);
     expect(log.corrupt).toEqual([]);
-    const wanted = bytesOf([...made.frames.slice(0, 3), ...frames]);
+    const wanted = bytesOf([...written.frames.slice(0, 3), ...frames]);
     expect((await readAll(log)).equals(wanted)).toBe(true);
   });
 
@@ -165,15 +165,15 @@ describe("repair", () => {
   });
 
   it("seals a segment once its entries are repaired", async () => {
-    const made = await threeSegments(0);
+    const written = await threeSegments(0);
     const sealed = await threeSegments(2);
-    const { log, heard } = await corrupt(made, [3, 6]);
+    const { log, heard } = await corrupt(written, [3, 6]);
     log.committed(10 as LogIndex);
     expect(heard.sealed).toEqual([]);
-    await log.repair(frameAt(made.frames, 6));
-    await log.repair(frameAt(made.frames, 3));
+    await log.repair(frameAt(written.frames, 6));
+    await log.repair(frameAt(written.frames, 3));
     await heard.until(() => heard.sealed.length === 2);
-    expect(logFiles(made.disk)).toEqual(logFiles(sealed.disk));
+    expect(logFiles(written.disk)).toEqual(logFiles(sealed.disk));
   });
 
   it("repairs entries that are still in memory without another node", async () => {
@@ -212,9 +212,9 @@ describe("a log with corrupt entries", () => {
       disk.kill();
 
       for (let byte = FRAME_BYTES; byte < disk.readFile(`${FIRST}.log`).length; byte++) {
-        const harmed = disk.fork();
-        harmed.flip(`${FIRST}.log`, byte);
-        const { log } = await openLog(harmed.mount());
+        const corrupted = disk.fork();
+        corrupted.flip(`${FIRST}.log`, byte);
+        const { log } = await openLog(corrupted.mount());
 
         expect(log.terms()).toEqual(opened.log.terms());
         expect(log.chainAt(2 as LogIndex)).toBe(tail.chain);
@@ -229,37 +229,37 @@ describe("a log with corrupt entries", () => {
   });
 
   it("accepts entries after them", async () => {
-    const made = await oneSegment();
-    const first = await corrupt(made, [4]);
+    const written = await oneSegment();
+    const first = await corrupt(written, [4]);
     const more = append(first.log, 3, [data(9), data(10)], LARGE_SEGMENTS);
     await first.heard.until(() => first.heard.durable === 6);
     await first.data.close();
-    made.disk.kill();
-    const { log } = await openLog(made.disk.mount());
+    written.disk.kill();
+    const { log } = await openLog(written.disk.mount());
     expect(indexes(log.corrupt)).toEqual([4]);
-    await log.repair(frameAt(made.frames, 4));
-    expect((await readAll(log)).equals(bytesOf([...made.frames, ...more]))).toBe(true);
+    await log.repair(frameAt(written.frames, 4));
+    expect((await readAll(log)).equals(bytesOf([...written.frames, ...more]))).toBe(true);
   });
 
   it("cuts them like other entries", async () => {
     for (const from of [2, 3, 4]) {
-      const made = await threeSegments(0);
-      const { log, heard } = await corrupt(made, [3, 6, 9]);
+      const written = await threeSegments(0);
+      const { log, heard } = await corrupt(written, [3, 6, 9]);
       expect(indexes(log.corrupt)).toEqual([3, 6, 9]);
       log.truncateSuffix(from as LogIndex);
       expect(indexes(log.corrupt)).toEqual(from > 3 ? [3] : []);
       append(log, 2, [data(77)]);
       await heard.until(() => heard.durable === from);
-      made.disk.kill();
-      const again = await openLog(made.disk.mount());
+      written.disk.kill();
+      const again = await openLog(written.disk.mount());
       expect(indexes(again.log.corrupt)).toEqual(from > 3 ? [3] : []);
       expect(again.log.tail.last).toEqual({ index: from, term: 2 });
     }
   });
 
   it("returns the entries before and after them, and leaves them out of lists", async () => {
-    const made = await threeSegments(2);
-    const { log } = await corrupt(made, [2, 10]);
+    const written = await threeSegments(2);
+    const { log } = await corrupt(written, [2, 10]);
 
     const run = await log.read(1 as LogIndex, 1 << 20, 10 as LogIndex);
     expect(run.last.index).toBe(1);
@@ -273,16 +273,16 @@ describe("a log with corrupt entries", () => {
     for await (const { header } of frames) listed.push(header.index);
     expect({ listed, leftOut }).toEqual({ listed: [], leftOut: [10] });
 
-    await log.repair(frameAt(made.frames, 10));
+    await log.repair(frameAt(written.frames, 10));
     for await (const { header } of log.nonDataFrames()) listed.push(header.index);
     expect(listed).toEqual([10]);
   });
 
   it("reports whether it has an entry, has it corrupt, or does not have it", async () => {
-    const made = await threeSegments(2);
-    const { log } = await corrupt(made, [2, 9]);
+    const written = await threeSegments(2);
+    const { log } = await corrupt(written, [2, 9]);
 
-    for (const { header, bytes } of made.frames) {
+    for (const { header, bytes } of written.frames) {
       const { index, term, chain } = header;
       const possession = await log.possession({ index, term, chain });
       if (index === 2 || index === 9) expect(possession).toEqual({ kind: "haveFaulty" });
@@ -327,28 +327,30 @@ describe("the scrubber", () => {
     for (const { file } of opened.log.segments().slice(0, 2)) {
       const { length } = disk.readFile(`${LOG}/${file}`);
       for (let byte = 5_000; byte < length; byte += 1 << 16) {
-        const harmed = disk.fork();
-        const { log, heard } = await openLog(harmed.mount());
+        const corrupted = disk.fork();
+        const { log, heard } = await openLog(corrupted.mount());
         await log.scrub(100_000);
 
-        harmed.flip(`${LOG}/${file}`, byte);
+        corrupted.flip(`${LOG}/${file}`, byte);
         await scrubRound(log, 50_000);
         await scrubRound(log, 50_000);
         expect(heard.corruption.length + heard.rebuilt.length).toBe(1);
 
         for (const { index } of log.corrupt) await log.repair(frameAt(frames, index));
         const whole = Buffer.from(disk.readFile(`${LOG}/${file}`));
-        expect(whole.equals(harmed.readFile(`${LOG}/${file}`))).toBe(true);
+        expect(whole.equals(corrupted.readFile(`${LOG}/${file}`))).toBe(true);
       }
     }
   });
 
   it("verifies no more than requested, up to one frame, and starts again at the end", async () => {
-    const made = await threeSegments(2);
-    const { log } = await openLog(made.disk.mount());
+    const written = await threeSegments(2);
+    const { log } = await openLog(written.disk.mount());
     const sizes = [0, 8].map((base) => {
       const stem = `${LOG}/${String(base).padStart(20, "0")}`;
-      return made.disk.readFile(`${stem}.log`).length + made.disk.readFile(`${stem}.index`).length;
+      return (
+        written.disk.readFile(`${stem}.log`).length + written.disk.readFile(`${stem}.index`).length
+      );
     });
     const all = sizes.reduce((sum, size) => sum + size, 0);
     expect(await scrubRound(log, 1)).toBe(all);
@@ -374,9 +376,9 @@ describe("the scrubber", () => {
   });
 
   it("rebuilds an absent .index file", async () => {
-    const made = await threeSegments(2);
-    const { log, heard } = await openLog(made.disk.mount());
-    made.disk.remove(`${FIRST}.index`);
+    const written = await threeSegments(2);
+    const { log, heard } = await openLog(written.disk.mount());
+    written.disk.remove(`${FIRST}.index`);
     await scrubRound(log);
     expect(heard.rebuilt).toEqual([
       "00000000000000000000.log: index entries written again from the frames",

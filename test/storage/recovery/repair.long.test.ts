@@ -6,7 +6,7 @@ import {
   FRAME_BYTES,
   logFiles,
   look,
-  type Made,
+  type WrittenLog,
   threeSegments,
 } from "../log/support/corruption-bench.ts";
 import { LOG, openLog } from "../log/support/log-bench.ts";
@@ -38,7 +38,7 @@ describe("an offline repair", () => {
   });
 
   it("rebuilds what the other files determine, and only with `apply`", async () => {
-    const harms: readonly (readonly [RegExp, (disk: SimDisk) => void])[] = [
+    const faults: readonly (readonly [RegExp, (disk: SimDisk) => void])[] = [
       [/^mend .*0\.index .*: the header does not match/, (d) => d.flip(`${FIRST}.index`, 3)],
       [/^mend .*0\.index .*: the index entry for entry 2/, (d) => d.flip(`${FIRST}.index`, 100)],
       [/^mend .*0\.index .*: the file is absent/, (d) => d.remove(`${FIRST}.index`)],
@@ -54,10 +54,10 @@ describe("an offline repair", () => {
       ],
     ];
 
-    for (const [expected, harm] of harms) {
+    for (const [expected, injectFault] of faults) {
       const { disk } = await threeSegments(2);
       const whole = logFiles(disk);
-      harm(disk);
+      injectFault(disk);
       const before = contents(disk);
 
       const would = lines(await repair(disk, false));
@@ -72,23 +72,23 @@ describe("an offline repair", () => {
   });
 
   it("leaves corrupt entries as they are, because only other nodes have their bytes", async () => {
-    const made = await threeSegments(2);
+    const written = await threeSegments(2);
     for (const index of [2, 6, 9]) {
-      const { disk } = made;
+      const { disk } = written;
       const base = index <= 4 ? 0 : index <= 8 ? 8 : 16;
       disk.flip(`${LOG}/${String(base).padStart(20, "0")}.log`, ((index - 1) % 4) * FRAME_BYTES);
     }
-    const before = logFiles(made.disk);
+    const before = logFiles(written.disk);
 
-    const found = await repair(made.disk, true);
+    const found = await repair(written.disk, true);
 
     expect(found.map(({ kind, index }) => `${kind} ${index}`)).toEqual([
       "peers 2",
       "peers 6",
       "peers 9",
     ]);
-    expect(logFiles(made.disk)).toEqual(before);
-    expect((await look(made.disk, made)).kind).toBe("corrupt");
+    expect(logFiles(written.disk)).toEqual(before);
+    expect((await look(written.disk, written)).kind).toBe("corrupt");
   });
 
   it("leaves the repair of the active segment to the next start", async () => {
@@ -102,7 +102,7 @@ describe("an offline repair", () => {
   });
 
   it("reports corruption that neither it nor the other nodes can repair", async () => {
-    const harms: readonly (readonly [RegExp, (disk: SimDisk) => void])[] = [
+    const faults: readonly (readonly [RegExp, (disk: SimDisk) => void])[] = [
       [/^stuck .*it is unknown which node this disk belongs to/, bothOf("identity")],
       [/^stuck .*whether it voted/, bothOf("hard-state")],
       [/^stuck .*absent, although/, (d) => d.remove(`${FIRST}.log`)],
@@ -115,9 +115,9 @@ describe("an offline repair", () => {
       ],
     ];
 
-    for (const [expected, harm] of harms) {
+    for (const [expected, injectFault] of faults) {
       const { disk } = await threeSegments(2);
-      harm(disk);
+      injectFault(disk);
       const before = contents(disk);
 
       expect(lines(await repair(disk, true)).join("\n")).toMatch(expected);
@@ -126,14 +126,14 @@ describe("an offline repair", () => {
   });
 
   it("repairs or reports flipped bytes and truncations anywhere in each file", async () => {
-    const made = await threeSegments(2);
-    for (const path of made.disk.files().filter((name) => name !== "data/LOCK")) {
-      const { length } = made.disk.readFile(path);
+    const written = await threeSegments(2);
+    for (const path of written.disk.files().filter((name) => name !== "data/LOCK")) {
+      const { length } = written.disk.readFile(path);
       const step = path.startsWith(LOG) ? byTier(7, 3) : byTier(127, 41);
       for (let byte = 0; byte < length; byte += step) {
         if (!isSampled(`${path} ${byte}`)) continue;
-        await expectHelp(made, (disk) => disk.flip(path, byte));
-        await expectHelp(made, (disk) => disk.cut(path, byte));
+        await expectHelp(written, (disk) => disk.flip(path, byte));
+        await expectHelp(written, (disk) => disk.cut(path, byte));
       }
     }
   });
@@ -176,15 +176,18 @@ function bothOf(name: string): (disk: SimDisk) => void {
 }
 
 /** What the repair says is what the node then meets. */
-async function expectHelp(made: Made, harm: (disk: SimDisk) => void): Promise<void> {
-  const disk = made.disk.fork();
-  harm(disk);
+async function expectHelp(
+  written: WrittenLog,
+  injectFault: (disk: SimDisk) => void,
+): Promise<void> {
+  const disk = written.disk.fork();
+  injectFault(disk);
   const found = await repair(disk, true);
   disk.kill();
   const left = await repair(disk, false);
   disk.kill();
   expect(left).toEqual(found.filter(({ kind }) => kind !== "mend"));
-  const verdict = await look(disk, made);
+  const verdict = await look(disk, written);
   const kinds = new Set(found.map(({ kind }) => kind));
   expect(verdict.kind === "halt").toBe(kinds.has("stuck"));
   expect(verdict.kind === "corrupt").toBe(kinds.has("peers"));

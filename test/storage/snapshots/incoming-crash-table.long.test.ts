@@ -16,7 +16,7 @@ function open(fileSystem: FileSystem): Promise<IncomingSnapshot> {
 }
 
 /** What was reported to a run: after `finish` all of it must be there, until it is discarded. */
-interface Told {
+interface Reported {
   finished: boolean;
   /** About to be given away, and given away. */
   extracted: boolean;
@@ -24,23 +24,23 @@ interface Told {
 }
 
 /** Part of one snapshot, then another, whole, which is given away in the end. */
-async function run(fileSystem: FileSystem, told: Told): Promise<void> {
+async function run(fileSystem: FileSystem, reported: Reported): Promise<void> {
   const incoming = await open(fileSystem);
   await stage(incoming, FIRST, 900);
   await stage(incoming, SECOND);
   const parts = await incoming.finish();
-  told.finished = true;
+  reported.finished = true;
   await incoming.extract(parts.slice(1));
-  told.extracted = true;
+  reported.extracted = true;
   await incoming.discard();
-  told.discarded = true;
+  reported.discarded = true;
 }
 
 describe("a snapshot that is being received, after a crash", () => {
   it("is a prefix of what was sent, or empty, and can be completed", async () => {
     let cells = 0;
     const seen = new Set<string>();
-    const fresh = (): Told => ({ finished: false, extracted: false, discarded: false });
+    const fresh = (): Reported => ({ finished: false, extracted: false, discarded: false });
 
     for await (const stopped of everyBoundary(fresh, run)) {
       for (const { label: outcome, disk } of crashOutcomes(stopped.disk)) {
@@ -75,9 +75,9 @@ describe("a snapshot that is being received, after a crash", () => {
   });
 
   it("fails the check when its content is not synced before the record", async () => {
-    const fresh = (): Told => ({ finished: false, extracted: false, discarded: false });
-    const lying = (fileSystem: FileSystem, told: Told) =>
-      run(withoutSync(/incoming$/, fileSystem), told);
+    const fresh = (): Reported => ({ finished: false, extracted: false, discarded: false });
+    const lying = (fileSystem: FileSystem, reported: Reported) =>
+      run(withoutSync(/incoming$/, fileSystem), reported);
     let lost = 0;
     for await (const stopped of everyBoundary(fresh, lying)) {
       for (const { disk } of crashOutcomes(stopped.disk)) {

@@ -44,7 +44,7 @@ export class JournalNode {
   /** Each synced write waits for this. */
   beforeWrite: (path: string) => Promise<void> | undefined = () => undefined;
   readonly #fileSystem: FileSystem;
-  /** The promises of the previous life, for the logs that are not open yet. */
+  /** The promises of the previous process, for the logs that are not open yet. */
   readonly #before: Map<LogId, LogPromise>;
   readonly #stalls = new Map<RegExp, Promise<void>>();
   #opened: { readonly root: DataDirectory; readonly named: NamedDirectories } | undefined;

@@ -63,7 +63,7 @@ export class PromisedLog extends Heard {
     return this.promise.states.length > 1;
   }
 
-  /** Recovers the log, and checks that it has kept the promise of its previous life. */
+  /** Recovers the log, and checks that it has kept the promise of the previous process. */
   async open(before: LogPromise | undefined): Promise<void> {
     const log = await this.directory.openLog(this);
     this.#log = log;

@@ -24,7 +24,7 @@ export const FRAME_BYTES = 148;
 export const entries = (count: number) => Array.from({ length: count }, (_, at) => data(at, 2, 60));
 
 /** A disk, and the frames that its log was given. */
-export interface Made {
+export interface WrittenLog {
   readonly disk: SimDisk;
   readonly frames: readonly Frame[];
   /** The commit index, as the node hears it again after each start. */
@@ -34,7 +34,7 @@ export interface Made {
 }
 
 /** Entries 1 to 10 in three segments of four, four and two; `sealed` of them have footers. */
-export async function threeSegments(sealed: 0 | 1 | 2): Promise<Made> {
+export async function threeSegments(sealed: 0 | 1 | 2): Promise<WrittenLog> {
   const disk = await newDisk();
   const { log, heard, data: directory } = await openLog(disk.mount());
   const frames = append(log, 1, [...entries(9), other("noop", "x".repeat(60))]);
@@ -47,7 +47,7 @@ export async function threeSegments(sealed: 0 | 1 | 2): Promise<Made> {
 }
 
 /** One segment, which is active. */
-export async function oneSegment(count = 4): Promise<Made> {
+export async function oneSegment(count = 4): Promise<WrittenLog> {
   const disk = await newDisk();
   const { log, data: directory } = await openLog(disk.mount());
   const frames = append(log, 3, entries(count));
@@ -75,7 +75,7 @@ export type Verdict =
  */
 export async function look(
   disk: SimDisk,
-  { frames, committed = 0, mount = (seen) => seen.mount() }: Omit<Made, "disk">,
+  { frames, committed = 0, mount = (seen) => seen.mount() }: Omit<WrittenLog, "disk">,
 ): Promise<Verdict> {
   try {
     const { log, notes, heard, data: directory } = await openLog(mount(disk));
@@ -160,30 +160,30 @@ function positionOf(frames: readonly Frame[], index: number): number {
 
 /** Judges the log once for each byte of a file, with a bit of that byte flipped. */
 export async function eachByte(
-  made: Made,
+  written: WrittenLog,
   path: string,
-  judge: (verdict: Verdict, byte: number, harmed: SimDisk) => void,
+  judge: (verdict: Verdict, byte: number, corrupted: SimDisk) => void,
 ): Promise<void> {
-  const { length } = made.disk.readFile(path);
+  const { length } = written.disk.readFile(path);
   for (let byte = 0; byte < length; byte++) {
     if (!isOneIn(8, `${path} ${byte}`)) continue;
-    const harmed = made.disk.fork();
-    harmed.flip(path, byte, 1 << (byte % 8));
-    judge(await look(harmed, made), byte, harmed);
+    const corrupted = written.disk.fork();
+    corrupted.flip(path, byte, 1 << (byte % 8));
+    judge(await look(corrupted, written), byte, corrupted);
   }
 }
 
 /** Judges the log once for each length that a file may be cut to. */
 export async function eachLength(
-  made: Made,
+  written: WrittenLog,
   path: string,
-  judge: (verdict: Verdict, length: number, harmed: SimDisk) => void,
+  judge: (verdict: Verdict, length: number, corrupted: SimDisk) => void,
 ): Promise<void> {
-  for (let length = made.disk.readFile(path).length - 1; length >= 0; length--) {
+  for (let length = written.disk.readFile(path).length - 1; length >= 0; length--) {
     if (!isOneIn(8, `${path} ${length}`)) continue;
-    const harmed = made.disk.fork();
-    harmed.cut(path, length);
-    judge(await look(harmed, made), length, harmed);
+    const corrupted = written.disk.fork();
+    corrupted.cut(path, length);
+    judge(await look(corrupted, written), length, corrupted);
   }
 }
 
@@ -197,7 +197,7 @@ export function faultyOf(verdict: Verdict): readonly number[] | string {
 }
 
 /** Whether all is as if nothing had happened. */
-export function expectWhole(verdict: Verdict, { frames }: Pick<Made, "frames">): void {
+export function expectWhole(verdict: Verdict, { frames }: Pick<WrittenLog, "frames">): void {
   expect(placeOf(verdict)).toMatch(/no halt/);
   if (verdict.kind !== "halt") expect(verdict.bytes.equals(bytesOf(frames))).toBe(true);
 }

@@ -45,9 +45,11 @@ describe("a peer on a disk that the cluster does not know", () => {
     outcast(solo, "n2");
     const last = { index: 4, term: 2 };
     const standing = { ...requestVote(3, "n2", last), configurationIndex: LogIndex(4) };
+
     solo.receive("n2", standing);
     solo.sync();
     expect(solo.sent("n2")).toMatchObject([{ voteGranted: true }]);
+
     // Now this node has that configuration, committed, and it does not name the disk either.
     const message = append(4, "n3", { terms: [1, 1, 2, 2], commit: 4 });
     const values = ["a", "b", "c", membersEntry({ voters: ["n1", "n2", "n3"] })];
@@ -55,6 +57,7 @@ describe("a peer on a disk that the cluster does not know", () => {
     solo.sync();
     outcast(solo, "n2");
     solo.node.step({ type: "streamClosed", peer: "n3" });
+
     expect(solo.receive("n2", { ...standing, term: Term(5) })).toMatchObject([
       { voteGranted: false },
     ]);
@@ -81,11 +84,13 @@ describe("a peer on a disk that the cluster does not know", () => {
     solo.sync();
     solo.receive("n2", appended(1, 1));
     outcast(solo, "n3");
+
     solo.node.step({ type: "readRequested", requestId: 1 });
     solo.receive("n3", appended(1, 1, 1));
     admit(solo, "n3");
     solo.receive("n2", appended(1, 1));
     expect(solo.effects.some(({ type }) => type === "readReady")).toBe(false);
+
     solo.receive("n3", appended(1, 1, 1));
     expect(solo.effects).toContainEqual({ type: "readReady", requestId: 1, index: 1 });
   });

@@ -90,6 +90,7 @@ describe("a message that no correct member sends", () => {
       runs: [{ term: Term(1), count: 4 }],
     };
     raft.step(0, { type: "started", hardState, log, knownCommit: LogIndex(3) });
+
     const message = append(3, "n3", { prev: [2, 1], terms: [3] });
     expect(raft.step(0, { type: "received", from: "n3", message })).toMatchObject([
       { type: "refuseMessage", reason: expect.stringContaining("3@1 is committed here") as string },
@@ -173,6 +174,7 @@ describe("an old message", () => {
     solo.timeOut();
     solo.receive("n2", vote(2, { preVote: true }));
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2 });
+
     solo.receive("n2", vote(1));
     solo.receive("n2", vote(2, { voteGranted: false }));
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 2 });

@@ -63,15 +63,18 @@ describe("a group of proposals", () => {
 describe("a new commitIndex", () => {
   it("is sent a moment later to the followers that did not get it with entries", () => {
     const solo = leader();
+
     solo.node.propose(["a"]);
     solo.sync();
     solo.receive("n2", appended(1, 2));
     solo.receive("n3", appended(1, 1));
     expect(solo.status.commitIndex).toBe(2);
     expect(solo.node.deadlineMs).toBeGreaterThan(solo.nowMs);
+
     solo.sent();
     solo.node.step({ type: "timedOut" });
     expect(solo.sent()).toEqual([]);
+
     // n3 gets the next entry, and the commitIndex with it.
     solo.nowMs = solo.node.deadlineMs;
     solo.node.step({ type: "timedOut" });
@@ -95,16 +98,19 @@ describe("a new commitIndex", () => {
     solo.node.step({ type: "restAllowed" });
     solo.receive("n3", appended(1, 1));
     solo.timeOut();
+
     solo.node.propose(["a"], { manyLogsBusy: true });
     solo.sync();
     solo.nowMs++;
     for (const follower of ["n2", "n3"]) solo.receive(follower, appended(1, 2));
+
     const atNextDeadline = () => {
       solo.nowMs = solo.node.deadlineMs;
       solo.node.step({ type: "streamBusy", peer: "n2" });
       solo.node.step({ type: "timedOut" });
       return solo.sent("n2");
     };
+
     expect(atNextDeadline()).toEqual([]);
     expect(atNextDeadline()).toMatchObject([{ entries: [], leaderCommit: 2 }]);
   });

@@ -55,6 +55,7 @@ describe("a disk that hangs", () => {
     solo.sync();
     solo.receive("n2", appended(1, 1));
     solo.node.apply();
+
     solo.node.propose(["a"]);
     for (let count = 0; count < 10; count++) {
       solo.node.propose(["b"]);
@@ -62,6 +63,7 @@ describe("a disk that hangs", () => {
       solo.receive("n2", appended(1, 1));
       solo.node.syncLog();
     }
+
     expect(solo.status.role).toBe("leader");
   });
 });
@@ -111,13 +113,16 @@ describe("a disk that stores terms and votes slowly", () => {
   it("gives each election three times as long as the last, the write included", () => {
     const solo = new Solo();
     solo.timeOut();
+
     for (const [at, waitMs] of [0, 6000, 66_000].entries()) {
       solo.receive("n2", vote(at + 1, { preVote: true }));
       passTime(solo, 24_000);
       solo.sync();
       solo.receive("n2", vote(at + 1, { voteGranted: false }));
+
       passTime(solo, Math.max(0, waitMs - 1));
       expect(solo.status.role).toBe("candidate");
+
       passTime(solo, 301);
       expect(solo.status.role).toBe("preCandidate");
     }

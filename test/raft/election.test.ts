@@ -94,12 +94,15 @@ describe("a candidate", () => {
     const solo = new Solo({ voters: ["n1"] });
     solo.node.syncHardState();
     solo.node.syncLog();
+
     // A removed leader brings a newer term, which is still being saved at the next campaign.
     solo.receive("n2", append(2, "n2", { prev: [1, 1] }));
     solo.timeOut();
     expect(solo.status).toMatchObject({ role: "candidate", currentTerm: 3 });
+
     solo.node.syncHardState();
     expect(solo.status.role).toBe("candidate");
+
     solo.node.syncHardState();
     expect(solo.status).toMatchObject({ role: "leader", currentTerm: 3 });
   });

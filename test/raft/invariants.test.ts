@@ -113,6 +113,7 @@ describe("a read", () => {
   it("breaks a rule when it waits at a candidate", () => {
     const checker = new InvariantChecker(FOLLOWER);
     checker.stepped(read, [], FOLLOWER);
+
     const after = { ...FOLLOWER, role: "preCandidate", leaderId: undefined } as const;
     const change: Effect = {
       type: "stateChanged",
@@ -120,6 +121,7 @@ describe("a read", () => {
       term: one,
       leaderId: undefined,
     };
+
     expect(() => checker.stepped({ type: "timedOut" }, [change], after)).toThrow(
       "a read waits only at",
     );

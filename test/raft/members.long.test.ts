@@ -37,12 +37,14 @@ describe("a change of the members", () => {
       const present = { voters: before };
       const joint = changeTo(present, { voters: after });
       const final = endOfChange(joint);
+
       expect([follows(present, joint), overlap(present, joint)]).toEqual([true, true]);
       expect([
         joint.outgoing === undefined || follows(joint, final),
         overlap(joint, final),
       ]).toEqual([true, true]);
     });
+
     fc.assert(property);
   });
 
@@ -105,8 +107,10 @@ describe("a node with a corrupt entry that may name other members", () => {
       ...append(2, "n2", { prev: [1, 1], terms: [2] }),
       configurations: [],
     };
+
     raft.step(10, { type: "received", from: "n2", message });
     expect(raft.status().lastIndex).toBe(2);
+
     const hardState = { currentTerm: Term(2), votedFor: undefined };
     raft.step(20, { type: "hardStatePersisted", hardState });
     raft.step(20, { type: "entriesPersisted", last: { index: LogIndex(2), term: Term(2) } });

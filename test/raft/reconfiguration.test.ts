@@ -24,11 +24,13 @@ describe("a leader that removes the only other voter", () => {
     const { cluster, effects, follower, hop, leader } = twoVoters();
     leader.change([leader.nodeId], []);
     hop();
+
     // The follower's answer to the joint configuration is the last one that the leader gets.
     cluster.cut(leader.nodeId, follower.nodeId);
     leader.step({ type: "readRequested", requestId: 7 });
     const answers = () => effects.filter(({ type }) => type === "readReady");
     expect(answers()).toEqual([]);
+
     cluster.settle();
     expect(leader.status.configuration.membership).toMatchObject({ voters: [leader.nodeId] });
     expect(answers()).toMatchObject([{ requestId: 7 }]);
@@ -44,11 +46,13 @@ describe("a leader that removes itself", () => {
     const { index, membership } = leader.status.configuration;
     expect(membership.outgoing).toBeUndefined();
     hop();
+
     // The follower never hears of the transfer, so no election ends the leader's term.
     cluster.cut(leader.nodeId, follower.nodeId);
     leader.step({ type: "transferRequested", to: follower.nodeId });
     expect(effects.filter(({ type }) => type === "transferFailed")).toEqual([]);
     expect(leader.status.commitIndex).toBeLessThan(index);
+
     cluster.settle();
     expect(leader.status).toMatchObject({ commitIndex: index, role: "follower" });
   });

@@ -119,13 +119,16 @@ describe("a leader with a corrupt entry", () => {
     solo.lead("n2", "n3");
     solo.sync();
     beat(solo, 1, 10);
+
     solo.node.step({ type: "faultyChanged", first: at(1) });
     beat(solo, 1, 3);
     expect(solo.status.role).toBe("leader");
+
     for (let count = 0; count < 6; count++) {
       solo.node.step({ type: "faultyChanged", first: at(1) });
       beat(solo, 1, 1);
     }
+
     expect(solo.status.role).not.toBe("leader");
   });
 
@@ -134,12 +137,14 @@ describe("a leader with a corrupt entry", () => {
     solo.lead("n2", "n3", "n4");
     solo.sync();
     for (const peer of ["n2", "n3", "n4"]) solo.receive(peer, appended(1, 1));
+
     solo.node.step({ type: "peerAdmitted", peer: "n4", admitted: false });
     solo.node.step({ type: "faultyChanged", first: at(1) });
     for (let count = 0; count < 10; count++) {
       solo.receive("n4", appended(1, 1));
       beat(solo, 1, 1);
     }
+
     expect(solo.status.role).toBe("leader");
   });
 

@@ -89,9 +89,11 @@ describe("a leader that truncates its corrupt entry", () => {
     solo.sync();
     solo.receive("n2", appended(2, 6));
     solo.node.apply();
+
     rot(solo, 2);
     solo.receive("n3", appended(2, 1));
     solo.node.truncatePrefix(4);
+
     expect(solo.status).toMatchObject({
       role: "leader",
       prev: { index: LogIndex(4), term: Term(1) },

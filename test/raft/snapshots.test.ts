@@ -343,6 +343,7 @@ describe("a leader that has truncated its log", () => {
   it("sends no snapshot to a follower that does not answer", () => {
     const solo = leader();
     solo.receive("n2", refused(4, 4, 2));
+
     for (let round = 0; round < 10; round++) {
       solo.timeOut();
       solo.receive("n3", appended(4, 5));
@@ -350,6 +351,7 @@ describe("a leader that has truncated its log", () => {
     solo.node.answerTransfer(false);
     solo.timeOut();
     expect(asked(solo)).not.toContain("sendSnapshot");
+
     solo.receive("n2", refused(4, 3, 2));
     expect(asked(solo)).toContain("sendSnapshot");
   });
@@ -369,12 +371,15 @@ describe("a leader that has truncated its log", () => {
   it("ignores transfers of an earlier leadership", () => {
     const solo = leader();
     solo.receive("n2", refused(4, 4, 2));
+
     solo.receive("n3", append(5, "n3", { prev: [5, 4] }));
     solo.sync();
     expect(solo.status.role).toBe("follower");
+
     solo.lead("n2", "n3");
     solo.receive("n2", refused(6, 5, 2));
     expect(asked(solo)).toEqual(["sendSnapshot"]);
+
     solo.node.step({ type: "snapshotSent", to: "n2", term: Term(4), last: id(3, 3) });
     expect(progress(solo, "n2")).toEqual(["snapshot", 0, 4]);
     solo.timeOut();
@@ -422,8 +427,10 @@ describe("a leader that has truncated its log", () => {
     if (entry !== undefined) node.disk.rot(entry);
     solo.node = node;
     node.start();
+
     solo.lead("n2", "n3");
     expect(solo.status).toMatchObject({ role: "leader", repairing: true, lastIndex: 4 });
+
     node.truncatePrefix(4);
     expect(solo.status).toMatchObject({ repairing: false, prev: id(4, 1), lastIndex: 5 });
   });
@@ -437,9 +444,11 @@ describe("a leader that has truncated its log", () => {
     solo.node = node;
     node.start();
     solo.lead("n2", "n3");
+
     for (const peer of ["n2", "n3"]) {
       node.step({ type: "entryMissing", peer, term: Term(2), entry: id(3, 1) });
     }
+
     expect(solo.status).toMatchObject({ repairing: true, lastIndex: 4, firstFaulty: 3 });
   });
 });

@@ -51,12 +51,15 @@ describe("dump of a compacted log", () => {
       corruption: undefined,
       manifest: { index: 27 },
     });
+
     disk.flip(MANIFEST, 30);
     disk.flip(COMPACTED, 150);
+
     const [corrupt, ...others] = await describedFiles(disk.mount(), MANIFEST);
     expect(corrupt?.manifest).toBeUndefined();
     expect(corrupt?.corruption).toMatch(/does not match its SHA-256$/);
     expect(others).toEqual([]);
+
     const frames = await framesOf(COMPACTED);
     expect(frames.filter(({ fault }) => fault !== undefined)).toMatchObject([{ position: 148 }]);
     expect(frames).toHaveLength(11);

@@ -30,19 +30,23 @@ describe("a full disk", () => {
     const empty = await newDisk();
     const used = Number.MAX_SAFE_INTEGER - roomOf(empty);
     let failures = 0;
+
     for (let room = 0; room < 4_000; room += 37) {
       const disk = empty.fork();
       disk.capacityBytes = used + room;
+
       const tracked = await fill(disk);
       failures += tracked.failures.length;
       for (const { kind, message } of tracked.failures) {
         expect(kind).toBe("io");
         expect(message).toMatch(/disk is full \(ENOSPC\)/);
       }
+
       disk.kill();
       disk.capacityBytes = Number.POSITIVE_INFINITY;
       await expectRecovery(disk, tracked);
     }
+
     expect(failures).toBeGreaterThan(50);
   });
 
@@ -57,11 +61,14 @@ describe("a full disk", () => {
     await tracked.settle();
     await tracked.close();
     disk.kill();
+
     disk.capacityBytes = 1;
     const { data: directory, log } = await openLog(disk.mount());
+
     await directory.hardState.update({ votedFor: "n2" });
     expect(directory.hardState.current.votedFor).toBe("n2");
     expect(await readAll(log)).toHaveLength(10 * 148);
+
     log.truncateSuffix(9 as LogIndex);
     await directory.close();
   });

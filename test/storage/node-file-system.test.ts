@@ -241,8 +241,10 @@ describe("a process without free file descriptors", () => {
       closeSync(taken.pop());
       console.log(await opening);
     `;
+
     const node = [process.execPath, "--input-type=module", "-e", program];
     const { stdout, stderr } = spawnSync("sh", ["-c", 'ulimit -n 64 && exec "$0" "$@"', ...node]);
+
     expect(stdout.toString(), stderr.toString()).toBe("EMFILE\nfalse\ntrue\n");
   });
 });

@@ -300,6 +300,7 @@ describe("segments older than the first", () => {
       await newDisk(),
     );
     const stem = `${LOG}/${STEM_1}`;
+
     const opened = await openLog(shared.mount());
     const { activeSegment } = opened.data.hardState.current;
     const firstIndex = LogIndex(5);
@@ -307,6 +308,7 @@ describe("segments older than the first", () => {
     await opened.data.hardState.update({ firstSegment: wrong, activeSegment: wrong });
     await opened.data.close();
     shared.kill();
+
     await expect(openLog(shared.mount())).rejects.toThrow(
       `${stem}.log: byte 0 (entry 1): the hard state names the segment that begins with entry 5`,
     );

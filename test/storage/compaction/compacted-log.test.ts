@@ -40,7 +40,9 @@ describe("the compacted log", () => {
     source.seal(disk);
     source.entry(put("a", "2"), put("c", "1")).entry(put("b", "2"));
     source.seal(disk);
+
     await compactAll(compacted, source);
+
     const records = await readAll(compacted);
     expect(offsets(records)).toEqual([2, 3, 4, 5]);
     expect(records.map(({ key, value }) => [key, value])).toEqual([
@@ -86,14 +88,17 @@ describe("the compacted log", () => {
     const rules = { deleteRetentionMs: 500 };
     source.entry(put("a", "1"), remove("a"));
     source.seal(disk);
+
     source.timestamp += 100;
     await compactAll(compacted, source, rules);
     expect(offsets(await readAll(compacted))).toEqual([1]);
+
     source.timestamp += 499;
     source.entry(put("b", "1"));
     source.seal(disk);
     await compactAll(compacted, source, rules);
     expect(offsets(await readAll(compacted))).toEqual([1, 2]);
+
     source.timestamp += 1;
     source.entry(put("c", "1"));
     source.seal(disk);
@@ -105,17 +110,20 @@ describe("the compacted log", () => {
     const { disk, source, compacted, hardState } = await bench();
     const droppedTo = async (log = compacted) =>
       (await log.read(0 as Offset, 1)).deletionsDroppedTo;
+
     // The first tombstone has a newer record: a reader that misses it misses nothing.
     source.entry(remove("b"), put("a", "1"), remove("a"), put("b", "1"), put("b", "2"));
     source.seal(disk);
     await compactAll(compacted, source, { deleteRetentionMs: 500 });
     expect(await droppedTo()).toBe(0);
+
     for (const deleteRetentionMs of [0, 500]) {
       source.entry(put("b", "3"));
       source.seal(disk);
       await compactAll(compacted, source, { deleteRetentionMs });
       expect(await droppedTo()).toBe(3);
     }
+
     disk.kill();
     expect(await droppedTo((await openOn(disk.mount(), hardState)).compacted)).toBe(3);
   });
@@ -165,8 +173,10 @@ describe("the compacted log", () => {
       source.entry(put(`k${i % 150}`, `${i} ${"x".repeat(300)}`), bare(`${i}`));
     }
     source.seal(disk);
+
     await compactAll(compacted, source, { segmentBytes: 60_000 });
     expect(compacted.segments().length).toBeGreaterThan(1);
+
     const all = await readAll(compacted);
     for (let from = 0; from < 800; from += 37) {
       const rest = all.filter(({ offset }) => offset >= from);
@@ -175,6 +185,7 @@ describe("the compacted log", () => {
       const found = all.find((record) => record.timestamp >= timestamp);
       expect(await compacted.locateTime(timestamp)).toBe(found?.offset);
     }
+
     expect(await compacted.locateTime(source.timestamp + 1)).toBeUndefined();
   });
 

@@ -80,9 +80,11 @@ describe("the retention filter", () => {
     };
     const covers = [{ nextOffset: knownTo, timestamp: 1000 }];
     const filter = new RetentionFilter(order, covers, table, knownTo, true);
+
     const bytes = Buffer.from("");
     expect(filter.keeps({ key, tombstone: false, bytes }, 0, 950)).toBe(true);
     expect(filter.keeps({ key, tombstone: true, bytes }, 1, 800)).toBe(true);
+
     const other = Buffer.from("b");
     expect(filter.keeps({ key: other, tombstone: true, bytes }, 1, 800)).toBe(false);
   });

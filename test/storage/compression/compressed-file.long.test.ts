@@ -49,10 +49,12 @@ describe("a compressed file", () => {
     const { disk, path, plain } = await compressedSegment();
     const stored = disk.readFile(path);
     expect(stored.length).toBeLessThan(plain.length * (7 / 8));
+
     const file = await mounted(disk).open(path, "read");
     expect(await file.size()).toBe(plain.length);
     expect(storedBytesOf(file)).toBe(stored.length);
     expect(await headFaultOf(file)).toBeUndefined();
+
     const random = seededRandom(1);
     for (let round = 0; round < 500; round++) {
       const from = randomInteger(random, 0, plain.length + 20);
@@ -60,6 +62,7 @@ describe("a compressed file", () => {
       const filled = await file.read(into, from);
       expect(into.subarray(0, filled)).toEqual(plain.slice(from, from + into.length));
     }
+
     expect(plainBytes(stored)).toEqual(plain);
     expect(plainBytes(plain)).toEqual(plain);
   });
@@ -69,14 +72,17 @@ describe("a compressed file", () => {
     const stored = disk.readFile(path).length;
     const blocks = Math.ceil(plain.length / BLOCK_BYTES);
     const headBytes = headBytesFor(blocks);
+
     for (let byte = 0; byte < stored; byte++) {
       const corrupted = disk.fork();
       corrupted.flip(path, byte, 1 << (byte % 8));
+
       const file = await mounted(corrupted).open(path, "read");
       const found = new Uint8Array(await file.size());
       await file.read(found, 0);
       const fault = (await headFaultOf(file))?.what;
       const lost = lostBlocks(found, plain);
+
       const inHead = byte < headBytes ? "first" : byte >= stored - headBytes - 16 ? "last" : "";
       expect(lost).toHaveLength(inHead === "" ? 1 : 0);
       expect(fault).toBe(inHead === "" ? undefined : `the ${inHead} head is corrupt`);
@@ -87,6 +93,7 @@ describe("a compressed file", () => {
     const { disk, path, plain } = await compressedSegment();
     const stored = disk.readFile(path).length;
     const headBytes = headBytesFor(Math.ceil(plain.length / BLOCK_BYTES));
+
     for (let length = stored - 1; length >= headBytes; length--) {
       const corrupted = disk.fork();
       corrupted.cut(path, length);
@@ -95,6 +102,7 @@ describe("a compressed file", () => {
       const file = await mount.open(path, "read");
       expect((await headFaultOf(file))?.what).toBe("the last head is corrupt");
     }
+
     for (const length of [0, 1, 8, 32, headBytes - 1]) {
       const corrupted = disk.fork();
       corrupted.cut(path, length);
@@ -123,6 +131,7 @@ describe("a compressed file", () => {
 
   it("allocates no more memory than its size allows, whatever it claims", async () => {
     const { disk, path } = await compressedSegment();
+
     // This block should hold 300 bytes, but inflates to 64 MiB of zeros. Its checksum is right.
     const stored = bomb(64 << 20).subarray(0, 299);
     const place = { storedBytes: stored.length, crc: crc32(stored) };
@@ -130,11 +139,13 @@ describe("a compressed file", () => {
     const trailer = encodeTrailer(head.length);
     disk.put(path, Buffer.concat([head, stored, head, trailer]));
     expect(await readWhole(mounted(disk), path)).toEqual(new Uint8Array(300));
+
     // A head that claims four thousand million blocks is longer than the file.
     const lying = Uint8Array.from(head);
     new DataView(lying.buffer).setUint32(24, 0xffff_ffff, true);
     disk.put(path, lying);
     expect(await readWhole(mounted(disk), path)).toHaveLength(lying.length);
+
     // A head whose numbers contradict each other is invalid, although its checksum is right.
     const odd = encodeHead({ blockBytes: 1, logicalBytes: 2 ** 52, blocks: [place] });
     disk.put(path, odd);
@@ -145,15 +156,18 @@ describe("a compressed file", () => {
     const { disk, path, plain } = await compressedSegment();
     const mount = mounted(disk);
     const file = await mount.open(path, "write");
+
     const piece = new Uint8Array(100);
     await file.read(piece, 50);
     expect(piece).toEqual(plain.slice(50, 150));
     expect(disk.readFile(path).length).toBeLessThan(plain.length);
+
     await file.write([Uint8Array.of(1, 2, 3)], 60);
     await file.sync();
     await file.truncate(200);
     expect(await file.size()).toBe(200);
     await file.close();
+
     const expected = Uint8Array.from(plain.subarray(0, 200));
     expected.set([1, 2, 3], 60);
     expect(Uint8Array.from(disk.readFile(path))).toEqual(expected);

@@ -151,9 +151,11 @@ describe("compressing a segment of a running log", () => {
     const result = await compress(mount, PATH);
     const one = async (index: number) =>
       Buffer.concat((await log.read(index as LogIndex, 1, index as LogIndex)).chunks);
+
     const before = Promise.all([1, 2, 3, 4].map(one));
     if (result.kind !== "done") throw new Error(result.kind);
     const taken = log.takeDeflated(nameOf(PATH), result.storedBytes);
+
     expect(await before).toEqual(
       [1, 2, 3, 4].map((index) => Buffer.from(frameAt(written.frames, index))),
     );
@@ -177,13 +179,16 @@ describe("compressing a segment of a running log", () => {
     const { log } = await openLog(mount);
     const result = await compress(mount, PATH);
     if (result.kind !== "done") throw new Error(result.kind);
+
     disk.flip(PATH, 100);
     await scrubRound(log);
     expect(log.corrupt.map(({ index }) => index)).toEqual([1]);
+
     const repairing = log.repair(frameAt(frames, 1));
     const taken = log.takeDeflated(nameOf(PATH), result.storedBytes);
     await Promise.all([repairing, taken]);
     expect(log.corrupt).toEqual([]);
+
     await scrubRound(log);
     expect(log.corrupt).toEqual([]);
     expect(await readAll(log)).toEqual(bytesOf(frames));

@@ -162,6 +162,7 @@ describe("a crash at any disk operation of logs that share a journal", () => {
     const node = await newNode(disk, [A]);
     await node.append(100, A);
     const start = await node.log(A).receiveSnapshot();
+
     // The move waits behind a group, and the reset discards its entries before it begins.
     const resumeGroup = node.stall(/journal$/);
     await node.append(100, A);
@@ -170,6 +171,7 @@ describe("a crash at any disk operation of logs that share a journal", () => {
     const reset = node.log(A).reset(start);
     resumeGroup();
     await goRound(node);
+
     await survivesEveryCrash(disk, node, async () => {
       await node.append(100, DEFAULT);
       resumeReset();

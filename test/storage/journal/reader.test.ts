@@ -216,10 +216,12 @@ describe("the journal of a release that announces nothing and leaves zeros in un
       if (header) encodeSlot(slot, { ...header, nextSlots: 0 }, copy.subarray(SLOT_HEADER_BYTES));
       disk.patch(PATH, position, slot);
     }
+
     const end = 11 + maxRecordSlots(MANY_SLOTS);
     for (let slot = 11; slot < end; slot++) corruptBothCopies(slot);
     expect(await contents()).toMatchObject({ corruptCopies: [], lost: undefined });
     expect(await foundAfter(segment)).toHaveLength(10);
+
     corruptBothCopies(end);
     expect((await contents()).lost?.byte).toBe(11 * SLOT_BYTES);
   });

@@ -135,7 +135,9 @@ describe("a key file", () => {
     const cursors = inputs.map(
       (file) => new PairCursor(file, (first, count) => files.folder.read(file, first, count)),
     );
+
     await files.folder.write(rangeOf(10, 44_000), mergePairs(rangeOf(10, 44_000), cursors));
+
     const direct = new Files();
     await direct.write(10, keys.slice(10, 44_000));
     const path = direct.disk.files()[0] as string;

@@ -282,7 +282,9 @@ describe.each([
       await tracked.settle();
     });
     const beginning = await after(encrypted((tracked) => tracked.append(1, entries(3))));
+
     const cells = await survivesEveryCrash(beginning, act, { maxTears: 2, grainBytes: 128 });
+
     expect(cells).toBeGreaterThan(10);
   });
 });
@@ -354,6 +356,7 @@ describe("the crash table", () => {
 describe("a crash at any disk operation of a named log", () => {
   it("loses nothing while the log journals, rolls and cuts, with one open file", async () => {
     scheduler = PATIENT;
+
     const cells = await survivesEveryCrash(
       await after((tracked) => tracked.append(1, [other("noop")])),
       async (tracked) => {
@@ -368,6 +371,7 @@ describe("a crash at any disk operation of a named log", () => {
       undefined,
       (fileSystem) => sharedDisk(fileSystem, 1),
     );
+
     expect(cells).toBeGreaterThan(50);
   });
 });

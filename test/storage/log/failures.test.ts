@@ -123,8 +123,10 @@ describe("corruption that a read finds", () => {
     disk.kill();
     const { log, heard } = await openLog(disk.mount());
     disk.flip("data/log/00000000000000000000.log", 148 + 90);
+
     const run = await log.read(1 as LogIndex, 1 << 20, 6 as LogIndex);
     expect(run.last.index).toBe(1);
+
     for (let time = 0; time < 2; time++) {
       const read = Promise.resolve(log.read(2 as LogIndex, 1 << 20, 6 as LogIndex));
       await expect(read).rejects.toMatchObject({
@@ -132,6 +134,7 @@ describe("corruption that a read finds", () => {
         message: expect.stringMatching(/^0+\.log: byte 148 \(entry 2, term 1\) is corrupt/),
       });
     }
+
     expect(heard.corruption).toMatchObject([{ index: 2, term: 1, position: 148 }]);
     expect(heard.failures).toEqual([]);
   });

@@ -74,6 +74,7 @@ describe("a crash at any disk operation", () => {
       },
       await newDisk(),
     );
+
     await survivesEveryCrash(
       unsealed,
       async (tracked) => {

@@ -146,6 +146,7 @@ describe("a crash during a repair, before and after every disk operation,", () =
       (disk) => disk.flip("data/log/00000000000000000016.index", 3),
       (disk) => disk.remove("data/log/00000000000000000016.index"),
     ];
+
     for (const injectFault of faults)
       expect(await survivesEveryCrash(written, injectFault)).toBeGreaterThan(10);
   });

@@ -15,7 +15,9 @@ async function dump(disk: SimDisk, path: string): Promise<readonly DumpedFrame[]
 describe("dump", () => {
   it("yields every frame of a directory in order, with position, header and payload", async () => {
     const disk = await writtenDisk();
+
     const frames = await dump(disk, "data");
+
     expect(frames.map(({ header }) => header?.index)).toEqual(frames.map((_, at) => at + 1));
     for (const { file, position, length, header, payload, fault } of frames) {
       const bytes = disk.readFile(file).subarray(position, position + (length ?? 0));
@@ -27,6 +29,7 @@ describe("dump", () => {
       ).toBe(true);
       expect(fault).toBeUndefined();
     }
+
     const [noop, batch] = frames;
     expect(noop?.header).toMatchObject({ type: "noop", term: 1, baseOffset: 0, recordCount: 0 });
     expect(batch?.header).toMatchObject({ type: "data", term: 1, baseOffset: 0, recordCount: 2 });
@@ -60,7 +63,9 @@ describe("dump", () => {
     const before = await dump(disk, file);
     disk.flip(file, (before[1]?.position ?? 0) + 90);
     disk.flip(file, (before[3]?.position ?? 0) + 10);
+
     const after = await dump(disk, file);
+
     expect(after.map(({ fault }) => fault)).toEqual(
       [
         undefined,

@@ -24,17 +24,21 @@ describe("a snapshot that is being received", () => {
   it("has the parts that were sent, which can be read and copied", async () => {
     const disk = new SimDisk();
     const incoming = await open(disk.mount());
+
     await stage(incoming, SNAPSHOT);
     const parts = await incoming.finish();
+
     expect(parts.map(({ name }) => name)).toEqual(SNAPSHOT.files.map(({ name }) => name));
     for (const [at, part] of parts.entries()) {
       expect(await incoming.read(part)).toEqual(SNAPSHOT.files[at]?.bytes);
     }
+
     const staged = await incoming.extract(parts.slice(1));
     for (const [at, { name, path }] of staged.entries()) {
       expect(name).toBe(SNAPSHOT.files[at + 1]?.name);
       expect(disk.readDurable(path)).toEqual(SNAPSHOT.files[at + 1]?.bytes);
     }
+
     await incoming.discard();
     expect(disk.files()).toEqual([]);
   });

@@ -147,8 +147,9 @@ describe("a crash during a repair, before and after every disk operation,", () =
       (disk) => disk.remove("data/log/00000000000000000016.index"),
     ];
 
-    for (const injectFault of faults)
+    for (const injectFault of faults) {
       expect(await survivesEveryCrash(written, injectFault)).toBeGreaterThan(10);
+    }
   });
 
   it("is caught by this test if a file is not synced", async () => {

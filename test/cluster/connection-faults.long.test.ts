@@ -228,6 +228,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
       const tls = hasTls ? await identities("n1", "admin") : undefined;
       const stages = fromAccept(HTTP2_STAGES, hasTls);
       const faults = stages.flatMap((stage) => grpcFaultsAt(stage, hasTls, random));
+
       const runs = faults.map(async (fault, number) => {
         // Half of the programs give up and close the client before it has noticed a stall.
         const [givesUp, timeLimitMs] = [random.next() < 0.5, 1000 * random.next()];
@@ -235,6 +236,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
         fault.hit.addEventListener("abort", () => setTimeout(() => givenUp.abort(), timeLimitMs));
         await using link = await FaultyLink.start(node.address, tls);
         link.fault = fault;
+
         let round = 0;
         const attempt = async () => {
           await using client = await reach(link.address, hasTls);
@@ -247,6 +249,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
         await paced(PACE.clients, meet, fault.hit);
         await released(link, fault.name);
       });
+
       await Promise.all(runs);
     });
 
@@ -266,9 +269,11 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
         await using _n1 = await paced(PACE.peers, () => start("n1", peer1, client1));
         await using _n2 = await paced(PACE.peers, () => start("n2", peer2, client2));
         await using client = await reach(`${client1},${client2}`, hasTls);
+
         const producer = client.producer();
         let appended = 0;
         const append = async () => expect((await producer.append("x")).offset).toBe(appended++);
+
         for (const fault of faults) {
           await append();
           const attempt = async () => {
@@ -280,9 +285,11 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
           const meet = () => waitFor(`a peer meets: ${fault.name}`, attempt);
           await paced(PACE.peers, meet, fault.hit);
         }
+
         await append();
         for (const link of [link1, link2]) await released(link, `peers ${stage.name}`);
       });
+
       await Promise.all(runs);
     });
 
@@ -323,6 +330,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
           });
           socket.write(request);
         });
+
       // A message of Kafka passes the same stages as a line.
       const faults = faultsAt(LINE_STAGES, hasTls, seededRandom(SEED));
       await faultEachCall(kafka, faults, call, true, tls);
@@ -339,11 +347,13 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
     const page = await ViewServer.start({ source, files, ports: [0], shown: "live" });
     const { host, hash } = new URL(page.address);
     const headers = { authorization: `Bearer ${new URLSearchParams(hash).get("token")}` };
+
     const requests: readonly [RequestOptions, string?][] = [
       [{ path: "/" }],
       [{ path: "/scene" }],
       [{ path: "/table", method: "POST" }, JSON.stringify({ node: "n1", table: "records" })],
     ];
+
     try {
       for (const [request, body] of requests) {
         const call: Caller = (address, signal) =>
@@ -380,10 +390,12 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
     vi.stubEnv("AWS_EC2_METADATA_DISABLED", "true");
     vi.stubEnv("AWS_REGION", "us-east-1");
     for (const key of ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"]) vi.stubEnv(key, "dummy");
+
     const uses: readonly ((store: RemoteStore, signal?: AbortSignal) => Promise<unknown>)[] = [
       (store, signal) => store.get("c/1", 0, 7, signal),
       (store, signal) => store.put("c/1", Readable.from([Buffer.from("segment")]), 7, signal),
     ];
+
     try {
       for (const use of uses) {
         const call: Caller = async (address, signal) => {

@@ -206,6 +206,7 @@ if (IS_SECOND_TIER) {
       let round = 0;
       while (round < WIPED_AFTER) await writer.round(round++);
       await loseDisk(cluster, "n3");
+
       let storming = true;
       const write = async () => {
         while (storming || round < ROUNDS) await writer.round(round++);
@@ -215,6 +216,7 @@ if (IS_SECOND_TIER) {
       await writer.end(LAST_KEY);
       tell({ fell, written: writer.written });
       expect(writer.failures).toEqual([]);
+
       const followed = await following;
       await compactAll(cluster);
       await expectMap(cluster, writer);

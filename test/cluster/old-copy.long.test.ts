@@ -94,6 +94,7 @@ describe("a founder that is restored from its time as a single node", () => {
       certificates: authority.directory,
     });
     await using client = await cluster.connect();
+
     // Only a leader whose log has a configuration tells a caller that it was removed.
     const [port] = await freePorts(1);
     await client.admin.addMember({ nodeId: "n9", peerAddress: `127.0.0.1:${port}` });
@@ -101,9 +102,11 @@ describe("a founder that is restored from its time as a single node", () => {
     await cluster.copy("n1");
     for (const nodeId of ["n2", "n3"]) await cluster.add(nodeId);
     await cluster.append(NEWER);
+
     await cluster.kill("n1");
     cluster.restore("n1");
     cluster.own.start("n1");
+
     expect(await cluster.own.process("n1").exitCode()).toBe(3);
     expect(cluster.own.output("n1")).toContain("is an old copy");
     expect(await cluster.read()).toEqual(NEWER);

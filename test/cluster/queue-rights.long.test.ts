@@ -143,19 +143,23 @@ describe("A worker over TLS", () => {
           { signal: stop.signal },
         );
     };
+
     const losers = Promise.allSettled(["loses-source", "loses-queue", "expires"].map(work));
     const survivor = work("loses-other");
     await eventually("each has a job", () => started.length === 4);
+
     grant("loses-source", ["read:bills", "append:bills"]);
     grant("loses-queue", ["read:orders", "append:bills"]);
     grant("expires", FULL, { expires: "2020-01-01" });
     grant("loses-other", FULL);
     writeAccess();
+
     expect(await losers).toMatchObject([
       { reason: DENIED },
       { reason: DENIED },
       { reason: DENIED },
     ]);
+
     stop.abort();
     finish.resolve();
     await survivor;
@@ -180,10 +184,12 @@ describe("A queue with a parked job", () => {
       .work(() => undefined, { signal: stop.signal });
     const describedTo = (client: Client) => client.log("bills").admin.describeQueue("secret queue");
     await eventually("the key is known", async () => (await describedTo(auditor)).jobs[0]?.key);
+
     expect(await describedTo(auditor)).toMatchObject({
       source: "orders",
       jobs: [{ lastError: expect.stringContaining("secret error") }],
     });
+
     const { jobs, source } = await describedTo(stranger);
     expect([source, jobs[0]?.state, jobs[0]?.key, jobs[0]?.lastError]).toEqual([
       "",
@@ -191,6 +197,7 @@ describe("A queue with a parked job", () => {
       undefined,
       undefined,
     ]);
+
     stop.abort();
     await working;
   });

@@ -80,12 +80,14 @@ describe("a cluster with remote storage and encrypted records", () => {
       const [id] = readdirSync(join(folder, "store"));
       return id !== undefined && readdirSync(join(folder, "store", id)).length > 1;
     });
+
     await cluster.kill("n2");
     renameSync(join(folder, "share"), join(folder, "away"));
     cluster.start("n2");
     await fed;
     renameSync(join(folder, "away"), join(folder, "share"));
     await moved(lines);
+
     let text = "";
     for (const id of cluster.nodeIds) {
       const { records } = await copyOf(cluster, id);
@@ -94,8 +96,10 @@ describe("a cluster with remote storage and encrypted records", () => {
       expect(wrong).toBeUndefined();
       text = records[1]?.value.replace(/^1 /, "") ?? "";
     }
+
     const listed = await balsaAt(cluster, "segments", "list", "n1");
     expect(listed).toContain("only there");
+
     await stopHealthy(cluster);
     await verifyData(cluster, "--remote-storage-location", join(folder, "store"));
     expect(text).not.toBe("");

@@ -19,16 +19,20 @@ describe("a node with much space and few inodes", () => {
       simulation.trace.flatMap(({ event, facts }) =>
         event === "disk.low" || event === "disk.recovered" ? eventText(event, facts) : [],
       );
+
     free.set(node.nodeId, 1000);
     await simulation.runFor(10_000);
     expect(told()).toEqual([expect.stringContaining("no inodes left (1000 free)")]);
     expect((await cluster.leader()).nodeId).not.toBe(node.nodeId);
+
     const id = await cluster.create("orders");
     await cluster.appendTo(id, "a");
+
     // 1030 free inodes are above the limit, but too close to it for the disk to count as recovered.
     free.set(node.nodeId, 1030);
     await simulation.runFor(3000);
     expect([node.find(id), told().length]).toEqual([undefined, 1]);
+
     free.delete(node.nodeId);
     expect(await cluster.valuesOn(node.nodeId, id, 1)).toEqual(["a"]);
     expect(told()).toHaveLength(2);

@@ -50,6 +50,7 @@ it("A refused vote has its reason, and a snapshot its result", async () => {
   simulation.watchers.push({
     traced: () => void cluster.openLogs.map((log) => log.watchMessages(false)),
   });
+
   for (const { nodeId } of simulation.hosts) simulation.network.cut(nodeId, away);
   await cluster.fill(30);
   const index = await cluster.result(leader.replica().maintenance.triggerSnapshot());
@@ -57,6 +58,7 @@ it("A refused vote has its reason, and a snapshot its result", async () => {
     messages().some((one) => Object.entries(facts).every(([key, fact]) => one[key] === fact));
   await cluster.until("a refusal", has({ to: away, voteGranted: false, reason: "has a leader" }));
   await cluster.until("a cut log", () => (leader.status().raft?.prev.index ?? 0) >= index);
+
   simulation.network.restoreAll();
   await cluster.until("a result", has({ event: "InstallSnapshotResult", success: true }));
   expect(messages()).toContainEqual(

@@ -84,6 +84,7 @@ describe("a node's readiness", () => {
     const { reader } = (await cluster.leaderOf(id)).replica();
     const { index } = await cluster.result(reader.locate(Offset(0)));
     const { file, position } = await cluster.result(reader.entry(LogIndex(index)));
+
     await stopCleanly(cluster.simulation);
     for (const host of cluster.simulation.hosts) {
       host.disk.flip(`data/logs/${id}/log/${file}`, position + FRAME_HEADER_BYTES + 20);
@@ -92,7 +93,9 @@ describe("a node's readiness", () => {
     await cluster.until("the log has stopped on all nodes", () =>
       cluster.simulation.hosts.every(({ node }) => logOn(node, id)?.status().corruption?.isLost),
     );
+
     await allReady(cluster);
+
     const host = cluster.host("n1");
     cluster.simulation.kill(host);
     await cluster.restarted(host);

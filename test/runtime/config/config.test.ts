@@ -183,6 +183,7 @@ describe("a setting", () => {
 
   it("has a default that is valid and that stays the same", () => {
     const { config, settings } = resolveConfig({ ...NOTHING, flags: { "data-dir": "d" } });
+
     expect(config.node).toMatchObject({
       heartbeatIntervalMs: 150,
       electionTimeoutMsMin: 500,
@@ -192,6 +193,7 @@ describe("a setting", () => {
       maxUncommittedBytes: 64 << 20,
       maxAppendEntriesBytes: 1 << 20,
     });
+
     const absent = [
       ...["log.segment.records", "log.retention.ms", "log.retention.bytes"],
       ...["listen.http", "cluster.join"],
@@ -203,6 +205,7 @@ describe("a setting", () => {
     expect(settings.map(({ key }) => key)).toEqual(
       Object.keys(SETTING_PARSERS).filter((key) => !absent.includes(key)),
     );
+
     const { segmentMs, ...rest } = config.node.settings;
     expect({ ...rest, segmentMs: undefined }).toEqual({
       ...DEFAULT_LOG_SETTINGS,

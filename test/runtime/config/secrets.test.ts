@@ -61,6 +61,7 @@ describe.each(Object.entries(PARSERS))("the parser of a %s", (_, parse) => {
     ];
     const signs = [..."[]{}:,-?&*!|>'\"#%\t\n".split(""), "---\n", "__proto__", "!!set ", "<<: "];
     const random = seededRandom(SEED);
+
     for (let round = 0; round < rounds(400); round++) {
       let text = pick(random, samples);
       for (let changes = randomInteger(random, 1, 3); changes > 0; changes--) {
@@ -69,6 +70,7 @@ describe.each(Object.entries(PARSERS))("the parser of a %s", (_, parse) => {
           text = String(mutateBytes(random, Buffer.from(text)));
         } else text = text.slice(0, at) + pick(random, signs) + text.slice(at);
       }
+
       try {
         parse(text);
       } catch (thrown) {

@@ -22,6 +22,7 @@ describe("a file with the keys of other log systems", () => {
   index:
     interval_bytes: 512
     size_max_bytes: 1024`);
+
     expect(config.node.cleanerThreads).toBe(3);
     expect(config.node.settings).toMatchObject({
       segmentBytes: 4096,

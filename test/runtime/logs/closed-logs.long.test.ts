@@ -406,12 +406,14 @@ describe("two of three nodes that have closed different logs", () => {
       await cluster.restarted(host);
     }
     await cluster.simulation.runFor(10_000);
+
     await cluster.changeMembers((present) => ({
       ...present,
       learners: ["n4"],
       nodes: [...(present.nodes ?? []), { nodeId: "n4", peerAddress: "n4" }],
       promotions: [{ nodeId: "n4", replaces: "n1" }],
     }));
+
     await cluster.until("n1 ends", () => cluster.host("n1").halted?.kind === "removed");
     expect(await cluster.valuesOn("n4", id, 1 + VALUES.length)).toEqual(VALUES);
     expect(await cluster.appendTo(other, "x")).toBe(0);

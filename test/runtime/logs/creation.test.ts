@@ -62,8 +62,10 @@ describe("a node that was killed just after it created a log's directory", () =>
     });
     const { simulation } = cluster;
     const host = cluster.host("n1");
+
     const id = await cluster.create("orders");
     await cluster.until("n1 is killed", () => !host.process.alive);
+
     for (const value of ["first", "second"]) {
       await cluster.restarted(host);
       await cluster.appendTo(id, value);
@@ -109,14 +111,17 @@ describe("a new encrypted log", () => {
     const nodes = [{ nodeId: "n2", peerAddress: "n2" }];
     await cluster.changeMembers(({ voters }) => ({ voters, learners: ["n2"], nodes }));
     await cluster.agreed();
+
     keys.set("n1", [older, newer]);
     cluster.simulation.kill(cluster.host("n1"));
     await cluster.restarted(cluster.host("n1"));
     // No log can be created while the leader still changes the members.
     await cluster.simulation.runFor(3000);
+
     // The log begins with the voters as its only members, and they all have the newer key.
     const id = await cluster.create("orders");
     await cluster.appendTo(id, "secret");
+
     expect(await cluster.valuesOn("n2", id, 1)).toEqual(["secret"]);
   });
 });

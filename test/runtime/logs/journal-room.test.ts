@@ -13,6 +13,7 @@ describe("A node that started without room for its journal", () => {
     const hasJournal = () => disk.files().includes(JOURNAL_PATH);
     await cluster.until("n3 has a journal", hasJournal);
     await simulation.runFor(1000);
+
     simulation.kill(host);
     disk.capacityBytes = Number.MAX_SAFE_INTEGER;
     const usedBytes = disk.capacityBytes - disk.freeBytes - journalBytes(simulation.options);
@@ -20,7 +21,9 @@ describe("A node that started without room for its journal", () => {
     await cluster.restarted(host);
     await cluster.appendTo(id, "first");
     await simulation.runFor(10_000);
+
     expect(hasJournal()).toBe(false);
+
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     await cluster.until("n3 has a journal again", hasJournal, 3000);
     expect(await cluster.valuesOn("n3", id, 1)).toEqual(["first"]);

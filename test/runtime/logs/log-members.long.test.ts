@@ -62,6 +62,7 @@ describe("the members of the cluster", () => {
         .host(nodeId)
         .disk.fault({ operation: "write", effect: "slow", delayMs: 50, times: 99 });
     }
+
     await cluster.changeMembers((present) => ({
       ...replacing("", "n3")(present),
       promotions: [{ nodeId: "n3" }],
@@ -72,6 +73,7 @@ describe("the members of the cluster", () => {
       roles.add(answer.members.find(({ nodeId }) => nodeId === "n3").role);
       await cluster.simulation.runFor(10);
     }
+
     expect(membersIn(node.defaultLog).voters).toContain("n3");
     expect([...roles]).toEqual(["learner", "becomes a voter"]);
   });
@@ -120,13 +122,16 @@ describe("the leaders of nine logs", () => {
       await cluster.simulation.runFor(13_000);
       expect(Object.fromEntries(voters.map((nodeId) => [nodeId, ledBy(nodeId)]))).toEqual(counts);
     };
+
     await cluster.changeMembers(replacing("n3", "n4"));
     await untilLed({ n1: 3, n2: 3, n4: 3 });
+
     await cluster.changeMembers((present) => ({
       ...replacing("", "n5")(present),
       promotions: [{ nodeId: "n5" }],
     }));
     await untilLed({ n1: 3, n2: 2, n4: 2, n5: 2 });
+
     const { nodeId: removed } = await cluster.follower("n3");
     await cluster.changeMembers((present) => withoutMember(present, removed));
     const rest = ["n1", "n2", "n4", "n5"].filter((nodeId) => nodeId !== removed);

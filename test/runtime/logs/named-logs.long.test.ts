@@ -18,12 +18,15 @@ describe("a named log", () => {
     await cluster.fill(3);
     const orders = await cluster.create("orders");
     const map = await cluster.create("map", { cleanupPolicy: "compact" });
+
     expect(await cluster.appendTo(orders, "o1")).toBe(0);
     expect(await cluster.appendTo(map, "m1")).toBe(0);
     expect((await cluster.leaderOf(orders)).nodeId).toBe("n1");
     expect((await cluster.leaderOf(map)).nodeId).toBe("n2");
+
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
+
     expect(await cluster.appendTo(orders, "o2")).toBe(1);
     expect(await cluster.valuesOn("n3", orders, 2)).toEqual(["o1", "o2"]);
     expect(await cluster.valuesOn("n3", map, 1)).toEqual(["m1"]);
@@ -38,6 +41,7 @@ describe("a named log", () => {
         { labels: { log: "map" }, value: 1 },
       ],
     });
+
     await cluster.simulation.runFor(12_000);
     expect((await cluster.leaderOf(orders)).nodeId).toBe("n1");
     expect((await cluster.leaderOf(map)).nodeId).toBe("n2");
@@ -50,11 +54,13 @@ describe("a named log", () => {
     const away = await cluster.follower();
     await cluster.valuesOn(away.nodeId, first, 1);
     cluster.simulation.kill(away);
+
     const handle = await cluster.leaderOf(first);
     await cluster.delete(first);
     const second = await cluster.create("orders");
     expect(await cluster.appendTo(second, "new")).toBe(0);
     expect(() => handle.replica()).toThrow("the log orders was deleted");
+
     await cluster.restarted(away);
     expect(await cluster.valuesOn(away.nodeId, second, 1)).toEqual(["new"]);
     for (const host of cluster.simulation.hosts) {
@@ -69,8 +75,10 @@ describe("a named log", () => {
     const cluster = await LogsCluster.withLogs(3, { nodes: 1 });
     const { catalogue } = await cluster.leader();
     const token = "0123456789abcdef";
+
     const made = await cluster.result(catalogue.create("orders", {}, { token }));
     expect(await cluster.result(catalogue.create("orders", {}, { token }))).toEqual(made);
+
     for (const name of ["orders", "default"]) {
       await expect(cluster.create(name)).rejects.toMatchObject({ code: "LOG_EXISTS" });
     }
@@ -78,6 +86,7 @@ describe("a named log", () => {
       await expect(cluster.create(name)).rejects.toThrow("is not a valid log name");
     }
     await expect(cluster.create("a@0")).rejects.toThrow("cannot be created or deleted alone");
+
     const { id } = await cluster.result(catalogue.create("wide", {}));
     const all = { partitions: MAX_LOGS - 2, token };
     const extend = () => cluster.result(catalogue.extend(id, DEFAULT_LOG_SETTINGS, all));
@@ -85,6 +94,7 @@ describe("a named log", () => {
     // The second call has the same token, so it counts as a retry and adds no partition.
     await extend();
     await expect(cluster.create("more")).rejects.toThrow(`at most ${MAX_LOGS} logs`);
+
     await cluster.delete(made.id);
     expect(await cluster.appendTo(await cluster.create("more"), "x")).toBe(0);
   });

@@ -43,7 +43,9 @@ describe("an idle named log", () => {
   it("takes no step, looks healthy, and then serves reads and appends", async () => {
     const { cluster, simulation, id, counts, on, raftOn, leader, one } = await resting();
     const before = { ...counts, term: raftOn(leader)?.currentTerm };
+
     await simulation.runFor(90_000);
+
     expect(counts.steps).toBe(before.steps);
     for (const { lastContactMs = 0 } of raftOn(leader)?.peers ?? []) {
       expect(simulation.time.nowMs - lastContactMs).toBeLessThan(300);
@@ -57,6 +59,7 @@ describe("an idle named log", () => {
       expect(seconds.map((value) => value < 0.3)).toEqual([true, true]);
       expect([log.healthy, log.behind, log.problems()]).toEqual([true, undefined, []]);
     }
+
     await cluster.result(on(one).replica().reader.gate.pass());
     await cluster.appendTo(id, "second");
     expect(await cluster.valuesOn(one, id, 2)).toEqual(["first", "second"]);

@@ -111,6 +111,7 @@ describe("logs that are created at the same time", () => {
     const { catalogue, defaultLog } = await cluster.leader();
     const lastIndex = () => defaultLog.replica().state.appliedIndex;
     const before = lastIndex();
+
     const calls = [
       catalogue.create("a", {}),
       catalogue.create("taken", {}),
@@ -126,6 +127,7 @@ describe("logs that are created at the same time", () => {
         (error: { code: string }) => error.code,
       ),
     );
+
     expect(await cluster.result(Promise.all(answers))).toEqual([
       "a",
       "LOG_EXISTS",

@@ -30,12 +30,14 @@ describe("the encryption of a named log", () => {
     await cluster.until("it is compacted", () => leader.status().raft?.prev.index === index);
     await cluster.on(map).fill(1);
     expect(await cluster.counts(map)).toEqual([8]);
+
     cluster.stop();
     const fileSystem = gathered(cluster.simulation.hosts).mount();
     let frame: Uint8Array = new Uint8Array(0);
     for await (const { bytes, header } of dumpFrames(fileSystem, `n1/logs/${map.id}`)) {
       if (header?.type === "data" && bytes !== undefined) frame = bytes;
     }
+
     expect(Buffer.from(encryption.forLog(map.id).open(frame)).includes("xxx")).toBe(true);
     expect(() => encryption.open(frame)).toThrow("is not what was encrypted");
   });

@@ -91,15 +91,18 @@ describe("a node whose committed entries the cluster has lost", () => {
     const bills = await cluster.create("bills");
     await cluster.fill(80);
     await cluster.until("the others have trimmed", () => cluster.starts.every((at) => at > 10));
+
     await cluster.restarted(keeper);
     await cluster.agreed();
     await cluster.simulation.runFor(2000);
     expect(hasConflict(keeper)).toBe(true);
+
     await cluster.create("later");
     await cluster.delete(bills);
     cluster.simulation.kill(keeper);
     await cluster.restarted(keeper);
     await cluster.simulation.runFor(3000);
+
     expect(filesOf(keeper, id)).not.toEqual([]);
     expect([hasConflict(keeper), stores(keeper, "the last copy")]).toEqual([true, true]);
     const plan = await planOf(gathered(cluster.simulation.hosts), ["n1", "n2", "n3"]);

@@ -17,6 +17,7 @@ describe("a vote in a new term", () => {
       directory: { hardState: { update } },
       post: () => void whenReported.push({ ...onDisk }),
     });
+
     const hardState = { currentTerm: Term(2), votedFor: "n2" };
     const unused = {} as never;
     new Effects(context, unused, unused).run({ type: "persistHardState", hardState }, {});
@@ -24,6 +25,7 @@ describe("a vote in a new term", () => {
       finish();
       await turns(1);
     }
+
     expect(whenReported).toEqual([hardState]);
   });
 });

@@ -125,6 +125,7 @@ describe("a rescue of a log with a saved state", () => {
     const { maintenance, proposals } = await replicaOf(cluster);
     await cluster.fill(3);
     await cluster.append("k", "<before>");
+
     for (const piece of [0, 1]) {
       const headers = [
         { name: "balsa.state", value: Buffer.from(`3 ${"a".repeat(16)} ${piece}/2`) },
@@ -135,15 +136,18 @@ describe("a rescue of a log with a saved state", () => {
       const batch = { payload, recordCount: 1, producer: undefined };
       await cluster.result(new Promise((settle) => proposals.append(batch, settle)));
     }
+
     await cluster.result(maintenance.trim(Offset(3)));
     await cluster.append("k", "<after>");
     await cluster.fill(2);
     const disk = await lastDisk(cluster);
+
     const gapsWithout = async (text: string) => {
       const copy = disk.fork();
       corrupt(copy, "n1", text);
       return (await planOf(copy)).gaps.join();
     };
+
     expect(await gapsWithout("<before>")).toContain("state cannot be rebuilt");
     expect(await gapsWithout("<1>")).toContain("state cannot be rebuilt");
     expect(await gapsWithout("<after>")).not.toContain("state cannot be rebuilt");

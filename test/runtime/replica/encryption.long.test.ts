@@ -215,6 +215,7 @@ describe("a corrupt encrypted entry", () => {
     await cluster.simulation.runFor(2000);
     await cluster.append("key", "secret 1");
     await cluster.agreed();
+
     const n2 = cluster.host("n2").node as LogNode;
     const { file, length, position } = await cluster.result(
       n2.defaultLog.replica().reader.locate(Offset(0)),
@@ -228,10 +229,12 @@ describe("a corrupt encrypted entry", () => {
       .host("n2")
       .disk.files()
       .find((name) => name.endsWith(file));
+
     cluster.simulation.kill(cluster.host("n2"));
     cluster.host("n2").disk.flip(path ?? "", position + length - 1);
     const restarted = await cluster.restartWith("n2", [OLD]);
     const repaired = () => cluster.simulation.trace.some(({ event }) => event === "entry.repaired");
+
     await cluster.agreed();
     await cluster.result(
       restarted?.defaultLog

@@ -69,12 +69,14 @@ describe("an old key", () => {
     const before = keyHashes();
     expect(maintenance.retentionStatus().flatMap(({ keyIds }) => keyIds)).toEqual([NEW_ID]);
     expect(maintenance.stateKeys()).toEqual([OLD_ID, NEW_ID]);
+
     await cluster.result(duties.upgrade());
     await cluster.until("the texts have the new key", () => maintenance.stateKeys().length === 1);
     expect(state.cursors.generations.size).toBe(1);
     await cluster.append("c", "job");
     expect((await RawWorker.join(cluster, { byKey: true })).seen).toEqual(["2#1"]);
     expect([maintenance.stateKeys(), keyHashes()]).toEqual([[NEW_ID], before]);
+
     await restartWith(NEW);
     expect(await texts()).toMatchObject({
       names: ["jobs", "import", "billing"],

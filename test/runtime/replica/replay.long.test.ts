@@ -94,6 +94,7 @@ describe("a new disk under the name of a removed member", () => {
     await cluster.until("it ends", () => host.halted?.kind === "removed");
     host.disk.wipe();
     simulation.start(host);
+
     // The node asks twice a second whether it was added, and must do so before the leader fails.
     await simulation.runFor(450);
     const leader = await cluster.leader();
@@ -102,15 +103,18 @@ describe("a new disk under the name of a removed member", () => {
         simulation.network.cut(leader.nodeId, other.nodeId);
       }
     }
+
     const adding = cluster.changeMembers((present) => ({
       ...present,
       nodes: [...(present.nodes ?? []), { nodeId, peerAddress: nodeId }],
       learners: [nodeId],
     }));
     await expect(adding).rejects.toMatchObject({ outcome: "unknown" });
+
     await cluster.leader();
     simulation.network.restoreAll();
     await simulation.runFor(15_000);
+
     expect(host.halted).toBeUndefined();
     expect(host.node?.defaultLog.status().waiting).toMatch(/^is not added yet/);
   });
@@ -160,15 +164,18 @@ describe("a node that has not reached the present state after its start", () => 
     const leader = (await cluster.leadingLog()).replica();
     await cluster.result(leader.settings.change({ cleanupPolicy: "delete" }));
     await cluster.agreed();
+
     for (const host of simulation.hosts) simulation.kill(host);
     const { disk } = cluster.host("n1");
     disk.capacityBytes = Number.MAX_SAFE_INTEGER;
     disk.capacityBytes += lowBytes(simulation.options) / 2 - disk.freeBytes;
+
     const since = simulation.trace.length;
     await cluster.restarted(cluster.host("n1"));
     await simulation.runFor(3000);
     await cluster.restarted(cluster.host("n2"));
     await cluster.agreed();
+
     const events = simulation.trace.slice(since).map(({ event }) => event);
     expect(events).toContain("disk.low");
     expect(events).not.toContain("compaction.started");
@@ -190,13 +197,16 @@ describe("a node that has not reached the present state after its start", () => 
       for (const host of simulation.hosts) simulation.start(host);
       await simulation.runFor(5000);
     };
+
     await cluster.fill(15);
     await restartWith([first, second]);
     const id = await cluster.create("orders");
     await cluster.appendTo(id, "one");
+
     isDefaultLogMuted = true;
     await restartWith([second, first]);
     await cluster.appendTo(id, "two");
+
     const { encryptionKeys } = (await cluster.leaderOf(id)).replica().state;
     expect(encryptionKeys.map(({ keyId }) => keyId)).toEqual(aesCipher([second]).keyIds);
   });

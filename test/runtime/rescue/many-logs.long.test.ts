@@ -140,15 +140,19 @@ describe("a rescue of many logs", () => {
     await cluster.counts(older);
     await cluster.simulation.runFor(1000);
     const early = gathered(cluster.simulation.hosts);
+
     await cluster.delete(older);
     const [newer, bills] = [await cluster.create("orders"), await cluster.create("bills")];
     await cluster.on(newer).fill(2);
     await cluster.on(bills).fill(1);
     await cluster.simulation.runFor(1000);
+
     const disk = stopped(cluster);
     setBack(disk, early, DEFAULT_LOGS);
     setBack(disk, early, /^n1\//);
+
     const { logs } = await rescued(cluster, disk);
+
     expect(logs.map(({ formerName, isAdopted }) => [formerName, isAdopted])).toEqual([
       ["orders", false],
       [undefined, true],
@@ -156,6 +160,7 @@ describe("a rescue of many logs", () => {
     ]);
     const renamed = { id: older.id, name: `orders.${older.id}` };
     expect(await cluster.logs()).toEqual([renamed, newer, bills]);
+
     await cluster.join("n3");
     expect(cluster.replicas(renamed).map(({ id, name }) => ({ id, name }))).toEqual([
       renamed,
@@ -173,13 +178,17 @@ describe("a rescue of many logs", () => {
     const [orders, bills, notes] = made as [NamedLog, NamedLog, NamedLog];
     await cluster.simulation.runFor(2000);
     const early = gathered(cluster.simulation.hosts);
+
     await cluster.on(orders).fill(2);
     await cluster.seek(bills, orders, 2);
     await cluster.simulation.runFor(1000);
+
     const disk = stopped(cluster);
     setBack(disk, early, new RegExp(orders.id));
     for (const path of disk.files()) if (path.includes(notes.id)) disk.remove(path);
+
     const plan = await rescued(cluster, disk);
+
     expect(plan).toMatchObject({
       majority: undefined,
       lost: [{ ...notes, why: "no directory has it" }],
@@ -198,13 +207,16 @@ describe("a rescue of many logs", () => {
     await cluster.on(orders).fill(1);
     await cluster.simulation.runFor(2000);
     const early = gathered(cluster.simulation.hosts);
+
     await cluster.on(orders).fill(2);
     await cluster.on(bad).fill(1);
     await cluster.queue(bills, orders, 3);
     await cluster.deal(bills, { letters: [{ log: bad.id, end: 1 }] });
     await cluster.simulation.runFor(1000);
+
     const disk = stopped(cluster);
     setBack(disk, early, new RegExp(`${orders.id}|${bad.id}`));
+
     expect((await rescued(cluster, disk)).queues).toEqual([
       expect.stringMatching(/is stopped.* offset 3 of the log orders, which ends at 1/),
       expect.stringMatching(/lost dead letters.* offset 1 of the log bad, which ends at 0/),
@@ -256,6 +268,7 @@ describe("a rescue of many logs", () => {
     let repeated = 0;
     const isTried = (label: string) => /^after .*(sync|rename)/.test(label);
     const stops = everyBoundary(() => undefined, run, disk, isTried);
+
     for await (const { disk: left, label } of stops) {
       left.crash(ALL_LOST);
       const plan = await rescue(left.mount(), ["n1", "n2"], 2).catch((error: Error) => error);
@@ -270,6 +283,7 @@ describe("a rescue of many logs", () => {
       }
       expect(lines((await verify(left, "n1")).filter(isCorruption)), label).toEqual([]);
     }
+
     expect(repeated).toBeGreaterThan(20);
   });
 });
@@ -332,14 +346,18 @@ describe("a rescue of a topic with partitions", () => {
     const [older] = await cluster.topic("t", [1, 2, 3]);
     await cluster.simulation.runFor(1000);
     const early = gathered(cluster.simulation.hosts);
+
     await cluster.delete(older);
     const [newer] = await cluster.topic("t", [4, 5]);
     await cluster.simulation.runFor(1000);
+
     const disk = stopped(cluster);
     setBack(disk, early, DEFAULT_LOGS);
     setBack(disk, early, /^n1\//);
     lose(disk, newer);
+
     await rescued(cluster, disk);
+
     const old = `t.${older.id}`;
     expect(await cluster.contents()).toEqual({
       [old]: 1,

@@ -229,8 +229,10 @@ describe("a rescue", () => {
     cluster.simulation.kill(ahead);
     const disk = gathered([ahead]);
     corrupt(disk, ahead.nodeId, `${lost}|xx`);
+
     const { log } = await rescued(disk, [ahead.nodeId]);
     expect(log).toMatchObject({ nextOffset: lost, repaired: [], unreadable: [log.cutAt] });
+
     putBack(disk, ahead);
     await cluster.restarted(ahead);
     await cluster.append("k", "after");
@@ -239,6 +241,7 @@ describe("a rescue", () => {
       `${lost - 1}|xx`,
       "after",
     ]);
+
     await cluster.fill(30);
     cluster.simulation.kill(ahead);
     expect(lines(await verify(gathered([ahead]), ahead.nodeId))).toEqual([]);
@@ -362,6 +365,7 @@ describe("a rescue", () => {
     const paths = [ahead.nodeId, behind.nodeId];
     const before = await startOf(disk, ahead.nodeId);
     const found = new Set<string>();
+
     const run = async (fileSystem: FileSystem) => {
       const rescue = await Rescue.open({ fileSystem, random: seededRandom(1) }, paths);
       await rescue.run();
@@ -369,6 +373,7 @@ describe("a rescue", () => {
     };
     const isTried = (label: string) => label.startsWith("after");
     const stops = everyBoundary(() => undefined, run, disk, isTried);
+
     for await (const { disk: stopped, label } of stops) {
       const killed = stopped.fork();
       killed.kill();
@@ -389,6 +394,7 @@ describe("a rescue", () => {
         expect((await startOf(left, behind.nodeId)).refused, label).toContain("was rescued from");
       }
     }
+
     expect([...found]).toEqual([
       "not begun",
       expect.stringContaining("its rescue was interrupted; next: run `balsa rescue` again"),

@@ -317,6 +317,7 @@ describe("a restore of many logs", () => {
     const whole = disk.fork();
     await run(whole.mount());
     const ofLogs = (one: SimDisk) => one.files().filter((path) => path.startsWith("n1/log"));
+
     let withIdentity = 0;
     for await (const { disk: left, label } of everyBoundary(() => undefined, run, disk)) {
       left.crash(ALL_LOST);
@@ -326,6 +327,7 @@ describe("a restore of many logs", () => {
         expect(left.readFile(path), `${label} ${path}`).toEqual(whole.readFile(path));
       }
     }
+
     expect(withIdentity).toBeGreaterThan(0);
   });
 });
@@ -709,12 +711,15 @@ describe("a restore from several backups", () => {
     await old.create("younger");
     const deleted = () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"));
     await backUp(disk, [toCopy(old), toCopy(old, orders, deleted)], [], 1000, timestamp);
+
     const place = { fileSystem: disk.mount(), folder: FOLDER };
     const { backups } = await listBackups(place.fileSystem, FOLDER);
     const faults = await Promise.all(backups.map((backup) => faultsOf(place, backup)));
     expect.soft(faults).toEqual([[], [expect.stringContaining("lacks the log bills")]]);
+
     const pruned = await pruneBackups(place.fileSystem, FOLDER, (all) => all.slice(-1));
     expect(pruned.backups).toHaveLength(0);
+
     const { logs } = await restore(place.fileSystem, backups[0] as Backup, {
       backups,
       dryRun: true,

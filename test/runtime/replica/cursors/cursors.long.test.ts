@@ -421,11 +421,13 @@ describe("a group", () => {
     const active = group.join(new Member());
     await Promise.resolve();
     group.join(new Member());
+
     nowMs = 5000;
     timer();
     active.heard();
     nowMs += 100;
     timer();
+
     expect(epoch).toBe(1);
   });
 

@@ -199,9 +199,11 @@ describe("A leader that cannot serve some calls", () => {
       },
     );
     const log = await cluster.leadingLog();
+
     failing.add(log.nodeId);
     await cluster.fill(30);
     await cluster.until("a segment is uploaded", () => uploaders.size > 0, 60_000);
+
     const unfitness = UNFIT_CAUSES.remoteStore.bit;
     expect(log.status().raft).toMatchObject({ role: "follower", unfitness });
     expect(log.problems()).toMatchObject([{ kind: "remoteDelayed" }]);

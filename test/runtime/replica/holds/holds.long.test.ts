@@ -123,6 +123,7 @@ describe("retention.keep.unprocessed", () => {
     await set(KEEP);
     const { cursors } = await replicaOf(other);
     const outcomes = new Set<string>();
+
     // A positive `lead` is the milliseconds by which the seek precedes three appends. A negative
     // one is the number of those appends that precede the seek.
     for (const lead of [-3, -2, -1, 0, 2, 8, 32, 128]) {
@@ -140,6 +141,7 @@ describe("retention.keep.unprocessed", () => {
       expect(outcome).toBe((await settledStart()) === start ? "moved" : "OFFSET_TRIMMED");
       outcomes.add(outcome);
     }
+
     expect(outcomes).toEqual(new Set(["moved", "OFFSET_TRIMMED"]));
     expect(source.state.holds.consumerLogs?.logs).toMatchObject([{ id: other }]);
   });
@@ -174,10 +176,12 @@ describe("retention.keep.unprocessed", () => {
     const source = await leadAt(other, "n1");
     const { cursors } = await leadAt(DEFAULT_LOG.id, "n3");
     await simulation.runFor(500);
+
     muted.add(other);
     await cluster.result(source.settings.change(KEEP));
     const seek = () => cluster.result(cursors.seek("late", Offset(0), other));
     await expect(seek()).rejects.toMatchObject({ code: "UNAVAILABLE" });
+
     muted.clear();
     await simulation.runFor(2000);
     await seek();
@@ -192,6 +196,7 @@ describe("retention.keep.unprocessed", () => {
     };
     await commit({ [SOURCE]: 1 });
     await cluster.result((await replicaOf(other)).settings.change(KEEP));
+
     const host = await cluster.follower();
     simulation.kill(host);
     for (const path of filesOf(host, other).filter((one) => one.includes("hard-state"))) {
@@ -199,11 +204,13 @@ describe("retention.keep.unprocessed", () => {
     }
     await cluster.restarted(host);
     await simulation.runFor(2000);
+
     await cluster.result((await replicaOf(SOURCE)).transfer.request(host.nodeId));
     const both = { [SOURCE]: 2, [other]: 0 };
     await expect(commit(both)).rejects.toMatchObject({ code: "UNAVAILABLE" });
     const { leader, state } = await replicaOf(SOURCE);
     expect(state.cursors.all()).toMatchObject([{ next: 2 }]);
+
     await cluster.until("it has handed over", () => leader.role !== "leader");
     await commit(both);
     expect((await replicaOf(other)).state.holds.consumerLogs?.logs).toMatchObject([{ id: SOURCE }]);
@@ -221,6 +228,7 @@ describe("retention.keep.unprocessed", () => {
         },
       }),
     });
+
     await set(KEEP);
     await cluster.leaderOf(other);
     const { kafkaGroups } = (await replicaOf(SOURCE)).cursors;
@@ -228,9 +236,11 @@ describe("retention.keep.unprocessed", () => {
       kafkaGroups.commit("kafka", new Map([SOURCE, other].map((id) => [id, 0]))),
     );
     await simulation.runFor(3000);
+
     aheadMs = 2 * NAME_EXPIRATION_MS;
     await simulation.runFor(3000);
     await cluster.result(kafkaGroups.expire([]));
+
     expect(await cluster.result(kafkaGroups.positions("kafka"))).toMatchObject([
       { source: SOURCE },
     ]);

@@ -46,9 +46,11 @@ describe("a Kafka group with a position in a topic that keeps unprocessed record
     const topic = await started(true, { nodes: 1 });
     const { cluster, commit, first, settledStart } = topic;
     await commit("stopped", first, 0);
+
     const added = await topic.extend();
     await topic.fill(added);
     await commit("running", added, RECORDS);
+
     expect(await settledStart(added)).toBe(0);
     await cluster.simulation.runFor(10_000);
     const { maintenance } = await topic.replicaOf(added);
@@ -56,10 +58,13 @@ describe("a Kafka group with a position in a topic that keeps unprocessed record
     expect(JSON.stringify(maintenance.retentionStatus(undefined, () => true))).toContain(
       String.raw`\"stopped\" reads other partitions of this topic, but has no position in this one`,
     );
+
     await commit("stopped", added, 2);
     expect(await settledStart(added)).toBe(2);
+
     await commit("stopped", added, undefined);
     expect(await settledStart(added)).toBe(2);
+
     await commit("stopped", first, undefined);
     expect(await settledStart(added)).toBeGreaterThan(2);
   });

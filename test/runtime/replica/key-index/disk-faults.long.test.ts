@@ -22,6 +22,7 @@ describe("the key index on a failing disk", () => {
       /sync.*keys$/,
       /unlink.*keys/,
     ];
+
     for (const place of places) {
       for (const side of ["before", "after"] as const) {
         const host = await cluster.follower();
@@ -35,6 +36,7 @@ describe("the key index on a failing disk", () => {
         await cluster.indexed();
       }
     }
+
     await cluster.expectRight();
     await simulation.runFor(1000);
     // No unfinished or replaced file stays behind.

@@ -45,7 +45,9 @@ describe("a log with key.index", () => {
     } as const;
     const cluster = await IndexedCluster.with(3);
     await cluster.fill(30, 30);
+
     await expect(cluster.change(compact)).rejects.toThrow("which compaction deletes");
+
     // This node keeps its key files, and learns of the deletion only from a snapshot.
     const absent = await cluster.follower();
     await cluster.indexed();
@@ -56,8 +58,10 @@ describe("a log with key.index", () => {
       await cluster.fill(30);
       await cluster.simulation.runFor(4000);
     }
+
     await cluster.change({ cleanupPolicy: "delete", keyIndex: true });
     await cluster.restarted(absent);
+
     await cluster.expectRight();
     expect(cluster.traced("snapshot.installed")).toBe(1);
     const node = absent.node as LogNode;
@@ -86,6 +90,7 @@ describe("a log with key.index", () => {
     await cluster.fill(60, 60);
     await cluster.restartAll();
     const leader = await cluster.leader();
+
     const results = await cluster.result(
       Promise.all([
         put(leader, ["k3"], 3),
@@ -97,6 +102,7 @@ describe("a log with key.index", () => {
         put(leader, ["k3"], 60),
       ]),
     );
+
     expect(results.map(outcomeOf)).toEqual([
       60,
       61,
@@ -136,6 +142,7 @@ describe("a log with key.index", () => {
     await cluster.fill(100);
     const other = fault === "foreign" ? await IndexedCluster.with(8) : undefined;
     await other?.fill(100, 5);
+
     await cluster.restartAll(() => {
       for (const host of cluster.simulation.hosts) {
         const path = cluster.keyFiles(host)[0] as string;
@@ -151,6 +158,7 @@ describe("a log with key.index", () => {
         for (const one of other.keyFiles(source)) host.disk.put(one, source.disk.readFile(one));
       }
     });
+
     await cluster.expectRight();
     expect(cluster.traced("keys.rebuilding")).toBe(["flipped", "cut"].includes(fault) ? 3 : 0);
   });

@@ -15,6 +15,7 @@ describe("compaction", () => {
   it("keeps the newest record of every key on every node", async () => {
     const cluster = await SmallCluster.started(11, settings);
     const map = new Map<string, string>();
+
     for (let i = 0; i < 150; i++) {
       const key = `k${(i * i) % 23}`;
       const value = i % 11 === 3 ? undefined : `${i}|${"x".repeat(i % 150)}`;
@@ -24,6 +25,7 @@ describe("compaction", () => {
     }
     await cluster.agreed();
     await cluster.simulation.runFor(10_000);
+
     for (const node of cluster.nodes) {
       const records = await cluster.records(node);
       expect(records.length).toBeLessThan(100);
@@ -98,6 +100,7 @@ describe("compaction", () => {
     );
     const firstIndex = () => leader.defaultLog.status().segments[0]?.firstIndex ?? 0;
     await cluster.until("the log is compacted", () => firstIndex() > compacted);
+
     await cluster.result(
       leader.defaultLog
         .replica()
@@ -108,7 +111,9 @@ describe("compaction", () => {
     await cluster.until("the leader takes a snapshot", () => snapshot() > compacted);
     const waiting = snapshot();
     await cluster.simulation.runFor(10_000);
+
     expect(firstIndex()).toBe(compacted + 1);
+
     await cluster.result(
       leader.defaultLog.replica().settings.change({ minCleanableDirtyRatio: 0 }),
     );
@@ -160,11 +165,13 @@ describe("compaction", () => {
       cleanupPolicy: "compact,delete",
     });
     await cluster.fill(100);
+
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.fill(100);
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
+
     const leader = await cluster.leader();
     const { highWatermark } = leader.defaultLog.status();
     expect(
@@ -172,6 +179,7 @@ describe("compaction", () => {
         leader.defaultLog.replica().maintenance.trim(Offset(highWatermark + 50)),
       ),
     ).toBe(highWatermark);
+
     await cluster.until("nothing is compacted any more", () =>
       cluster.nodes.every((node) =>
         node.defaultLog

@@ -117,22 +117,27 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
     const begins = ({ node }: SimHost) => node?.defaultLog.status().raft?.prev.index ?? 0;
     await cluster.until("the others have trimmed", () => others.every((one) => begins(one) > 22));
     await cluster.agreed();
+
     const [shorter = host, longest = host] = others;
     cluster.simulation.kill(shorter);
     await cluster.fill(3);
     await cluster.agreed();
+
     for (const one of [host, longest]) cluster.simulation.kill(one);
     host.disk.clearFaults();
     corruptOnDisk(host, { footer: true });
+
     for (const one of [host, shorter]) await cluster.restarted(one);
     expect(host.node?.defaultLog.status().raft?.firstFaulty).toBeLessThan(begins(shorter));
     await cluster.append("after", "all");
     expect(told(cluster, host, "snapshot.installed")).toMatchObject([
       { facts: { keepSuffix: true } },
     ]);
+
     const kept = (await cluster.leader()).defaultLog.status().nextOffset;
     await cluster.restarted(longest);
     await cluster.agreed();
+
     for (const { node, halted } of cluster.simulation.hosts) {
       expect(halted).toBeUndefined();
       expect(node?.defaultLog.status()).toMatchObject({

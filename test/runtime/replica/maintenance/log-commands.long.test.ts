@@ -12,16 +12,19 @@ describe("an operator", () => {
     await cluster.fill(5);
     const leader = await cluster.leader();
     const { maintenance, settings } = leader.defaultLog.replica();
+
     const first = await cluster.result(maintenance.roll());
     expect(await cluster.result(maintenance.roll())).toBe(first);
     expect(await cluster.result(maintenance.triggerSnapshot())).toBe(first - 1);
     await cluster.fill(5);
     expect(await cluster.result(maintenance.triggerSnapshot())).toBeGreaterThan(first);
+
     expect(await cluster.result(maintenance.trim(Offset(5)))).toBe(5);
     await cluster.until("the first segment is gone everywhere", () =>
       cluster.nodes.every((node) => node.defaultLog.status().segments[0]?.baseOffset === 5),
     );
     expect(await cluster.result(maintenance.trim(Offset(2)))).toBe(5);
+
     const other = (await cluster.follower()).node as LogNode;
     const asks: readonly Promise<number>[] = [
       other.defaultLog.replica().maintenance.trim(Offset(7)),
@@ -65,11 +68,13 @@ describe("an operator", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
     const node = await cluster.leader();
+
     const value = (name: string, labels = {}) =>
       node
         .metrics()
         .flatMap(({ samples }) => samples)
         .find((sample) => sample.name === name && contains(sample.labels, labels))?.value;
+
     const { segments } = node.defaultLog.status();
     expect(value("balsa_segments", { state: "active" })).toBe(1);
     expect(value("balsa_log_size_bytes")).toBe(cluster.logBytes(node));
@@ -95,6 +100,7 @@ describe("a full disk", () => {
       const used = disk.files().reduce((sum, path) => sum + disk.readFile(path).length, 0);
       disk.capacityBytes = used + 76_000;
     }
+
     const leader = await cluster.leader();
     const refused = () =>
       new Promise<AppendAck | LogError>((settle) => {
@@ -104,12 +110,14 @@ describe("a full disk", () => {
           .replica()
           .proposals.append({ payload, recordCount: 1, producer: undefined }, settle);
       });
+
     await cluster.until("all disks are low", () =>
       cluster.simulation.hosts.every(({ nodeId }) =>
         cluster.simulation.trace.some(({ event, node }) => event === "disk.low" && node === nodeId),
       ),
     );
     expect(await cluster.result(refused())).toMatchObject({ code: "STORAGE_FULL" });
+
     expect(await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(55)))).toBe(55);
     await cluster.until("what was trimmed is gone, and appends go on", () => {
       const recovered = cluster.simulation.trace.filter(({ event }) => event === "disk.recovered");

@@ -18,9 +18,11 @@ function checkpointFiles(host: SimHost): readonly string[] {
 describe("retention by bytes", () => {
   it("bounds the log on all nodes at the same log start", async () => {
     const cluster = await SmallCluster.started(1, { retentionBytes: 6000 });
+
     await cluster.fill(120);
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
+
     const [first = 0, ...others] = cluster.starts;
     expect(first).toBeGreaterThan(80);
     expect(others).toEqual([first, first]);
@@ -28,6 +30,7 @@ describe("retention by bytes", () => {
       expect(cluster.logBytes(node)).toBeGreaterThanOrEqual(6000);
       expect(cluster.logBytes(node)).toBeLessThan(6000 + 2 * 2048);
     }
+
     const leader = await cluster.leader();
     await expect(
       cluster.result(leader.defaultLog.replica().reader.read(Offset(0), 100, "local")),
@@ -43,19 +46,23 @@ describe("retention by bytes", () => {
 
   it("applies at every seal, however fast segments are written", async () => {
     const cluster = await SmallCluster.started(1, { retentionBytes: 6000 });
+
     let most = 0;
     for (let i = 0; i < 120; i++) {
       await cluster.fill(1);
       most = Math.max(most, ...cluster.nodes.map((node) => cluster.logBytes(node)));
     }
+
     expect(most).toBeLessThan(6000 + 3 * 2048);
   });
 
   it("keeps three checkpoints: at the log start and the two newest", async () => {
     const cluster = await SmallCluster.started(2, { retentionBytes: 6000 });
+
     await cluster.fill(120);
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
+
     for (const host of cluster.simulation.hosts) {
       const { checkpoints, index } =
         host.node?.defaultLog.recoveredReplica?.maintenance.snapshots() ?? {};
@@ -63,6 +70,7 @@ describe("retention by bytes", () => {
       expect(checkpoints?.[0]?.index).toBe(index);
       expect(checkpointFiles(host)).toHaveLength(3);
     }
+
     const bytes = cluster.simulation.hosts.map((host) =>
       checkpointFiles(host).map((path) => Buffer.from(host.disk.readFile(path)).toString()),
     );
@@ -84,18 +92,22 @@ describe("segments without records, before the first record", () => {
       await cluster.agreed();
       await cluster.simulation.runFor(3000);
     };
+
     await grown(60);
+
     for (const node of cluster.nodes) {
       expect(node.defaultLog.status().raft?.prev.index).toBeGreaterThan(0);
       expect(cluster.logBytes(node)).toBeLessThan(3000 + 2 * 2048);
     }
     expect(cluster.starts).toEqual([0, 0, 0]);
+
     const host = await cluster.follower();
     cluster.simulation.kill(host);
     await grown(60);
     await cluster.append("first", "record");
     await cluster.restarted(host);
     await cluster.agreed();
+
     for (const node of cluster.nodes) {
       expect(await cluster.records(node)).toEqual([{ offset: 0, key: "first", value: "record" }]);
     }
@@ -106,12 +118,15 @@ describe("segments without records, before the first record", () => {
 describe("retention by age", () => {
   it("empties an idle log, and starts a new segment to do so", async () => {
     const cluster = await SmallCluster.started(3, { retentionMs: 30_000 });
+
     await cluster.fill(15);
     await cluster.simulation.runFor(20_000);
     expect(cluster.starts).toEqual([0, 0, 0]);
+
     await cluster.until("all records are gone", () =>
       cluster.starts.every((start) => start === 15),
     );
+
     await cluster.simulation.runFor(60_000);
     const rolls = (await cluster.leader()).defaultLog.status().segments;
     expect(rolls.length).toBeLessThanOrEqual(2);
@@ -123,9 +138,11 @@ describe("a leader whose clock is wrong", () => {
     const cluster = await SmallCluster.started(18, { retentionMs: 30_000, segmentMs: 20_000 });
     await cluster.fill(15);
     await cluster.simulation.runFor(5000);
+
     const leader = await cluster.leader();
     cluster.host(leader.nodeId).wallSkewMs = 600_000;
     await cluster.simulation.runFor(15_000);
+
     expect(cluster.starts).toEqual([0, 0, 0]);
     await cluster.until("all records are gone", () =>
       cluster.starts.every((start) => start === 15),
@@ -153,10 +170,12 @@ describe("a restart", () => {
     await cluster.fill(80);
     await cluster.agreed();
     await cluster.simulation.runFor(3000);
+
     const host = await cluster.follower();
     const before = host.node?.defaultLog.status();
     cluster.simulation.kill(host);
     const node = await cluster.restarted(host);
+
     const opened = cluster.simulation.trace.findLast(
       ({ event, node: at, facts }) =>
         event === "log.opened" && at === host.nodeId && facts["checkpoint"] !== undefined,
@@ -164,6 +183,7 @@ describe("a restart", () => {
     const sealed = node.defaultLog.status().segments.findLast(({ state }) => state === "sealed");
     expect(opened?.facts["checkpoint"]).toBe(sealed?.lastIndex);
     expect(node.defaultLog.status().logStartOffset).toBe(before?.logStartOffset);
+
     await cluster.fill(40);
     await cluster.agreed();
     await cluster.until("all start at the same offset", () => new Set(cluster.starts).size === 1);
@@ -178,11 +198,14 @@ describe("a restart", () => {
     expect((await cluster.leader()).defaultLog.replica().settings.current()?.retentionBytes).toBe(
       6000,
     );
+
     for (const host of cluster.simulation.hosts) cluster.simulation.crash(host, ALL_LOST);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();
     await cluster.agreed();
+
     expect(cluster.starts).toEqual([start, start, start]);
+
     await cluster.fill(30);
     await cluster.until("the log goes on shrinking", () =>
       cluster.nodes.every((node) => node.defaultLog.status().logStartOffset > (start ?? 0)),
@@ -196,13 +219,16 @@ describe("a corrupt checkpoint", () => {
     await cluster.fill(60);
     await cluster.agreed();
     await cluster.simulation.runFor(2000);
+
     const host = await cluster.follower();
     cluster.simulation.kill(host);
     const [older, newest] = checkpointFiles(host).slice(-2);
     const intact = host.disk.readFile(older ?? "");
     host.disk.flip(older ?? "", 60);
+
     await cluster.restarted(host);
     await cluster.simulation.runFor(1000);
+
     expect(
       cluster.simulation.trace.filter(({ event }) => event === "snapshot.damaged"),
     ).toMatchObject([{ node: host.nodeId, facts: { file: older?.split("/").at(-1) } }]);
@@ -215,15 +241,18 @@ describe("a follower that was down while old segments were deleted", () => {
   it("receives a snapshot and ends with the same bytes", async () => {
     const cluster = await SmallCluster.started(9, { retentionBytes: 6000 });
     await cluster.fill(20);
+
     const host = await cluster.follower();
     cluster.simulation.kill(host);
     await cluster.fill(200);
     await cluster.simulation.runFor(20_000);
     await cluster.fill(10);
     expect((await cluster.leader()).defaultLog.status().logStartOffset).toBeGreaterThan(20);
+
     await cluster.restarted(host);
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
+
     const told = cluster.simulation.trace.filter(({ node }) => node === host.nodeId);
     expect(told.map(({ event }) => event)).toContain("snapshot.installed");
     const leader = cluster.host((await cluster.leader()).nodeId);
@@ -237,15 +266,18 @@ describe("a follower that was down while old segments were deleted", () => {
   it("holds back the deletion of segments while it is live, up to the limit", async () => {
     const cluster = await SmallCluster.started(10, { retentionBytes: 4096 });
     await cluster.fill(20);
+
     const host = await cluster.follower();
     cluster.simulation.kill(host);
     await cluster.fill(50);
+
     const leader = await cluster.leader();
     const held = leader.defaultLog
       .replica()
       .maintenance.retentionStatus()
       .filter(({ reason }) => reason.startsWith("held back"));
     expect(held[0]?.explanation).toMatch(/^n\d does not have it yet; 16 KiB wait at most$/);
+
     await cluster.fill(150);
     expect(leader.defaultLog.status().logStartOffset).toBeGreaterThan(20);
   });

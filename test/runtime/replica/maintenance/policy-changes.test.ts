@@ -50,21 +50,25 @@ describe("a compacted log that changes to remote storage", () => {
     const cluster = await RemoteCluster.with(3, COMPACT);
     await cluster.fill(20);
     const { maintenance, settings } = await compacting(cluster, "compaction.finished");
+
     const trim = "segments trim --before-offset 20";
     await expect(settings.change(TO_REMOTE)).rejects.toThrow(trim);
     await cluster.simulation.runFor(1000);
+
     // The compaction can end between the leader's check and the commit of the settings.
     await cluster.result(settings.propose(TO_REMOTE));
     await cluster.fill(60);
     await cluster.until("all report it", () =>
       cluster.openLogs.every((log) => JSON.stringify(log.problems()).includes(trim)),
     );
+
     const why = "the remote storage lacks offsets 0 to 19";
     const listed = maintenance.retentionStatus().find(({ object }) => object !== undefined);
     expect(listed?.explanation).toContain(why);
     const { cleanup } = await cluster.result(maintenance.snapshotAndClean(1000));
     expect(cleanup.explanation).toContain(why);
     for (const node of cluster.nodes) expect(await cluster.records(node)).toHaveLength(67);
+
     await cluster.result(maintenance.trim(Offset(20)));
     await expectMoved(cluster, 60);
   });

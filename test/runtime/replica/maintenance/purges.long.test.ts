@@ -272,11 +272,13 @@ describe.each<[Partial<LogSettings>, Partial<LogSettings>]>([
       const host = cluster.host("n1");
       const trigger = async () => cluster.result((await cluster.maintenance()).triggerSnapshot());
       cluster.simulation.start(host);
+
       await cluster.append("user-7", SECRET);
       await cluster.append("user-7", undefined);
       await trigger();
       await cluster.simulation.runFor(LAG_MS);
       expect(cluster.filesWith("user-7")).not.toEqual([]);
+
       const replica = (await cluster.leadingLog()).replica();
       const maxCompactionLagMs = cause === "the deadline" ? LAG_MS : undefined;
       await cluster.result(replica.settings.change({ ...after, maxCompactionLagMs }));
@@ -288,6 +290,7 @@ describe.each<[Partial<LogSettings>, Partial<LogSettings>]>([
         const restarted = (await cluster.leadingLog()).replica();
         await cluster.result(restarted.settings.change({ maxCompactionLagMs: LAG_MS }));
       }
+
       if (cause === "a trigger") await trigger();
       await cluster.expectGoneAfter(LAG_MS, "user-7");
     },

@@ -174,8 +174,10 @@ describe("a log whose old part is in the remote storage", () => {
     const [first = ""] = before;
     const lost = cluster.store.objects.get(first) ?? new Uint8Array(0);
     cluster.store.objects.delete(first);
+
     const newId = await rescued(cluster, n1);
     let node = await cluster.restarted(n1);
+
     // One object that is missing delays none of the others.
     await cluster.fill(60);
     const ownObjects = () =>
@@ -184,10 +186,12 @@ describe("a log whose old part is in the remote storage", () => {
         .maintenance.retentionStatus()
         .filter(({ object }) => object?.startsWith(newId));
     await cluster.until("all others are copied", () => ownObjects().length > before.length);
+
     cluster.store.objects.set(first, lost);
     expect(await cluster.offsetsOf(node)).toEqual(upTo(160));
     const copied = ({ segment }: api.SegmentRetention) =>
       segment.state !== "remote" || segment.file.startsWith(newId);
+
     // It is tried again after ten minutes, or by the next process.
     cluster.simulation.kill(n1);
     node = await cluster.restarted(n1);
@@ -195,6 +199,7 @@ describe("a log whose old part is in the remote storage", () => {
       node.defaultLog.replica().maintenance.retentionStatus().every(copied),
     );
     expect(objectsOf(cluster, clusterId).toSorted()).toEqual(before.toSorted());
+
     for (const name of before) cluster.store.objects.delete(name);
     cluster.simulation.kill(n1);
     await cluster.restarted(n1);
@@ -279,6 +284,7 @@ describe("a store with objects from before and after cluster version 12", () => 
     const cluster = await upgraded(6);
     const [older, newer] = [await objectAt(cluster, 11), await objectAt(cluster, CLUSTER_VERSION)];
     for (const node of cluster.nodes) expect(await cluster.offsetsOf(node)).toEqual(upTo(100));
+
     const disk = new SimDisk();
     const backups: Backup[] = [];
     for (const { baseOffset, firstIndex } of [older, newer]) {
@@ -286,6 +292,7 @@ describe("a store with objects from before and after cluster version 12", () => 
       backups.push(await backedUp(cluster, disk));
       expect(backups.at(-1)?.start.index).toBe(firstIndex - 1);
     }
+
     const restore = (from: readonly Backup[], offset?: number) => {
       const copy = new SimDisk();
       for (const path of disk.files()) copy.put(path, disk.readFile(path));

@@ -22,8 +22,10 @@ describe("retention in the remote store", () => {
     };
     for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
+
     await cluster.fill(80);
     await cluster.until("an object is deleted", () => deleted > 0);
+
     expect(early).toEqual([]);
   });
 });

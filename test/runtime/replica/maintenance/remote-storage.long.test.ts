@@ -80,18 +80,21 @@ describe("a log with remote storage", () => {
   it("deletes objects when retention has deleted their records", async () => {
     const settings = { ...REMOTE, localRetentionBytes: 2048, retentionBytes: 8192 };
     const cluster = await RemoteCluster.with(4, settings);
+
     await cluster.fill(200);
     await cluster.until("the store has only what is retained", () => {
       const bytes = [...cluster.store.objects.values()].reduce((sum, one) => sum + one.length, 0);
       return bytes > 0 && bytes < 8192 + 2 * 2048 && Math.min(...cluster.starts) > 100;
     });
     await cluster.agreed();
+
     for (const node of cluster.nodes) {
       // Entries of the leader are still added, and with them the log start may move.
       const [start = 0, ...rest] = await cluster.offsetsOf(node);
       expect(start).toBeGreaterThan(100);
       expect(rest).toEqual(from(start + 1, 200));
     }
+
     const [node] = cluster.nodes as [LogNode];
     await expect(
       cluster.result(node.defaultLog.replica().reader.read(Offset(0), 100, "local")),
@@ -104,10 +107,12 @@ describe("a log with remote storage", () => {
     const cluster = await RemoteCluster.with(5);
     await cluster.fill(60);
     await cluster.moved();
+
     cluster.store.faultRate = 1;
     const before = cluster.nodes.map((node) => node.defaultLog.status().segments.length);
     await cluster.fill(60);
     const [node] = cluster.nodes as [LogNode];
+
     // Not in the first object, which a store that gives old objects would get right.
     const old = cluster.result(node.defaultLog.replica().reader.read(Offset(15), 100, "local"));
     await expect(old).rejects.toMatchObject({ code: "UNAVAILABLE" });
@@ -118,6 +123,7 @@ describe("a log with remote storage", () => {
     // Nothing leaves a node that the store has not confirmed.
     const after = cluster.nodes.map((one) => one.defaultLog.status().segments.length);
     expect(Math.min(...after)).toBeGreaterThan(Math.max(...before));
+
     cluster.store.faultRate = 0;
     await cluster.moved();
     expect(await cluster.offsetsOf(node)).toEqual(upTo(120));
@@ -156,14 +162,17 @@ describe("a log with remote storage", () => {
     await cluster.fill(60);
     await cluster.until("most segments are in the store", () => cluster.store.objects.size > 3);
     await cluster.agreed();
+
     for (const { disk } of cluster.simulation.hosts) {
       for (const path of disk.files().filter((one) => /log\/0+\.log$/.test(one))) {
         disk.flip(path, Buffer.from(disk.readFile(path)).indexOf("xxx"));
       }
     }
+
     for (const host of cluster.simulation.hosts) cluster.simulation.kill(host);
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     await cluster.leader();
+
     for (const node of cluster.nodes) {
       const read = () => cluster.offsetsOf(node).catch(() => []);
       while ((await read()).length === 0) await cluster.simulation.runFor(100);

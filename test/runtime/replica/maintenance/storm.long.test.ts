@@ -77,8 +77,10 @@ describe.each(POLICIES)("the log survives repeated crashes under %s", (_policy, 
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const cluster = await SmallCluster.started(seed, settings);
       const storm = new Storm(cluster);
+
       await storm.rage(8);
       await storm.calm();
+
       const { nodes, simulation } = cluster;
       expect(
         simulation.hosts.map(({ halted }) => halted?.message),
@@ -86,6 +88,7 @@ describe.each(POLICIES)("the log survives repeated crashes under %s", (_policy, 
       ).toEqual([...[undefined, undefined, undefined]]);
       const starts = nodes.map((node) => node.defaultLog.status().logStartOffset);
       expect(new Set(starts).size, `seed ${seed}: ${starts.join()}`).toBe(1);
+
       const logs = [];
       for (const node of nodes) logs.push(await cluster.records(node));
       const newest = logs.map((log) => new Map(log.map(({ key, value }) => [key, value])));

@@ -107,15 +107,18 @@ describe("a log whose clocks were 30 days ahead", () => {
       minCleanableDirtyRatio: 0,
     });
     await clocks.fill(12, 100);
+
     clocks.correct();
     await clocks.until("a period starts", () => clocks.periods() === 1, 15_000);
     const since = clocks.today;
     await clocks.simulation.runFor(1000);
     await clocks.fill(24, 10);
+
     const compactedAll = (node: LogNode) =>
       (node.defaultLog.status().segments[0]?.baseOffset ?? 0) > 20 &&
       node.defaultLog.replica().maintenance.snapshots().index > 0;
     await clocks.until("all have compacted", () => clocks.nodes.every(compactedAll));
+
     for (const node of clocks.nodes) {
       const files = node.defaultLog
         .replica()

@@ -25,6 +25,7 @@ describe("a node that receives compacted segments trimmed further than their che
         cluster.simulation.network[how](nodeId, host.nodeId);
       }
     };
+
     cut("cut");
     await cluster.fill(80, 1000);
     const leader = await cluster.leader();
@@ -36,6 +37,7 @@ describe("a node that receives compacted segments trimmed further than their che
     const start = await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(40)));
     expect(start).toBeGreaterThan(20);
     await cluster.simulation.runFor(3000);
+
     const { node } = host;
     if (node === undefined) throw new Error("it runs");
     // In that very moment: the trim follows with the next entries.
@@ -49,8 +51,10 @@ describe("a node that receives compacted segments trimmed further than their che
           .catch((thrown: unknown) => thrown);
       },
     });
+
     cut("restore");
     await cluster.until("it has the snapshot", () => read !== undefined);
+
     expect(await read).toBeInstanceOf(LogError);
     expect(await read).toMatchObject({ code: "OFFSET_TRIMMED", logStartOffset: start });
     await cluster.agreed();

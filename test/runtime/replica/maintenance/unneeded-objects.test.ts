@@ -44,6 +44,7 @@ describe("a first remote segment that has no records and whose object is gone", 
     const { cluster } = await withoutFirstObject();
     const host = cluster.host("n1");
     cluster.simulation.kill(host);
+
     const ports = { fileSystem: host.disk.mount(), random: seededRandom(5) };
     const rescue = await cluster.result(Rescue.open(ports, ["data"]));
     await cluster.result(rescue.preview());
@@ -52,12 +53,14 @@ describe("a first remote segment that has no records and whose object is gone", 
     host.disk.kill();
     const node = await cluster.restarted(host);
     const log = await cluster.leadingLog();
+
     const problems = new Set<string>();
     await cluster.until("the other objects are copied", () => {
       for (const { what } of log.problems()) problems.add(what);
       const [, ...others] = log.replica().maintenance.retentionStatus();
       return others.every(({ object }) => object?.startsWith(newId) ?? true);
     });
+
     expect([...problems]).toEqual([]);
     expect(await cluster.records(node)).toHaveLength(60);
   });
@@ -74,6 +77,7 @@ it("gives up the upload of a segment that is deleted before its object is named"
     return store.get(...call);
   };
   cluster.others.set("n1", { forNode: () => ({ ...store, get }) } as never);
+
   await cluster.restarted(cluster.host("n1"));
   const log = await cluster.leadingLog();
   const { maintenance } = log.replica();
@@ -84,16 +88,19 @@ it("gives up the upload of a segment that is deleted before its object is named"
   const hasUploaded = () => cluster.remote().segments.length > 0;
   await addSegment();
   await cluster.until("the first segment is uploaded", hasUploaded);
+
   // The next upload begins with a read of the newest object.
   holds = true;
   await addSegment();
   await cluster.until("the second upload waits", () => isHeld);
+
   await addSegment();
   await addSegment();
   await cluster.result(maintenance.trim(Offset(3)));
   await cluster.until("three segments are deleted", () => {
     return log.status().segments[0]?.baseOffset === 3;
   });
+
   holds = false;
   released.resolve();
   await cluster.until("the fourth segment is uploaded", () => {

@@ -19,6 +19,7 @@ it("uploads four objects at once, and one at a time after failures", async () =>
   };
   cluster.others.set("n1", { forNode: () => ({ ...store, put }) } as never);
   const node = await cluster.restarted(cluster.host("n1"));
+
   const names = ["a", "b", "c", "d", "e"];
   for (const name of names) {
     const { catalogue } = await cluster.leader();
@@ -27,10 +28,13 @@ it("uploads four objects at once, and one at a time after failures", async () =>
     cluster.leadingLog = () => Promise.resolve(node.named(name) ?? node.defaultLog);
     await cluster.fill(15);
   }
+
   await cluster.simulation.runFor(2000);
   expect(running).toBe(4);
+
   await cluster.simulation.runFor(25_000);
   expect(running).toBe(1);
+
   hangs = false;
   const hasUploaded = (name: string) =>
     node.named(name)?.replica().maintenance.retentionStatus()[0]?.object !== undefined;

@@ -155,9 +155,11 @@ describe("a cluster whose members change", () => {
     await cluster.fill(30);
     const n4 = cluster.host("n4");
     expect(n4.node?.defaultLog.status().raft?.lastIndex ?? 0).toBe(0);
+
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     await cluster.agreed();
     expect(await cluster.records(n4.node as LogNode)).toHaveLength(30);
+
     // A node may get another disk before it votes. The log names the disk with which it answers.
     await cluster.until(
       "the log names its disk",
@@ -169,6 +171,7 @@ describe("a cluster whose members change", () => {
     await change(cluster, ALL);
     expect(n4.node?.defaultLog.status().voter).toBe(true);
     const { nodeId, term } = leaderOf(await cluster.leader());
+
     // A majority of four needs the new node, and the leader counts it at once.
     cluster.simulation.kill(await cluster.follower("n4"));
     await cluster.append("k", "with its vote");
@@ -187,13 +190,16 @@ describe("a cluster whose members change", () => {
         cluster.simulation.time.plan(0, () => cluster.simulation.kill(n4));
       },
     });
+
     await cluster.simulation.runFor(2000);
     expect([stops, n4.node?.defaultLog.status().waiting]).toEqual([
       0,
       expect.stringContaining("balsa members add n4 n4"),
     ]);
+
     await change(cluster, ["n1", "n2", "n3"], ["n4"], [address("n4")]);
     await cluster.until("it has joined", () => stops === 1 && !n4.process.alive);
+
     await cluster.restarted(n4);
     expect(n4.node?.defaultLog.status().raft?.lastIndex).toBe(0);
     await cluster.agreed();

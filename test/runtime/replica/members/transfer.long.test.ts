@@ -25,10 +25,12 @@ describe("a leadership transfer", () => {
         .proposals.append({ payload, recordCount: 1, producer: undefined }, (said) =>
           outcomes.push(said),
         );
+
     for (let i = 0; i < 5; i++) append();
     const moved = old.defaultLog.replica().transfer.request();
     for (let i = 0; i < 5; i++) append();
     const { leaderId } = await cluster.result(moved);
+
     expect(leaderId).not.toBe(old.nodeId);
     expect(outcomes).toHaveLength(10);
     const failed = outcomes.filter((said) => said instanceof LogError);

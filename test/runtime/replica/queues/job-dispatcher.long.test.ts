@@ -169,14 +169,17 @@ describe("The leader of a queue", () => {
       jobTimeoutMs: 500,
       deadLettersId,
     });
+
     await settle(1000);
     worker.heartbeat();
     await settle();
     expect(worker.seen).toEqual(["0#1", "0#1!"]);
+
     const late = { id: worker.jobs[0]?.id ?? null, results: new Uint8Array(0) };
     worker.stream.write({ join: null, outcomes: [late], stop: false });
     await settle();
     expect((await status())?.jobs.size).toBe(1);
+
     worker.report(0);
     await settle();
     expect((await status())?.totals).toMatchObject({ finished: 0, deadLetters: 1 });

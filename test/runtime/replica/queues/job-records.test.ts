@@ -37,6 +37,7 @@ it("deals no job twice while the log with the jobs is not open", async () => {
     join({ ...queue, reader: source }, joining),
   );
   const worker = await RawWorker.join(cluster);
+
   source.mockImplementation(() => {
     throw new LogError("UNAVAILABLE", "the log is being recovered");
   });
@@ -45,6 +46,7 @@ it("deals no job twice while the log with the jobs is not open", async () => {
     worker.report(offset);
     await cluster.simulation.runFor(200);
   }
+
   expect(worker.seen).toEqual(["0#1", "1#1", "2#1"]);
   expect(log.status().raft?.lastIndex).toBe(before + 2);
 });

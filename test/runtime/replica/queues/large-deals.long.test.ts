@@ -88,11 +88,14 @@ describe("A deal that is larger than a batch, as release 0.5.0 could store it,",
         group.map((entry) => ({ ...entry, payload: encodeControl(HUGE_DEAL) })),
       ),
     );
+
     await cluster.result(proposals.appendMaintenance([DEAL]));
     await cluster.append("a", "job");
     const { simulation } = cluster;
+
     for (const host of simulation.hosts) simulation.kill(host);
     for (const host of simulation.hosts) simulation.start(host);
+
     expect((await cluster.append("a", "job")).offset).toBe(2);
     await cluster.agreed();
     const parked = cluster.openLogs.map(

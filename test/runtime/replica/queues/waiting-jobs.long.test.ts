@@ -131,6 +131,7 @@ describe("Beside thousands of waiting jobs", () => {
       maxAttempts,
       retryDelayMs: DAY_MS,
     });
+
     for (let done = 0; done < 12_000; done += 1000) {
       await cluster.until("all places are full", () => worker.jobs.length === done + 1000);
       const outcomes = worker.jobs
@@ -139,11 +140,13 @@ describe("Beside thousands of waiting jobs", () => {
       worker.stream.write({ join: null, outcomes, stop: false });
     }
     await settle();
+
     const jobs = (await status())?.queue.jobs;
     expect(jobs?.errors.size).toBeLessThan(10_000);
     expect([jobs?.size, jobs?.get(0)?.error]).toEqual([12_000, "no 0"]);
     expect(jobs?.get(11_999)?.error).toContain("not kept");
     if (maxAttempts === 1) return;
+
     // The delayed jobs' errors must leave room for the error of a job that is parked.
     await add(1, String);
     const id = worker.jobs.at(-1)?.id ?? null;

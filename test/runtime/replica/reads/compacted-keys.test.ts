@@ -320,6 +320,7 @@ describe("a read by key", () => {
         return log.read(from);
       },
     };
+
     const { frame } = await readNewest(
       { keyIndex: { isOn: false } as KeyIndexApi, compactedKeys: log.index, reader },
       new KeyReads(systemScheduler),
@@ -327,6 +328,7 @@ describe("a read by key", () => {
       "linearizable",
       {},
     );
+
     expect(frame?.header.baseOffset).toBe(3);
   });
 });

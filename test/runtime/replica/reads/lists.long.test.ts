@@ -109,6 +109,7 @@ describe("lists by prefix and gets", () => {
     };
     await cluster.result(rewrite());
     const { reader } = (await cluster.leader()).defaultLog.replica();
+
     for (const step of ["offsets", "read"] as const) {
       // Before the node looks the keys up; and before it reads the first of them.
       const original = (reader[step] as (...asked: unknown[]) => Promise<never>).bind(reader);
@@ -119,6 +120,7 @@ describe("lists by prefix and gets", () => {
         await rewrite();
         return original(...asked);
       });
+
       const listed = await cluster.result(entriesOf(view, "a/"));
       expect(listed.map(([key]) => key)).toEqual(keys);
       spy.mockRestore();
@@ -155,8 +157,10 @@ describe("lists by prefix and gets", () => {
         return original(...asked);
       });
     }
+
     const gets = keys.map((key) => view.get(key));
     const impatient = view.get("0", { timeoutMs: 10 });
+
     await expect(cluster.result(impatient)).rejects.toMatchObject({ code: "TIMEOUT" });
     expect(await cluster.result(Promise.all(gets))).toEqual(keys);
     expect(mostAtOnce).toEqual({ offsets: 512, read: 8 });

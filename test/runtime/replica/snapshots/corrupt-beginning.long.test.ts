@@ -112,12 +112,14 @@ describe("a node whose compacted log is corrupt", () => {
     const cluster = await SmallCluster.started(49, COMPACTING, { ...SCRUBBED, ports });
     await cluster.fill(60, 60);
     await compactMore(cluster);
+
     const { hosts } = cluster.simulation;
     const sizes = hosts.map((host, at) => {
       const path = pathsOf(host, "compacted")[at] ?? "";
       host.disk.flip(path, 120);
       return host.disk.readFile(path).length;
     });
+
     await cluster.until("all are repaired", () =>
       hosts.every((host) => told(cluster, host, "snapshot.mended").length > 0),
     );
@@ -132,6 +134,7 @@ describe("a node whose compacted log is corrupt", () => {
     const cluster = await compacted(44);
     const host = await cluster.follower();
     const others = cluster.simulation.hosts.filter((one) => one !== host);
+
     cluster.simulation.kill(host);
     await cluster.fill(2);
     host.disk.cut(pathsOf(host, "compacted")[0] ?? "", 200);
@@ -139,12 +142,14 @@ describe("a node whose compacted log is corrupt", () => {
     await cluster.fill(30);
     await compactMore(cluster);
     expect(others).toHaveLength(2);
+
     await cluster.restarted(host);
     await cluster.until("it is whole", () => {
       const happened = ["snapshot.mended", "snapshot.installed"];
       return happened.some((event) => told(cluster, host, event).length > 0);
     });
     await cluster.agreed();
+
     const { node } = host;
     if (node === undefined) throw new Error("it runs");
     const leader = await cluster.leader();
@@ -158,6 +163,7 @@ describe("a node whose compacted log is corrupt", () => {
 
   it("continues without the corrupt file when no node has it any more", async () => {
     const cluster = await compacted(45);
+
     for (const host of cluster.simulation.hosts) {
       host.disk.flip(pathsOf(host, "compacted")[0] ?? "", 120);
     }
@@ -167,6 +173,7 @@ describe("a node whose compacted log is corrupt", () => {
     await cluster.simulation.runFor(20_000);
     await cluster.fill(3);
     await cluster.agreed();
+
     for (const host of cluster.simulation.hosts) {
       expect(host.halted).toBeUndefined();
       expect(told(cluster, host, "snapshot.mended")).toEqual([]);
@@ -174,6 +181,7 @@ describe("a node whose compacted log is corrupt", () => {
       if (read === undefined) throw new Error("it runs");
       await expect(cluster.result(read)).rejects.toMatchObject({ code: "CORRUPT" });
     }
+
     // One whole copy is enough for all.
     const [first, ...others] = cluster.simulation.hosts;
     if (first === undefined) throw new Error("there are three");
@@ -195,12 +203,14 @@ describe("a leader whose checkpoint at its log's start is corrupt", () => {
     expect(prev).toBeGreaterThan(0);
     const name = `${String(prev).padStart(20, "0")}.checkpoint`;
     host.disk.flip(pathsOf(host, "checkpoint").find((path) => path.endsWith(name)) ?? "", 60);
+
     const wiped = await cluster.follower();
     cluster.simulation.kill(wiped);
     wiped.disk.wipe();
     await cluster.restarted(wiped);
     await cluster.until("it has all", () => told(cluster, wiped, "snapshot.installed").length > 0);
     await cluster.agreed();
+
     expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
     const [installed] = told(cluster, wiped, "snapshot.installed");
     expect(installed?.facts["lastIndex"]).toBe(prev);

@@ -115,18 +115,22 @@ describe("the snapshot receiver", () => {
   it("resumes a transfer, and replaces the log in a crash-safe order", async () => {
     const { receiver, steps, posted, disk, installed } = bench();
     const source = sourceOf(someCheckpoint(9));
+
     const sink = await receiver.offered("n1", source.offer);
     await send(sink, source, 300);
     const { totalBytes, last } = source.offer;
     expect(receiver.transfers()).toEqual([
       { peer: "n1", direction: "receiving", bytes: 300, totalBytes },
     ]);
+
     sink.abandon();
     expect(receiver.transfers()).toEqual([]);
     expect(await receiver.staged()).toEqual({ hash: source.offer.hash, bytes: 300 });
+
     await send(await receiver.offered("n1", source.offer), source);
     const message = { type: "InstallSnapshot", term: 4, leaderId: "n1", last };
     expect(posted).toEqual([{ type: "received", from: "n1", message }]);
+
     receiver.install({ last, keepSuffix: false });
     expect(await codeOf(receiver.offered("n1", source.offer))).toBe("BACKPRESSURE");
     await until(() => posted.length === 2);

@@ -74,18 +74,21 @@ async function whole(source: SnapshotSource, maxBytes: number): Promise<Buffer> 
 describe("the snapshot sender", () => {
   it("pins the log while it leads, and posts the last entry when it is complete", async () => {
     const { sender, pins, transfers, posted, traced, seen } = bench();
+
     sender.send({ to: "n2", term: Term(4) });
     expect(pins.pinnedFrom).toBe(7);
     await until(() => transfers.length === 1);
     const { source, to, end } = transfers[0] as Transfer;
     expect(to).toBe("n2");
     expect(source.offer).toMatchObject({ term: 4, leaderId: "n1", last: { index: 6, term: 2 } });
+
     source.progressed(5);
     const { totalBytes } = source.offer;
     expect(sender.transfers()).toEqual([
       { peer: "n2", direction: "sending", bytes: 5, totalBytes },
     ]);
     expect(seen.released).toBe(0);
+
     end();
     await until(() => posted.length === 1);
     const last = { index: 6, term: 2 };
@@ -94,6 +97,7 @@ describe("the snapshot sender", () => {
     expect(seen.released).toBe(1);
     expect(pins.pinnedFrom).toBe(7);
     expect(sender.transfers()).toEqual([]);
+
     sender.abort();
     expect(pins.pinnedFrom).toBeUndefined();
   });

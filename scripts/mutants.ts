@@ -61,7 +61,7 @@ async function main(options: MutantsOptions): Promise<void> {
 }
 
 try {
-  const options = parseMutantsOptions(process.argv.slice(2));
+  const options = parseMutantsOptions(process.argv.slice(2), process.env["FUZZ_SEED"]);
   if (options.help) console.log(USAGE);
   else if (options.list) console.log(asList(options.mutants));
   else await main(options);

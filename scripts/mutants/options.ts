@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { parseArgs } from "node:util";
 import { ALL_MUTANTS, findMutant } from "./all-mutants.ts";
 import type { Mutant } from "./mutant.ts";
@@ -8,11 +9,12 @@ Plants known bugs, one at a time, into a copy of the source and lets the simulat
 seed after seed until a check fails, and the same seed without the bug is clean.
 
   --only NAME,NAME  only these
+  --sample N        only N of them, drawn from FUZZ_SEED (default 1)
   --list            print the name of each bug and what it does
   --budget N        CPU seconds for each (default 600)
   --seed N          the first seed (default 1)
-  --control N       CPU seconds for the source without a bug in each kind of world; what it
-                    is found guilty of is no evidence (default 60, with --only 0)
+  --control N       CPU seconds for the source without a bug in each kind of simulation; a check
+                    that fails there is no evidence (default 60; 0 with --only or --sample)
   --jobs N          how many at a time (default 1)
   --json            one line of JSON each; the last one is {total, found, missed}
   --markdown        a table in Markdown
@@ -45,12 +47,19 @@ function mutantsNamed(names: string): readonly Mutant[] {
   });
 }
 
+/** Draws `size` bugs. The same seed draws the same ones. */
+function sampleOf(mutants: readonly Mutant[], size: number, seed: string): readonly Mutant[] {
+  const rank = ({ name }: Mutant) => createHash("sha256").update(`${seed} ${name}`).digest();
+  return mutants.toSorted((a, b) => rank(a).compare(rank(b))).slice(0, Math.ceil(size));
+}
+
 /** @throws Error with one clear line */
-export function parseMutantsOptions(argv: readonly string[]): MutantsOptions {
+export function parseMutantsOptions(argv: readonly string[], sampleSeed = "1"): MutantsOptions {
   const { values } = parseArgs({
     args: [...argv],
     options: {
       only: { type: "string" },
+      sample: { type: "string" },
       budget: { type: "string", default: "600" },
       seed: { type: "string", default: "1" },
       control: { type: "string" },
@@ -61,11 +70,16 @@ export function parseMutantsOptions(argv: readonly string[]): MutantsOptions {
       help: { type: "boolean", default: false },
     },
   });
+
+  const { only, sample } = values;
+  const named = only === undefined ? ALL_MUTANTS : mutantsNamed(only);
+  const huntsAll = only === undefined && sample === undefined;
+
   return {
-    mutants: values.only === undefined ? ALL_MUTANTS : mutantsNamed(values.only),
+    mutants: sample === undefined ? named : sampleOf(named, positive("sample", sample), sampleSeed),
     budgetSeconds: positive("budget", values.budget),
     firstSeed: positive("seed", values.seed),
-    controlSeconds: Number(values.control ?? (values.only === undefined ? 60 : 0)),
+    controlSeconds: Number(values.control ?? (huntsAll ? 60 : 0)),
     jobs: Math.ceil(positive("jobs", values.jobs)),
     format: values.json ? "json" : values.markdown ? "markdown" : "table",
     list: values.list,

@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Edit } from "./mutant.ts";
 
@@ -6,9 +6,12 @@ import type { Edit } from "./mutant.ts";
 export function staleEdits(sourceFolder: string, edits: readonly Edit[]): readonly string[] {
   const texts = new Map<string, string>();
   return edits.flatMap((edit) => {
+    if (!existsSync(join(sourceFolder, edit.file))) return [`${edit.file}: there is no such file`];
+
     const before = texts.get(edit.file) ?? textOf(sourceFolder, edit.file);
     const planted = applyEdit(before, edit);
     if (typeof planted !== "string") return [`${edit.file}: ${planted.problem}`];
+
     texts.set(edit.file, planted);
     return [];
   });

@@ -59,6 +59,7 @@ export class BilledOrders {
       if (offset === BAD_ORDER) throw new Error("this order cannot be billed");
       return [{ value }];
     };
+
     const options = {
       concurrency: 4,
       maxAttempts: 1,
@@ -67,10 +68,12 @@ export class BilledOrders {
     };
     const billed = this.#orders.filter((order) => order !== BAD_ORDER);
     const hasAll = async () => (await log.offsets()).highWatermark >= billed.length;
+
     await Promise.all([
       log.queue("billing", { source: ORDERS }).work(handler, options),
       eventually("a bill for each order", hasAll).finally(() => stop.abort()),
     ]);
+
     expect(repeated).toEqual([]);
     expect((await numbersIn(log)).toSorted((a, b) => a - b)).toEqual(billed);
     expect(await log.admin.queues()).toMatchObject([{ name: "billing", parked: 1 }]);

@@ -18,17 +18,22 @@ export const builtSource: Plugin = {
   name: "built-source",
   enforce: "pre",
   config: () => ({ test: { server: { deps: { external: [/\/dist\/.*\.js$/] } } } }),
+
   configureVitest({ vitest }) {
     runner = vitest;
+
     // Some tests load `dist/` themselves, and its source maps would lead into `src/`.
     const { coverage } = vitest.config;
     coverage.exclude = [...new Set([...coverage.exclude, "dist/**", "test/**"])];
   },
+
   resolveId(specifier, importer) {
     if (runner?.config.coverage.enabled === true) return undefined;
     if (importer === undefined || !specifier.startsWith(".")) return undefined;
+
     const path = relative(SOURCE, resolve(dirname(importer), specifier));
     if (path.startsWith("..")) return undefined;
+
     const built = join(BUILT, path.replace(/\.ts$/, ".js"));
     // The source files of the page are only bundled, so they have no compiled file.
     return existsSync(built) ? built : undefined;

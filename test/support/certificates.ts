@@ -23,6 +23,7 @@ export async function chainAuthority(
   issuer?: { readonly name: string; readonly key: webcrypto.CryptoKey },
 ) {
   const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
+
   const made = await x509.X509CertificateGenerator.create({
     subject: `CN=${name}`,
     issuer: `CN=${issuer?.name ?? name}`,
@@ -37,6 +38,7 @@ export async function chainAuthority(
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
+
   const pem = `${made.toString("pem")}\n`;
   const key = String(KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" }));
   const signer = await Authority.read({ certificate: pem, key });

@@ -47,6 +47,7 @@ export function addAddresses(project: string): void {
   const options = { env: USER_ENVIRONMENT, encoding: "utf8" } as const;
   const printed = execFileSync("npm", ["config", "get", "registry"], options);
   const registry = printed.trim().replace(/\/$/, "");
+
   const path = join(project, "package-lock.json");
   const lock = JSON.parse(readFileSync(path, "utf8"));
   for (const [place, entry] of Object.entries<Record<string, string>>(lock.packages)) {
@@ -54,6 +55,7 @@ export function addAddresses(project: string): void {
     const name = entry["name"] ?? place.replace(/.*node_modules\//, "");
     entry["resolved"] ??= `${registry}/${name}/-/${basename(name)}-${entry["version"]}.tgz`;
   }
+
   writeFileSync(path, JSON.stringify(lock));
 }
 

@@ -40,6 +40,7 @@ export class AppendingClients {
     this.#clients = clients;
     this.pauseMs = pauseMs;
     this.#library = library;
+
     const runs = clients.map((client, at) => {
       const name = `${library === present ? "client" : "other"}${at}`;
       const isNamed = named && at % 2 === 1;
@@ -102,6 +103,7 @@ async function appendOnce(
   const seen = (outcome: AppendSeen["outcome"], offset?: number): AppendSeen => {
     return { value, startedMs, endedMs: performance.now(), outcome, offset };
   };
+
   try {
     const { offset } = await producer.append({ value }, { timeoutMs: 30_000 });
     return seen("acknowledged", offset);

@@ -64,11 +64,13 @@ function misplaced({ nodeId, records }: Copy, appends: readonly AppendSeen[]): r
 function uninvited({ nodeId, records }: Copy, appends: readonly AppendSeen[]): readonly string[] {
   const outcomes = new Map(appends.map(({ value, outcome }) => [value, outcome]));
   const seenAt = new Map<string, number>();
+
   return records.flatMap(({ value, offset }) => {
     const first = seenAt.get(value);
     if (first !== undefined) {
       return [`${nodeId}: ${value} is there twice, at ${first} and ${offset}`];
     }
+
     seenAt.set(value, offset);
     const outcome = outcomes.get(value);
     if (outcome === undefined) return [`${nodeId}: ${value} at ${offset} was never appended`];

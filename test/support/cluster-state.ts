@@ -38,6 +38,7 @@ export async function copyOf(
   const endpoints = [cluster.node(nodeId).client];
   const timeLimit = { timeoutMs: LONG_RETRY.maxElapsedMs };
   await using client = await connect({ endpoints, tls: cluster.tls, retry: LONG_RETRY }, timeLimit);
+
   const all = { from: "start", to: "end", consistency: "local" } as const;
   const records: Copy["records"][number][] = [];
   for await (const batch of client.log(log).tail(all).batches()) {

@@ -13,6 +13,7 @@ const source = readTree(ROOT, "src").filter(
 export function constantOf(name: string, folder = ""): number {
   const [, field] = name.split(".");
   if (field !== undefined) return NODE_LIMITS[field];
+
   const definition = new RegExp(`^(?:export )?const ${name}(?:: number)? =([^;]+);`, "m");
   const values = source.flatMap(({ path, text }) => {
     if (!path.startsWith(`src/${folder}`)) return [];
@@ -20,6 +21,7 @@ export function constantOf(name: string, folder = ""): number {
     const numeric = formula?.replaceAll(/\b[A-Z][A-Z_]+\b/g, (other) => `${constantOf(other)}`);
     return numeric === undefined ? [] : [runInNewContext(numeric) as number];
   });
+
   expect(values, `definitions of ${name}`).toHaveLength(1);
   return values[0] as number;
 }

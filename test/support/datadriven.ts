@@ -21,6 +21,7 @@ export function parseScenario(text: string): readonly Block[] {
   const lines = text.replace(/\n$/, "").split("\n");
   const isProse = (line: string | undefined): boolean =>
     line === "" || line?.startsWith("#") === true;
+
   const blocks: Block[] = [];
   let at = 0;
   const take = (goesOn: (line: string) => boolean): string[] => {
@@ -28,11 +29,13 @@ export function parseScenario(text: string): readonly Block[] {
     while (at < lines.length && goesOn(lines[at] ?? "")) at++;
     return lines.slice(start, at);
   };
+
   while (at < lines.length) {
     if (isProse(lines[at])) {
       blocks.push({ type: "prose", lines: take(isProse) });
       continue;
     }
+
     const lineNumber = at + 1;
     const commands = take((line) => line !== RULE && line !== "");
     if (lines[at] === RULE) at++;
@@ -70,5 +73,6 @@ export function runScenario(
     }
     return { ...block, output };
   });
+
   if (process.env["UPDATE"] === "1") writeFileSync(path, printScenario(rewritten));
 }

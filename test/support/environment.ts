@@ -45,6 +45,7 @@ function pathWithoutBalsa(path: string, folder: string): string {
     for (const [command, target] of targets) symlinkSync(target, join(links, command));
     return links;
   };
+
   const others = path.split(delimiter).map((entry, at) => {
     if (!existsSync(resolve(entry, "balsa"))) return entry;
     const commands = readdirSync(resolve(entry)).filter((command) => command !== "balsa");
@@ -53,5 +54,6 @@ function pathWithoutBalsa(path: string, folder: string): string {
       commands.map((command) => [command, resolve(entry, command)]),
     );
   });
+
   return [linksTo("path-node", [["node", process.execPath]]), ...others].join(delimiter);
 }

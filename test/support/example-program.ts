@@ -58,22 +58,27 @@ export async function checkExample(program: Program): Promise<void> {
   const append = (value: string) => client.producer().append({ value });
   const orders = await client.logs.create("orders");
   await orders.producer().appendBatch([{ value: "one" }, { value: "two" }]);
+
   const follower = await eventually("a follower that knows its leader", async () => {
     const members = await membersOf(cluster);
     return members.find(({ role, leaderId }) => role === "follower" && leaderId !== "");
   });
   const others = cluster.endpoints.filter((address) => address !== follower.clientAddress);
   const nodes = [follower.clientAddress, ...others];
+
   {
     using example = new Example(program, nodes);
     await example.prints(0, program.value);
     await eventually("the end of orders", () => example.stderr.includes("orders ends at 2"));
+
     await append("second");
     await example.prints(1, "second");
+
     await cluster.kill(await cluster.waitForLeader());
     await append("third");
     await example.prints(2, "third");
   }
+
   using again = new Example(program, nodes);
   await append("fourth");
   await again.prints(3, "fourth");

@@ -32,12 +32,15 @@ export class FakeBucket {
     const notFound = (code: string) =>
       response.writeHead(404).end(`<Error><Code>${code}</Code></Error>`);
     if (!pathname.startsWith("/bucket")) return notFound("NoSuchBucket");
+
     const key = pathname.slice("/bucket/".length);
     if (request.method === "PUT") this.objects.set(key, await buffer(request));
     // Google's server refuses to delete an absent object.
     if (request.method === "DELETE" && !this.objects.delete(key)) return notFound("NoSuchKey");
+
     if (request.method !== "GET") return response.end();
     if (key === "") return response.end(await this.#page(searchParams));
+
     const object = this.objects.get(key);
     if (!object) return notFound("NoSuchKey");
     const [, first, last] = (request.headers.range ?? "").split(/[=-]/);

@@ -43,14 +43,17 @@ export async function startFakeCluster(
     services.push(service);
     members.set(node.nodeId, service.address);
   }
+
   for (const node of nodes) {
     for (const [nodeId, address] of members) node.addresses.set(nodeId, address);
   }
+
   nodes[0]?.lead(1);
   for (const node of nodes.slice(1)) {
     node.copyLog(nodes[0] as FakeNode);
     node.follow("n1", 1);
   }
+
   const find = (nodeId: NodeId) => nodes.find((node) => node.nodeId === nodeId) as FakeNode;
   return {
     nodes,

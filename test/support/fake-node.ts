@@ -217,6 +217,7 @@ export class FakeNode implements NodeApi, LogApi {
     this.term = term;
     this.leaderId = leaderId;
     this.#fences.clear();
+
     const pending = [...this.#pending.values()];
     this.#pending.clear();
     const lost = new LogError("NOT_LEADER", "leadership was lost", {
@@ -224,6 +225,7 @@ export class FakeNode implements NodeApi, LogApi {
       leader: leaderId === undefined ? undefined : this.addresses.get(leaderId),
     });
     for (const settle of pending) settle(lost);
+
     this.changed();
   }
 
@@ -254,8 +256,10 @@ export class FakeNode implements NodeApi, LogApi {
     if (this.leaderId !== this.nodeId) return settle(this.#notLeader());
     const fenced = this.#fences.check(batch.producer);
     if (fenced !== undefined) return settle(fenced);
+
     const frame = this.#stamp("data", batch.payload, batch.recordCount, batch.producer);
     this.#pending.set(frame.header.index, settle);
+
     if (!this.autoCommit || this.#commitScheduled) return;
     this.#commitScheduled = true;
     setImmediate(() => {
@@ -328,6 +332,7 @@ export class FakeNode implements NodeApi, LogApi {
     if (from > highWatermark) {
       throw new LogError("OFFSET_BEYOND_END", `the log ends at ${highWatermark}`);
     }
+
     const committed = this.frames.slice(0, this.committed);
     const start = committed.findIndex(
       ({ header }) => header.baseOffset + header.recordCount > from && header.type === "data",
@@ -339,6 +344,7 @@ export class FakeNode implements NodeApi, LogApi {
       chunks.push(frame.bytes);
       byteLength += frame.bytes.length;
     }
+
     const first = LogIndex(Math.max(0, start) + 1);
     const last = { index: LogIndex(Math.max(0, start) + chunks.length), term: Term(this.term) };
     const run = { first, last, prevChain: 0, chunks, byteLength };
@@ -349,6 +355,7 @@ export class FakeNode implements NodeApi, LogApi {
       highWatermark,
       deletionsDroppedTo,
     };
+
     const { compactedTo } = this;
     if (compactedTo === undefined) return answer;
     return byteLength > 0
@@ -385,6 +392,7 @@ export class FakeNode implements NodeApi, LogApi {
     if (found === undefined) {
       throw new LogError("OFFSET_BEYOND_END", `the log ends at ${this.highWatermark}`);
     }
+
     const { index, baseOffset, recordCount, term, timestamp } = found.header;
     const before = committed.slice(0, at);
     const position = before.reduce((sum, { bytes }) => sum + bytes.length, 0);

@@ -216,11 +216,13 @@ export class FaultyLink implements AsyncDisposable {
     const [host, port] = [hostOf(this.#target), portOf(this.#target)];
     const far = connect({ host, port, allowHalfOpen: true });
     const ends = [near, far];
+
     const callerEnd = `${near.remotePort}-${near.localPort}`;
     const serverEnd = () => `${port}-${far.localPort}`;
     // After a reset, the system may give the same ports to a healthy connection.
     this.broken.delete(callerEnd);
     far.once("connect", () => this.broken.delete(serverEnd()));
+
     let isBroken = false;
     const closeBoth = () => {
       if (!isBroken) for (const end of ends) end.destroy();
@@ -229,6 +231,7 @@ export class FaultyLink implements AsyncDisposable {
       this.#healthy.add(end.setNoDelay());
       end.on("error", closeBoth).on("close", () => this.#healthy.delete(end));
     }
+
     const [caller, server] = this.#carriers(near, far, fault);
     const carry = (from: Socket, to: Socket, direction: Direction) => {
       let sent = Buffer.alloc(0);
@@ -249,6 +252,7 @@ export class FaultyLink implements AsyncDisposable {
       from.on("end", () => isBroken || to.end());
       if (direction === "to the server" && fault?.stage === ACCEPT) pass(sent);
     };
+
     carry(caller, server, "to the server");
     carry(server, caller, "to the caller");
   }
@@ -277,8 +281,10 @@ export class FaultyLink implements AsyncDisposable {
       this.#healthy.delete(end);
       this.#faulted.add(end);
     }
+
     await new Promise((resolve) => to.write(lastBytes, resolve));
     if (kind === "stall") return;
+
     await turns(delayTurns);
     for (const end of ends) {
       if (kind === "reset" && !end.destroyed && !end.writableEnded) end.resetAndDestroy();

@@ -89,6 +89,7 @@ export class HostileClient {
       supportedVersion,
     };
     const metadata = writeIdentity(stranger);
+
     const { Meet } = raftService() as unknown as Record<"Meet", Wire>;
     const answer = await new Promise<WireMeeting>((resolve, reject) => {
       const { path, requestSerialize, responseDeserialize } = Meet;
@@ -103,6 +104,7 @@ export class HostileClient {
         done,
       );
     });
+
     const diskId = answer.voters.find((voter) => voter.nodeId === nodeId)?.diskId ?? "d";
     this.#identity = { ...stranger, diskId, clusterId: answer.clusterId };
   }
@@ -138,12 +140,14 @@ export class HostileClient {
   async #lead(): Promise<void> {
     const before = this.#term;
     if (this.#chance(3)) this.#term += this.#chance(20) ? this.#below(2_000_000) : 1;
+
     const leaderId = this.#identity?.nodeId ?? "";
     const { index, term, chain } = this.#end;
     const base = { type: "AppendEntries" as const, term: Term(this.#term), leaderId, entries: [] };
     const prev = { prevLogIndex: LogIndex(index), prevLogTerm: Term(term) };
     const message = { ...base, ...prev, leaderCommit: LogIndex(0), readRound: 0 };
     const probe = encodeAppendEntries(message, [], chain);
+
     let answered = false;
     const ended = await this.#stream("AppendEntries", [probe], (response) => {
       const { conflict, term: newer } = response as AppendEntriesResponse;
@@ -157,6 +161,7 @@ export class HostileClient {
       this.#end = this.#ends.get((conflict?.conflictIndex ?? 0) - 1) ?? this.#end;
       return Array.from({ length: BURST }, () => this.#appendEntries());
     });
+
     // The client gives up a term that the node refuses, and an entry that the node never got.
     if (!answered) this.#term = before;
     if (ended.includes("another history")) this.#end = this.#committed;
@@ -168,17 +173,20 @@ export class HostileClient {
     const prevChain = this.#end.chain;
     const valid = !this.#chance(HONEST);
     const frames = this.#chance(3) ? [] : [this.#frame(valid)];
+
     const base = { type: "AppendEntries" as const, term: Term(this.#term), leaderId, entries: [] };
     const leaderCommit = LogIndex(Math.max(0, this.#end.index - this.#below(4)));
     const message = { ...base, prevLogIndex, prevLogTerm, leaderCommit, readRound: this.#below(3) };
     const changed = this.#chance(HONEST) ? mutateField(this.#random, message) : message;
     const whole = { ...message, ...changed };
+
     const bytes = encodeAppendEntries(
       whole,
       frames.map((frame) => frame.bytes),
       prevChain,
     );
     if (!valid) return bytes;
+
     const header = frames[0]?.header;
     if (header !== undefined) this.#believe(header);
     return this.#chance(HONEST) ? mutateBytes(this.#random, bytes) : bytes;
@@ -196,8 +204,10 @@ export class HostileClient {
       recordCount: type === "data" ? 1 : 0,
       producer: undefined,
     };
+
     const payload = type === "data" ? PAYLOAD : new Uint8Array(0);
     if (valid) return encodeFrame(stamp, payload, this.#end.chain);
+
     // The frame has correct checksums but wrong contents.
     const lie = { ...stamp, ...mutateField(this.#random, stamp) };
     const kind = this.#chance(2)
@@ -214,6 +224,7 @@ export class HostileClient {
     const offer = { term: this.#term, leaderId, ...last, totalBytes: this.#below(500), hash };
     const content = Buffer.alloc(this.#below(100), 1);
     const chunk = { position: 0, content, crc32: this.#below(1000) };
+
     const messages = [
       { offer, chunk: null },
       { offer: null, chunk },
@@ -295,10 +306,12 @@ export class HostileClient {
     const over = new Promise<string>((resolve) =>
       call.on("status", ({ details }: StatusObject) => resolve(details)),
     );
+
     const write = (burst: readonly Buffer[]): void => {
       for (const message of burst) call.write(message);
       this.sent += burst.length;
     };
+
     call.on("error", () => undefined);
     let answered = false;
     call.on("data", (response: object) => {
@@ -308,6 +321,7 @@ export class HostileClient {
       write(following);
       call.end();
     });
+
     write(messages);
     const timeLimit = setTimeout(() => call.cancel(), UNANSWERED_MS);
     return over.finally(() => clearTimeout(timeLimit));

@@ -56,20 +56,24 @@ function lz4Block(bytes: Uint8Array): Uint8Array {
     const more = new Uint8Array(Math.floor((length - 15) / 255) + 1).fill(255);
     return more.fill((length - 15) % 255, -1);
   };
+
   let start = 0;
   const addLiterals = (end: number, match: number): void => {
     const token = Math.min(15, end - start) * 16 + Math.min(15, match);
     parts.push(Uint8Array.of(token), rest(end - start), bytes.subarray(start, end));
   };
+
   for (let at = 1; at < bytes.length; at++) {
     let end = at;
     while (end < bytes.length && bytes[end] === bytes[at - 1]) end++;
     if (end - at < 4) continue;
+
     addLiterals(at, end - at - 4);
     parts.push(Uint8Array.of(1, 0), rest(end - at - 4));
     start = end;
     at = end;
   }
+
   addLiterals(bytes.length, 0);
   return Buffer.concat(parts);
 }

@@ -16,6 +16,7 @@ export async function readToEnd(admin: Admin, reading: Reading): Promise<readonl
   const logLevel = kafkajs.logLevel.NOTHING;
   const kafka = new kafkajs.Kafka({ brokers: [...brokers], logLevel, retry: { retries: 12 } });
   const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100 });
+
   // After an election, the group may deliver one of the new records again.
   const values = new Set<string>();
   try {
@@ -30,6 +31,7 @@ export async function readToEnd(admin: Admin, reading: Reading): Promise<readonl
         throw thrown;
       }
     });
+
     await consumer.run({
       eachMessage: async ({ message }) => void values.add(String(message.value).trimEnd()),
     });

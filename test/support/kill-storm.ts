@@ -19,6 +19,7 @@ export async function killStorm(
 ): Promise<readonly string[]> {
   const random = seededRandom(seed);
   const fell: string[] = [];
+
   while (fell.length < kills) {
     const victim = cluster.nodeIds[randomInteger(random, 0, 2)] ?? "";
     await cluster.kill(victim);

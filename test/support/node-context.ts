@@ -85,6 +85,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const { directory = {}, log, compacted, state, validation = {}, time = {}, ...others } = given;
   const { post = () => undefined, raft = {}, ...rest } = others;
   const node = testContext(rest);
+
   const nothing = { corrupt: [], segments: () => [], start: { last: { index: LogIndex(0) } } };
   const nothingCompacted = { corruption: [], segments: () => [], upTo: { index: LogIndex(0) } };
   const marks = { isAlone: node.members.peers.length === 0 };
@@ -101,6 +102,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
     remote: new RemoteLog(() => []),
     state: (state ?? new LogState()) as LogState,
   };
+
   const core = { mayDiscard: () => false };
   return {
     ...context,

@@ -50,8 +50,10 @@ export class OpenJobs {
     const { admin } = client.log(LOG);
     expect(await admin.queues()).toMatchObject([{ window: WINDOW }]);
     expect(this.#calls).toEqual({ parked: [0], delayed: [1], running: [2] });
+
     await admin.changeQueue(QUEUE, { window: 100_000 });
     await this.#append([...KEYS, "free"]);
+
     await eventually("the jobs of the free key", () => this.#calls["free"]?.length === 2);
     await this.#waitForOpenJobs(3 * KEYS.length);
   }
@@ -62,6 +64,7 @@ export class OpenJobs {
   async finish(): Promise<void> {
     await using client = await connect({ endpoints: this.#endpoints, retry: LONG_RETRY });
     const { admin } = client.log(LOG);
+
     const { jobs, window } = await admin.describeQueue(QUEUE, { maxJobs: KEYS.length });
     expect(window).toBe(100_000);
     expect(jobs).toMatchObject([
@@ -70,11 +73,13 @@ export class OpenJobs {
       { state: "running", attempt: 1 },
     ]);
     expect(this.#calls).toEqual({ parked: [0], delayed: [1], running: [2], free: [6, 10] });
+
     this.#endRunningJob?.();
     await admin.retryJobs(QUEUE, [0, 1]);
     await this.#waitForOpenJobs(0);
     this.#stop.abort();
     await this.#working;
+
     expect(this.#calls).toEqual({
       parked: [0, 0, 3, 7],
       delayed: [1, 1, 4, 8],
@@ -87,6 +92,7 @@ export class OpenJobs {
     await this.#append(["parked"]);
     const failed = new AbortController();
     await this.#work({ maxAttempts: 1, onFailure: () => failed.abort(), signal: failed.signal });
+
     this.#working = this.#work({
       concurrency: 4,
       leaseMs: MAX_LEASE_MS,
@@ -94,6 +100,7 @@ export class OpenJobs {
       onFailure: () => undefined,
       signal: this.#stop.signal,
     });
+
     await this.#append(["delayed", "running", ...KEYS]);
     await this.#waitForOpenJobs(WINDOW);
     await this.#append(["free"]);

@@ -28,6 +28,7 @@ export class ProcessWatch implements Disposable {
         return timer;
       });
     }
+
     for (const name of SOCKET_CHANNELS) subscribe(name, this.#noteSocket);
     for (const event of FATAL_EVENTS) process.on(event, this.#noteError);
   }

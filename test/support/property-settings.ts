@@ -12,6 +12,7 @@ const boundedShrinking: fc.Plugin<unknown> = () => {
     if (failed) runsLeft = Math.min(runsLeft, MAX_SHRINK_RUNS);
     return outcome;
   };
+
   return {
     decorateRun: (run) => (value) => {
       if (runsLeft-- === 0) return new fc.PreconditionFailure(true);

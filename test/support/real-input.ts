@@ -60,6 +60,7 @@ function packageFields(): readonly { readonly key: string; readonly value: strin
   for (const line of realText().split("\n")) {
     const field = /^\s*"?([\w./@-]+)"?: (.*)$/.exec(line);
     if (field === null) continue;
+
     const [, key = "", value = ""] = field;
     if (key === "Package" || value === "{") name = value === "{" ? key : value;
     found.set(`${name}/${key}`, value);

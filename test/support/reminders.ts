@@ -40,11 +40,13 @@ export class Reminders {
       endpoints: this.#nodes.endpoints,
       retry: LONG_RETRY,
     });
+
     const round = this.#dueTimes.length;
     if (round === 0) await createTopic(client);
     const dueMs = Date.now() + DAY_MS;
     this.#dueTimes.push(dueMs);
     const added = await Promise.all(PARTITIONS.map((name) => append(client, name, round, dueMs)));
+
     const reading = { brokers: this.#nodes.brokers, groupId: "audit", topic: TOPIC };
     const records = added.flat().length * (round + 1);
     const jobs = client.log(PARTITIONS[1]);
@@ -52,8 +54,10 @@ export class Reminders {
       readToEnd(client.admin, { ...reading, records }),
       workUntilOpen(jobs, round + 1),
     ]);
+
     expect(read.toSorted()).toEqual(added.flat().toSorted());
     expect(ran).toEqual([2 * round + 1]);
+
     if (round === 0) await jobs.admin.changeQueue(QUEUE, { rate: RATE });
     expect(await jobs.admin.describeQueue(QUEUE)).toMatchObject({
       rate: RATE,

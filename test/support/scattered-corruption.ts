@@ -18,6 +18,7 @@ export function scatterCorruption(cluster: RestartedCluster, random: Random): re
     host?.disk.flip(file, position, 1 << randomInteger(random, 0, 7));
     done.push(`${host?.nodeId} ${file}:${position}`);
   };
+
   for (const entry of image.entries) {
     if (random.next() < 0.3) continue;
     const node = randomInteger(random, 0, hosts.length - 1);
@@ -27,6 +28,7 @@ export function scatterCorruption(cluster: RestartedCluster, random: Random): re
       flip(node + 1, file, indexEntryAt + randomInteger(random, 0, INDEX_ENTRY_BYTES - 1));
     }
   }
+
   const footerNode = randomInteger(random, 0, hosts.length - 1);
   for (const file of image.sealedFiles) {
     const { length } = image.disks.get("n1")?.get(file) ?? { length: 0 };
@@ -34,11 +36,13 @@ export function scatterCorruption(cluster: RestartedCluster, random: Random): re
     const frameBytes = last === undefined ? 0 : last.position + last.length;
     flip(footerNode, file, randomInteger(random, frameBytes, length - 1));
   }
+
   for (const pair of ["identity", "hard-state"]) {
     for (const node of hosts.keys()) {
       flip(node, `data/${pair}.${randomInteger(random, 0, 1)}`, randomInteger(random, 0, 60));
     }
   }
+
   return done;
 }
 

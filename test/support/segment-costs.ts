@@ -142,6 +142,7 @@ class CountedNode {
       const progressed = (position: number) => source.progressed(position);
       return install(to, { offer: source.offer, read, progressed }, signal);
     };
+
     return {
       ...ports,
       fileSystem: this.#disks.wrap(fileSystem),
@@ -159,6 +160,7 @@ function bytesOn(disk: SimDisk): number {
 export async function localCosts(segments: number): Promise<Costs> {
   const node = new CountedNode();
   await node.start();
+
   await node.measure("write all segments", () => node.fill(segments));
   await node.measure("start", () => node.start());
   await node.measure("roll", () => node.roll());
@@ -176,15 +178,18 @@ export async function remoteCosts(segments: number): Promise<Costs> {
   const node = new CountedNode();
   await node.start();
   await node.fill(segments);
+
   await node.measure("upload all segments", async () => {
     // The entries about uploads would otherwise fill many more of the tiny segments.
     await node.set({ segmentBytes: 64 << 20, remoteStorageEnable: true });
     await node.roll();
     await node.uploaded();
   });
+
   const rollAndUpload = () => node.roll().then(() => node.uploaded());
   await rollAndUpload();
   await node.measure("roll and upload one more", rollAndUpload);
+
   await node.measure("delete the local copies", () => node.deleteLocalCopies());
   await node.measure("start", () => node.start());
   await node.measure("transfer a snapshot", () => node.addLearner());

@@ -174,6 +174,7 @@ export class SmallCluster {
           });
         }
       }
+
       if (nextOffset >= highWatermark) return found;
       from = Offset(nextOffset);
     }

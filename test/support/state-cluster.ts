@@ -47,6 +47,7 @@ export async function stateCluster(nodes = 1, seed = 1, snapshotEveryBytes = 1 <
   const states = new Map<string, ReplicatedState<number>>();
   const warnings: string[] = [];
   const failures: string[] = [];
+
   const cluster = await SmallCluster.started(
     seed,
     {},
@@ -58,6 +59,7 @@ export async function stateCluster(nodes = 1, seed = 1, snapshotEveryBytes = 1 <
       },
     },
   );
+
   const { simulation } = cluster;
   const leader = (await cluster.leader()).nodeId;
   const schedulerOf = (id: string) => simulation.time.schedulerOf(cluster.host(id).process);

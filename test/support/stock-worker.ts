@@ -33,12 +33,14 @@ export class StockWorker implements Disposable {
     this.#client = new Client(address, credentials.createInsecure(), options);
     const serialize = (sent: object) => (Buffer.isBuffer(sent) ? sent : requestSerialize(sent));
     this.call = this.#client.makeBidiStreamRequest(path, serialize, responseDeserialize);
+
     this.call.on("data", ({ closed, jobs, joined, taken }: WorkResponse) => {
       this.joined ??= joined;
       this.closed.push(...closed);
       this.taken.push(...taken);
       this.#jobs.push(...jobs);
     });
+
     this.ended = new Promise<LogError | undefined>((resolve) => {
       this.call.on("error", (failed: ServiceError) => resolve(fromStatus(failed, true)));
       this.call.on("end", () => resolve(undefined));

@@ -57,9 +57,11 @@ export class TcpProxy implements AsyncDisposable {
       socket.destroy();
       return;
     }
+
     const [host = "", port = ""] = this.#target.split(":");
     this.connections++;
     const upstream = connect(Number(port), host);
+
     for (const [from, to] of [
       [socket, upstream],
       [upstream, socket],

@@ -31,6 +31,7 @@ export async function eventually<T>(
   for (;;) {
     const answer = await attempt();
     if (answer !== undefined && answer !== false) return answer;
+
     const waitedMs = performance.now() - startMs;
     if (waitedMs > HANGS_AFTER_MS) throw new Error(`never came true: ${what}`);
     await sleep(Math.min(POLL_MS.least + waitedMs / 10, POLL_MS.most));

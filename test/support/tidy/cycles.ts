@@ -40,6 +40,7 @@ export function importCycles(
   const graph = importGraph(files, PARTS[parts]);
   const faults: Fault[] = [];
   const done = new Set<string>();
+
   const visit = (part: string, path: readonly string[]): void => {
     const at = path.indexOf(part);
     if (at >= 0) {
@@ -47,10 +48,12 @@ export function importCycles(
       faults.push({ path: part, line: 1, sentence: `import cycle ${cycle}` });
       return;
     }
+
     if (done.has(part)) return;
     for (const next of graph.get(part) ?? []) visit(next, [...path, part]);
     done.add(part);
   };
+
   for (const part of graph.keys()) visit(part, []);
   return faults;
 }

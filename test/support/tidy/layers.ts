@@ -76,23 +76,28 @@ export function folderOf(path: string): string {
 function refusal(found: Import): string | undefined {
   const folder = folderOf(found.from);
   const layer = LAYERS[folder];
+
   // A lab replaces one file of rules, so it names that file.
   const isLabsRule = folder === "labs" && found.target?.startsWith("src/raft/rules/");
   if (folder !== "raft" && !isLabsRule && INSIDE_CORE.test(found.target ?? "")) {
     return "the core is imported through src/raft/index.ts";
   }
+
   if (folder === "cli") return undefined;
   if (layer === undefined) return `src/${folder} is not in the table of layers`;
+
   if (found.target === undefined) {
     const allowed = ["node:", ...(layer.packages ?? [])];
     const known = allowed.some((prefix) => found.specifier.startsWith(prefix));
     return known ? undefined : `${folder} may not import the package ${found.specifier}`;
   }
+
   if (!found.target.startsWith("src/")) return `src/ may not import ${found.target}`;
   const target = folderOf(found.target);
   if (folder === "sim" && NODE_ADAPTER.test(found.target)) {
     return `sim brings its own adapter in place of ${found.target}`;
   }
+
   if (target === folder || layer.folders.includes(target)) return undefined;
   if (layer.types?.includes(target)) {
     return found.typeOnly ? undefined : `${folder} may import only types from ${target}`;

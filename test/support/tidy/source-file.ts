@@ -14,6 +14,7 @@ const NOT_OURS: ReadonlySet<string> = new Set(["node_modules", "dist", "data"]);
 export function readTree(root: string, folder: string): readonly SourceFile[] {
   const base = join(root, folder);
   if (!existsSync(base)) return [];
+
   const found: SourceFile[] = [];
   const entries = readdirSync(base, { withFileTypes: true });
   for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {

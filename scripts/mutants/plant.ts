@@ -21,7 +21,12 @@ export function staleEdits(sourceFolder: string, edits: readonly Edit[]): readon
 export function plant(sourceFolder: string, edits: readonly Edit[]): void {
   for (const edit of edits) {
     const planted = applyEdit(textOf(sourceFolder, edit.file), edit);
-    if (typeof planted !== "string") throw new Error(`${edit.file}: ${planted.problem}`);
+    if (typeof planted !== "string") {
+      throw new Error(
+        `src/${edit.file}: ${planted.problem}; a planted bug quotes source that has changed, ` +
+          'so update its quote in scripts/mutants/bugs or test/raft ("Planted bugs" in CONTRIBUTING.md)',
+      );
+    }
     writeFileSync(join(sourceFolder, edit.file), planted);
   }
 }

@@ -26,9 +26,9 @@ export function segmentDifferences(
   return [...names].flatMap((name) => {
     const distinct = new Set([...hashes.values()].map((files) => files.get(name) ?? "absent"));
     if (distinct.size === 1) return [];
-    const told = [...hashes].map(
+    const perNode = [...hashes].map(
       ([id, files]) => `${id} ${files.get(name)?.slice(0, 8) ?? "absent"}`,
     );
-    return [`${name}: ${told.join(", ")}`];
+    return [`${name}: ${perNode.join(", ")}`];
   });
 }

@@ -24,7 +24,7 @@ export function plant(sourceFolder: string, edits: readonly Edit[]): void {
     if (typeof planted !== "string") {
       throw new Error(
         `src/${edit.file}: ${planted.problem}; a planted bug quotes source that has changed, ` +
-          'so update its quote in scripts/mutants/bugs or test/raft ("Planted bugs" in CONTRIBUTING.md)',
+          "so update its quote in scripts/mutants/bugs or test/raft; see CONTRIBUTING.md",
       );
     }
     writeFileSync(join(sourceFolder, edit.file), planted);

@@ -269,6 +269,6 @@ it("warns a group once if its right inspect keeps retention from deleting", asyn
   expect(await warningsAfter("observer", "first", "kept")).toEqual(warnings);
   expect(await warningsAfter("observer", "first", "kept")).toEqual(warnings);
   expect(await warningsAfter("consumer", "second", "kept")).toEqual(warnings);
-  // The second group lets retention go on, so a further observer does no harm.
+  // The second group lets retention go on, so a further observer changes nothing.
   expect(await warningsAfter("observer", "third", "kept")).toEqual(warnings);
 });

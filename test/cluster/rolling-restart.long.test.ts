@@ -80,8 +80,8 @@ describe("a rolling restart", () => {
 
     expect(readers.flatMap(({ failures }) => failures)).toEqual([]);
     expect(clients.appends.filter(({ outcome }) => outcome !== "acknowledged")).toEqual([]);
-    const told = cluster.nodeIds.map((id) => cluster.output(id)).join("\n");
-    expect(told).toMatch(/"event":"election.started","transfer":true/);
+    const output = cluster.nodeIds.map((id) => cluster.output(id)).join("\n");
+    expect(output).toMatch(/"event":"election.started","transfer":true/);
     await untilSettled(cluster);
     const copies: Copy[] = [];
     for (const id of cluster.nodeIds) copies.push(await copyOf(cluster, id));

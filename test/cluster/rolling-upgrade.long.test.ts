@@ -140,7 +140,7 @@ async function olderProgramEnds(cluster: ProcessCluster, nodeId: string, program
   cluster.start(nodeId, program);
   const refusal = new RegExp(`${nodeId} .*a newer version wrote it`, "s");
   await eventually("the older program has ended", () =>
-    cluster.casualties().some((told) => refusal.test(told)),
+    cluster.casualties().some((output) => refusal.test(output)),
   );
 }
 

@@ -156,8 +156,8 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     quiet.channel.send("n2", heartbeat);
     await eventually("the stream is open", () => quiet.follower.messages.length === 1);
     for (let i = 0; i < 16; i++) busy.channel.send("n2", { ...heartbeat, frames: [value] });
-    const isTold = () => quiet.leader.busy.length > 3 && quiet.follower.busy.length > 3;
-    await eventually("both know that the other one lives", isTold);
+    const bothKnow = () => quiet.leader.busy.length > 3 && quiet.follower.busy.length > 3;
+    await eventually("both know that the other one lives", bothKnow);
     expect([quiet.leader.streams, quiet.follower.streams]).toEqual([["+n2"], ["+n1"]]);
   });
 

@@ -15,14 +15,14 @@ describe("a node with much space and few inodes", () => {
     });
     const { simulation } = cluster;
     const node = await cluster.leader();
-    const told = () =>
+    const diskMessages = () =>
       simulation.trace.flatMap(({ event, facts }) =>
         event === "disk.low" || event === "disk.recovered" ? eventText(event, facts) : [],
       );
 
     free.set(node.nodeId, 1000);
     await simulation.runFor(10_000);
-    expect(told()).toEqual([expect.stringContaining("no inodes left (1000 free)")]);
+    expect(diskMessages()).toEqual([expect.stringContaining("no inodes left (1000 free)")]);
     expect((await cluster.leader()).nodeId).not.toBe(node.nodeId);
 
     const id = await cluster.create("orders");
@@ -31,10 +31,10 @@ describe("a node with much space and few inodes", () => {
     // 1030 free inodes are above the limit, but too close to it for the disk to count as recovered.
     free.set(node.nodeId, 1030);
     await simulation.runFor(3000);
-    expect([node.find(id), told().length]).toEqual([undefined, 1]);
+    expect([node.find(id), diskMessages().length]).toEqual([undefined, 1]);
 
     free.delete(node.nodeId);
     expect(await cluster.valuesOn(node.nodeId, id, 1)).toEqual(["a"]);
-    expect(told()).toHaveLength(2);
+    expect(diskMessages()).toHaveLength(2);
   });
 });

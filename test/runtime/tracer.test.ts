@@ -23,7 +23,7 @@ describe("the flight recorder", () => {
 
   it("holds the latest 4096 events, oldest first, when it is full", () => {
     const old = tracer();
-    for (let told = 0; told < 5000; told++) old.trace("node.ready");
+    for (let count = 0; count < 5000; count++) old.trace("node.ready");
     const seqs = old.recorded().map(({ seq }) => seq);
     expect(seqs).toEqual(Array.from({ length: 4096 }, (_, at) => 905 + at));
   });

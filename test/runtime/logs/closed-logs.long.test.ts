@@ -113,13 +113,13 @@ describe.each([
 
 describe("the saved entries of a closed log", () => {
   async function withSaved() {
-    const made = await withOrders(1);
-    made.cluster.simulation.kill(made.host);
-    const putBack = corrupt(made.host, made.id, /hard-state/);
-    await made.startClosed();
-    made.cluster.simulation.kill(made.host);
+    const setup = await withOrders(1);
+    setup.cluster.simulation.kill(setup.host);
+    const putBack = corrupt(setup.host, setup.id, /hard-state/);
+    await setup.startClosed();
+    setup.cluster.simulation.kill(setup.host);
     putBack();
-    return made;
+    return setup;
   }
 
   it("survive a power loss at each step of saving them", async () => {
@@ -238,10 +238,10 @@ describe.each(["at a start", "while it runs"])(
   (when) => {
     async function withClosed() {
       let isOld = true;
-      const made = await withOrders(3, {
+      const setup = await withOrders(3, {
         ports: (_nodeId, ports) => withOldPeers(ports, SINCE_VERSION.savedGroups - 1, () => isOld),
       });
-      const { cluster, host, id, log, other } = made;
+      const { cluster, host, id, log, other } = setup;
       const { simulation } = cluster;
       const lastIndex = () => log()?.status().raft?.lastIndex;
       const acknowledged = lastIndex();
@@ -249,11 +249,11 @@ describe.each(["at a start", "while it runs"])(
       if (when === "at a start") {
         simulation.crash(host, ALL_LOST);
         putBack = corrupt(host, id, /hard-state/);
-        await made.startClosed();
+        await setup.startClosed();
       } else {
         await cluster.result((await cluster.leaderOf(id)).replica().maintenance.roll(false));
         host.disk.fault({ operation: "read", path: new RegExp(`${id}/log/`), effect: "fail" });
-        await made.untilClosed();
+        await setup.untilClosed();
       }
       isOld = false;
       // These appends are enough to wrap around the journal, which is a ring.
@@ -270,7 +270,7 @@ describe.each(["at a start", "while it runs"])(
         await cluster.until("it is open", () => lastIndex() !== undefined);
         expect(lastIndex()).toBeGreaterThanOrEqual(acknowledged ?? Infinity);
       };
-      return { ...made, expectWholeAlone };
+      return { ...setup, expectWholeAlone };
     }
 
     it("writes no new format, and keeps the journal through a clean stop", async () => {
@@ -422,11 +422,11 @@ describe("two of three nodes that have closed different logs", () => {
 
 describe("one of three nodes with a closed log", () => {
   async function withClosed() {
-    const made = await withOrders(3);
-    made.cluster.simulation.kill(made.host);
-    corrupt(made.host, made.id, /hard-state/);
-    await made.startClosed();
-    return made;
+    const setup = await withOrders(3);
+    setup.cluster.simulation.kill(setup.host);
+    corrupt(setup.host, setup.id, /hard-state/);
+    await setup.startClosed();
+    return setup;
   }
 
   it("names the leader, even while the log is idle", async () => {

@@ -9,7 +9,7 @@ import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
 import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
 
-const told = ({ simulation }: LogsCluster, event: string) =>
+const traced = ({ simulation }: LogsCluster, event: string) =>
   simulation.trace.filter((one) => one.event === event);
 
 describe("a named log", () => {
@@ -76,8 +76,8 @@ describe("a named log", () => {
     const { catalogue } = await cluster.leader();
     const token = "0123456789abcdef";
 
-    const made = await cluster.result(catalogue.create("orders", {}, { token }));
-    expect(await cluster.result(catalogue.create("orders", {}, { token }))).toEqual(made);
+    const created = await cluster.result(catalogue.create("orders", {}, { token }));
+    expect(await cluster.result(catalogue.create("orders", {}, { token }))).toEqual(created);
 
     for (const name of ["orders", "default"]) {
       await expect(cluster.create(name)).rejects.toMatchObject({ code: "LOG_EXISTS" });
@@ -95,7 +95,7 @@ describe("a named log", () => {
     await extend();
     await expect(cluster.create("more")).rejects.toThrow(`at most ${MAX_LOGS} logs`);
 
-    await cluster.delete(made.id);
+    await cluster.delete(created.id);
     expect(await cluster.appendTo(await cluster.create("more"), "x")).toBe(0);
   });
 });
@@ -114,7 +114,7 @@ describe("a power loss at each step on disk", () => {
     await cluster.leader();
     await cluster.simulation.runFor(500);
     expect(host.halted).toBeUndefined();
-    expect([...told(cluster, "disk.forgot"), ...told(cluster, "log.unknown")]).toEqual([]);
+    expect([...traced(cluster, "disk.forgot"), ...traced(cluster, "log.unknown")]).toEqual([]);
     return true;
   }
 
@@ -196,7 +196,7 @@ describe("a follower with a nearly full disk, which gets no entries", () => {
     for (const id of [big, kept]) await cluster.valuesOn(nodeId, id, 1);
     disk.capacityBytes = Number.MAX_SAFE_INTEGER;
     disk.capacityBytes += lowBytes(cluster.simulation.options) / 2 - 10_000 - disk.freeBytes;
-    await cluster.until("it is low", () => told(cluster, "disk.low").length > 0);
+    await cluster.until("it is low", () => traced(cluster, "disk.low").length > 0);
     await cluster.simulation.runFor(1000);
     await cluster.delete(big);
     await cluster.until("its files are gone", () => filesOf(host, big).length === 0);
@@ -280,7 +280,7 @@ describe("a directory that no list names", () => {
     host.disk.put(`${path}/notes`, new Uint8Array(1));
     await cluster.restarted(host);
     await cluster.simulation.runFor(1000);
-    expect(told(cluster, "log.unknown")).toMatchObject([{ facts: { path } }]);
+    expect(traced(cluster, "log.unknown")).toMatchObject([{ facts: { path } }]);
     expect(host.node?.defaultLog.problems()).toMatchObject([{ kind: "unknownDirectory" }]);
     expect(host.disk.files()).toContain(`${path}/notes`);
   });

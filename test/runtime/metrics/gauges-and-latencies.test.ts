@@ -75,9 +75,9 @@ describe("the gauges of a replica", () => {
     ["lacks more than the log holds: all of it", 4, 100, 100],
     ["has told nothing yet", 0, 100, 100],
   ])("show in records that a follower %s, without reading the disk", (_, match, offset, lag) => {
-    const told = gauges({ peers: [{ peer: "n2", matchIndex: LogIndex(match) }] });
-    expect(told["balsa_peer_match_offset{peer=n2}"]).toBe(offset);
-    expect(told["balsa_peer_lag_records{peer=n2}"]).toBe(lag);
+    const values = gauges({ peers: [{ peer: "n2", matchIndex: LogIndex(match) }] });
+    expect(values["balsa_peer_match_offset{peer=n2}"]).toBe(offset);
+    expect(values["balsa_peer_lag_records{peer=n2}"]).toBe(lag);
   });
 });
 

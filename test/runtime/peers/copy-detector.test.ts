@@ -10,24 +10,24 @@ type Resident = "nobody" | "gone" | "itself" | "original" | "another disk";
 
 /** Stopped nodes, of which those in `moved` have the address `old-NAME` in the log. */
 async function stoppedCluster(moved: readonly string[], resident: Resident) {
-  const world = { resident, called: new Set<string | undefined>(), said: "" };
+  const scene = { resident, called: new Set<string | undefined>(), traced: "" };
   const withOldAddresses = (transport: PeerTransport): PeerTransport => {
     const [start, meet] = [transport.start.bind(transport), transport.meet.bind(transport)];
     let own: PeerHandler;
     transport.start = (handler) => start((own = handler));
     transport.meet = (peer, ...rest) => {
-      world.called.add(own.addressOf(peer));
+      scene.called.add(own.addressOf(peer));
       return meet(peer, ...rest);
     };
     transport.contact = async (_, ours) => {
-      if (world.resident === "nobody") throw new LogError("UNAVAILABLE", "nobody is there");
-      if (world.resident === "gone") return new Promise(() => undefined);
+      if (scene.resident === "nobody") throw new LogError("UNAVAILABLE", "nobody is there");
+      if (scene.resident === "gone") return new Promise(() => undefined);
       const answer = await own.meet(ours);
       const other = {
         itself: {},
         original: { bootId: "other" },
         "another disk": { bootId: "other", diskId: "other" },
-      }[world.resident];
+      }[scene.resident];
       return { ...answer, identity: { ...answer.identity, ...other } };
     };
     return transport;
@@ -41,7 +41,7 @@ async function stoppedCluster(moved: readonly string[], resident: Resident) {
         ...ports,
         transport: withOldAddresses(ports.transport),
         trace: (event) => {
-          if (event.event === "cluster.waiting") world.said += JSON.stringify(event);
+          if (event.event === "cluster.waiting") scene.traced += JSON.stringify(event);
           ports.trace?.(event);
         },
       }),
@@ -54,26 +54,26 @@ async function stoppedCluster(moved: readonly string[], resident: Resident) {
 
   const { simulation } = cluster;
   for (const host of simulation.hosts) simulation.kill(host);
-  world.called.clear();
+  scene.called.clear();
   const start = () => {
     for (const host of simulation.hosts) simulation.start(host);
   };
-  return { cluster, world, start };
+  return { cluster, scene, start };
 }
 
 const HOW_TO_COPY = "to copy a cluster, restore a backup of it (docs/guide/backups.md)";
 
 describe("a copy at other addresses", () => {
   it("calls no member of a stopped original, and ends when that returns", async () => {
-    const { cluster, world, start } = await stoppedCluster(ALL, "nobody");
+    const { cluster, scene, start } = await stoppedCluster(ALL, "nobody");
 
     start();
     await cluster.simulation.runFor(15_000);
 
-    expect(world.called).toEqual(new Set(ALL));
-    expect(world.said).toContain(HOW_TO_COPY);
+    expect(scene.called).toEqual(new Set(ALL));
+    expect(scene.traced).toContain(HOW_TO_COPY);
 
-    world.resident = "original";
+    scene.resident = "original";
     await cluster.until("all end", () => cluster.simulation.hosts.every((host) => host.halted));
   });
 
@@ -98,12 +98,12 @@ describe("nodes that have only moved", () => {
   });
 
   it("all start at their configured addresses if the old machines are gone", async () => {
-    const { cluster, world, start } = await stoppedCluster(ALL, "gone");
+    const { cluster, scene, start } = await stoppedCluster(ALL, "gone");
 
     start();
 
     await cluster.append("key", "value");
-    expect(world.called).toEqual(new Set(ALL));
+    expect(scene.called).toEqual(new Set(ALL));
   });
 
   it.each(["nobody", "gone", "another disk"] as const)(

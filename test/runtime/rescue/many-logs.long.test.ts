@@ -173,9 +173,9 @@ describe("a rescue of many logs", () => {
 
   it("reports a log that no directory has, and stops a group beyond its source", async () => {
     const cluster = await new ManyLogsCluster(3, {}).start();
-    const made: NamedLog[] = [];
-    for (const name of ["orders", "bills", "notes"]) made.push(await cluster.create(name));
-    const [orders, bills, notes] = made as [NamedLog, NamedLog, NamedLog];
+    const created: NamedLog[] = [];
+    for (const name of ["orders", "bills", "notes"]) created.push(await cluster.create(name));
+    const [orders, bills, notes] = created as [NamedLog, NamedLog, NamedLog];
     await cluster.simulation.runFor(2000);
     const early = gathered(cluster.simulation.hosts);
 
@@ -201,9 +201,9 @@ describe("a rescue of many logs", () => {
 
   it("stops a queue beyond its source, and reports its lost dead letters", async () => {
     const cluster = await new ManyLogsCluster(4, {}).start();
-    const made: NamedLog[] = [];
-    for (const name of ["orders", "bills", "bad"]) made.push(await cluster.create(name));
-    const [orders, bills, bad] = made as [NamedLog, NamedLog, NamedLog];
+    const created: NamedLog[] = [];
+    for (const name of ["orders", "bills", "bad"]) created.push(await cluster.create(name));
+    const [orders, bills, bad] = created as [NamedLog, NamedLog, NamedLog];
     await cluster.on(orders).fill(1);
     await cluster.simulation.runFor(2000);
     const early = gathered(cluster.simulation.hosts);

@@ -69,8 +69,8 @@ class Folder {
   /** Makes a backup as 0.4.0 did if it got no manifest. It never asked where the log begins. */
   async createUnchecked(source: BackupSource): Promise<Backup> {
     const blind = withManifest(source, async () => undefined);
-    const made = await this.create({ ...blind, logStartOffset: async () => 30 });
-    const backup = { ...made, logStartOffset: undefined };
+    const created = await this.create({ ...blind, logStartOffset: async () => 30 });
+    const backup = { ...created, logStartOffset: undefined };
     await writeBackup(this.place.fileSystem, FOLDER, backup);
     return backup;
   }

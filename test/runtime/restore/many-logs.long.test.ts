@@ -197,22 +197,22 @@ describe("a backup of many logs", () => {
 
   it("has a format version of its own only if there are named logs", async () => {
     const { cluster, disk } = await shop(3);
-    const made = [await backUp(disk, [toCopy(cluster)]), await backUpAll(cluster, disk)];
-    const texts = made.map(({ id }) => Buffer.from(disk.readFile(`${FOLDER}/${id}.backup`)));
+    const written = [await backUp(disk, [toCopy(cluster)]), await backUpAll(cluster, disk)];
+    const texts = written.map(({ id }) => Buffer.from(disk.readFile(`${FOLDER}/${id}.backup`)));
     expect(texts.map((text) => /"version": (\d)/.exec(text.toString())?.[1])).toEqual(["1", "2"]);
-    expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual(made);
+    expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual(written);
   });
 
   it("names the logs that are created or deleted meanwhile, and restores none empty", async () => {
     const { cluster: old, orders, bills, disk } = await shop(4);
-    const said: string[] = [];
+    const notices: string[] = [];
     const logs = [
       toCopy(old, orders),
       toCopy(old, undefined, async () => [await old.delete(orders), await old.create("late")]),
       toCopy(old, bills, () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"))),
     ];
-    const { cluster, leftOut } = await restored(disk, await backUp(disk, logs, said));
-    expect(said).toEqual([expect.stringContaining("bills was deleted meanwhile")]);
+    const { cluster, leftOut } = await restored(disk, await backUp(disk, logs, notices));
+    expect(notices).toEqual([expect.stringContaining("bills was deleted meanwhile")]);
     expect(leftOut.map(({ name }) => name)).toEqual(["orders", "bills", "late"]);
     expect(await cluster.logs()).toEqual([]);
   });
@@ -868,9 +868,9 @@ describe("a restore from several backups", () => {
     await backUpAll(old, disk);
     for (const log of [orders, bills]) await old.on(log).fill(1);
     const all = [toCopy(old), corruptLog(orders), toCopy(old, bills)];
-    const made = await backUp(disk, all, [], lastTimestamp(old));
-    expect(made.missing).toEqual([{ ...orders, why: "entry 7 is corrupt" }]);
-    const text = Buffer.from(disk.readFile(`${FOLDER}/${made.id}.backup`)).toString();
+    const written = await backUp(disk, all, [], lastTimestamp(old));
+    expect(written.missing).toEqual([{ ...orders, why: "entry 7 is corrupt" }]);
+    const text = Buffer.from(disk.readFile(`${FOLDER}/${written.id}.backup`)).toString();
     expect(text).toContain('"version": 3');
     await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
     const { cluster, logs } = await restoredFromAll(disk);
@@ -889,11 +889,11 @@ describe("a restore from several backups", () => {
     await clean(old, map);
     await backUpAll(old, disk);
     await old.on(map).append("b", "value");
-    const made = await backUpAll(old, disk);
+    const written = await backUpAll(old, disk);
     // Release 0.4.0 left the compacted files out if it could not read their list.
     const isCopied = ({ kind }: BackupFile) => kind === "segment" || kind === "checkpoint";
-    const logs = (made.logs ?? []).map((log) => ({ ...log, files: log.files.filter(isCopied) }));
-    await writeBackup(disk.mount(), FOLDER, { ...made, logs });
+    const logs = (written.logs ?? []).map((log) => ({ ...log, files: log.files.filter(isCopied) }));
+    await writeBackup(disk.mount(), FOLDER, { ...written, logs });
     await old.fill(1);
     await backUp(disk, [toCopy(old), corruptLog(map)]);
     await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
@@ -963,17 +963,17 @@ describe("a backup of a topic with partitions", () => {
     const { old, disk } = await start(31);
     const name = "_".repeat(249);
     const [first] = await old.topic(name, [1, 2]);
-    const made = [
+    const written = [
       await backUp(disk, [toCopy(old), toCopy(old, first)]),
       await backUpAll(old, disk),
     ];
-    for (const { id } of made) {
+    for (const { id } of written) {
       expect(String(Buffer.from(disk.readFile(`${FOLDER}/${id}.backup`)))).toContain(
         '"version": 4',
       );
     }
-    expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual(made);
-    const { cluster } = await restored(disk, made[1] as Backup);
+    expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual(written);
+    const { cluster } = await restored(disk, written[1] as Backup);
     expect(lines(await verify(disk, "n1"))).toEqual([]);
     expect(await cluster.contents()).toEqual({ [name]: 1, [`${name}@1`]: 2 });
   });

@@ -70,16 +70,16 @@ describe("the state at the end of a segment", () => {
 
   it("is not computed while one of those entries is corrupt", async () => {
     const log = new ControlLog(12, 9);
-    const made = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
-    await expect(made).rejects.toMatchObject({ code: "CORRUPT" });
+    const computing = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
+    await expect(computing).rejects.toMatchObject({ code: "CORRUPT" });
   });
 
   // Found by reading: the corrupt control was passed over, was whole again before the end, and its
   // word was missing from the checkpoint that the log then began at.
   it("is not computed without an entry that was corrupt only for a moment", async () => {
     const log = new ControlLog(12, 9, true);
-    const made = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
-    await expect(made).rejects.toMatchObject({ code: "CORRUPT" });
+    const computing = deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));
+    await expect(computing).rejects.toMatchObject({ code: "CORRUPT" });
   });
 
   // Found by reading: controls of the deleted segments were missing in the checkpoint of an object.
@@ -88,10 +88,10 @@ describe("the state at the end of a segment", () => {
     const directory = { checkpoints: checkpointsAt([3]), identity: { current: {} } };
     const context = { directory, log } as unknown as Parameters<typeof checkpointBefore>[0];
     const segment = { firstIndex: LogIndex(10) } as SegmentStatus;
-    const made = checkpointBefore(context, segment);
+    const computing = checkpointBefore(context, segment);
     log.start = { last: { index: LogIndex(6), term: Term(1) } };
     directory.checkpoints = checkpointsAt([6]);
-    const found = decodeCheckpoint(await made);
+    const found = decodeCheckpoint(await computing);
     const state = found.kind === "valid" ? decodeStateImage(found.checkpoint.state) : undefined;
     expect(state?.logStartOffset).toBe(trimBy(9));
   });

@@ -379,7 +379,7 @@ describe("a group", () => {
     await cluster.simulation.runFor(200);
     expect(next.opened).toBeDefined();
     expect(silent.reason?.code).toBe("PRODUCER_FENCED");
-    // The silent member leaves when it is told. The group once confused it with the new member.
+    // The silent member leaves once it is fenced. The group once confused it with the new member.
     await cluster.simulation.runFor(200);
     expect(next.reason).toBeUndefined();
     const { id = 0, epoch = 0 } = silent.opened ?? {};

@@ -31,14 +31,14 @@ export class ControlLog {
   corrupt: readonly { readonly index: LogIndex }[] = [];
   start = { last: { index: LogIndex(0), term: Term(0) } };
   readonly tail: { readonly last: { readonly index: LogIndex; readonly term: Term } };
-  /** Corruption that is met when it is read. */
-  readonly rotten: number | undefined;
-  /** What was met is repaired before the next frame is read. */
+  /** The index of an entry that a read finds corrupt. */
+  readonly corruptIndex: number | undefined;
+  /** Whether that entry is repaired before the next frame is read. */
   readonly repairedAtOnce: boolean;
 
-  constructor(lastIndex: number, rotten?: number, repairedAtOnce = false) {
+  constructor(lastIndex: number, corruptIndex?: number, repairedAtOnce = false) {
     this.tail = { last: { index: LogIndex(lastIndex), term: Term(1) } };
-    this.rotten = rotten;
+    this.corruptIndex = corruptIndex;
     this.repairedAtOnce = repairedAtOnce;
   }
 
@@ -85,7 +85,7 @@ export class ControlLog {
     if (from <= this.start.last.index) return;
     for (let at: number = from; at <= Math.min(upTo, this.tail.last.index); at++) {
       await Promise.resolve();
-      if (at !== this.rotten) yield trimFrame(at);
+      if (at !== this.corruptIndex) yield trimFrame(at);
       else {
         if (!this.repairedAtOnce) this.corrupt = [{ index: LogIndex(at) }];
         leftOut?.(LogIndex(at));
@@ -109,7 +109,7 @@ export function checkpointsAt(
       file: `${index}`,
       index: LogIndex(index),
       bytes: 1,
-      corruption: corrupt.includes(index) ? "byte 3: rotten" : undefined,
+      corruption: corrupt.includes(index) ? "byte 3: corrupt" : undefined,
     }));
   return { list, newest } as unknown as CheckpointStore;
 }

@@ -11,7 +11,7 @@ function logFiles(host: SimHost): ReadonlyMap<string, string> {
   );
 }
 
-function told(cluster: SmallCluster, host: SimHost, event: string): readonly TraceEvent[] {
+function traced(cluster: SmallCluster, host: SimHost, event: string): readonly TraceEvent[] {
   return cluster.simulation.trace.filter((one) => one.node === host.nodeId && one.event === event);
 }
 
@@ -40,7 +40,7 @@ async function expectEqualEnd(cluster: SmallCluster, host: SimHost): Promise<voi
   const before = logFiles(host);
   await cluster.restarted(host);
   await cluster.until(`${host.nodeId} installed a snapshot`, () =>
-    told(cluster, host, "snapshot.installed").some(({ facts }) => facts["keepSuffix"] === true),
+    traced(cluster, host, "snapshot.installed").some(({ facts }) => facts["keepSuffix"] === true),
   );
   // The segment that was written then has gone on.
   const kept = [...logFiles(host)].filter(([path, bytes]) =>
@@ -54,7 +54,7 @@ async function expectEqualEnd(cluster: SmallCluster, host: SimHost): Promise<voi
     return raft?.firstFaulty === undefined && raft?.durableIndex === raft?.lastIndex;
   });
   await cluster.simulation.runFor(5000);
-  expect(told(cluster, host, "log.truncated")).toEqual([]);
+  expect(traced(cluster, host, "log.truncated")).toEqual([]);
   const leader = cluster.host((await cluster.leader()).nodeId);
   expect([...logFiles(host)]).toEqual([...logFiles(leader)]);
   const { node } = host;
@@ -107,7 +107,7 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
   it("receives a snapshot from a follower, and keeps later entries", async () => {
     const cluster = await SmallCluster.started(23, {});
     const host = await cluster.follower();
-    // Without a checkpoint it lets nothing go.
+    // Without a checkpoint it deletes no segment.
     host.disk.fault({ operation: "create", path: /checkpoint/, effect: "hang", times: 1000 });
     await cluster.fill(60);
     const leader = await cluster.leader();
@@ -130,7 +130,7 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
     for (const one of [host, shorter]) await cluster.restarted(one);
     expect(host.node?.defaultLog.status().raft?.firstFaulty).toBeLessThan(begins(shorter));
     await cluster.append("after", "all");
-    expect(told(cluster, host, "snapshot.installed")).toMatchObject([
+    expect(traced(cluster, host, "snapshot.installed")).toMatchObject([
       { facts: { keepSuffix: true } },
     ]);
 
@@ -144,7 +144,7 @@ describe("a node with the longest log and a corrupt entry that all other logs ha
         nextOffset: kept,
         raft: { firstFaulty: undefined },
       });
-      expect(told(cluster, host, "log.truncated")).toEqual([]);
+      expect(traced(cluster, host, "log.truncated")).toEqual([]);
       const own = await cluster.records(node as LogNode);
       // Retention may have moved the start of the log between the two reads.
       const led = await cluster.records(await cluster.leader());

@@ -26,13 +26,13 @@ describe("an operator", () => {
     expect(await cluster.result(maintenance.trim(Offset(2)))).toBe(5);
 
     const other = (await cluster.follower()).node as LogNode;
-    const asks: readonly Promise<number>[] = [
+    const requests: readonly Promise<number>[] = [
       other.defaultLog.replica().maintenance.trim(Offset(7)),
       other.defaultLog.replica().maintenance.roll(),
       other.defaultLog.replica().maintenance.triggerSnapshot(),
     ];
-    for (const asked of asks) {
-      await expect(cluster.result(asked)).rejects.toMatchObject({ code: "NOT_LEADER" });
+    for (const request of requests) {
+      await expect(cluster.result(request)).rejects.toMatchObject({ code: "NOT_LEADER" });
     }
     expect(other.defaultLog.replica().settings.current()).toEqual(settings.current());
   });

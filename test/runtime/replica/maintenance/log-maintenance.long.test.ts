@@ -253,8 +253,8 @@ describe("a follower that was down while old segments were deleted", () => {
     await cluster.agreed();
     await cluster.simulation.runFor(5000);
 
-    const told = cluster.simulation.trace.filter(({ node }) => node === host.nodeId);
-    expect(told.map(({ event }) => event)).toContain("snapshot.installed");
+    const traced = cluster.simulation.trace.filter(({ node }) => node === host.nodeId);
+    expect(traced.map(({ event }) => event)).toContain("snapshot.installed");
     const leader = cluster.host((await cluster.leader()).nodeId);
     expect(host.node?.defaultLog.status().logStartOffset).toBe(
       leader.node?.defaultLog.status().logStartOffset,

@@ -113,8 +113,8 @@ async function rescued(cluster: RemoteCluster, host: SimHost): Promise<string> {
 
 describe("a log whose old part is in the remote storage", () => {
   it("is not backed up from a node that lists only its local segments", async () => {
-    const made = backedUp(await filled(1, 100), new SimDisk(), false);
-    await expect(made).rejects.toThrow("does not provide the records from offset 0 to");
+    const backingUp = backedUp(await filled(1, 100), new SimDisk(), false);
+    await expect(backingUp).rejects.toThrow("does not provide the records from offset 0 to");
   });
 
   it("replaces an object that has rotted while the nodes still had its segment", async () => {

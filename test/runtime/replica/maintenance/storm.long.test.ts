@@ -36,7 +36,7 @@ class Storm {
     this.cluster = cluster;
   }
 
-  async rage(rounds: number): Promise<void> {
+  async injectFaults(rounds: number): Promise<void> {
     const { simulation } = this.cluster;
     for (let round = 0; round < rounds; round++) {
       await this.#append(randomInteger(simulation.random, 5, 30));
@@ -53,7 +53,7 @@ class Storm {
     }
   }
 
-  async calm(): Promise<void> {
+  async endFaults(): Promise<void> {
     const { cluster } = this;
     await this.#append(3);
     await cluster.agreed();
@@ -78,8 +78,8 @@ describe.each(POLICIES)("the log survives repeated crashes under %s", (_policy, 
       const cluster = await SmallCluster.started(seed, settings);
       const storm = new Storm(cluster);
 
-      await storm.rage(8);
-      await storm.calm();
+      await storm.injectFaults(8);
+      await storm.endFaults();
 
       const { nodes, simulation } = cluster;
       expect(

@@ -8,22 +8,22 @@ async function started() {
   const leader = await cluster.start();
   const { simulation } = cluster;
   const [next, third] = simulation.hosts.filter((host) => host !== leader) as [SimHost, SimHost];
-  const strike = (fault: string) => {
+  const inject = (fault: string) => {
     const target = { simulation, host: third, peer: leader, degree: DEGREES.usual };
     expect(FAULTS.find(({ name }) => name === fault)?.begin(target)).toBeDefined();
   };
   const expectServed = async () =>
     expect((await cluster.serves(5000, 2000)).failure).toBeUndefined();
   const { admin } = cluster.client;
-  return { admin, cluster, expectServed, leader, next, simulation, strike, third };
+  return { admin, cluster, expectServed, leader, next, simulation, inject, third };
 }
 
 describe("the removal of one of three voters", () => {
   it.each(["dead", "paused", "hung-disk"])(
     "is refused by a new leader if another voter has the fault %s",
     async (fault) => {
-      const { admin, cluster, expectServed, leader, next, strike, third } = await started();
-      strike(fault);
+      const { admin, cluster, expectServed, leader, next, inject, third } = await started();
+      inject(fault);
       await cluster.simulation.runFor(3000);
       await cluster.result(admin.transferLeadership(next.nodeId));
       const removal = cluster.result(admin.removeMember(leader.nodeId));
@@ -33,8 +33,8 @@ describe("the removal of one of three voters", () => {
   );
 
   it("is refused if another voter has just died", async () => {
-    const { admin, cluster, expectServed, next, strike, third } = await started();
-    strike("dead");
+    const { admin, cluster, expectServed, next, inject, third } = await started();
+    inject("dead");
     const removal = cluster.result(admin.removeMember(next.nodeId));
     await expect(removal).rejects.toThrow(`${third.nodeId} is down`);
     await expectServed();
@@ -43,8 +43,8 @@ describe("the removal of one of three voters", () => {
   it.each(["slow-disk", "slow-cpu", "distant"])(
     "is made by a new leader if another voter has the fault %s",
     async (fault) => {
-      const { admin, cluster, leader, next, simulation, strike } = await started();
-      strike(fault);
+      const { admin, cluster, leader, next, simulation, inject } = await started();
+      inject(fault);
       await simulation.runFor(3000);
       await cluster.result(admin.transferLeadership(next.nodeId));
       await cluster.result(admin.removeMember(leader.nodeId));
@@ -97,8 +97,8 @@ it.each(["leader", "third"] as const)("replaces a disk just after a kill (%s)", 
 });
 
 it("refuses at once to transfer the leadership to a follower that fell silent", async () => {
-  const { admin, cluster, simulation, strike, third } = await started();
-  strike("dead");
+  const { admin, cluster, simulation, inject, third } = await started();
+  inject("dead");
   await simulation.runFor(3000);
   const transfer = cluster.result(admin.transferLeadership(third.nodeId, { timeoutMs: 300 }));
   await expect(transfer).rejects.toMatchObject({ code: "ABORTED", outcome: "failed" });
@@ -117,8 +117,8 @@ describe("a transfer from a leader that was just elected", () => {
   });
 
   it("is still refused if the successor is dead", async () => {
-    const { admin, cluster, expectServed, next, strike, third } = await started();
-    strike("dead");
+    const { admin, cluster, expectServed, next, inject, third } = await started();
+    inject("dead");
     await cluster.result(admin.transferLeadership(next.nodeId));
     const transfer = cluster.result(admin.transferLeadership(third.nodeId));
     await expect(transfer).rejects.toMatchObject({ code: "ABORTED" });

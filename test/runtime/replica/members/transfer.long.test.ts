@@ -22,8 +22,8 @@ describe("a leadership transfer", () => {
     const append = () =>
       old.defaultLog
         .replica()
-        .proposals.append({ payload, recordCount: 1, producer: undefined }, (said) =>
-          outcomes.push(said),
+        .proposals.append({ payload, recordCount: 1, producer: undefined }, (answer) =>
+          outcomes.push(answer),
         );
 
     for (let i = 0; i < 5; i++) append();
@@ -33,7 +33,7 @@ describe("a leadership transfer", () => {
 
     expect(leaderId).not.toBe(old.nodeId);
     expect(outcomes).toHaveLength(10);
-    const failed = outcomes.filter((said) => said instanceof LogError);
+    const failed = outcomes.filter((answer) => answer instanceof LogError);
     expect(failed.map(({ outcome }) => outcome)).not.toContain("unknown");
     expect((await cluster.leader()).nodeId).toBe(leaderId);
     expect(await cluster.append("k", "v")).toMatchObject({ term: 2 });

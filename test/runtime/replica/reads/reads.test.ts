@@ -431,7 +431,7 @@ describe("the source of records", () => {
   });
 
   // A tail that had everything waited behind a record; noops and controls followed it, and all of
-  // it was trimmed. The place to go on at lay before the log: it was told that its offset, the
+  // it was trimmed. Its next position lay before the log: it got the error that its offset, the
   // log's very first one, was gone, at every try.
   it("continues at the log's first offset although the remembered entry is deleted", async () => {
     const { log, source } = sourceOf();

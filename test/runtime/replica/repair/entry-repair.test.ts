@@ -135,9 +135,9 @@ describe("the repair of corrupt entries", () => {
   });
 
   it("rejects corrupt bytes from a peer", async () => {
-    const rotten = frameAt(4);
-    rotten.bytes[rotten.bytes.length - 1] = 0;
-    const bench = new Bench([4], () => Promise.resolve(have(rotten)));
+    const corruptFrame = frameAt(4);
+    corruptFrame.bytes[corruptFrame.bytes.length - 1] = 0;
+    const bench = new Bench([4], () => Promise.resolve(have(corruptFrame)));
     bench.repair.start();
     await until(() => bench.asked > 6);
     expect(bench.repaired).toEqual([]);

@@ -11,7 +11,7 @@ import { SmallCluster } from "../../../support/small-cluster.ts";
 const COMPACTING = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
 const SCRUBBED = { scrubBytesPerSecond: 1 << 20 };
 
-function told(cluster: SmallCluster, host: SimHost, event: string): readonly TraceEvent[] {
+function traced(cluster: SmallCluster, host: SimHost, event: string): readonly TraceEvent[] {
   return cluster.simulation.trace.filter((one) => one.node === host.nodeId && one.event === event);
 }
 
@@ -37,7 +37,7 @@ async function compactMore(cluster: SmallCluster): Promise<void> {
 }
 
 async function expectRepaired(cluster: SmallCluster, host: SimHost): Promise<void> {
-  await cluster.until("it is mended", () => told(cluster, host, "snapshot.mended").length > 0);
+  await cluster.until("it is repaired", () => traced(cluster, host, "snapshot.mended").length > 0);
   expect(host.halted).toBeUndefined();
   const { node } = host;
   if (node === undefined) throw new Error("it runs");
@@ -55,15 +55,15 @@ describe("a node whose compacted log is corrupt", () => {
     const [path = ""] = pathsOf(host, "compacted");
     host.disk.flip(path, 120);
     await expectRepaired(cluster, host);
-    expect(told(cluster, host, "snapshot.damaged")).toHaveLength(1);
-    expect(told(cluster, host, "snapshot.installed")).toEqual([]);
-    expect(told(cluster, host, "log.truncated")).toEqual([]);
-    const runs = told(cluster, host, "compaction.finished").length;
+    expect(traced(cluster, host, "snapshot.damaged")).toHaveLength(1);
+    expect(traced(cluster, host, "snapshot.installed")).toEqual([]);
+    expect(traced(cluster, host, "log.truncated")).toEqual([]);
+    const runs = traced(cluster, host, "compaction.finished").length;
     await cluster.fill(40);
     await compactMore(cluster);
-    expect(told(cluster, host, "compaction.finished").length).toBeGreaterThan(runs);
+    expect(traced(cluster, host, "compaction.finished").length).toBeGreaterThan(runs);
     await cluster.simulation.runFor(5000);
-    expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
+    expect(traced(cluster, host, "snapshot.mended")).toHaveLength(1);
   });
 
   it("repairs the file even if it had no peers when it started", async () => {
@@ -121,12 +121,12 @@ describe("a node whose compacted log is corrupt", () => {
     });
 
     await cluster.until("all are repaired", () =>
-      hosts.every((host) => told(cluster, host, "snapshot.mended").length > 0),
+      hosts.every((host) => traced(cluster, host, "snapshot.mended").length > 0),
     );
     for (const [at, host] of hosts.entries()) {
       await expectRepaired(cluster, host);
-      const mended = told(cluster, host, "snapshot.mended");
-      expect(mended.map(({ facts }) => facts["sentBytes"])).toEqual([sizes[at]]);
+      const repairs = traced(cluster, host, "snapshot.mended");
+      expect(repairs.map(({ facts }) => facts["sentBytes"])).toEqual([sizes[at]]);
     }
   });
 
@@ -138,7 +138,7 @@ describe("a node whose compacted log is corrupt", () => {
     cluster.simulation.kill(host);
     await cluster.fill(2);
     host.disk.cut(pathsOf(host, "compacted")[0] ?? "", 200);
-    // They have let go of the bytes that are corrupt there.
+    // The others delete the file that is corrupt on this node.
     await cluster.fill(30);
     await compactMore(cluster);
     expect(others).toHaveLength(2);
@@ -146,7 +146,7 @@ describe("a node whose compacted log is corrupt", () => {
     await cluster.restarted(host);
     await cluster.until("it is whole", () => {
       const happened = ["snapshot.mended", "snapshot.installed"];
-      return happened.some((event) => told(cluster, host, event).length > 0);
+      return happened.some((event) => traced(cluster, host, event).length > 0);
     });
     await cluster.agreed();
 
@@ -168,7 +168,9 @@ describe("a node whose compacted log is corrupt", () => {
       host.disk.flip(pathsOf(host, "compacted")[0] ?? "", 120);
     }
     await cluster.until("all have noticed", () =>
-      cluster.simulation.hosts.every((host) => told(cluster, host, "snapshot.damaged").length > 0),
+      cluster.simulation.hosts.every(
+        (host) => traced(cluster, host, "snapshot.damaged").length > 0,
+      ),
     );
     await cluster.simulation.runFor(20_000);
     await cluster.fill(3);
@@ -176,7 +178,7 @@ describe("a node whose compacted log is corrupt", () => {
 
     for (const host of cluster.simulation.hosts) {
       expect(host.halted).toBeUndefined();
-      expect(told(cluster, host, "snapshot.mended")).toEqual([]);
+      expect(traced(cluster, host, "snapshot.mended")).toEqual([]);
       const read = host.node?.defaultLog.replica().reader.read(Offset(0), 4096, "local");
       if (read === undefined) throw new Error("it runs");
       await expect(cluster.result(read)).rejects.toMatchObject({ code: "CORRUPT" });
@@ -208,11 +210,14 @@ describe("a leader whose checkpoint at its log's start is corrupt", () => {
     cluster.simulation.kill(wiped);
     wiped.disk.wipe();
     await cluster.restarted(wiped);
-    await cluster.until("it has all", () => told(cluster, wiped, "snapshot.installed").length > 0);
+    await cluster.until(
+      "it has all",
+      () => traced(cluster, wiped, "snapshot.installed").length > 0,
+    );
     await cluster.agreed();
 
-    expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
-    const [installed] = told(cluster, wiped, "snapshot.installed");
+    expect(traced(cluster, host, "snapshot.mended")).toHaveLength(1);
+    const [installed] = traced(cluster, wiped, "snapshot.installed");
     expect(installed?.facts["lastIndex"]).toBe(prev);
     const { node } = wiped;
     if (node === undefined || host.node === undefined) throw new Error("both run");
@@ -237,8 +242,8 @@ describe("a node without an intact checkpoint to start from", () => {
     const node = await cluster.restarted(host);
     await cluster.agreed();
     expect(host.halted).toBeUndefined();
-    expect(told(cluster, host, "snapshot.mended")).toHaveLength(1);
-    expect(told(cluster, host, "snapshot.installed")).toEqual([]);
+    expect(traced(cluster, host, "snapshot.mended")).toHaveLength(1);
+    expect(traced(cluster, host, "snapshot.installed")).toEqual([]);
     expect(node.defaultLog.status().voter).toBe(true);
     expect(await cluster.records(node)).toEqual(await cluster.records(await cluster.leader()));
   });

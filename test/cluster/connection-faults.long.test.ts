@@ -337,7 +337,7 @@ describe.concurrent("a connection that is reset, closed or stalled at any stage"
     });
   }
 
-  it("does not keep the page from answering", async () => {
+  it("does not keep the web UI from answering", async () => {
     const random = seededRandom(SEED);
     await using node = await startNode("n1", false);
     const source = new LiveLogs(new ClusterConnection(), async () => [

@@ -78,7 +78,7 @@ describe("The backup of a queue", () => {
     expect(stdout.toString()).toContain(" results, queue 1: job 0, attempt 1\n");
   });
 
-  it("refuses old workers, and continues beyond a lost source only when told to", async () => {
+  it("refuses old workers, and continues beyond a lost source only on request", async () => {
     rmSync(join(directory, "n1"), { recursive: true });
     const { code, stderr } = await restore("--log", "orders", "--to", "2");
     expect([code, stderr]).toEqual([0, expect.stringMatching(/queue drop \w+ --lost/)]);

@@ -240,7 +240,7 @@ describe("A caller with few rights", () => {
     expect(await producer.append("soon", { delayMs: 60_000 })).toMatchObject({ offset: 0 });
   });
 
-  it("sees jobs on the page, but cannot change them there", async () => {
+  it("sees jobs in the web UI, but cannot change them there", async () => {
     await park("full", "on-page");
     await using client = await connectWith("auditor");
     const source = new LiveQueues(async () => client, true);

@@ -41,7 +41,7 @@ it("A recording ends when nobody asks for it", async () => {
   expect(messages.lastSeq).toBe(lastSeq);
 });
 
-it("A refused vote has its reason, and a snapshot its result", async () => {
+it("A recording shows why a vote was refused, and how a snapshot ended", async () => {
   const cluster = await SmallCluster.started(1, { cleanupPolicy: "compact" });
   const { simulation } = cluster;
   const { nodeId: away } = await cluster.follower();

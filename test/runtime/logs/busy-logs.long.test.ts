@@ -47,7 +47,7 @@ async function withLogs(count: number) {
 }
 
 describe("A log that is busy alone", () => {
-  it("tells its followers of a commit within milliseconds", async () => {
+  it("notifies its followers of a commit within milliseconds", async () => {
     const { after, cluster, committed } = await withLogs(1);
     expect(await cluster.result(after(LAST_MS + 20, committed))).toBe(ROUNDS);
   });

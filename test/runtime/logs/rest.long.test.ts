@@ -40,7 +40,7 @@ async function resting(options: Partial<SimulationOptions> = {}) {
 }
 
 describe("an idle named log", () => {
-  it("takes no step, looks healthy, and then serves reads and appends", async () => {
+  it("takes no Raft step, looks healthy, and then serves reads and appends", async () => {
     const { cluster, simulation, id, counts, on, raftOn, leader, one } = await resting();
     const before = { ...counts, term: raftOn(leader)?.currentTerm };
 
@@ -116,7 +116,7 @@ describe("an idle named log", () => {
     expect(raftOn(one)).toMatchObject({ leaderId: leader, currentTerm: term });
   });
 
-  it("tells its leader of a follower's low disk", async () => {
+  it("reports a follower's low disk to its leader", async () => {
     const { cluster, on, raftOn, leader, one } = await resting();
     (on(one) as LocalLog).replica().diskSpaceChanged(true);
     const knows = () => raftOn(leader)?.peers.some(({ diskLow }) => diskLow) === true;

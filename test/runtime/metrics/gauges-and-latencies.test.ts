@@ -73,7 +73,7 @@ describe("the gauges of a replica", () => {
     ["has all of what is sealed", 15, 150, 50],
     ["lacks part of a sealed segment: it counts from its start", 13, 100, 100],
     ["lacks more than the log holds: all of it", 4, 100, 100],
-    ["has told nothing yet", 0, 100, 100],
+    ["has reported nothing yet", 0, 100, 100],
   ])("show in records that a follower %s, without reading the disk", (_, match, offset, lag) => {
     const values = gauges({ peers: [{ peer: "n2", matchIndex: LogIndex(match) }] });
     expect(values["balsa_peer_match_offset{peer=n2}"]).toBe(offset);

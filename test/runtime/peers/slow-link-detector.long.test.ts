@@ -65,7 +65,7 @@ describe("a leader behind a saturated link", () => {
     expect(nodesWith(cluster, "election.won")).toEqual([nodeId]);
   });
 
-  it("is replaced only once if the load fills the link of whoever leads", async () => {
+  it("is replaced only once if the load fills the link of every leader", async () => {
     const cluster = await SmallCluster.started(1, {});
     for (let round = 0; round < 4; round++) {
       const { nodeId } = await cluster.leader();

@@ -81,7 +81,7 @@ describe("a node whose committed entries the cluster has lost", () => {
     expect([hasConflict(keeper), stores(keeper, "the last copy")]).toEqual([false, true]);
   });
 
-  it("does not take a log for deleted whose number another log has or had", async () => {
+  it("keeps a log whose number another log has or had", async () => {
     const cluster = await started();
     let id = "";
     const keeper = await forget(cluster, async () => {

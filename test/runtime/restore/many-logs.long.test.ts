@@ -565,7 +565,7 @@ describe("a restore from several backups", () => {
     expect(await named.cluster.counts(young)).toEqual([3, 3, 3]);
   });
 
-  it("does not take a log for younger because a quiet default log omits it", async () => {
+  it("does not treat a log as younger because a quiet default log omits it", async () => {
     const { cluster: old, disk } = await shop(41);
     await old.result(
       (await old.leaderOf(undefined)).replica().settings.change({ cleanupPolicy: "compact" }),
@@ -704,7 +704,7 @@ describe("a restore from several backups", () => {
     expect(faults).toEqual([expect.stringContaining("lacks the log bills")]);
   });
 
-  it("does not take a backup for complete that omits a log of its catalogue", async () => {
+  it("treats a backup as incomplete if it omits a log of its catalogue", async () => {
     const { cluster: old, orders, disk } = await shop(53);
     await backUpAll(old, disk);
     const { timestamp } = await now(old);
@@ -799,7 +799,7 @@ describe("a restore from several backups", () => {
     expect(pruned.backups).toEqual([first]);
   });
 
-  it("keeps the default log up to the deletion of a log that is asked for", async () => {
+  it("keeps the default log up to the deletion of a requested log", async () => {
     const { cluster: old, orders, bills, disk } = await shop(59);
     await backUpAll(old, disk);
     await old.fill(4);
@@ -901,7 +901,7 @@ describe("a restore from several backups", () => {
     expect(await cluster.counts(map)).toEqual([2, 2, 2]);
   });
 
-  it("says that the default log goes back with a deleted log that is asked for", async () => {
+  it("says that the default log goes back if a deleted log is requested", async () => {
     const { cluster: old, orders, bills, disk } = await shop(56);
     const to = await now(old);
     const earlier = await backUpAll(old, disk);

@@ -62,7 +62,7 @@ describe("an operator", () => {
     expect(await largestAfterAppends()).toBeGreaterThan(2 << 20);
   });
 
-  it("can read the metrics", async () => {
+  it("can follow segments, retention and snapshots in the metrics", async () => {
     const cluster = await SmallCluster.started(17, { retentionBytes: 6000 });
     await cluster.fill(80);
     await cluster.agreed();

@@ -16,7 +16,7 @@ function checkpointFiles(host: SimHost): readonly string[] {
 }
 
 describe("retention by bytes", () => {
-  it("bounds the log on all nodes at the same log start", async () => {
+  it("bounds the log's size, and all nodes keep the same first offset", async () => {
     const cluster = await SmallCluster.started(1, { retentionBytes: 6000 });
 
     await cluster.fill(120);
@@ -44,7 +44,7 @@ describe("retention by bytes", () => {
     );
   });
 
-  it("applies at every seal, however fast segments are written", async () => {
+  it("runs whenever a segment is sealed, however fast the log grows", async () => {
     const cluster = await SmallCluster.started(1, { retentionBytes: 6000 });
 
     let most = 0;
@@ -263,7 +263,7 @@ describe("a follower that was down while old segments were deleted", () => {
     expect(Object.keys(logFiles(host)).length).toBeGreaterThan(2);
   });
 
-  it("holds back the deletion of segments while it is live, up to the limit", async () => {
+  it("delays the deletion of segments while it counts as live, up to a limit", async () => {
     const cluster = await SmallCluster.started(10, { retentionBytes: 4096 });
     await cluster.fill(20);
 

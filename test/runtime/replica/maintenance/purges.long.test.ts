@@ -265,7 +265,7 @@ describe.each<[Partial<LogSettings>, Partial<LogSettings>]>([
   [{ compactionKeepLastRecord: true }, { compactionKeepLastRecord: false }],
 ])("a deleted key that a purge has kept for %j", (before, after) => {
   it.each(["the deadline", "a trigger", "the deadline after a restart"])(
-    "goes with %s once that is lowered",
+    "is purged by %s once that setting is lowered",
     async (cause) => {
       const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0, ...before } as const;
       const cluster = new SecretCluster(1, settings, { nodes: 1 });

@@ -40,7 +40,7 @@ describe("the report of a triggered snapshot", () => {
     },
   );
 
-  it("tells a running compaction from one that has ended, at any dirty ratio", async () => {
+  it("distinguishes a running compaction from a finished one, at any dirty ratio", async () => {
     const cluster = await SmallCluster.started(2, COMPACT);
     await cluster.fill(30, 30);
     expect((await trigger(cluster, 0)).text).toContain("freed nothing so far");

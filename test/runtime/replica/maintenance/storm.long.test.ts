@@ -73,7 +73,7 @@ class Storm {
 }
 
 describe.each(POLICIES)("the log survives repeated crashes under %s", (_policy, settings) => {
-  it(`leaves the same log on all nodes, and nobody halted (${SEEDS} seeds)`, async () => {
+  it(`leaves the same log on all nodes, and no node halts (${SEEDS} seeds)`, async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const cluster = await SmallCluster.started(seed, settings);
       const storm = new Storm(cluster);

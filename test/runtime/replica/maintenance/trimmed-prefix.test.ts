@@ -13,7 +13,7 @@ const SETTINGS: Partial<LogSettings> = {
 
 describe("a node that receives compacted segments trimmed further than their checkpoint", () => {
   // Simulator seed 515: until it had applied the trim, its readers met holes.
-  it("shows its readers at once where the log begins", async () => {
+  it("refuses a read of trimmed records as soon as the snapshot is installed", async () => {
     const cluster = await SmallCluster.started(51, SETTINGS);
     const host = await cluster.follower();
     const others = cluster.simulation.hosts.filter((one) => one !== host);

@@ -5,7 +5,7 @@ import { delegating } from "../../../support/delegating-transport.ts";
 import { LogsCluster } from "../../logs/logs-cluster.ts";
 
 describe("a removed node", () => {
-  it("ends even if only a snapshot has told it that it was a member", async () => {
+  it("ends even if it learned only from a snapshot that it was a member", async () => {
     const cluster = await LogsCluster.withLogs(1, {
       nodes: 2,
       founders: 1,

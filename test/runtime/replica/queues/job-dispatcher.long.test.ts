@@ -161,7 +161,7 @@ describe("The leader of a queue", () => {
     expect(totals?.finished).toBe(1);
   });
 
-  it("does not take the late success of a last attempt for its dead letter", async () => {
+  it("does not mistake the late success of a last attempt for its dead letter", async () => {
     const { cluster, settle, status } = await withJobs("a");
     const deadLettersId = "1-0123456789abcdef";
     const worker = await RawWorker.join(cluster, {

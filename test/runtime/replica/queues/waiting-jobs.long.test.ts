@@ -53,7 +53,7 @@ async function started(options: Partial<SimulationOptions> = {}) {
 }
 
 describe("Beside thousands of waiting jobs", () => {
-  it("a job of another key runs at once, and the leader looks at few rows", async () => {
+  it("a job of another key runs at once, and the leader looks at few jobs", async () => {
     const { add, cluster, settle } = await started({ nodes: 1 });
     const worker = await RawWorker.join(cluster, { byKey: true, retryDelayMs: DAY_MS });
     await add(5000, () => "failing");

@@ -7,7 +7,7 @@ import { neededKeys } from "../../src/cli/directories/needed-keys.ts";
 import { SimRemoteStore } from "../../src/sim/cluster/remote-store.ts";
 import type { SimDisk } from "../../src/sim/disk/index.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
-import { ManyLogsCluster } from "../runtime/rescue/many-logs-cluster.ts";
+import { LogsCluster } from "../runtime/logs/logs-cluster.ts";
 import { corrupt, lastDisk, replicaOf, stopped } from "../runtime/rescue/rescue-steps.ts";
 import { testKey } from "../support/encryption.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
@@ -51,8 +51,8 @@ describe("the keys that a data directory needs", () => {
   });
 
   it("are not listed if a log or an entry cannot be read", async () => {
-    const cluster = await new ManyLogsCluster(2, {}, { nodes: 1, founders: 1 }).start();
-    const orders = await cluster.create("orders");
+    const cluster = await new LogsCluster(2, {}, { nodes: 1, founders: 1 }).startFounders();
+    const orders = await cluster.createLog("orders");
     await cluster.on(orders).fill(1);
     await cluster.fill(1);
     const disk = await lastDisk(cluster);

@@ -149,7 +149,7 @@ describe("A group", () => {
     const [again] = await take(next, 1);
     expect(again?.value).toBe("a");
     await next.commit();
-    proxy.mend();
+    proxy.reopen();
     const fenced = { code: "PRODUCER_FENCED" };
     await expect(replaced.commit(a)).rejects.toMatchObject(fenced);
     const output = replaced.append([{ value: "output" }], { commit: a as LogRecord<string> });
@@ -169,7 +169,7 @@ describe("A group", () => {
     for await (const record of group) {
       read.push(record);
       proxy.cut();
-      proxy.mend();
+      proxy.reopen();
       await group.commit(record);
       if (read.length === 4) break;
     }

@@ -194,7 +194,7 @@ describe("A named producer", () => {
       if (appends.length % 250 !== 0) continue;
       await appends.at(-200);
       proxy.cut();
-      proxy.mend();
+      proxy.reopen();
     }
     await Promise.all(appends);
     expect(await valuesFrom(from)).toEqual(values);
@@ -222,7 +222,7 @@ describe("A named producer", () => {
       const first = producer.append(input, { sequence, signal: AbortSignal.timeout(sequence % 4) });
       await first.catch(() => undefined);
       if (sequence % 5 === 0) proxy.cut();
-      proxy.mend();
+      proxy.reopen();
       const isWritten = await first.then(
         () => true,
         () => false,

@@ -275,7 +275,7 @@ describe("An append whose connection broke while the leader stayed", () => {
     proxy.cut();
     n1.autoCommit = true;
     n1.commitAll();
-    proxy.mend();
+    proxy.reopen();
     expect(await append).toMatchObject({ offset: 0, term: 1 });
     expect(logOf(n1)).toEqual(["0:a"]);
   });
@@ -285,7 +285,7 @@ describe("An append whose connection broke while the leader stayed", () => {
     proxy.cut();
     const append = producer.append({ value: "b" });
     await turns(50);
-    proxy.mend();
+    proxy.reopen();
     expect(await append).toMatchObject({ offset: 1 });
     expect(logOf(n1)).toEqual(["0:a", "1:b"]);
   });
@@ -297,7 +297,7 @@ describe("An append whose connection broke while the leader stayed", () => {
       await turns(round);
       proxy.cut();
       await turns(3);
-      proxy.mend();
+      proxy.reopen();
     }
     const acks = (await Promise.all(appends)) as { offset: number }[];
     expect(acks.map(({ offset }) => offset)).toEqual(appends.map((_, i) => i));

@@ -423,7 +423,7 @@ describe("Tail", () => {
       offsets.push(offset);
       if (offset % 10 === 5) {
         proxy.cut();
-        proxy.mend();
+        proxy.reopen();
       }
     }
     expect(offsets).toEqual(Array.from({ length: 100 }, (_, i) => i));

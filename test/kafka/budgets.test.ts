@@ -276,9 +276,9 @@ describe("a request", () => {
     for (const acks of [-1, 0]) {
       const caller = cluster.connect(leader);
       for (let i = 0; i < 3; i++) {
-        caller.tell(PRODUCE, produceRequest(batchOf([`acks ${acks}`]), "default", acks));
+        caller.sendOnly(PRODUCE, produceRequest(batchOf([`acks ${acks}`]), "default", acks));
         // Other requests between the appends are dropped too, without losing an append.
-        caller.tell(API_VERSIONS, {});
+        caller.sendOnly(API_VERSIONS, {});
       }
       caller.hangUp();
       await cluster.simulation.runFor(500);

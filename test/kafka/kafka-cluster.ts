@@ -22,8 +22,7 @@ export class KafkaCluster extends SmallCluster {
 
   static async start(settings: Partial<LogSettings> = {}): Promise<KafkaCluster> {
     const cluster = new KafkaCluster(1, { messageTimestampType: "CreateTime", ...settings });
-    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
-    await cluster.leader();
+    await cluster.start();
     await cluster.agreed();
     for (const { nodeId } of cluster.nodes) cluster.kafkaOf(nodeId);
     return cluster;

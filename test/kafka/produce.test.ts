@@ -92,9 +92,9 @@ describe("Produce", () => {
 
   it("does not answer with acks=0, and closes the connection at an error", async () => {
     const { cluster, caller, send } = await started();
-    caller.tell(PRODUCE, produceRequest(batchOf(["a"]), "default", 0));
+    caller.sendOnly(PRODUCE, produceRequest(batchOf(["a"]), "default", 0));
     expect(await send(batchOf(["b"]))).toEqual([1]);
-    caller.tell(PRODUCE, produceRequest(null, "default", 0));
+    caller.sendOnly(PRODUCE, produceRequest(null, "default", 0));
     await cluster.until("the connection closes", () => caller.isClosed);
   });
 

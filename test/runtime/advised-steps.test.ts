@@ -9,7 +9,7 @@ import { verify } from "../storage/support/written-disk.ts";
 import { LogsCluster } from "./logs/logs-cluster.ts";
 import { RemoteCluster } from "./replica/maintenance/remote-cluster.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
-import { gathered, putBack } from "./rescue/many-logs-cluster.ts";
+import { gathered, putBack } from "./rescue/copied-directories.ts";
 
 const RECORDS = 15;
 

@@ -154,7 +154,7 @@ export class ConnectionFault {
   }
 
   /** Returns how many of the bytes pass if the fault hits now, and otherwise undefined. */
-  strike(sent: Buffer, direction: Direction): number | undefined {
+  bytesBeforeFault(sent: Buffer, direction: Direction): number | undefined {
     if (this.hit.aborted || direction !== this.direction) return undefined;
     const range = this.stage.find(sent, direction, (count) => Math.floor(this.#choice * count));
     if (range === undefined) return undefined;
@@ -239,7 +239,7 @@ export class FaultyLink implements AsyncDisposable {
         if (isBroken) return;
         const before = sent.length;
         if (fault?.hit.aborted === false) sent = Buffer.concat([sent, piece]);
-        const passing = fault?.strike(sent, direction);
+        const passing = fault?.bytesBeforeFault(sent, direction);
         if (fault === undefined || passing === undefined) return void to.write(piece);
         isBroken = true;
         this.broken.add(callerEnd);

@@ -30,7 +30,7 @@ export class KafkaCaller {
   }
 
   /** Sends a request that wants no answer. */
-  tell<A extends Api>(api: A, request: RequestOf<A>): void {
+  sendOnly<A extends Api>(api: A, request: RequestOf<A>): void {
     this.#send(encodeRequest(api, api.versions[1], this.#calls++, request));
   }
 

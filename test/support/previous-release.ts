@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
 import type * as testing from "../../src/testing/index.ts";
-import { makeOnce } from "./made-once.ts";
+import { makeOnce } from "./make-once.ts";
 
 /** The releases, oldest first, and the cluster version of each. */
 export const RELEASES = [

@@ -25,7 +25,7 @@ export function* seedsUntil(
 }
 
 /** Counts events over many seeds, and compares the counts with those that a test needs. */
-export class Tally {
+export class EventCounts {
   readonly #counts = new Map<string, number>();
 
   add(what: string, times = 1): void {

@@ -40,10 +40,14 @@ export class SmallCluster {
   }
 
   static async started(...options: ConstructorParameters<typeof SmallCluster>) {
-    const cluster = new SmallCluster(...options);
-    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
-    await cluster.leader();
-    return cluster;
+    return new SmallCluster(...options).start();
+  }
+
+  /** Starts every host, and waits for a leader. */
+  async start(): Promise<this> {
+    for (const host of this.simulation.hosts) this.simulation.start(host);
+    await this.leader();
+    return this;
   }
 
   get nodes(): readonly LogNode[] {

@@ -36,13 +36,13 @@ export class TcpProxy implements AsyncDisposable {
     return `127.0.0.1:${bound.port}`;
   }
 
-  /** Closes every connection. New ones are accepted and closed until {@link mend} is called. */
+  /** Closes every connection. New ones are accepted and closed until {@link reopen} is called. */
   cut(): void {
     this.#open = false;
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  mend(target = this.#target): void {
+  reopen(target = this.#target): void {
     this.#target = target;
     this.#open = true;
   }

@@ -128,7 +128,7 @@ const WELL: readonly Scenario[] = [
     async play(cluster) {
       for (const host of cluster.simulation.hosts) {
         await cluster.lead(host.nodeId);
-        cluster.stop(host.nodeId);
+        cluster.kill(host.nodeId);
         await cluster.watch(1);
         await cluster.restarted(host);
         await cluster.watch(1);
@@ -186,7 +186,7 @@ const OF_NODES: readonly Scenario[] = [
     async play(cluster) {
       await cluster.create("orders");
       await cluster.watch(1);
-      cluster.stop("n3");
+      cluster.kill("n3");
     },
   },
   {
@@ -206,7 +206,7 @@ const OF_NODES: readonly Scenario[] = [
     spare: 1,
     async play(cluster) {
       await cluster.demote("n4");
-      cluster.stop("n4");
+      cluster.kill("n4");
     },
   },
   {
@@ -215,7 +215,7 @@ const OF_NODES: readonly Scenario[] = [
     async play(cluster) {
       await cluster.create("orders");
       await cluster.watch(1);
-      cluster.stop("n2", "n3");
+      cluster.kill("n2", "n3");
     },
   },
   {
@@ -257,7 +257,7 @@ const OF_NODES: readonly Scenario[] = [
     alerts: ["NodeNotReady", "OneFailureLeft"],
     spare: 0,
     async play(cluster) {
-      cluster.stop("n3");
+      cluster.kill("n3");
       cluster.host("n3").disk.wipe();
       await cluster.restarted(cluster.host("n3"));
     },
@@ -404,7 +404,7 @@ const OF_DISKS: readonly Scenario[] = [
       const id = await cluster.create("orders");
       await cluster.watch(1);
       const host = cluster.host("n3");
-      cluster.stop("n3");
+      cluster.kill("n3");
       for (const path of filesOf(host, id).filter((one) => one.includes("hard-state"))) {
         host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
       }

@@ -26,11 +26,12 @@ export class ScrapedCluster extends LogsCluster {
   readonly #gone = new Set<string>();
 
   /** Starts the nodes. The first one leads the default log. */
-  async start(): Promise<void> {
+  override async start(): Promise<this> {
     const { hosts } = this.simulation;
     for (const host of hosts) this.simulation.start(host);
     await this.lead(hosts[0]?.nodeId ?? "");
     await this.watch(1);
+    return this;
   }
 
   /** Scrapes all targets once a minute, and calls `each` before that. */
@@ -93,12 +94,12 @@ export class ScrapedCluster extends LogsCluster {
     await this.result((await this.client()).admin.transferLeadership(nodeId));
   }
 
-  stop(...nodeIds: readonly string[]): void {
+  kill(...nodeIds: readonly string[]): void {
     for (const nodeId of nodeIds) this.simulation.kill(this.host(nodeId));
   }
 
   deletePods(...nodeIds: readonly string[]): void {
-    this.stop(...nodeIds.filter((nodeId) => this.host(nodeId).node));
+    this.kill(...nodeIds.filter((nodeId) => this.host(nodeId).node));
     for (const nodeId of nodeIds) this.#gone.add(nodeId);
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
-import { ManyLogsCluster } from "../rescue/many-logs-cluster.ts";
+import { LogsCluster } from "./logs-cluster.ts";
 
 const MIB = 1 << 20;
 const BATCHES = 16;
@@ -15,8 +15,8 @@ async function firstFlight(otherRecords: number): Promise<number> {
     maxAppendEntriesBytes: MIB,
     maxUncommittedBytes: 4 * MIB,
   };
-  const cluster = await new ManyLogsCluster(1, {}, options).start();
-  const other = cluster.on(await cluster.create("quiet"));
+  const cluster = await new LogsCluster(1, {}, options).startFounders();
+  const other = cluster.on(await cluster.createLog("quiet"));
   await other.fill(otherRecords);
   await other.agreed();
   await cluster.fill(1);

@@ -10,17 +10,18 @@ import { repairDataDirectory } from "../../../src/storage/recovery/repair.ts";
 import { verify } from "../../storage/support/written-disk.ts";
 import { testKey } from "../../support/encryption.ts";
 import { REMOTE } from "../replica/maintenance/remote-cluster.ts";
-import { gathered, ManyLogsCluster } from "../rescue/many-logs-cluster.ts";
+import { LogsCluster } from "./logs-cluster.ts";
+import { gathered } from "../rescue/copied-directories.ts";
 
 describe("the encryption of a named log", () => {
   it("depends on the log's id, even after a compaction", async () => {
     const encryption = aesCipher([testKey(1)]);
-    const cluster = await new ManyLogsCluster(
+    const cluster = await new LogsCluster(
       1,
       {},
       { nodes: 1, ports: (_, ports) => ({ ...ports, encryption }) },
-    ).start();
-    const map = await cluster.create("map", {
+    ).startFounders();
+    const map = await cluster.createLog("map", {
       cleanupPolicy: "compact",
       minCleanableDirtyRatio: 0,
     });
@@ -46,7 +47,7 @@ describe("the encryption of a named log", () => {
 describe("the remote objects of a named log", () => {
   it("have their own folder, and are deleted with the log, including late uploads", async () => {
     let skippedMs = 0;
-    const cluster = new ManyLogsCluster(2, REMOTE, {
+    const cluster = new LogsCluster(2, REMOTE, {
       nodes: 1,
       ports: (nodeId, ports) => ({
         ...ports,
@@ -59,8 +60,8 @@ describe("the remote objects of a named log", () => {
       cluster.simulation.fork(),
     );
     const { objects } = store;
-    await cluster.start();
-    const [orders, bills] = [await cluster.create("orders"), await cluster.create("bills")];
+    await cluster.startFounders();
+    const [orders, bills] = [await cluster.createLog("orders"), await cluster.createLog("bills")];
     const { clusterId } = (await cluster.leader()).defaultLog.status();
     const folderOf = (log?: NamedLog) => `${clusterId}/${log === undefined ? "" : `${log.id}/`}`;
     const count = (log?: NamedLog) =>
@@ -91,8 +92,8 @@ describe("the remote objects of a named log", () => {
 
 describe("verify and repair", () => {
   it("cover every log and the list of logs", async () => {
-    const cluster = await new ManyLogsCluster(3, {}, { nodes: 1 }).start();
-    const [orders, bills] = [await cluster.create("orders"), await cluster.create("bills")];
+    const cluster = await new LogsCluster(3, {}, { nodes: 1 }).startFounders();
+    const [orders, bills] = [await cluster.createLog("orders"), await cluster.createLog("bills")];
     await cluster.counts(bills);
     cluster.stop();
     const disk = gathered(cluster.simulation.hosts);

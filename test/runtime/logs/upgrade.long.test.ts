@@ -7,7 +7,7 @@ import { upgrade } from "../../../src/service/upgrade.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
 import { byTier } from "../../support/seed.ts";
-import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
+import { gathered, putBack } from "../rescue/copied-directories.ts";
 import { logOn, LogsCluster, withMutedLogs, withOldPeers } from "./logs-cluster.ts";
 
 const OLD_VERSION = 7;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { filesOf, LogsCluster } from "../logs/logs-cluster.ts";
-import { gathered, putBack } from "../rescue/many-logs-cluster.ts";
+import { gathered, putBack } from "../rescue/copied-directories.ts";
 import { planOf } from "../rescue/rescue-steps.ts";
 
 const hasConflict = (host: SimHost, id?: string) => {

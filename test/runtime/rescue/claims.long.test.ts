@@ -4,7 +4,7 @@ import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 import { LogsCluster } from "../logs/logs-cluster.ts";
-import { gathered, ManyLogsCluster, putBack } from "./many-logs-cluster.ts";
+import { gathered, putBack } from "./copied-directories.ts";
 import {
   change,
   corrupt,
@@ -140,7 +140,7 @@ describe("the directories of a rescue", () => {
     ["partition 0 is outdated", 0, false],
     ["partition 1 is outdated and partition 0 is lost", 1, true],
   ] as const)("keep the records of a topic if %s", async (_, outdated, losesFirst) => {
-    const cluster = await new ManyLogsCluster(9, {}, {}).start();
+    const cluster = await new LogsCluster(9, {}, {}).startFounders();
     const logs = await cluster.topic("t", [1, 1, 1], { retentionMs: 8000 });
     for (const log of logs) await cluster.on(log).agreed();
     cluster.simulation.kill(cluster.host("n1"));

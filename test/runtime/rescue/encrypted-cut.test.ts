@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
-import { gathered } from "./many-logs-cluster.ts";
+import { gathered } from "./copied-directories.ts";
 import { LARGE, planOf, replicaOf, stopped } from "./rescue-steps.ts";
 
 describe("a rescue of a trimmed log whose records are encrypted", () => {

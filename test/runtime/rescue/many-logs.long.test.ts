@@ -7,7 +7,8 @@ import { ALL_LOST, everyBoundary, type SimDisk } from "../../../src/sim/disk/ind
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { isCorruption } from "../../../src/storage/recovery/verify.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
-import { gathered, ManyLogsCluster, putBack } from "./many-logs-cluster.ts";
+import { LogsCluster } from "../logs/logs-cluster.ts";
+import { gathered, putBack } from "./copied-directories.ts";
 
 async function rescue(fileSystem: FileSystem, paths: readonly string[], seed = 1) {
   const opened = await Rescue.open({ fileSystem, random: seededRandom(seed) }, paths);
@@ -18,14 +19,14 @@ async function rescue(fileSystem: FileSystem, paths: readonly string[], seed = 1
 }
 
 /** Rescues from n1 and n2, and starts the node that goes on. */
-async function rescued(cluster: ManyLogsCluster, disk: SimDisk) {
+async function rescued(cluster: LogsCluster, disk: SimDisk) {
   const plan = await rescue(disk.mount(), ["n1", "n2"]);
   putBack(disk, cluster.host(plan.best.nodeId));
   await cluster.restarted(cluster.host(plan.best.nodeId));
   return plan;
 }
 
-const stopped = (cluster: ManyLogsCluster) => (cluster.stop(), gathered(cluster.simulation.hosts));
+const stopped = (cluster: LogsCluster) => (cluster.stop(), gathered(cluster.simulation.hosts));
 
 /** Puts back what `from` has of the paths that match, and nothing else of them. */
 function setBack(disk: SimDisk, from: SimDisk, paths: RegExp): void {
@@ -37,8 +38,8 @@ const DEFAULT_LOGS = /^n\d\/(log\/|snapshots\/|hard-state)/;
 
 /** n1 has the best default log, and n2 the best `orders`, with two records more. */
 async function twoDisks(seed: number, records: number) {
-  const cluster = await new ManyLogsCluster(seed, {}).start();
-  const orders = await cluster.create("orders");
+  const cluster = await new LogsCluster(seed, {}).startFounders();
+  const orders = await cluster.createLog("orders");
   await cluster.on(orders).fill(records);
   await cluster.counts(orders);
   const early = gathered(cluster.simulation.hosts);
@@ -62,8 +63,8 @@ function segmentWith(disk: SimDisk, log: string, text: string): [string, number]
  * in the journals.
  */
 async function killedWithJournals(seed: number) {
-  const cluster = await new ManyLogsCluster(seed, {}).start();
-  const orders = await cluster.create("orders", { segmentBytes: 1 << 20 });
+  const cluster = await new LogsCluster(seed, {}).startFounders();
+  const orders = await cluster.createLog("orders", { segmentBytes: 1 << 20 });
   await cluster.counts(orders);
   await cluster.simulation.runFor(2000);
   const disks: SimDisk[] = [];
@@ -130,19 +131,19 @@ describe("a rescue of many logs", () => {
     expect(await cluster.counts(orders)).toEqual([28, 28, 28]);
     cluster.simulation.kill(cluster.host("n1"));
     await cluster.on(orders).fill(1);
-    expect(await cluster.counts(await cluster.create("next"))).toEqual([0, 0]);
+    expect(await cluster.counts(await cluster.createLog("next"))).toEqual([0, 0]);
   });
 
   it("adopts logs that the catalogue lacks, and resolves a name conflict", async () => {
-    const cluster = await new ManyLogsCluster(2, {}).start();
-    const older = await cluster.create("orders");
+    const cluster = await new LogsCluster(2, {}).startFounders();
+    const older = await cluster.createLog("orders");
     await cluster.on(older).fill(3);
     await cluster.counts(older);
     await cluster.simulation.runFor(1000);
     const early = gathered(cluster.simulation.hosts);
 
     await cluster.delete(older);
-    const [newer, bills] = [await cluster.create("orders"), await cluster.create("bills")];
+    const [newer, bills] = [await cluster.createLog("orders"), await cluster.createLog("bills")];
     await cluster.on(newer).fill(2);
     await cluster.on(bills).fill(1);
     await cluster.simulation.runFor(1000);
@@ -172,9 +173,9 @@ describe("a rescue of many logs", () => {
   });
 
   it("reports a log that no directory has, and stops a group beyond its source", async () => {
-    const cluster = await new ManyLogsCluster(3, {}).start();
+    const cluster = await new LogsCluster(3, {}).startFounders();
     const created: NamedLog[] = [];
-    for (const name of ["orders", "bills", "notes"]) created.push(await cluster.create(name));
+    for (const name of ["orders", "bills", "notes"]) created.push(await cluster.createLog(name));
     const [orders, bills, notes] = created as [NamedLog, NamedLog, NamedLog];
     await cluster.simulation.runFor(2000);
     const early = gathered(cluster.simulation.hosts);
@@ -200,9 +201,9 @@ describe("a rescue of many logs", () => {
   });
 
   it("stops a queue beyond its source, and reports its lost dead letters", async () => {
-    const cluster = await new ManyLogsCluster(4, {}).start();
+    const cluster = await new LogsCluster(4, {}).startFounders();
     const created: NamedLog[] = [];
-    for (const name of ["orders", "bills", "bad"]) created.push(await cluster.create(name));
+    for (const name of ["orders", "bills", "bad"]) created.push(await cluster.createLog(name));
     const [orders, bills, bad] = created as [NamedLog, NamedLog, NamedLog];
     await cluster.on(orders).fill(1);
     await cluster.simulation.runFor(2000);
@@ -225,9 +226,9 @@ describe("a rescue of many logs", () => {
   });
 
   it("does not treat a log as deleted when its creation entry is corrupt", async () => {
-    const cluster = await new ManyLogsCluster(5, {}).start();
-    await cluster.on(await cluster.create("orders")).fill(1);
-    await cluster.create("bills");
+    const cluster = await new LogsCluster(5, {}).startFounders();
+    await cluster.on(await cluster.createLog("orders")).fill(1);
+    await cluster.createLog("bills");
     await cluster.fill(60);
     await cluster.simulation.runFor(1000);
     const disk = stopped(cluster);
@@ -244,8 +245,8 @@ describe("a rescue of many logs", () => {
   });
 
   it("continues without a log that could accept no appends, once that is moved away", async () => {
-    const cluster = await new ManyLogsCluster(5, {}).start();
-    const orders = await cluster.create("orders");
+    const cluster = await new LogsCluster(5, {}).startFounders();
+    const orders = await cluster.createLog("orders");
     await cluster.on(orders).fill(60);
     await cluster.simulation.runFor(1000);
     const disk = stopped(cluster);
@@ -292,8 +293,8 @@ describe.each(["default", "orders"])("a rescue of the log %s without checkpoints
   /** Rescues n1, in whose sealed segments one record is corrupt, and appends to its log. */
   async function appendAfterRescue(hasGroup: boolean, beforeStart?: (disk: SimDisk) => void) {
     const options = { nodes: 1, scrubBytesPerSecond: 1 << 20 };
-    const cluster = await new ManyLogsCluster(21, {}, options).start();
-    const log = name === "default" ? undefined : await cluster.create(name);
+    const cluster = await new LogsCluster(21, {}, options).startFounders();
+    const log = name === "default" ? undefined : await cluster.createLog(name);
     const { cursors } = (await cluster.leaderOf(log)).replica();
     if (hasGroup) await cluster.result(cursors.seek("billing", Offset(0)));
     await cluster.on(log).fill(30);
@@ -327,7 +328,7 @@ describe("a rescue of a topic with partitions", () => {
   }
 
   it("founds a lost partition again, with the latest settings, and stops its readers", async () => {
-    const cluster = await new ManyLogsCluster(31, {}).start();
+    const cluster = await new LogsCluster(31, {}).startFounders();
     const logs = await cluster.topic("t", [3, 2], { retentionMs: 3_600_000 });
     await cluster.retain(logs, 7_200_000);
     await cluster.seek(logs[1], logs[0], 2);
@@ -342,7 +343,7 @@ describe("a rescue of a topic with partitions", () => {
   });
 
   it("renames all partitions of an older topic, and leaves no gap in an adopted one", async () => {
-    const cluster = await new ManyLogsCluster(32, {}).start();
+    const cluster = await new LogsCluster(32, {}).startFounders();
     const [older] = await cluster.topic("t", [1, 2, 3]);
     await cluster.simulation.runFor(1000);
     const early = gathered(cluster.simulation.hosts);

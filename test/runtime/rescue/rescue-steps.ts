@@ -9,7 +9,7 @@ import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { SmallCluster } from "../../support/small-cluster.ts";
 import { RemoteCluster } from "../replica/maintenance/remote-cluster.ts";
-import { gathered } from "./many-logs-cluster.ts";
+import { gathered } from "./copied-directories.ts";
 
 export const rescueOf = (disk: SimDisk, paths: readonly string[], seed = 1) =>
   Rescue.open({ fileSystem: disk.mount(), random: seededRandom(seed) }, paths);

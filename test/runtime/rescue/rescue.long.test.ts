@@ -12,7 +12,7 @@ import { readRecordPair, winnerOf, writeRecord } from "../../../src/storage/disk
 import { Heard } from "../../storage/log/support/log-bench.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
-import { gathered, putBack } from "./many-logs-cluster.ts";
+import { gathered, putBack } from "./copied-directories.ts";
 import { begin, change, corrupt, join, rescued, rescueOf } from "./rescue-steps.ts";
 
 /** Two stopped nodes, of which one lacks the last record, and their directories on one disk. */

@@ -17,12 +17,12 @@ import type { BackupSource, BackupSources } from "../../../src/storage/backup/co
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";
 import type { RestorePoint } from "../../../src/storage/backup/restore-log.ts";
 import { backUp, FOLDER } from "../../storage/support/backup-bench.ts";
-import { ManyLogsCluster } from "../rescue/many-logs-cluster.ts";
+import { LogsCluster } from "../logs/logs-cluster.ts";
 
 /** A log of 30 keys in several files. */
 async function logWith(cleanupPolicy: "compact" | "delete") {
-  const cluster = await new ManyLogsCluster(1, {}, { nodes: 1, founders: 1 }).start();
-  const named = await cluster.create("keys", { cleanupPolicy, minCleanableDirtyRatio: 0 });
+  const cluster = await new LogsCluster(1, {}, { nodes: 1, founders: 1 }).startFounders();
+  const named = await cluster.createLog("keys", { cleanupPolicy, minCleanableDirtyRatio: 0 });
   const log = await cluster.leaderOf(named);
   const { fileServer, maintenance } = log.replica();
   const settled = async <T>(work: Promise<T>): Promise<T> => {

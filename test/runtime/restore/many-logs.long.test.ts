@@ -21,14 +21,15 @@ import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
 import { testKey } from "../../support/encryption.ts";
-import { ManyLogsCluster, putBack } from "../rescue/many-logs-cluster.ts";
+import { LogsCluster } from "../logs/logs-cluster.ts";
+import { putBack } from "../rescue/copied-directories.ts";
 
 const FOLDER = "backup";
 const NODES = ["n1", "n2", "n3"].map((nodeId) => ({ nodeId, path: nodeId }));
 
-function newCluster(seed: number): ManyLogsCluster {
+function newCluster(seed: number): LogsCluster {
   const encryption = aesCipher([testKey(1)]);
-  return new ManyLogsCluster(
+  return new LogsCluster(
     seed,
     {},
     {
@@ -41,17 +42,17 @@ function newCluster(seed: number): ManyLogsCluster {
 
 /** Three records in the default log, then `orders` with 25 and `bills` with 5. */
 async function shop(seed: number) {
-  const cluster = await newCluster(seed).start();
+  const cluster = await newCluster(seed).startFounders();
   await cluster.fill(3);
-  const orders = await cluster.create("orders");
-  const bills = await cluster.create("bills");
+  const orders = await cluster.createLog("orders");
+  const bills = await cluster.createLog("bills");
   await cluster.on(orders).fill(25);
   await cluster.on(bills).fill(5);
   return { cluster, orders, bills, disk: new SimDisk() };
 }
 
 /** A log as the command copies it. `before` runs when it is its turn. */
-function toCopy(cluster: ManyLogsCluster, named?: NamedLog, before?: () => Promise<unknown>) {
+function toCopy(cluster: LogsCluster, named?: NamedLog, before?: () => Promise<unknown>) {
   const sources = async (): Promise<BackupSources> => {
     await before?.();
     const node = await cluster.leaderOf(named);
@@ -73,7 +74,7 @@ function toCopy(cluster: ManyLogsCluster, named?: NamedLog, before?: () => Promi
   return { logRef: named, sources };
 }
 
-function lastTimestamp({ nodes }: ManyLogsCluster): number {
+function lastTimestamp({ nodes }: LogsCluster): number {
   const segments = nodes.flatMap((node) => node.logs().flatMap((log) => log.status().segments));
   return Math.max(...segments.map((segment) => segment.lastTimestamp));
 }
@@ -90,7 +91,7 @@ async function backUp(
   return (await createBackup({ ...place, ...cluster, logs, wallMs, notes })) as Backup;
 }
 
-const backUpAll = async (cluster: ManyLogsCluster, disk: SimDisk) =>
+const backUpAll = async (cluster: LogsCluster, disk: SimDisk) =>
   backUp(
     disk,
     [undefined, ...(await cluster.logs())].map((log) => toCopy(cluster, log)),
@@ -110,13 +111,13 @@ async function restored(disk: SimDisk, backup: Backup, options: Options = {}) {
   const plan = await restore(disk.mount(), backup, options);
   const cluster = newCluster(99);
   for (const { nodeId } of NODES) putBack(disk, cluster.host(nodeId));
-  return { cluster: await cluster.start(), ...plan };
+  return { cluster: await cluster.startFounders(), ...plan };
 }
 
 describe("a backup of many logs", () => {
   it("is restored with all names, ids and records, and a new node gets every log", async () => {
     const { cluster: old, orders, bills, disk } = await shop(1);
-    await old.delete(await old.create("gone"));
+    await old.delete(await old.createLog("gone"));
     const { cluster, notes } = await restored(disk, await backUpAll(old, disk));
     expect([notes, lines(await verify(disk, "n1"))]).toEqual([[], []]);
     expect(await cluster.logs()).toEqual([orders, bills]);
@@ -127,15 +128,15 @@ describe("a backup of many logs", () => {
     expect(await cluster.counts(bills)).toEqual([6, 6, 6, 6]);
     cluster.simulation.kill(cluster.host("n1"));
     await cluster.on(orders).fill(1);
-    const next = await cluster.create("next");
+    const next = await cluster.createLog("next");
     expect([next.id[0], await cluster.counts(next)]).toEqual(["4", [0, 0, 0]]);
   });
 
   it("has version 4 only with more than 100 logs, and restores them all", async () => {
-    const old = await new ManyLogsCluster(36, {}, { nodes: 1, founders: 1 }).start();
+    const old = await new LogsCluster(36, {}, { nodes: 1, founders: 1 }).startFounders();
     const disk = new SimDisk();
     const logs: NamedLog[] = [];
-    while (logs.length < 100) logs.push(await old.create(`log-${logs.length}`));
+    while (logs.length < 100) logs.push(await old.createLog(`log-${logs.length}`));
     const copies = [undefined, ...logs].map((log) => toCopy(old, log));
     const textOf = ({ id }: Backup) => String(Buffer.from(disk.readFile(`${FOLDER}/${id}.backup`)));
     expect(textOf(await backUp(disk, copies.slice(0, 100)))).toContain('"version": 2');
@@ -147,14 +148,17 @@ describe("a backup of many logs", () => {
   });
 
   it("keeps max.compaction.lag.ms, so that old and new deletions are purged", async () => {
-    const old = await newCluster(3).start();
-    const keys = await old.create("keys", { cleanupPolicy: "compact", maxCompactionLagMs: 30_000 });
+    const old = await newCluster(3).startFounders();
+    const keys = await old.createLog("keys", {
+      cleanupPolicy: "compact",
+      maxCompactionLagMs: 30_000,
+    });
     for (const key of ["u7", "u8", "u9"]) await old.on(keys).append(key, `secret of ${key}`);
     await old.result((await old.leaderOf(keys)).replica().maintenance.triggerSnapshot());
     await old.on(keys).append("u7", undefined);
     const disk = new SimDisk();
     const backup = await backUpAll(old, disk);
-    const valuesIn = async (cluster: ManyLogsCluster) => {
+    const valuesIn = async (cluster: LogsCluster) => {
       const values: string[] = [];
       for (const log of cluster.replicas(keys)) {
         values.push((await cluster.recordsIn(log)).flatMap(({ value }) => value ?? []).join());
@@ -186,7 +190,7 @@ describe("a backup of many logs", () => {
     await backUpAll(old, disk);
     expect(filesOf(await backUpAll(old, disk))).toHaveLength(disk.files().length - 2);
     await old.result((await old.leaderOf(orders)).replica().maintenance.trim(Offset(3)));
-    const empty = await old.create("empty");
+    const empty = await old.createLog("empty");
     const backup = await backUpAll(old, disk);
     expect(backup.logs?.map(({ newBytes }) => newBytes > 0)).toEqual([true, false, true]);
     await pruneBackups(disk.mount(), FOLDER, (backups) => backups.slice(-1));
@@ -208,7 +212,7 @@ describe("a backup of many logs", () => {
     const notices: string[] = [];
     const logs = [
       toCopy(old, orders),
-      toCopy(old, undefined, async () => [await old.delete(orders), await old.create("late")]),
+      toCopy(old, undefined, async () => [await old.delete(orders), await old.createLog("late")]),
       toCopy(old, bills, () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"))),
     ];
     const { cluster, leftOut } = await restored(disk, await backUp(disk, logs, notices));
@@ -308,8 +312,8 @@ describe("a restore of many logs", () => {
   });
 
   it("gives a directory its identity only when all logs are in it", async () => {
-    const old = await newCluster(9).start();
-    await old.on(await old.create("orders")).fill(1);
+    const old = await newCluster(9).startFounders();
+    await old.on(await old.createLog("orders")).fill(1);
     const disk = new SimDisk();
     const backup = await backUpAll(old, disk);
     const run = async (fileSystem: FileSystem) =>
@@ -367,7 +371,7 @@ describe("a restore of a queue", () => {
   it("reports a source that no backup has, and treats it as deleted", async () => {
     const { cluster: old, bills, disk } = await shop(34);
     let late = bills;
-    const work = async () => old.queue(bills, (late = await old.create("late")), 1);
+    const work = async () => old.queue(bills, (late = await old.createLog("late")), 1);
     const backup = await backUp(disk, [toCopy(old), toCopy(old, bills, work)]);
     const { cluster, notes } = await restored(disk, backup);
     expect(notes).toEqual([expect.stringContaining("does not have its source")]);
@@ -377,7 +381,7 @@ describe("a restore of a queue", () => {
 
   it("reports dead letters that are not restored, unless their log was deleted", async () => {
     const { cluster: old, orders, bills, disk } = await shop(35);
-    const bad = await old.create("bad");
+    const bad = await old.createLog("bad");
     await old.on(bad).fill(3);
     await old.queue(bills, orders, 20);
     await old.deal(bills, { close: { deadLetters: [19] }, letters: [{ log: bad.id, end: 3 }] });
@@ -399,7 +403,7 @@ describe("a restore of a queue", () => {
 
 describe("a restore from several backups", () => {
   /** A time after all entries so far, and before all later ones, although the clocks differ. */
-  async function now(cluster: ManyLogsCluster) {
+  async function now(cluster: LogsCluster) {
     const timestamp = lastTimestamp(cluster) + 1;
     await cluster.simulation.runFor(3000);
     return { timestamp };
@@ -414,7 +418,7 @@ describe("a restore from several backups", () => {
   }
 
   /** Lets every node delete or compact the sealed segments; with `before` after a trim. */
-  async function clean(cluster: ManyLogsCluster, log: NamedLog | undefined, before?: number) {
+  async function clean(cluster: LogsCluster, log: NamedLog | undefined, before?: number) {
     const leader = await cluster.leaderOf(log);
     const { maintenance } = leader.replica();
     if (before !== undefined) await cluster.result(maintenance.trim(Offset(before)));
@@ -434,7 +438,7 @@ describe("a restore from several backups", () => {
     ["compaction", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 }],
   ] as const)("gives all orders although %s has moved another log on", async (how, settings) => {
     const { cluster: old, orders, disk } = await shop(11);
-    const clicks = await old.create("clicks", settings);
+    const clicks = await old.createLog("clicks", settings);
     await backUpAll(old, disk);
     await old.on(orders).fill(10);
     const to = await now(old);
@@ -451,7 +455,7 @@ describe("a restore from several backups", () => {
 
   it("restores a compacted log's values of that time, or warns that they are later", async () => {
     const { cluster: old, disk } = await shop(19);
-    const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
+    const map = await old.createLog("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
     await old.on(map).append("k", "first");
     const early = await now(old);
     await old.on(map).append("k", "second");
@@ -468,7 +472,7 @@ describe("a restore from several backups", () => {
 
   it("says that the groups and queues of a compacted log are from a later time", async () => {
     const { cluster: old, disk, orders } = await shop(21);
-    const map = await old.create("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
+    const map = await old.createLog("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
     await old.on(map).append("k", "value");
     await old.seek(map, orders, 5);
     const to = await now(old);
@@ -502,7 +506,7 @@ describe("a restore from several backups", () => {
   it("treats a compacted log as changed if it has dropped a later tombstone", async () => {
     const { cluster: old, disk } = await shop(20);
     const settings = { cleanupPolicy: "compact", deleteRetentionMs: 0 } as const;
-    const map = await old.create("map", { ...settings, minCleanableDirtyRatio: 0 });
+    const map = await old.createLog("map", { ...settings, minCleanableDirtyRatio: 0 });
     for (const key of ["kept", "deleted"]) await old.on(map).append(key, "value");
     const to = await now(old);
     await old.on(map).append("deleted", undefined);
@@ -549,8 +553,8 @@ describe("a restore from several backups", () => {
     await backUpAll(old, disk);
     const to = await now(old);
     await old.delete(orders);
-    const again = await old.create("orders");
-    const young = await old.create("young", { cleanupPolicy: "compact" });
+    const again = await old.createLog("orders");
+    const young = await old.createLog("young", { cleanupPolicy: "compact" });
     await old.on(young).fill(3);
     await clean(old, young);
     await backUpAll(old, disk);
@@ -571,7 +575,7 @@ describe("a restore from several backups", () => {
       (await old.leaderOf(undefined)).replica().settings.change({ cleanupPolicy: "compact" }),
     );
     await backUpAll(old, disk);
-    const map = await old.create("map", { cleanupPolicy: "compact" });
+    const map = await old.createLog("map", { cleanupPolicy: "compact" });
     await old.on(map).append("k", "before");
     const to = await now(old);
     await old.on(map).append("other", "after");
@@ -584,7 +588,7 @@ describe("a restore from several backups", () => {
   });
 
   it("gives no partition a later retention without a warning", async () => {
-    const [old, disk] = [await newCluster(42).start(), new SimDisk()];
+    const [old, disk] = [await newCluster(42).startFounders(), new SimDisk()];
     const logs = await old.topic("t", [3, 3]);
     const to = await now(old);
     await old.retain(logs, 60_000);
@@ -604,7 +608,7 @@ describe("a restore from several backups", () => {
   });
 
   it("ignores the later retention of a partition 0 that does not reach back", async () => {
-    const [old, disk] = [await newCluster(42).start(), new SimDisk()];
+    const [old, disk] = [await newCluster(42).startFounders(), new SimDisk()];
     const logs = await old.topic("t", [3, 3]);
     const to = await now(old);
     await old.retain(logs, 60_000);
@@ -616,8 +620,11 @@ describe("a restore from several backups", () => {
   });
 
   it("warns that retention will delete compacted records", async () => {
-    const [old, disk] = [await newCluster(44).start(), new SimDisk()];
-    const map = await old.create("map", { cleanupPolicy: "compact,delete", retentionMs: 60_000 });
+    const [old, disk] = [await newCluster(44).startFounders(), new SimDisk()];
+    const map = await old.createLog("map", {
+      cleanupPolicy: "compact,delete",
+      retentionMs: 60_000,
+    });
     await old.on(map).fill(3);
     const wallMs = (await now(old)).timestamp + 61_000;
     await clean(old, map);
@@ -627,7 +634,7 @@ describe("a restore from several backups", () => {
 
   it("undoes a trim after the last record before an offset, although it is compacted", async () => {
     const { cluster: old, disk } = await shop(43);
-    const map = await old.create("map", { cleanupPolicy: "compact" });
+    const map = await old.createLog("map", { cleanupPolicy: "compact" });
     for (const key of ["a", "b", "c"]) await old.on(map).append(key, "value");
     await backUpAll(old, disk);
     await old.result((await old.leaderOf(map)).replica().maintenance.trim(Offset(2)));
@@ -642,8 +649,8 @@ describe("a restore from several backups", () => {
   });
 
   it("says that the only copy may include a later trim or retention", async () => {
-    const [old, disk] = [await newCluster(45).start(), new SimDisk()];
-    const map = await old.create("map", { cleanupPolicy: "compact" });
+    const [old, disk] = [await newCluster(45).startFounders(), new SimDisk()];
+    const map = await old.createLog("map", { cleanupPolicy: "compact" });
     for (const key of ["a", "b", "c"]) await old.on(map).append(key, "value");
     const time = await now(old);
     const { maintenance, settings } = (await old.leaderOf(map)).replica();
@@ -708,7 +715,7 @@ describe("a restore from several backups", () => {
     const { cluster: old, orders, disk } = await shop(53);
     await backUpAll(old, disk);
     const { timestamp } = await now(old);
-    await old.create("younger");
+    await old.createLog("younger");
     const deleted = () => Promise.reject(new LogError("LOG_NOT_FOUND", "deleted"));
     await backUp(disk, [toCopy(old), toCopy(old, orders, deleted)], [], 1000, timestamp);
 
@@ -732,11 +739,11 @@ describe("a restore from several backups", () => {
   });
 
   it("refuses a backup that would count as older than the last one", async () => {
-    const [old, disk] = [await newCluster(54).start(), new SimDisk()];
+    const [old, disk] = [await newCluster(54).startFounders(), new SimDisk()];
     await old.fill(9);
     await backUpAll(old, disk);
     // The same seed gives the cluster as it is after all its disks were set back.
-    const setBack = await newCluster(54).start();
+    const setBack = await newCluster(54).startFounders();
     await setBack.fill(2);
     await expect(backUpAll(setBack, disk)).rejects.toThrow("use a new folder");
     await setBack.fill(20);
@@ -744,7 +751,7 @@ describe("a restore from several backups", () => {
   });
 
   it("prunes no folder of several clusters, and restores only a later, longer one", async () => {
-    const [old, disk] = [await newCluster(47).start(), new SimDisk()];
+    const [old, disk] = [await newCluster(47).startFounders(), new SimDisk()];
     await old.fill(1);
     const other = { ...(await backUpAll(old, disk)), id: "20260131T120000Z", clusterId: "c2" };
     await writeBackup(disk.mount(), FOLDER, other);
@@ -770,12 +777,16 @@ describe("a restore from several backups", () => {
   });
 
   it.each(["whole", "trimmed"])("does not prefer a longer, %s history", async (kind) => {
-    const [old, disk, elsewhere] = [await newCluster(54).start(), new SimDisk(), new SimDisk()];
+    const [old, disk, elsewhere] = [
+      await newCluster(54).startFounders(),
+      new SimDisk(),
+      new SimDisk(),
+    ];
     await old.fill(9);
     if (kind === "trimmed") await backUpAll(old, new SimDisk());
     if (kind === "trimmed") await clean(old, undefined, 9);
     const abandoned = await backUpAll(old, disk);
-    const setBack = await newCluster(54).start();
+    const setBack = await newCluster(54).startFounders();
     await setBack.simulation.runFor(10_000);
     await setBack.fill(2);
     const live = await backUpAll(setBack, elsewhere);
@@ -806,7 +817,7 @@ describe("a restore from several backups", () => {
     const options = { to: await now(old), log: "orders" };
     await old.fill(1);
     await old.delete(orders);
-    const young = await old.create("young");
+    const young = await old.createLog("young");
     const second = await backUpAll(old, disk);
     const { cluster, logs } = await restoredFromAll(disk.fork(), options);
     expect(logs[0]).toMatchObject({ missing: [], isSetBack: false });
@@ -883,8 +894,8 @@ describe("a restore from several backups", () => {
   });
 
   it("prunes no incomplete backup that has the newest records of a log", async () => {
-    const [old, disk] = [await newCluster(55).start(), new SimDisk()];
-    const map = await old.create("map", { cleanupPolicy: "compact" });
+    const [old, disk] = [await newCluster(55).startFounders(), new SimDisk()];
+    const map = await old.createLog("map", { cleanupPolicy: "compact" });
     await old.on(map).append("a", "value");
     await clean(old, map);
     await backUpAll(old, disk);
@@ -936,7 +947,7 @@ describe("a restore from several backups", () => {
     await cluster.join("n4");
     await cluster.fill(1);
     expect(await cluster.counts(orders)).toEqual([25, 25, 25, 25]);
-    expect((await cluster.create("next")).id[0]).toBe("3");
+    expect((await cluster.createLog("next")).id[0]).toBe("3");
   });
 
   it("skips a backup with a corrupt file, and reports it", async () => {
@@ -954,7 +965,7 @@ describe("a restore from several backups", () => {
 
 describe("a backup of a topic with partitions", () => {
   const start = async (seed: number) => ({
-    old: await newCluster(seed).start(),
+    old: await newCluster(seed).startFounders(),
     disk: new SimDisk(),
   });
   const HOUR = 3_600_000;

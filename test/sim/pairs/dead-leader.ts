@@ -156,7 +156,7 @@ class Trial {
 
   async run(begin: (trial: Trial) => Promise<void>): Promise<string | undefined> {
     const { cluster } = this;
-    await cluster.start();
+    await cluster.startProbing();
     this.log.watchers.push({ traced: ({ event, facts }, host) => this.#pass(event, host, facts) });
     await begin(this);
     if (!(await cluster.simulation.runUntil(() => this.hasKilled, 15_000))) {

@@ -19,7 +19,7 @@ function pairThatBeginsWith(first: LastingFault, at: number) {
 async function started(nodes = 3) {
   const cluster = new ServedCluster(1, { nodes });
   const { simulation } = cluster;
-  const leader = await cluster.start();
+  const leader = await cluster.startProbing();
   const followers = simulation.hosts.filter((host) => host !== leader);
   return { cluster, simulation, leader, followers };
 }

@@ -37,10 +37,9 @@ export class ServedCluster extends SmallCluster {
   }
 
   /** Starts the nodes and the probes. Returns the node that leads both logs. */
-  async start(): Promise<SimHost> {
+  async startProbing(): Promise<SimHost> {
     const { simulation } = this;
-    for (const host of simulation.hosts) simulation.start(host);
-    await this.leader();
+    await this.start();
     const program = new ClientProcess(simulation, simulation.fork());
     this.client = await this.result(program.connect());
     this.orders = await this.result(this.client.logs.create("orders"));

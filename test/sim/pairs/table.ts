@@ -70,7 +70,7 @@ export interface Variant {
 export async function tryPair({ faults }: Pair, { seed, nodes, degree }: Variant) {
   const cluster = new ServedCluster(seed, { nodes });
   const { simulation } = cluster;
-  const leader = await cluster.start();
+  const leader = await cluster.startProbing();
   const hosts = [leader, ...simulation.hosts.filter((host) => host !== leader)];
   const waitsMs: (number | undefined)[] = [];
   const failures: string[] = [];

@@ -9,7 +9,7 @@ import { planPast } from "../../../src/sim/past/plan.ts";
 import { type RunResult, runSimulation } from "../../../src/sim/run.ts";
 import { holesIn } from "../../support/holes.ts";
 import { byTier } from "../../support/seed.ts";
-import { seedsUntil, Tally } from "../../support/seeds-until.ts";
+import { seedsUntil, EventCounts } from "../../support/seeds-until.ts";
 
 /** A sweep gives up after this many further seeds. Only `npm run fuzz` waits for rare events. */
 const EXTRA_SEEDS = byTier(40, 500);
@@ -24,13 +24,13 @@ interface Sweep extends Partial<Pick<RunOptions, "nodes" | "past">> {
    * rare state, `event NAME`, `fault NAME`, or something that `inspect` has counted.
    */
   readonly moreThan?: Readonly<Record<string, number>>;
-  readonly inspect?: (result: RunResult, tally: Tally) => void;
+  readonly inspect?: (result: RunResult, tally: EventCounts) => void;
 }
 
 /** Runs consecutive seeds of a mix, by default with the pasts that they draw, and judges them. */
 export async function sweep(wanted: Sweep): Promise<void> {
   const { inspect, maxFaultsMs = Infinity, moreThan = {}, planted, seeds, ...chosen } = wanted;
-  const tally = new Tally();
+  const tally = new EventCounts();
   const range = { least: seeds, most: seeds + EXTRA_SEEDS };
   for (const seed of seedsUntil(() => tally.notAbove(moreThan), range)) {
     const options = { ...DEFAULT_RUN, past: "drawn", ...chosen, seed };
@@ -45,7 +45,7 @@ export async function sweep(wanted: Sweep): Promise<void> {
   }
 }
 
-function count({ events, faults, rareStates }: RunResult, tally: Tally): void {
+function count({ events, faults, rareStates }: RunResult, tally: EventCounts): void {
   for (const [state, times] of Object.entries(rareStates)) tally.add(state, times);
   for (const [kind, times] of Object.entries(faults)) tally.add(`fault ${kind}`, times);
   for (const event of events) tally.add(`event ${"event" in event ? event.event : event.world}`);

@@ -7,7 +7,8 @@ import { dumpFrames } from "../../../src/storage/recovery/dump.ts";
 import { listSegments } from "../../../src/storage/recovery/list.ts";
 import { repairDataDirectory } from "../../../src/storage/recovery/repair.ts";
 import { verifyDataDirectory } from "../../../src/storage/recovery/verify.ts";
-import { gathered, ManyLogsCluster } from "../../runtime/rescue/many-logs-cluster.ts";
+import { LogsCluster } from "../../runtime/logs/logs-cluster.ts";
+import { gathered } from "../../runtime/rescue/copied-directories.ts";
 import { counted, lines, verify } from "../support/written-disk.ts";
 
 const JOURNAL = "n1/journal";
@@ -20,9 +21,9 @@ let paths: readonly string[];
 let orders: string;
 
 beforeAll(async () => {
-  const cluster = await new ManyLogsCluster(1, {}, { nodes: 1 }).start();
+  const cluster = await new LogsCluster(1, {}, { nodes: 1 }).startFounders();
   const logs = [];
-  for (const name of ["bills", "prices", "orders"]) logs.push(await cluster.create(name));
+  for (const name of ["bills", "prices", "orders"]) logs.push(await cluster.createLog(name));
   await cluster.simulation.runFor(3000);
   for (const log of logs) await cluster.on(log).fill(2);
   killed = gathered(cluster.simulation.hosts);

@@ -52,10 +52,7 @@ export class IndexedCluster extends SmallCluster {
     settings: Partial<LogSettings> = {},
     keys: readonly Uint8Array[] = [],
   ): Promise<IndexedCluster> {
-    const cluster = new IndexedCluster(seed, settings, keys);
-    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
-    await cluster.leader();
-    return cluster;
+    return new IndexedCluster(seed, settings, keys).start();
   }
 
   async change(changes: Partial<LogSettings>): Promise<void> {

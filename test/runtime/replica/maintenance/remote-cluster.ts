@@ -32,10 +32,7 @@ export class RemoteCluster extends SmallCluster {
   static async with(
     ...options: ConstructorParameters<typeof RemoteCluster>
   ): Promise<RemoteCluster> {
-    const cluster = new RemoteCluster(...options);
-    for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
-    await cluster.leader();
-    return cluster;
+    return new RemoteCluster(...options).start();
   }
 
   /** Every node has deleted what `local.retention.bytes` does not keep. */

@@ -4,7 +4,8 @@ import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { SimRemoteStore } from "../../../../src/sim/cluster/remote-store.ts";
 import type { SimDisk } from "../../../../src/sim/disk/index.ts";
 import type { SmallCluster } from "../../../support/small-cluster.ts";
-import { gathered, ManyLogsCluster, putBack } from "../../rescue/many-logs-cluster.ts";
+import { LogsCluster } from "../../logs/logs-cluster.ts";
+import { gathered, putBack } from "../../rescue/copied-directories.ts";
 import { change, join, killAll, replicaOf } from "../../rescue/rescue-steps.ts";
 import { REMOTE, RemoteCluster } from "./remote-cluster.ts";
 
@@ -59,7 +60,7 @@ describe("an old copy that leads while its cluster is down", () => {
   });
 
   it("keeps the objects of a named log that a client trims and deletes there", async () => {
-    const cluster = new ManyLogsCluster(
+    const cluster = new LogsCluster(
       2,
       {},
       {
@@ -68,9 +69,9 @@ describe("an old copy that leads while its cluster is down", () => {
     );
     const { simulation } = cluster;
     const store: SimRemoteStore = new SimRemoteStore(simulation.time, simulation.fork());
-    await cluster.start();
+    await cluster.startFounders();
     const { alone, spare } = await shrink(cluster);
-    const orders = await cluster.create("orders", REMOTE);
+    const orders = await cluster.createLog("orders", REMOTE);
     await cluster.on(orders).fill(30);
     await simulation.runFor(3000);
     const copy = gathered([alone]);

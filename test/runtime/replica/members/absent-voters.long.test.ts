@@ -5,7 +5,7 @@ import { ServedCluster } from "../../../sim/pairs/served-cluster.ts";
 
 async function started() {
   const cluster = new ServedCluster(1);
-  const leader = await cluster.start();
+  const leader = await cluster.startProbing();
   const { simulation } = cluster;
   const [next, third] = simulation.hosts.filter((host) => host !== leader) as [SimHost, SimHost];
   const inject = (fault: string) => {

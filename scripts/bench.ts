@@ -1,33 +1,19 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { withId } from "./bench/benchmarks.ts";
-import {
-  BENCH_CASES,
-  type BenchCase,
-  measureCase,
-  type Measured,
-  type Subject,
-} from "./bench/cases.ts";
-import { CeilingCluster } from "./bench/ceiling-cluster.ts";
-import { runLoad } from "./bench/child.ts";
 import { measureCommands } from "./bench/commands.ts";
 import { measureCrowds } from "./bench/crowds/measure-crowds.ts";
 import { DISKS, rerunOnDisks } from "./bench/emulated-disks.ts";
 import { measureFailover } from "./bench/failover.ts";
-import { compareFigures, median } from "./bench/figure.ts";
-import { growthCharts, measureGrowth } from "./bench/growth.ts";
+import { compareFigures } from "./bench/figure.ts";
 import { measureIdle } from "./bench/idle.ts";
 import { measureJobs } from "./bench/jobs/measure-jobs.ts";
 import { measureKafkaPort } from "./bench/kafka-port/measure-kafka-port.ts";
 import { measureKeys } from "./bench/keys.ts";
-import { WARM_UP_SECONDS } from "./bench/load.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { buildLibraries } from "./bench/machines/libraries.ts";
 import { measureBesideImport } from "./bench/many-logs/measure-beside-import.ts";
 import { measureLogsGrowth } from "./bench/many-logs/measure-growth.ts";
-import { measureLogsInTurn } from "./bench/many-logs/measure-in-turn.ts";
 import { measureLogsStart } from "./bench/many-logs/measure-start.ts";
-import { measureManyLogs } from "./bench/many-logs/measure-many-logs.ts";
 import { measureOpen } from "./bench/open/measure-open.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
@@ -41,55 +27,11 @@ import { measureEncryption, measureTls } from "./bench/security.ts";
 import { comparesLibraries } from "./bench/slices/contests.ts";
 import { headlineTable } from "./bench/slices/headlines.ts";
 import { measureContests } from "./bench/slices/measure-contests.ts";
-import { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { withCluster } from "./support/cluster-commands.ts";
 
 function profileFlags(profile: string | undefined, name: string): readonly string[] {
   if (profile === undefined) return [];
   return ["--cpu-prof", `--cpu-prof-dir=${join(profile, name)}`];
-}
-
-/**
- * Each case has its own clusters. Another load would leave background work behind, and code that
- * was optimized for that load.
- */
-async function measureCases(options: BenchOptions): Promise<readonly Measured[]> {
-  const measured: Measured[] = [];
-  for (const one of BENCH_CASES.filter(({ name }) => options.names.has(name))) {
-    const full = measured.find(({ name }) => name === one.atHalfOf)?.rounds;
-    const perSecond = full && median(full.map(({ balsa }) => balsa.recordsPerSecond)) / 2;
-    measured.push(await measureSideBySide(one, perSecond, options));
-  }
-  return measured;
-}
-
-/** Balsa and the ceiling run side by side, but only one of them has load at a time. */
-async function measureSideBySide(
-  one: BenchCase,
-  perSecond: number | undefined,
-  { directory, seconds, rounds, profile }: BenchOptions,
-): Promise<Measured> {
-  const balsa = await ProcessCluster.create({
-    directory: join(directory, "balsa"),
-    nodeFlags: (nodeId) => profileFlags(profile, nodeId),
-  });
-  const ceiling = await CeilingCluster.start(join(directory, "ceiling"));
-  const work = async (subject: Subject, forSeconds: number) => {
-    const load = { ...one.load, perSecond, seconds: forSeconds };
-    const run = await (subject === "balsa"
-      ? runLoad("balsa-load", balsa, load, profileFlags(profile, "client"))
-      : runLoad("ceiling-load", ceiling, load));
-    console.error(`${one.name} ${subject}: ${JSON.stringify(run)}`);
-    return run;
-  };
-  try {
-    await balsa.startAll();
-    for (const subject of ["ceiling", "balsa"] as const) await work(subject, WARM_UP_SECONDS);
-    return await measureCase(one, rounds, (subject) => work(subject, seconds));
-  } finally {
-    await Promise.all([balsa.stop(), ceiling.stop()]);
-    await balsa.remove();
-  }
 }
 
 async function measureAll(options: BenchOptions): Promise<BenchReport> {
@@ -107,14 +49,11 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const lacksKafka = options.peers && !others.some(({ name }) => name.startsWith("Kafka"));
   const kafkaPort = lacksKafka ? [] : await measureKafkaPort(profiled);
   const contests = await measureContests({ servers: others, libraries }, profiled);
-  const manyLogs = await measureManyLogs(others, profiled);
   const logsGrowth = await measureLogsGrowth(profiled);
   const logsStart = await measureLogsStart(others, profiled);
-  const logsInTurn = await measureLogsInTurn(others, profiled);
   const besideImport = await measureBesideImport(others, profiled);
   const jobs = await measureJobs(profiled);
   const opened = await measureOpen(options);
-  const cases = await measureCases(options);
   // Each of these runs on its own cluster, with nothing else beside it.
   const own = { directory: join(directory, "own") };
   const appendCost = names.has("append-cost") ? await measureAppendCost(directory, rounds) : [];
@@ -126,7 +65,6 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     ? await withCluster(own, (cluster) => measureCommands(cluster, directory, rounds))
     : [];
   const idle = names.has("idle") ? await withCluster(own, measureIdle) : [];
-  const growth = names.has("growth") ? await measureGrowth(own.directory, seconds) : [];
   const tls = names.has("tls") ? await measureTls(own.directory, seconds, rounds) : [];
   const encryption = names.has("encryption")
     ? await measureEncryption(own.directory, seconds, rounds)
@@ -140,18 +78,15 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
     node: process.version,
     settings: {
       secondsPerRun: seconds,
-      warmUpSeconds: WARM_UP_SECONDS,
       rounds,
       slices: options.slices,
       recordBytes: 100,
       directory,
     },
-    figures: allFigures({ cases, kills, scale }, [
+    figures: allFigures({ kills, scale }, [
       ...appendCost,
       ...contests,
-      ...manyLogs,
       ...logsStart,
-      ...logsInTurn,
       ...besideImport,
       ...logsGrowth,
       ...recovery,
@@ -165,10 +100,8 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
       ...crowds,
       ...kafkaPort,
     ]),
-    cases: cases.map(withId),
     kills,
     scale,
-    growth,
   };
 }
 
@@ -199,9 +132,7 @@ function readReport(path: string): BenchReport {
 try {
   const options = parseBenchOptions(process.argv.slice(2));
   if (options.help) console.log(USAGE);
-  else if (options.charts !== undefined) {
-    console.log(growthCharts(readReport(options.charts).growth));
-  } else if (options.disk !== undefined && DISKS.length === 0) {
+  else if (options.disk !== undefined && DISKS.length === 0) {
     process.exitCode = rerunOnDisks(options.disk);
   } else await bench(options);
 } catch (error) {

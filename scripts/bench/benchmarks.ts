@@ -1,193 +1,140 @@
-/** Every benchmark, in the order of the report. The id is an alias for `--only` and JSON. */
+/** Every benchmark, in the order of the report. */
 export const BENCHMARKS = [
-  { name: "own-entries", id: "P1", sentence: "1024 appends in flight, each an entry of its own." },
-  { name: "single-append", id: "P2", sentence: "Latency and CPU time of one append at a time." },
-  {
-    name: "append-cost",
-    id: "P52",
-    sentence: "CPU time of one append against a bare relay, and the functions that it runs.",
-  },
-  { name: "batches", id: "P3", sentence: "Atomic batches of 1000 records, 16 in flight." },
-  {
-    name: "tail",
-    id: "P4",
-    sentence: "One reader at a follower: raw frames from cold files, and decoded records.",
-  },
-  { name: "failover", id: "P5", sentence: "Time until appends go on after the leader is killed." },
-  { name: "restart", id: "P6", sentence: "Time until a killed follower serves again." },
-  { name: "memory", id: "P7", sentence: "The highest memory of a node under load." },
-  { name: "catch-up", id: "P8", sentence: "How fast a wiped follower catches up." },
-  { name: "lookup", id: "P9", sentence: "Disk reads of a lookup by offset and by time." },
-  { name: "commands", id: "P10", sentence: "The start of commands, nodes and test clusters." },
-  { name: "idle", id: "P11", sentence: "CPU time and memory of idle nodes." },
-  {
-    name: "default-producer",
-    id: "P12",
-    sentence: "1024 appends in flight through the default producer.",
-  },
-  {
-    name: "half-load",
-    id: "P13",
-    sentence: "Latency at half of the default producer's highest rate.",
-  },
-  {
-    name: "growth",
-    id: "P14",
-    sentence: "How the figures change with more clients, readers and data.",
-  },
-  { name: "tls", id: "P15", sentence: "A cluster with TLS beside one without." },
-  {
-    name: "encryption",
-    id: "P16",
-    sentence: "A cluster that encrypts its records beside one that does not.",
-  },
-  { name: "keys", id: "P17", sentence: "Lists by prefix and gets in a log of a million keys." },
-  { name: "cold-append", id: "P18", sentence: "Latency of the first appends of a new cluster." },
-  { name: "delivery", id: "P19", sentence: "Time from an append until another client has it." },
-  { name: "linearizable-get", id: "P20", sentence: "Latency of a linearizable read of a key." },
-  {
-    name: "read-process-append",
-    id: "P21",
-    sentence: "A group that writes one result for each record, exactly once.",
-  },
-  { name: "logs-idle", id: "P22", sentence: "CPU time and memory of idle nodes with 100 logs." },
-  { name: "logs-failover", id: "P23", sentence: "Time until 100 logs take appends after a kill." },
-  {
-    name: "logs-appends",
-    id: "P24",
-    sentence: "1000 appends in flight to 1, 10 and all of 100 logs.",
-  },
-  { name: "empty-jobs", id: "P25", sentence: "Jobs a second of a queue with an empty handler." },
-  { name: "job-delivery", id: "P26", sentence: "Time from an append until a handler runs." },
-  {
-    name: "ordered-jobs",
-    id: "P27",
-    sentence: "How busy order by key keeps workers of slow jobs.",
-  },
-  { name: "key-history", id: "P28", sentence: "Time to read the 100 records of one key." },
-  {
-    name: "history-growth",
-    id: "P29",
-    sentence: "The same among 10 million records and a million.",
-  },
-  {
-    name: "queue-growth",
-    id: "P30",
-    sentence: "Memory and restart of a node after a million jobs and after 100 000.",
-  },
-  {
-    name: "logs-paced",
-    id: "P31",
-    sentence: "1000 appends a second, each to the next of 100 logs.",
-  },
-  {
-    name: "logs-rate",
-    id: "P32",
-    sentence: "1024 appends in flight, each to the next of 100 logs, or of 10.",
-  },
-  { name: "logs-idle-cpu", id: "P33", sentence: "CPU time of three idle nodes with 100 logs." },
-  {
-    name: "logs-slow-syncs",
-    id: "P34",
-    sentence: "The load of logs-paced with syncs of 2 ms. It needs a C compiler.",
-  },
-  {
-    name: "kafka-append",
-    id: "P35",
-    sentence: "One append at a time by Kafka's Java client, to the Kafka port and to Kafka.",
-  },
-  { name: "kafka-batches", id: "P36", sentence: "The same with batches of 1000 records." },
-  {
-    name: "kafka-read",
-    id: "P37",
-    sentence: "Reading through the Kafka port, beside Balsa's own client and beside Kafka.",
-  },
-  {
-    name: "waiting-jobs",
-    id: "P38",
-    sentence: "CPU, memory and failover of a queue beside 200 000 waiting jobs and none.",
-  },
-  { name: "steady-appends", id: "P39", sentence: "1000 appends a second to one log." },
+  // docs/reference/performance.md has the figures of these.
+  { name: "append-rate", sentence: "1024 appends in flight, in turns with other systems." },
+  { name: "warm-append", sentence: "One append at a time, in turns with other systems." },
+  { name: "large-append", sentence: "One append of 64 KiB at a time." },
+  { name: "cold-append", sentence: "Latency of the first appends of a new cluster." },
+  { name: "logs-paced", sentence: "1000 appends a second, each to the next of 100 logs." },
   {
     name: "conditional-appends",
-    id: "P40",
     sentence: "256 conditional appends in flight through one producer, each on a new key.",
   },
+  { name: "empty-jobs", sentence: "Jobs a second of a queue with an empty handler." },
+  { name: "open-appends", sentence: "Appends through open(), beside SQLite." },
+  { name: "http-appends", sentence: "Appends over HTTPS and HTTP, beside etcd's JSON gateway." },
+  { name: "failover", sentence: "Time until appends go on after the leader is killed." },
+
+  // README.md in this folder has the figures of these.
+  {
+    name: "append-cost",
+    sentence: "CPU time of one append against a bare relay, and the functions that it runs.",
+  },
+  { name: "commands", sentence: "The start of commands, nodes and test clusters." },
+  { name: "open-run", sentence: "A process that appends one record, beside SQLite." },
+  { name: "open-memory", sentence: "Memory after 1000 rounds of open() and close()." },
+
+  // Each group below has no published figure, and says which decision it informs.
+
+  // Does the size at which a write bypasses the journal still fit?
+  { name: "record-sizes", sentence: "Appends of 1 KiB to 1 MiB, for --against." },
+  { name: "quiet-log", sentence: "An append to a quiet log beside a busy one." },
+
+  // Is a slow result of logs-paced due to the number of logs, and should a user have fewer?
+  { name: "steady-appends", sentence: "1000 appends a second to one log." },
+  {
+    name: "logs-rate",
+    sentence: "1024 appends in flight, each to the next of 100 logs, or of 10.",
+  },
+
+  // Do the plans for CPU and memory in docs/guide/deploy.md hold, and can the limit of logs rise?
+  { name: "idle", sentence: "CPU time and memory of idle nodes." },
+  { name: "memory", sentence: "The highest memory of a node under load." },
+  {
+    name: "logs-growth",
+    sentence: "Memory, idle CPU, failover and the restart of all nodes with 256 logs and with 100.",
+  },
+  {
+    name: "logs-start",
+    sentence: "Time to create 100 logs, and time and CPU time to restart all nodes with them.",
+  },
+
+  // Is an import slowed down enough, or too much, while another log is in use?
+  { name: "logs-import", sentence: "Delivery in a quiet log beside a bulk import." },
+
+  // May a change to the waking of readers stay, or do idle clients now slow down appends?
   {
     name: "quiet-tails",
-    id: "P41",
     sentence: "One append at a time, while 500 or 5000 tails follow other keys.",
   },
   {
     name: "crowds",
-    id: "P42",
     sentence: "CPU time of an append beside 1 and 1000 watches, groups, queues and the like.",
   },
+
+  // Should a reader that needs low latency connect to the leader?
+  { name: "delivery", sentence: "Time from an append until another client has it." },
+  { name: "linearizable-get", sentence: "Latency of a linearizable read of a key." },
+
+  // Are the reads ahead and the caches of a large log of the right size?
   {
-    name: "logs-growth",
-    id: "P43",
-    sentence: "Memory, idle CPU, failover and the restart of all nodes with 256 logs and with 100.",
+    name: "tail",
+    sentence: "One reader at a follower: raw frames from cold files, and decoded records.",
+  },
+  { name: "lookup", sentence: "Disk reads of a lookup by offset and by time." },
+
+  // How long must a rolling restart, or the replacement of a disk, wait for each node?
+  { name: "restart", sentence: "Time until a killed follower serves again." },
+  { name: "catch-up", sentence: "How fast a wiped follower catches up." },
+
+  // How much more CPU should an operator plan before turning these on?
+  { name: "tls", sentence: "A cluster with TLS beside one without." },
+  { name: "encryption", sentence: "A cluster that encrypts its records beside one that does not." },
+
+  // Can the key index serve a large log, or does it need another layout?
+  { name: "keys", sentence: "Lists by prefix and gets in a log of a million keys." },
+  { name: "key-history", sentence: "Time to read the 100 records of one key." },
+  {
+    name: "history-growth",
+    sentence: "Time of key-history among 10 million records and a million.",
+  },
+
+  // Does a pipeline need batches()?
+  {
+    name: "read-process-append",
+    sentence: "A group that writes one result for each record, exactly once.",
+  },
+
+  // May a change to the way in which jobs are given to workers stay?
+  { name: "job-delivery", sentence: "Time from an append until a handler runs." },
+  { name: "ordered-jobs", sentence: "How busy order by key keeps workers of slow jobs." },
+
+  // Can the state of a queue stay in memory and in checkpoints?
+  {
+    name: "queue-growth",
+    sentence: "Memory and restart of a node after a million jobs and after 100 000.",
   },
   {
-    name: "warm-append",
-    id: "P44",
-    sentence: "One append at a time, in turns with other systems.",
+    name: "waiting-jobs",
+    sentence: "CPU, memory and failover of a queue beside 200 000 waiting jobs and none.",
   },
+
+  // Should a program use Kafka, the Kafka port, or Balsa's own client?
   {
-    name: "append-rate",
-    id: "P45",
-    sentence: "1024 appends in flight, in turns with other systems.",
+    name: "kafka-append",
+    sentence: "One append at a time by Kafka's Java client, to the Kafka port and to Kafka.",
   },
+  { name: "kafka-batches", sentence: "Batches of 1000 records by the same client." },
+  {
+    name: "kafka-read",
+    sentence: "Reading through the Kafka port, beside Balsa's own client and beside Kafka.",
+  },
+
+  // Is balsa/node fast enough for a state machine, or does it need a library in Go?
+  { name: "machine-rate", sentence: "1024 commands in flight to a state machine." },
+  { name: "machine-command", sentence: "One command at a time, until it is applied." },
+  { name: "machine-read", sentence: "A linearizable read of a state machine." },
+
+  // Do the timeouts and retries let a cluster recover in a small container?
   {
     name: "recovery",
-    id: "P46",
     sentence: "Time until nodes with a CPU limit serve their load again after a pause.",
   },
-  {
-    name: "logs-start",
-    id: "P47",
-    sentence: "Time to create 100 logs, and time and CPU time to restart all nodes with them.",
-  },
-  { name: "machine-rate", id: "P48", sentence: "1024 commands in flight to a state machine." },
-  { name: "machine-command", id: "P49", sentence: "One command at a time, until it is applied." },
-  { name: "machine-read", id: "P50", sentence: "A linearizable read of a state machine." },
-  { name: "logs-import", id: "P51", sentence: "Delivery in a quiet log beside a bulk import." },
-  { name: "large-append", id: "P53", sentence: "One append of 64 KiB at a time." },
-  { name: "record-sizes", id: "P54", sentence: "Appends of 1 KiB to 1 MiB, for --against." },
-  { name: "quiet-log", id: "P55", sentence: "An append to a quiet log beside a busy one." },
-  { name: "open-appends", id: "P56", sentence: "Appends through open(), beside SQLite." },
-  { name: "open-start", id: "P57", sentence: "CPU time until the first append through open()." },
-  { name: "open-memory", id: "P58", sentence: "Memory after 1000 rounds of open() and close()." },
-  { name: "open-run", id: "P59", sentence: "A process that appends one record, beside SQLite." },
-  {
-    name: "http-appends",
-    id: "P60",
-    sentence: "Appends over HTTPS and HTTP, beside etcd's JSON gateway.",
-  },
+
+  // Does open() need a cache of compiled code, as `balsa start` has?
+  { name: "open-start", sentence: "CPU time until the first append through open()." },
 ] as const;
 
 export type BenchmarkName = (typeof BENCHMARKS)[number]["name"];
 
 export const BENCHMARK_NAMES: readonly BenchmarkName[] = BENCHMARKS.map(({ name }) => name);
-
-/** Returns the name of the benchmark with this name or id, in upper or lower case. */
-export function findBenchmark(wanted: string): BenchmarkName | undefined {
-  const found = BENCHMARKS.find(
-    ({ name, id }) => name === wanted.toLowerCase() || id === wanted.toUpperCase(),
-  );
-  return found?.name;
-}
-
-export function idOf(name: BenchmarkName): string {
-  return BENCHMARKS.find((one) => one.name === name)?.id ?? name;
-}
-
-/** Adds the benchmark's id, which the JSON output includes. */
-export function withId<T extends { readonly name: BenchmarkName }>(result: T): T & { id: string } {
-  return { id: idOf(result.name), ...result };
-}
-
-/** Replaces ids with names, because the report of an older version has only ids. */
-export function withNames(text: string): string {
-  return text.replaceAll(/\bP\d+\b/g, (id) => findBenchmark(id) ?? id);
-}

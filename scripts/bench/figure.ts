@@ -1,4 +1,4 @@
-import { type BenchmarkName, withNames } from "./benchmarks.ts";
+import type { BenchmarkName } from "./benchmarks.ts";
 
 /** One row of the table that the bench prints: a figure, what it is compared with, and its goal. */
 export interface Figure {
@@ -13,9 +13,6 @@ export interface Figure {
   readonly against?: string;
   readonly rounds: readonly FigureRound[];
 }
-
-/** A figure in JSON. In a file from an older version it has no name. */
-export type StoredFigure = Figure & { readonly id: string };
 
 /** Both sides of a ratio are measured side by side, in one round. */
 interface FigureRound {
@@ -130,11 +127,9 @@ export interface Comparison {
 }
 
 /** Compares what both runs measured: ratios, and what does not depend on the machine's speed. */
-export function compareFigures(old: readonly StoredFigure[], now: readonly Figure[]): Comparison {
+export function compareFigures(old: readonly Figure[], now: readonly Figure[]): Comparison {
   const pairs = now.filter(isComparable).flatMap((figure) => {
-    const earlier = old.find(
-      ({ id, what }) => withNames(id) === figure.name && withNames(what) === figure.what,
-    );
+    const earlier = old.find(({ name, what }) => name === figure.name && what === figure.what);
     return earlier === undefined ? [] : [{ earlier, figure, change: changeOf(earlier, figure) }];
   });
   const text = (figure: Figure): string => {

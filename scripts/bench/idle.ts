@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
-import { loadOf } from "./cases.ts";
+import { HEAVY_LOADS } from "./load.ts";
 import { runLoad } from "./child.ts";
 import { cpuTimesUs } from "./cpu-time.ts";
 import type { Figure } from "./figure.ts";
@@ -31,7 +31,7 @@ export async function measureIdle(cluster: ProcessCluster): Promise<readonly Fig
   const { pids } = cluster;
   const share = await shareOfCore(pids);
   const rssMib = Math.max(...pids.map((pid) => memoryOf(pid).rssMib));
-  await runLoad("balsa-load", cluster, { ...loadOf("own-entries"), seconds: LOG_SECONDS });
+  await runLoad(cluster, { ...HEAVY_LOADS["own-entries"], seconds: LOG_SECONDS });
   const shareWithLog = await shareOfCore(pids);
   return [
     {

@@ -1,12 +1,6 @@
 import type { TlsFiles } from "balsa";
 import { percentile } from "./percentile.ts";
 
-/**
- * How long a system runs after each change of the load before it is measured. JIT compilers need
- * this time.
- */
-export const WARM_UP_SECONDS = 10;
-
 /** One measurement: what is appended, how, and for how long. */
 export interface Load {
   /** The number of appends that wait for their acknowledgement at any time. */
@@ -17,10 +11,6 @@ export interface Load {
   readonly recordBytes: number;
   /** If true, each append is its own entry. Otherwise Balsa's producer has its default options. */
   readonly ownEntry?: boolean;
-  /** The number of Balsa's producers, which share `inFlight`. The default is 1. */
-  readonly producers?: number;
-  /** The number of tails, by default none. An append counts when each of them has its record. */
-  readonly tails?: number;
   /** Files with which Balsa's client uses TLS. */
   readonly tls?: TlsFiles;
   /** How long the client appends before it is measured. The default is 1. */
@@ -28,6 +18,12 @@ export interface Load {
   /** The duration of the measurement. */
   readonly seconds: number;
 }
+
+/** Loads that keep the nodes busy, with an entry for each append. */
+export const HEAVY_LOADS = {
+  "own-entries": { inFlight: 1024, recordsPerAppend: 1, recordBytes: 100, ownEntry: true },
+  batches: { inFlight: 16, recordsPerAppend: 1000, recordBytes: 100, ownEntry: true },
+} as const satisfies Record<string, Omit<Load, "seconds">>;
 
 /**
  * What the client measured. Rates and latencies are those of the appends that were due during the
@@ -37,9 +33,6 @@ export interface LoadResult {
   readonly recordsPerSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  readonly p999Ms: number;
-  /** CPU time of the client's process for each append, warm-up included, in microseconds. */
-  readonly clientCpuUs: number;
   /** The number of all acknowledged appends, including the warm-up. */
   readonly allAppends: number;
 }
@@ -56,7 +49,6 @@ export class LoadMeter {
   readonly #warmMs: number;
   readonly #endMs: number;
   readonly #latencies: number[] = [];
-  readonly #cpuBefore = process.cpuUsage();
   #allAppends = 0;
 
   constructor(load: Load) {
@@ -95,15 +87,12 @@ export class LoadMeter {
   }
 
   result(): LoadResult {
-    const { user, system } = process.cpuUsage(this.#cpuBefore);
     const sorted = this.#latencies.toSorted((a, b) => a - b);
     const { seconds, recordsPerAppend } = this.#load;
     return {
       recordsPerSecond: Math.round((sorted.length * recordsPerAppend) / seconds),
       p50Ms: percentile(sorted, 0.5),
       p99Ms: percentile(sorted, 0.99),
-      p999Ms: percentile(sorted, 0.999),
-      clientCpuUs: (user + system) / this.#allAppends,
       allAppends: this.#allAppends,
     };
   }

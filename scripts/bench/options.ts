@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { repositoryPath } from "../support/repository-path.ts";
-import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS, findBenchmark } from "./benchmarks.ts";
+import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS } from "./benchmarks.ts";
 import { DISK_KINDS, type DiskKind } from "./emulated-disks.ts";
 import { columns } from "./figure.ts";
 import { JOB_BENCHMARKS } from "./jobs/measure-jobs.ts";
@@ -14,15 +14,14 @@ const ROWS = BENCHMARKS.map(({ name, sentence }) => [isContest(name) ? "*" : "",
 
 export const USAGE = `usage: npm run bench -- [options]
 
-Measures a running cluster of three nodes beside the ceiling: a bare pipeline with the same
-transport and the same syncs that decides nothing.
+Measures a running cluster of three nodes.
 
   --headlines       the main figures, beside etcd and NATS, in about ten minutes
   --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, record-sizes,
-                    growth, …-growth and open-… run only when named, and kafka-…, which need a JDK
+                    …-growth and open-… run only when named, and kafka-…, which need a JDK
                     and Maven, when named or with --peers
   --peers           etcd, NATS, Kafka and hashicorp/raft beside Balsa, where they are installed;
-                    without --only, the benchmarks from cold-append on
+                    without --only, the benchmarks that compare with them
   --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
                     and lookup
   --kills N         leaders killed for failover (default 10)
@@ -38,7 +37,6 @@ transport and the same syncs that decides nothing.
                     the benchmarks with a *, except machine-…; --disk is also for open-appends
   --out FILE        write the figures to FILE as JSON
   --json            print the figures as JSON instead of a table
-  --charts FILE     measure nothing: print charts of growth from an --out, as Mermaid in Markdown
   --compare FILE    compare with an earlier --out; the exit code is 1 if a figure got worse
   --profile DIR     leave a CPU profile of every process of Balsa in DIR and print where time goes
   --help            print this
@@ -50,7 +48,6 @@ ${columns(ROWS).join("\n")}`;
 const WHEN_NAMED: readonly BenchmarkName[] = [
   "crowds",
   "failover",
-  "growth",
   "history-growth",
   "logs-growth",
   "open-appends",
@@ -97,7 +94,6 @@ export interface BenchOptions {
   readonly against: readonly string[];
   readonly out: string | undefined;
   readonly json: boolean;
-  readonly charts: string | undefined;
   readonly compare: string | undefined;
   readonly profile: string | undefined;
   readonly help: boolean;
@@ -115,13 +111,11 @@ function diskKind(text: string | undefined): DiskKind | undefined {
 }
 
 function benchmarksIn(list: string): readonly BenchmarkName[] {
-  const names = list.split(",").map((wanted) => {
-    const name = findBenchmark(wanted.trim());
+  return list.split(",").map((wanted) => {
+    const name = BENCHMARK_NAMES.find((one) => one === wanted.trim().toLowerCase());
     if (name !== undefined) return name;
     throw new Error(`--only ${wanted}: there is ${BENCHMARK_NAMES.join(", ")}`);
   });
-  // `half-load` runs at half of the rate that `default-producer` reaches.
-  return names.includes("half-load") ? [...names, "default-producer"] : names;
 }
 
 /** @throws Error with one clear line */
@@ -143,7 +137,6 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
       against: { type: "string", multiple: true, default: [] },
       out: { type: "string" },
       json: { type: "boolean", default: false },
-      charts: { type: "string" },
       compare: { type: "string" },
       profile: { type: "string" },
       help: { type: "boolean", default: false },
@@ -179,7 +172,6 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
     against: values.against.map((checkout) => resolve(checkout)),
     out: values.out,
     json: values.json,
-    charts: values.charts,
     compare: values.compare,
     profile: values.profile,
     help: values.help,

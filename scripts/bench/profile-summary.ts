@@ -20,9 +20,7 @@ interface CpuProfile {
 /** Idle time is left out: a slice counts only if the process was busy for `BUSY_SHARE` of it. */
 const SLICE_US = 1_000_000;
 const BUSY_SHARE = 0.3;
-/**
- * The slices before the load can have begun. They cover the start-up and the run of the ceiling.
- */
+/** The slices before the load can have begun. They cover the start-up. */
 const STARTUP_SLICES = 5;
 const OWNERS_TOLD = 10;
 const FUNCTIONS_TOLD = 14;

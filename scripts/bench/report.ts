@@ -1,8 +1,6 @@
-import { BENCHMARK_NAMES, withId } from "./benchmarks.ts";
-import { caseFigures, type Measured } from "./cases.ts";
+import { BENCHMARK_NAMES } from "./benchmarks.ts";
 import { failoverFigures, failoverLine, type Kill } from "./failover.ts";
-import { type Figure, figureTable, median, type StoredFigure } from "./figure.ts";
-import { growthLines, type GrowthSeries } from "./growth.ts";
+import { type Figure, figureTable } from "./figure.ts";
 import type { Machine } from "./machine.ts";
 import type { ScaleFigures } from "./scale/figures.ts";
 import { scaleFigures, scaleLines } from "./scale/scale-lines.ts";
@@ -13,52 +11,29 @@ export interface BenchReport {
   readonly node: string;
   readonly settings: Readonly<Record<string, string | number>>;
   /** All figures that have a goal or a comparison. */
-  readonly figures: readonly StoredFigure[];
-  /** Each run of the cases. */
-  readonly cases: readonly Measured[];
+  readonly figures: readonly Figure[];
   readonly kills: readonly Kill[];
   /** The benchmarks of long logs. */
   readonly scale: ScaleFigures;
-  readonly growth: readonly GrowthSeries[];
 }
 
 /** All figures, in the order of `BENCHMARKS`. */
 export function allFigures(
-  { cases, kills, scale }: Pick<BenchReport, "cases" | "kills" | "scale">,
+  { kills, scale }: Pick<BenchReport, "kills" | "scale">,
   others: readonly Figure[],
-): readonly StoredFigure[] {
+): readonly Figure[] {
   const place = ({ name }: Figure): number => BENCHMARK_NAMES.indexOf(name);
   return [
-    ...cases.flatMap(caseFigures),
     ...(kills.length === 0 ? [] : failoverFigures(kills)),
     ...scaleFigures(scale),
     ...others,
-  ]
-    .toSorted((a, b) => place(a) - place(b))
-    .map(withId);
-}
-
-/** Reports CPU time, which other programs on the machine disturb less than throughput. */
-function cpuLines(cases: readonly Measured[]): readonly string[] {
-  return cases.map(({ name, rounds }) => {
-    const us = (subject: "balsa" | "ceiling", key: "clientCpuUs" | "nodesCpuUs"): string =>
-      median(rounds.map((round) => round[subject][key])).toFixed(1);
-    return [
-      `${name}: CPU for each append, microseconds: client ${us("balsa", "clientCpuUs")},`,
-      `three nodes ${us("balsa", "nodesCpuUs")};`,
-      `ceiling ${us("ceiling", "clientCpuUs")} and ${us("ceiling", "nodesCpuUs")}.`,
-    ].join(" ");
-  });
+  ].toSorted((a, b) => place(a) - place(b));
 }
 
 export function printReport(report: BenchReport): string {
-  const { machine, node, settings, figures, cases, kills, scale, growth } = report;
+  const { machine, node, settings, figures, kills, scale } = report;
   const listed = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
-  const details = [
-    ...cpuLines(cases),
-    ...(kills.length === 0 ? [] : [failoverLine(kills)]),
-    ...scaleLines(scale),
-  ];
+  const details = [...(kills.length === 0 ? [] : [failoverLine(kills)]), ...scaleLines(scale)];
   return [
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGib} GiB, Linux ${machine.kernel}, ` +
       `${machine.fileSystem}, Node ${node}`,
@@ -67,6 +42,5 @@ export function printReport(report: BenchReport): string {
     listed.join(" "),
     ...(figures.length === 0 ? [] : ["", ...figureTable(figures)]),
     ...(details.length === 0 ? [] : ["", ...details]),
-    ...growthLines(growth),
   ].join("\n");
 }

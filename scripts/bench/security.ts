@@ -98,8 +98,8 @@ async function measure(
     for (let round = 0; round < rounds; round++) {
       for (const one of compared) {
         const common = { recordsPerAppend: 1, recordBytes: 100, seconds, ...one.load };
-        const without = await runLoad("balsa-load", plain, common);
-        const run = await runLoad("balsa-load", secured, { ...common, ...load });
+        const without = await runLoad(plain, common);
+        const run = await runLoad(secured, { ...common, ...load });
         runs.set(one, [...(runs.get(one) ?? []), { secured: run, plain: without }]);
       }
     }

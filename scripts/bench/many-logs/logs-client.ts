@@ -3,7 +3,7 @@ import { repositoryPath } from "../../support/repository-path.ts";
 import type { PeerTarget } from "../peers/systems.ts";
 import { whenReady } from "../peers/when-ready.ts";
 
-export const RECORD_BYTES = 100;
+const RECORD_BYTES = 100;
 const CREATED_AT_ONCE = 10;
 /**
  * Calls wait this long, so that a slow restart or failover is measured and does not end the run.

@@ -4,7 +4,6 @@ import { basename, join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
 import { ProcessCluster } from "#dist/chaos/process-cluster.js";
 import { type ConfigOptions, filesOf } from "#dist/chaos/process-config.js";
-import { balsaAt } from "../../support/cluster-commands.ts";
 import { repositoryPath } from "../../support/repository-path.ts";
 import { exitOnSignals } from "../child.ts";
 import { linkToDisks } from "../emulated-disks.ts";
@@ -19,8 +18,6 @@ export type Access = Pick<ConfigOptions, "certificates" | "http">;
 export interface Running {
   readonly target: PeerTarget;
   readonly pids: readonly number[];
-  /** Restarts a killed node, and waits until it has caught up. Only Balsa supports this. */
-  readonly restart?: (nodeId: string) => Promise<void>;
   /** Kills all nodes and starts them again. Resolves with the time at which they were started. */
   readonly restartAll: () => Promise<number>;
   readonly remove: () => Promise<void>;
@@ -39,11 +36,6 @@ async function startBalsa(
     target: { client: "balsa", addresses, tls: cluster.tls },
     get pids() {
       return cluster.pids;
-    },
-    restart: async (nodeId) => {
-      await cluster.kill(nodeId);
-      cluster.start(nodeId);
-      await balsaAt(cluster, "wait", "--for", "healthy");
     },
     restartAll: async () => {
       await Promise.all(cluster.nodeIds.map((nodeId) => cluster.kill(nodeId)));

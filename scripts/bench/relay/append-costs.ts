@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { CeilingCluster } from "../ceiling-cluster.ts";
 import { threadTimesUs } from "../cpu-time.ts";
+import { RelayCluster } from "./relay-cluster.ts";
 import { openRelayStream } from "./relay-stream.ts";
 
 export const VALUE: Buffer = Buffer.alloc(100, "a");
@@ -40,7 +40,7 @@ export async function costsOf(
 
 /** Starts a relay, and measures it. */
 export async function costsOfRelay(directory: string, phases = PHASES): Promise<AppendCosts> {
-  const relay = await CeilingCluster.start(directory, "relay/relay-node");
+  const relay = await RelayCluster.start(directory);
   try {
     const stream = await openRelayStream(relay.endpoints);
     const append = () => new Promise<void>((resolve) => stream.send(VALUE, resolve));

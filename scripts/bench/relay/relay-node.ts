@@ -1,13 +1,12 @@
 /**
- * One process of the relay, which does the least that one replicated append needs. Unlike the
- * ceiling, it has no protobuf, no frames and no group commit.
+ * One process of the relay, which does the least that one replicated append needs. It has no
+ * protobuf, no frames and no group commit.
  *
  * usage: relay-node FILE [FOLLOWER_PORT ...]; prints `ready PORT`
  */
 import { constants, openSync, write, writeSync } from "node:fs";
 import * as grpc from "@grpc/grpc-js";
-import { GRPC_OPTIONS } from "../ceiling-proto.ts";
-import { openRelayStream, PASS } from "./relay-stream.ts";
+import { GRPC_OPTIONS, openRelayStream, PASS } from "./relay-stream.ts";
 
 /** All appends of a round fit into this many bytes, so no write has to grow the file. */
 const FILE_BYTES = 1 << 20;

@@ -1,5 +1,7 @@
 import * as grpc from "@grpc/grpc-js";
-import { GRPC_OPTIONS } from "../ceiling-proto.ts";
+
+/** Both ends use these options. Channelz costs time, and Balsa also turns it off. */
+export const GRPC_OPTIONS = { "grpc.enable_channelz": 0 };
 
 const unchanged = (bytes: Buffer): Buffer => bytes;
 

@@ -34,8 +34,7 @@ export interface RestartFigures {
 /** Highest RSS in MiB of a node under one load. */
 export interface MemoryFigures {
   readonly gigabytes: number;
-  /** Id and name of the benchmark that was the load. */
-  readonly load: string;
+  /** The name of the load. */
   readonly name: string;
   readonly leaderPeakMib: number;
   readonly followersPeakMib: readonly number[];

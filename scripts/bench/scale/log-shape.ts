@@ -7,7 +7,7 @@ export interface ShapedEntry {
   readonly pauseMs: number;
 }
 
-/** The number of records in an atomic batch of the benchmarks `batches` and `tail`. */
+/** The number of records in an atomic batch of the load `batches` and of the benchmark `tail`. */
 const BATCH_RECORDS = 1000;
 
 function* batches(): Generator<ShapedEntry, never> {

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { BenchmarkName } from "../benchmarks.ts";
-import { loadOf } from "../cases.ts";
+import { HEAVY_LOADS } from "../load.ts";
 import { runLoad } from "../child.ts";
 import { measureCatchUp } from "./catch-up.ts";
 import type {
@@ -87,7 +87,7 @@ async function measureLength(
   if (names.has("memory")) {
     for (const name of ["own-entries", "batches"] as const) {
       await grown.restart();
-      const run = () => runLoad("balsa-load", grown.cluster, { ...loadOf(name), seconds });
+      const run = () => runLoad(grown.cluster, { ...HEAVY_LOADS[name], seconds });
       found.tell(found.memory, (await measurePeaks(grown, length, name, run)).memory);
     }
   }

@@ -1,13 +1,12 @@
-import { type BenchmarkName, idOf } from "../benchmarks.ts";
 import type { MemoryFigures } from "./figures.ts";
 import type { GrownCluster } from "./grown-cluster.ts";
 import { memoryOf, resetPeak } from "./process-figures.ts";
 
-/** Runs the benchmark `name`, and returns the peak memory of each node during the run. */
+/** Runs the load `name`, and returns the peak memory of each node during the run. */
 export async function measurePeaks<T>(
   grown: GrownCluster,
   gigabytes: number,
-  name: BenchmarkName,
+  name: string,
   run: () => Promise<T>,
 ): Promise<{ readonly memory: MemoryFigures; readonly result: T }> {
   const leader = await grown.leader();
@@ -17,7 +16,6 @@ export async function measurePeaks<T>(
   const peak = (node: typeof leader): number => memoryOf(grown.pidOf(node)).peakMib;
   const memory = {
     gigabytes,
-    load: idOf(name),
     name,
     leaderPeakMib: peak(leader),
     followersPeakMib: followers.map(peak),

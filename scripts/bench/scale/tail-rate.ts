@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { loadOf } from "../cases.ts";
+import { HEAVY_LOADS } from "../load.ts";
 import { runLoad } from "../child.ts";
 import { cpuTimesUs } from "../cpu-time.ts";
 import { DirectCalls } from "./direct-calls.ts";
@@ -27,7 +27,7 @@ export async function measureTail(
   const reader = new Reader("tail-reader", task);
   const cold = await reader.part();
   const nodeCpuSeconds = (cpuTimesUs([pid]) - beforeUs) / 1e6;
-  await runLoad("balsa-load", grown.cluster, { ...loadOf("batches"), seconds });
+  await runLoad(grown.cluster, { ...HEAVY_LOADS.batches, seconds });
   reader.stop();
   const live = await reader.part();
   const readers: TailFigures["readers"][number][] = [];

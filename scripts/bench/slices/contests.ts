@@ -46,8 +46,6 @@ const LONE_CALLS: Lengths = {
   slice: 1000 / LONE_CALLS_PER_SECOND,
 };
 
-const HTTP_CALLERS: Lengths = { warmUp: 3, slice: 1 };
-
 /** Longer loads of large records would fill the emulated disks. */
 const LARGE_RECORDS: Lengths = { warmUp: 2, slice: 1 };
 /** Most of these loads make groups near the size at which they bypass the journal. */
@@ -58,6 +56,16 @@ const SIZED_LOADS: readonly { kib: number; inFlight: number; logs?: number }[] =
   { kib: 40, inFlight: 2 },
   { kib: 64, inFlight: 4, logs: 4 },
 ];
+
+/** Returns what a comparison of rates reads, and its goal. */
+function rate(goal?: number): Pick<Contest, "readings" | "goals"> {
+  return { readings: ["perSecond", "cpuUs"], goals: goal === undefined ? {} : { perSecond: goal } };
+}
+
+/** Returns what a comparison of median times reads, and its goal. */
+function latency(goal?: number): Pick<Contest, "readings" | "goals"> {
+  return { readings: ["p50Ms", "cpuUs"], goals: goal === undefined ? {} : { p50Ms: goal } };
+}
 
 export const CONTESTS: readonly Contest[] = [
   {
@@ -73,8 +81,7 @@ export const CONTESTS: readonly Contest[] = [
     what: "one append at a time",
     workload: { kind: "appends", inFlight: 1 },
     peers: ["etcd", "NATS"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 0.8 },
+    ...latency(0.8),
   },
   {
     name: "large-append",
@@ -82,8 +89,7 @@ export const CONTESTS: readonly Contest[] = [
     workload: { kind: "appends", inFlight: 1, bytes: 64 << 10 },
     lengths: LARGE_RECORDS,
     peers: ["etcd", "NATS"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 0.8 },
+    ...latency(0.8),
   },
   ...SIZED_LOADS.map(
     ({ kib, inFlight, logs = 1 }): Contest => ({
@@ -92,8 +98,7 @@ export const CONTESTS: readonly Contest[] = [
       workload: { kind: "sized", bytes: kib << 10, inFlight, logs },
       lengths: LARGE_RECORDS,
       peers: [],
-      readings: ["perSecond", "cpuUs"],
-      goals: {},
+      ...rate(),
     }),
   ),
   {
@@ -110,8 +115,7 @@ export const CONTESTS: readonly Contest[] = [
     what: `the first ${COLD_APPENDS} appends`,
     workload: { kind: "cold" },
     peers: ["etcd", "NATS"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1.2 },
+    ...latency(1.2),
   },
   {
     name: "steady-appends",
@@ -134,24 +138,21 @@ export const CONTESTS: readonly Contest[] = [
     what: `conditional appends, ${CONDITIONS_IN_FLIGHT} in flight`,
     workload: { kind: "conditional" },
     peers: ["NATS"],
-    readings: ["perSecond", "cpuUs"],
-    goals: { perSecond: 1.5 },
+    ...rate(1.5),
   },
   {
     name: "empty-jobs",
     what: "jobs with an empty handler",
     workload: { kind: "jobs" },
     peers: ["NATS"],
-    readings: ["perSecond", "cpuUs"],
-    goals: { perSecond: 1 },
+    ...rate(1),
   },
   {
     name: "quiet-tails",
     what: "an append beside 500 tails",
     workload: { kind: "beside-tails", tails: 500 },
     peers: ["NATS"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1.3 },
+    ...latency(1.3),
   },
   {
     name: "quiet-tails",
@@ -159,8 +160,7 @@ export const CONTESTS: readonly Contest[] = [
     workload: { kind: "beside-tails", tails: 5000 },
     peers: [],
     baseline: { name: "beside none", workload: { kind: "beside-tails", tails: 0 } },
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1.3 },
+    ...latency(1.3),
   },
   ...[100, 10].map(
     (logs): Contest => ({
@@ -178,8 +178,7 @@ export const CONTESTS: readonly Contest[] = [
       what: `from an append to a reader at a ${role}`,
       workload: { kind: "delivery", role },
       peers: ["etcd", "NATS"],
-      readings: ["p50Ms", "cpuUs"],
-      goals: { p50Ms: 1 },
+      ...latency(1),
     }),
   ),
   ...ROLES.map(
@@ -188,69 +187,46 @@ export const CONTESTS: readonly Contest[] = [
       what: `a get with a ${role}'s address`,
       workload: { kind: "gets", role },
       peers: ["etcd"],
-      readings: ["p50Ms", "cpuUs"],
-      goals: { p50Ms: 1 },
+      ...latency(1),
     }),
   ),
-  {
-    name: "read-process-append",
-    what: "a pipeline, record by record",
-    workload: { kind: "pipeline", inBatches: false },
-    peers: ["NATS"],
-    readings: ["perSecond", "cpuUs"],
-    goals: {},
-  },
-  {
-    name: "read-process-append",
-    what: "a pipeline, with batches in Balsa only",
-    workload: { kind: "pipeline", inBatches: true },
-    peers: ["NATS"],
-    readings: ["perSecond", "cpuUs"],
-    goals: { perSecond: 50 },
-  },
+  ...[false, true].map(
+    (inBatches): Contest => ({
+      name: "read-process-append",
+      what: `a pipeline, ${inBatches ? "with batches in Balsa only" : "record by record"}`,
+      workload: { kind: "pipeline", inBatches },
+      peers: ["NATS"],
+      ...rate(inBatches ? 50 : undefined),
+    }),
+  ),
   {
     name: "job-delivery",
     what: "from an append until its job runs",
     workload: { kind: "job-delivery" },
     peers: ["NATS"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1.5 },
+    ...latency(1.5),
   },
   {
     name: "key-history",
     what: `reading the ${HISTORY_RECORDS} records of one key`,
     workload: { kind: "histories" },
     peers: ["NATS"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1 },
+    ...latency(1),
   },
-  {
-    name: "http-appends",
-    what: "HTTPS, 16 callers",
-    workload: { kind: "http", callers: 16, tls: true },
-    lengths: HTTP_CALLERS,
-    peers: ["etcd"],
-    readings: ["perSecond", "cpuUs"],
-    goals: { perSecond: 1.2 },
-  },
-  {
-    name: "http-appends",
-    what: "HTTPS, one append at a time",
-    workload: { kind: "http", callers: 1, tls: true },
-    lengths: { warmUp: 5, slice: 1 },
-    peers: ["etcd"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1.2 },
-  },
-  {
-    name: "http-appends",
-    what: "HTTP, 64 callers",
-    workload: { kind: "http", callers: 64, tls: false },
-    lengths: HTTP_CALLERS,
-    peers: ["etcd"],
-    readings: ["perSecond", "cpuUs"],
-    goals: { perSecond: 1 },
-  },
+  ...[
+    { what: "HTTPS, 16 callers", callers: 16, tls: true, warmUp: 3, judged: rate(1.2) },
+    { what: "HTTPS, one append at a time", callers: 1, tls: true, warmUp: 5, judged: latency(1.2) },
+    { what: "HTTP, 64 callers", callers: 64, tls: false, warmUp: 3, judged: rate(1) },
+  ].map(
+    ({ what, callers, tls, warmUp, judged }): Contest => ({
+      name: "http-appends",
+      what,
+      workload: { kind: "http", callers, tls },
+      lengths: { warmUp, slice: 1 },
+      peers: ["etcd"],
+      ...judged,
+    }),
+  ),
   {
     name: "machine-rate",
     what: "commands, 1024 in flight",
@@ -266,8 +242,7 @@ export const CONTESTS: readonly Contest[] = [
     workload: { kind: "machine", call: "command", inFlight: 1 },
     lengths: LONE_CALLS,
     peers: ["hashicorp/raft"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: { p50Ms: 1.6 },
+    ...latency(1.6),
   },
   {
     name: "machine-read",
@@ -275,8 +250,7 @@ export const CONTESTS: readonly Contest[] = [
     workload: { kind: "machine", call: "read", inFlight: 1 },
     lengths: LONE_CALLS,
     peers: ["hashicorp/raft"],
-    readings: ["p50Ms", "cpuUs"],
-    goals: {},
+    ...latency(),
   },
 ];
 

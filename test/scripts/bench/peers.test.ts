@@ -51,17 +51,12 @@ describe("other systems beside Balsa", () => {
         "delivery",
         "linearizable-get",
         "read-process-append",
-        "logs-idle",
-        "logs-failover",
-        "logs-appends",
         "empty-jobs",
         "job-delivery",
         "ordered-jobs",
         "key-history",
         "logs-paced",
         "logs-rate",
-        "logs-idle-cpu",
-        "logs-slow-syncs",
         "logs-start",
         "logs-import",
         "kafka-append",
@@ -78,8 +73,8 @@ describe("other systems beside Balsa", () => {
         "http-appends",
       ]),
     );
-    expect(parseBenchOptions(["--peers", "--only", "single-append"]).names).toEqual(
-      new Set(["single-append"]),
+    expect(parseBenchOptions(["--peers", "--only", "append-cost"]).names).toEqual(
+      new Set(["append-cost"]),
     );
   });
 });

@@ -1,5 +1,6 @@
 import { failInvariant } from "../common/assert.ts";
 import type { NodeId, Term } from "../common/brand.ts";
+import { majorityOf } from "../common/membership.ts";
 import type { Effect } from "./effects.ts";
 import type { RaftEvent } from "./events.ts";
 import type { Message } from "./messages.ts";
@@ -498,8 +499,7 @@ function majoritiesMeet({ after, before }: Step): boolean {
   return electorates(before.configuration.membership).some((some) =>
     electorates(after.configuration.membership).some((others) => {
       const all = new Set([...some, ...others]).size;
-      const smallest = (voters: readonly NodeId[]) => Math.floor(voters.length / 2) + 1;
-      return smallest(some) + smallest(others) > all;
+      return majorityOf(some) + majorityOf(others) > all;
     }),
   );
 }

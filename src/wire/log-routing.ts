@@ -4,6 +4,7 @@
 import { withReason } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
+import type { CallName } from "./call-network.ts";
 import type { NotInNamedLogAdmin } from "./messages/admin-messages.ts";
 import type { NotInNamedLog } from "./messages/log-messages.ts";
 
@@ -52,16 +53,32 @@ export function logIdIn(metadata: unknown): LogId | LogError {
   });
 }
 
-const QUEUE_CALLS = /\/(Work|Queues|RetryJobs|DropJobs|DeleteQueue)\b/;
-const CALLS_OF_NAMED_LOGS = /\.NamedLog(Admin)?\/|\/(Resolve|Create|Delete)Log\b|\/ListLogs\b/;
+const NO_QUEUES = "has no queues";
+const NO_NAMED_LOGS = "has only the default log";
+
+/** What a node cannot do if it does not know a call that a later release has added. */
+const LACKS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    ResolveLog: NO_NAMED_LOGS,
+    ListLogs: NO_NAMED_LOGS,
+    CreateLog: NO_NAMED_LOGS,
+    DeleteLog: NO_NAMED_LOGS,
+    Work: NO_QUEUES,
+    Queues: NO_QUEUES,
+    RetryJobs: NO_QUEUES,
+    DropJobs: NO_QUEUES,
+    DeleteQueue: NO_QUEUES,
+    ChangeQueue: "cannot pause or change a queue",
+    DelayLimit: "runs a delayed job at once",
+  } satisfies Partial<Record<CallName, string>>),
+);
 
 /** Returns the error for a node that does not know a call, if a later release has added it. */
 export function nodeTooOld(unknownMethod: string): LogError | undefined {
-  if (/\/ChangeQueue\b/.test(unknownMethod)) return earlierNode("cannot pause or change a queue");
-  if (/\/DelayLimit\b/.test(unknownMethod)) return earlierNode("runs a delayed job at once");
-  const isOfQueue = QUEUE_CALLS.test(unknownMethod);
-  if (!isOfQueue && !CALLS_OF_NAMED_LOGS.test(unknownMethod)) return undefined;
-  return earlierNode(isOfQueue ? "has no queues" : "has only the default log");
+  const [, service = "", call = ""] = /(balsa\.[\w.]+)\/(\w+)/.exec(unknownMethod) ?? [];
+  const isOfTwin = [...TWINS.values()].includes(service);
+  const lack = LACKS.get(call) ?? (isOfTwin ? NO_NAMED_LOGS : undefined);
+  return lack === undefined ? undefined : earlierNode(lack);
 }
 
 /**

@@ -2,6 +2,7 @@ import type { Client } from "../../client/index.ts";
 import type { UsageWarnings } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
+import { majorityOf } from "../../common/membership.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { withoutSuperseded } from "../../wire/answers/superseded.ts";
@@ -102,9 +103,9 @@ async function explained(
 
     const up = nodes.filter(({ role }) => role !== "down").map(({ nodeId }) => nodeId);
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
-    const voters = nodes.filter(({ role }) => role !== "learner").length;
+    const voters = nodes.filter(({ role }) => role !== "learner").map(({ nodeId }) => nodeId);
     return new LogError("NO_QUORUM", message, {
-      hint: `${Math.floor(voters / 2) + 1} of ${voters} must be up`,
+      hint: `${majorityOf(voters)} of ${voters.length} must be up`,
       cause: thrown,
     });
   } catch (reason) {

@@ -19,11 +19,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   [COMPACTION_SWITCH]: COMPACTION_SWITCH,
   "log.compaction.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
   "log.compaction.threads": "log.cleaner.threads",
-  "log.cleaner.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
-  "log.cleaner.min.compaction.lag.ms": "log.min.compaction.lag.ms",
-  "log.cleaner.max.compaction.lag.ms": "log.max.compaction.lag.ms",
-  "log.cleaner.delete.retention.ms": "log.delete.retention.ms",
-  "log.roll.ms": "log.segment.ms",
+  ...Object.fromEntries(SETTINGS.map(({ key, kafka }) => [kafka ?? key, key])),
 };
 
 const RETENTION_CHECK = "retention is checked every 1 to 10 s";

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
+import { majorityOf } from "../../common/membership.ts";
 import type { Clock } from "../../common/ports.ts";
 import type {
   Handshake,
@@ -161,7 +162,7 @@ export class SlowLinkDetector {
   }
 
   get #majority(): number {
-    return Math.floor(this.#context.members.voters.length / 2) + 1;
+    return majorityOf(this.#context.members.voters);
   }
 
   get #wasSlow(): boolean {

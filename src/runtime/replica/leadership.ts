@@ -1,6 +1,7 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { joinNames } from "../../common/event-text.ts";
+import { majorityOf } from "../../common/membership.ts";
 import { hasCause, type RaftStatus, type RejectReason, type Role } from "../../raft/index.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
 import type { StartingLogs } from "../starting-logs.ts";
@@ -139,7 +140,7 @@ export class Leadership {
    */
   noQuorum(): LogError {
     const { voters } = this.#members;
-    const majority = Math.floor(voters.length / 2) + 1;
+    const majority = majorityOf(voters);
     return new LogError("NO_QUORUM", "no leader is known", {
       retryAfterMs: this.#starting?.retryAfterMs,
       term: this.term,

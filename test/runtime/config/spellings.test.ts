@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { parseSetting, settingNamed } from "../../../src/cli/settings/settings-text.ts";
+import { SETTINGS } from "../../../src/common/log-settings.ts";
 import { resolveConfig } from "../../../src/runtime/config/config-file.ts";
 import { CONFIG_KEYS } from "../../../src/runtime/config/keys.ts";
+import { meaningOf } from "../../../src/runtime/config/spellings.ts";
 import { variablesIn } from "../../../src/runtime/config/variables.ts";
 
 type Texts = Readonly<Record<string, string>>;
@@ -37,6 +39,15 @@ describe("a file with the keys of other log systems", () => {
       'f:6: "log.index.interval_bytes" has no effect: the index has one entry for every batch',
       expect.stringMatching(/^f:7: "log.index.size_max_bytes" has no effect: an index grows/),
     ]);
+  });
+
+  it("may call a setting by the name that Kafka's brokers have for it", () => {
+    for (const { key, kafka } of SETTINGS) {
+      expect(meaningOf(kafka ?? key), kafka).toEqual({ type: "setting", key });
+    }
+    expect(settingsOf("message.max.bytes: 5000")).toEqual(
+      settingsOf("log.max.message.bytes: 5000"),
+    );
   });
 
   it("gets one error with Balsa's name for every key when its section is unknown", () => {

@@ -96,13 +96,15 @@ export class StoppedState {
     // A directory of an older release has no mark, and neither has a restored one.
     let next: Offset = state.logStartOffset;
     const starts = [...remote.segments(), ...log.segments()].map(({ baseOffset }) => baseOffset);
-    const maxBytes = starts.includes(next) ? SHORT_SEARCH_BYTES : SEARCH_BYTES;
+    const isTrimmed = !starts.includes(next);
+    const maxBytes = isTrimmed ? SEARCH_BYTES : SHORT_SEARCH_BYTES;
 
     for (let bytes = 0; bytes < maxBytes && next < state.highWatermark; ) {
-      const answer = await this.#reader.readPinned(next, READ_BYTES).catch(unlessCorrupt);
-      // A corrupt segment must not stop retention for ever.
-      if (answer === undefined) {
-        next = starts.find((start) => start > next) ?? state.highWatermark;
+      const answer = await this.#reader
+        .readPinned(next, READ_BYTES)
+        .catch((thrown: unknown) => this.#offsetAfterFailure(thrown, next, isTrimmed));
+      if (typeof answer === "number") {
+        next = answer;
         continue;
       }
 
@@ -115,10 +117,28 @@ export class StoppedState {
     }
     return false;
   }
-}
 
-function unlessCorrupt(thrown: unknown): undefined {
-  if (!(thrown instanceof LogError && thrown.code === "CORRUPT")) throw thrown;
+  /** Returns where the search goes on, because records that cannot be read must still expire. */
+  #offsetAfterFailure(thrown: unknown, offset: Offset, isTrimmed: boolean): Offset {
+    if (!(thrown instanceof LogError)) throw thrown;
+    const { log, remote, state } = this.#context;
+
+    const isLost = remote.lost
+      .list()
+      .some(({ baseOffset, nextOffset }) => baseOffset <= offset && offset < nextOffset);
+    if (isLost || thrown.code === "CORRUPT") {
+      const after = [...remote.segments(), ...log.segments()].find(
+        (one) => one.baseOffset > offset,
+      );
+      return after?.baseOffset ?? state.highWatermark;
+    }
+
+    // While the store is down, only retention keeps the disk from filling. A log that was trimmed
+    // within a segment waits all the same, because a program has probably saved its state there.
+    const localStart = log.segments()[0]?.baseOffset ?? offset;
+    if (thrown.code === "UNAVAILABLE" && !isTrimmed && offset < localStart) return localStart;
+    throw thrown;
+  }
 }
 
 function hasPiece(frames: Uint8Array): boolean {

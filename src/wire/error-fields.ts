@@ -2,7 +2,7 @@
 // call inside the process passes its errors on in the same way.
 import { addressFor } from "../common/address.ts";
 import { withReason } from "../common/error-reasons.ts";
-import { isErrorCode, LogError, withoutHint } from "../common/errors.ts";
+import { type ErrorCode, isErrorCode, LogError, withoutHint } from "../common/errors.ts";
 import { DELETED_LOG_ID } from "../common/log-errors.ts";
 import { isOwnError, noOffset, visibleError } from "./call-network.ts";
 
@@ -10,6 +10,46 @@ interface EncodedError {
   readonly message: string;
   readonly fields: ReadonlyMap<string, string>;
 }
+
+const GRPC_STATUS = {
+  CANCELLED: 1,
+  INVALID_ARGUMENT: 3,
+  DEADLINE_EXCEEDED: 4,
+  NOT_FOUND: 5,
+  ALREADY_EXISTS: 6,
+  PERMISSION_DENIED: 7,
+  RESOURCE_EXHAUSTED: 8,
+  FAILED_PRECONDITION: 9,
+  ABORTED: 10,
+  OUT_OF_RANGE: 11,
+  INTERNAL: 13,
+  UNAVAILABLE: 14,
+  DATA_LOSS: 15,
+} as const;
+
+/** The gRPC status of each code, for other clients; Balsa's own client reads `balsa-code`. */
+export const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
+  NOT_LEADER: GRPC_STATUS.UNAVAILABLE,
+  NO_QUORUM: GRPC_STATUS.UNAVAILABLE,
+  TIMEOUT: GRPC_STATUS.DEADLINE_EXCEEDED,
+  EXPECTATION_FAILED: GRPC_STATUS.FAILED_PRECONDITION,
+  OFFSET_TRIMMED: GRPC_STATUS.OUT_OF_RANGE,
+  OFFSET_BEYOND_END: GRPC_STATUS.OUT_OF_RANGE,
+  PRODUCER_FENCED: GRPC_STATUS.ABORTED,
+  SEQUENCE_CONFLICT: GRPC_STATUS.ABORTED,
+  RECORD_TOO_LARGE: GRPC_STATUS.INVALID_ARGUMENT,
+  BACKPRESSURE: GRPC_STATUS.RESOURCE_EXHAUSTED,
+  STORAGE_FULL: GRPC_STATUS.RESOURCE_EXHAUSTED,
+  CORRUPT: GRPC_STATUS.DATA_LOSS,
+  INVALID_ARGUMENT: GRPC_STATUS.INVALID_ARGUMENT,
+  PERMISSION_DENIED: GRPC_STATUS.PERMISSION_DENIED,
+  UNAVAILABLE: GRPC_STATUS.UNAVAILABLE,
+  CLOSED: GRPC_STATUS.UNAVAILABLE,
+  ABORTED: GRPC_STATUS.CANCELLED,
+  CLUSTER_MISMATCH: GRPC_STATUS.FAILED_PRECONDITION,
+  LOG_NOT_FOUND: GRPC_STATUS.NOT_FOUND,
+  LOG_EXISTS: GRPC_STATUS.ALREADY_EXISTS,
+};
 
 /** HTTP/2 limits the size of trailers: a longer message could get them lost. */
 const MAX_TEXT_CHARACTERS = 1024;
@@ -67,10 +107,17 @@ export function decodeError(
   return withReason(message === DELETED_LOG_ID ? "deletedLogId" : undefined, error);
 }
 
-/** Returns the error that a caller would get over gRPC. */
+/** Returns the error that a caller would get over gRPC, with the status as its cause. */
 export function asReceived(thrown: unknown): LogError {
   const { message, fields } = encodeError(thrown);
-  return decodeError(message, (key) => fields.get(key)) ?? visibleError(thrown);
+  const code = isOwnError(thrown) ? STATUS_OF_CODE[thrown.code] : GRPC_STATUS.INTERNAL;
+  const metadata = {
+    get: (key: string) => (fields.has(key) ? [fields.get(key)] : []),
+    getMap: () => Object.fromEntries(fields),
+  };
+
+  const status = { code, details: message, metadata };
+  return decodeError(message, (key) => fields.get(key), status) ?? visibleError(thrown);
 }
 
 export function textOf(field: unknown): string | undefined {

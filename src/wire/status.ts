@@ -11,7 +11,7 @@ import {
 } from "../common/errors.ts";
 import { isOwnError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
-import { decodeError, encodeError, encodeText, textOf } from "./error-fields.ts";
+import { decodeError, encodeError, encodeText, STATUS_OF_CODE, textOf } from "./error-fields.ts";
 import { STATUS_WORDING } from "./grpc/grpc-internals.ts";
 import { nodeTooOld } from "./log-routing.ts";
 
@@ -21,30 +21,6 @@ interface CallStatus {
   readonly details: string;
   readonly metadata: Metadata;
 }
-
-/** The gRPC status of each code, for other clients; Balsa's own client reads `balsa-code`. */
-export const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
-  NOT_LEADER: grpcStatus.UNAVAILABLE,
-  NO_QUORUM: grpcStatus.UNAVAILABLE,
-  TIMEOUT: grpcStatus.DEADLINE_EXCEEDED,
-  EXPECTATION_FAILED: grpcStatus.FAILED_PRECONDITION,
-  OFFSET_TRIMMED: grpcStatus.OUT_OF_RANGE,
-  OFFSET_BEYOND_END: grpcStatus.OUT_OF_RANGE,
-  PRODUCER_FENCED: grpcStatus.ABORTED,
-  SEQUENCE_CONFLICT: grpcStatus.ABORTED,
-  RECORD_TOO_LARGE: grpcStatus.INVALID_ARGUMENT,
-  BACKPRESSURE: grpcStatus.RESOURCE_EXHAUSTED,
-  STORAGE_FULL: grpcStatus.RESOURCE_EXHAUSTED,
-  CORRUPT: grpcStatus.DATA_LOSS,
-  INVALID_ARGUMENT: grpcStatus.INVALID_ARGUMENT,
-  PERMISSION_DENIED: grpcStatus.PERMISSION_DENIED,
-  UNAVAILABLE: grpcStatus.UNAVAILABLE,
-  CLOSED: grpcStatus.UNAVAILABLE,
-  ABORTED: grpcStatus.CANCELLED,
-  CLUSTER_MISMATCH: grpcStatus.FAILED_PRECONDITION,
-  LOG_NOT_FOUND: grpcStatus.NOT_FOUND,
-  LOG_EXISTS: grpcStatus.ALREADY_EXISTS,
-};
 
 /** Answers a call with what `answer` returns, or with the status of what it throws. */
 export function respond<Response>(

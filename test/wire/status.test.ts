@@ -4,7 +4,8 @@ import { fromJSON } from "@grpc/proto-loader";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, LogError } from "../../src/common/errors.ts";
-import { fromStatus, STATUS_OF_CODE, toStatus } from "../../src/wire/status.ts";
+import { STATUS_OF_CODE } from "../../src/wire/error-fields.ts";
+import { fromStatus, toStatus } from "../../src/wire/status.ts";
 
 const facts = ({ code, message, outcome, retryable, leader, term, hint, ...rest }: LogError) => ({
   code,

@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LogNode } from "../runtime/node.ts";
 import type { DueWorkApi } from "../runtime/replica/replica-api.ts";
+import { onScriptEnd } from "../server/script-end.ts";
 
 const POLL_MS = 2;
 /** One order may make another due: a time period, settings, a roll, a snapshot, a trim. */
@@ -29,10 +30,32 @@ export async function orderDueWork(node: LogNode, halted: AbortSignal): Promise<
   for (const log of logs) log.skipDowntime();
 }
 
-/** Keeps the process alive until the files are as those entries demand. It never rejects. */
-export async function finishDueWork(node: LogNode, halted: AbortSignal): Promise<void> {
-  const logs = logsOf(node);
+/**
+ * Lets the work go on beside the program, and returns the function that ends the run. Overdue
+ * records expire only then, because the program may first want to raise their retention.
+ */
+export function continueDueWork(node: LogNode, halted: AbortSignal): () => Promise<void> {
+  const started = finish(logsOf(node), halted);
+  const overdue = (): readonly DueWorkApi[] =>
+    halted.aborted ? [] : logsOf(node).filter((log) => log.hasOverdue());
+
+  const end = async (): Promise<void> => {
+    stopListening?.();
+    await started;
+
+    const logs = overdue();
+    for (const log of logs) log.expireOverdue();
+    await finish(logs, halted);
+  };
+
+  const stopListening = overdue().length > 0 ? onScriptEnd(() => void end()) : undefined;
+  return end;
+}
+
+/** Keeps the process alive until the files are as the entries demand. It never rejects. */
+async function finish(logs: readonly DueWorkApi[], halted: AbortSignal): Promise<void> {
   try {
+    await waitWhile(() => logs.some((log) => log.isOrdering()), halted, MAX_ROUND_POLLS);
     await waitWhile(() => logs.some((log) => log.isMoving()), halted, MAX_REMOTE_POLLS);
     await waitWhile(() => logs.some((log) => log.isCleaning()), halted);
   } catch {

@@ -34,7 +34,7 @@ import { CorruptionError } from "../storage/disk/corruption.ts";
 import { isAbsent } from "../storage/disk/file-system.ts";
 import { DEFAULT_SPACE_MARKS } from "../storage/disk/reserve.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
-import { finishDueWork, orderDueWork } from "./due-work.ts";
+import { continueDueWork, orderDueWork } from "./due-work.ts";
 import {
   belongsToCluster,
   type ConfigKeys,
@@ -139,14 +139,15 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     }
     for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
     isOpening = false;
+    if (settings.retentionMs !== undefined) log.recoveredReplica?.dueWork.expireOverdue();
     await orderDueWork(running.node, halted.signal);
-    const dueWork = finishDueWork(running.node, halted.signal);
+    const endDueWork = continueDueWork(running.node, halted.signal);
 
     const closeClient = client.close.bind(client);
     const closeBoth = async (): Promise<void> => {
       try {
         await closeClient();
-        await dueWork;
+        await endDueWork();
       } finally {
         await closeNode();
       }

@@ -71,7 +71,7 @@ describe("runs of open() that end at once", () => {
       await client.log("events@1").producer().append({ value: "old" });
     });
 
-    await runOn(40, {}, async () => {});
+    for (const day of [40, 41]) await runOn(day, {}, async () => {});
 
     const read = (client: Client) => valuesOf(client.log("events@1"));
     expect(await runOn(41, {}, read)).toEqual([]);

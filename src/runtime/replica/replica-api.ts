@@ -47,6 +47,10 @@ export interface DueWorkApi {
   isOrdering(): boolean;
   /** Moves the log time from the end of the previous run to the present. */
   skipDowntime(): void;
+  /** Whether records are due to expire. At first they stay, as the program may raise a limit. */
+  hasOverdue(): boolean;
+  /** Appends the entries that let those records expire. */
+  expireOverdue(): void;
   /** Whether the node deletes, compacts or compresses files. */
   isCleaning(): boolean;
   /** Whether the node waits for the remote store. */

@@ -93,6 +93,8 @@ export class Replica implements ReplicaApi {
       this.settings.isCopying ||
       this.#context.log.segments().at(-2)?.state === "closed",
     skipDowntime: () => this.duties.skipDowntime(),
+    hasOverdue: () => this.maintenance.hasOverdue,
+    expireOverdue: () => this.maintenance.expireOverdue(),
     isCleaning: () => this.#cleaner.isRunning || this.compactedKeys.delaysCompaction,
     isMoving: () => this.#tier.isMoving,
   };

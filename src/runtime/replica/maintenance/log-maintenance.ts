@@ -120,6 +120,8 @@ export class LogMaintenance implements MaintenanceApi {
   /** True if the size of the records in each segment is known, or is being measured. */
   #isMeasured = false;
   #sealsWithoutCheck = 0;
+  /** True once the program of a guest can no longer be about to raise the retention. */
+  #isRetentionFinal = false;
   #stopped = false;
 
   constructor(
@@ -151,7 +153,7 @@ export class LogMaintenance implements MaintenanceApi {
     if (!this.#mayPropose()) return;
     this.#stoppedState.warnOfSettings();
 
-    const input = this.#retentionInput();
+    const input = { ...this.#retentionInput(), keepsOverdue: this.#keepsOverdue() };
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
     const decision = decideRetention(input);
     this.#noteHeld(decision);
@@ -162,6 +164,25 @@ export class LogMaintenance implements MaintenanceApi {
 
     const entries = this.#entriesToPropose(input, decision);
     if (entries.length > 0) this.#propose(entries);
+  }
+
+  /** Whether the retention rules would delete records now. */
+  get hasOverdue(): boolean {
+    if (!this.#proposals.open || this.#context.state.settings === undefined) return false;
+    return decideRetention(this.#retentionInput()).trim !== undefined;
+  }
+
+  /** Ends the wait of {@link #keepsOverdue}. */
+  expireOverdue(): void {
+    this.#isRetentionFinal = true;
+    if (this.hasOverdue) this.checkRetention();
+  }
+
+  /** The program of a guest gets as long as that of any node to raise the retention. */
+  #keepsOverdue(): boolean {
+    const { isGuest, log, time } = this.#context;
+    if (isGuest !== true || this.#isRetentionFinal) return false;
+    return time.confirmedMs(log.tail.timestamp) === undefined;
   }
 
   #mayPropose(): boolean {

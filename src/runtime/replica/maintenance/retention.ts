@@ -57,6 +57,8 @@ export interface RetentionInput {
   readonly nowMs: number | undefined;
   /** A time that does not count as age. */
   readonly downtime?: Downtime | undefined;
+  /** True while no segment may expire by age, although segments still end by age. */
+  readonly keepsOverdue?: boolean | undefined;
   readonly followers: readonly FollowerPosition[];
   /** Finds the oldest unprocessed record. It looks at all logs, so it is called only if needed. */
   readonly unprocessed: () => Unprocessed | undefined;
@@ -257,7 +259,7 @@ function expiry(
   if (logStartOffset > 0 && nextOffset <= logStartOffset) return "trimmed";
   if (!deletes(settings)) return undefined;
   if (isOverLimit) return "retention.bytes";
-  const aged = retentionMs !== undefined && nowMs !== undefined;
+  const aged = retentionMs !== undefined && nowMs !== undefined && input.keepsOverdue !== true;
   return aged && newestMs(input, segment) + retentionMs <= nowMs ? "retention.ms" : undefined;
 }
 

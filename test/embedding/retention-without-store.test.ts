@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -38,11 +38,6 @@ function loseObjects(): void {
   for (const name of files.filter((one) => /^\w+\/\d{20}-/.test(one))) rmSync(join(store(), name));
 }
 
-function breakStore(): void {
-  rmSync(store(), { recursive: true });
-  writeFileSync(store(), "");
-}
-
 async function startAfterRetention(log: Log): Promise<number> {
   const start = async () => (await log.offsets()).logStartOffset;
   await log.admin.roll();
@@ -52,12 +47,11 @@ async function startAfterRetention(log: Log): Promise<number> {
 
 describe("retention on a single node", () => {
   it.each([
-    ["has lost the oldest objects", loseObjects, undefined],
-    ["has lost the oldest objects of a trimmed log", loseObjects, 2],
-    ["does not work", breakStore, undefined],
-  ])("goes on if the remote store %s", async (_, damage, trimBefore) => {
+    ["the oldest objects", undefined],
+    ["the oldest objects of a trimmed log", 2],
+  ])("goes on if the remote store has lost %s", async (_, trimBefore) => {
     await fill(trimBefore);
-    damage();
+    loseObjects();
 
     await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
 

@@ -96,15 +96,14 @@ export class StoppedState {
     // A directory of an older release has no mark, and neither has a restored one.
     let next: Offset = state.logStartOffset;
     const starts = [...remote.segments(), ...log.segments()].map(({ baseOffset }) => baseOffset);
-    const isTrimmed = !starts.includes(next);
-    const maxBytes = isTrimmed ? SEARCH_BYTES : SHORT_SEARCH_BYTES;
+    const maxBytes = starts.includes(next) ? SHORT_SEARCH_BYTES : SEARCH_BYTES;
 
     for (let bytes = 0; bytes < maxBytes && next < state.highWatermark; ) {
       const answer = await this.#reader
         .readPinned(next, READ_BYTES)
-        .catch((thrown: unknown) => this.#offsetAfterFailure(thrown, next, isTrimmed));
-      if (typeof answer === "number") {
-        next = answer;
+        .catch((thrown: unknown) => this.#unlessGone(thrown, next));
+      if (answer === undefined) {
+        next = starts.find((start) => start > next) ?? state.highWatermark;
         continue;
       }
 
@@ -118,26 +117,15 @@ export class StoppedState {
     return false;
   }
 
-  /** Returns where the search goes on, because records that cannot be read must still expire. */
-  #offsetAfterFailure(thrown: unknown, offset: Offset, isTrimmed: boolean): Offset {
-    if (!(thrown instanceof LogError)) throw thrown;
-    const { log, remote, state } = this.#context;
-
-    const isLost = remote.lost
+  /**
+   * A corrupt or lost segment must not stop retention for ever. An outage of the remote store does
+   * stop it for its duration, because the state may be in the segments that cannot be read.
+   */
+  #unlessGone(thrown: unknown, offset: Offset): undefined {
+    const isLost = this.#context.remote.lost
       .list()
       .some(({ baseOffset, nextOffset }) => baseOffset <= offset && offset < nextOffset);
-    if (isLost || thrown.code === "CORRUPT") {
-      const after = [...remote.segments(), ...log.segments()].find(
-        (one) => one.baseOffset > offset,
-      );
-      return after?.baseOffset ?? state.highWatermark;
-    }
-
-    // While the store is down, only retention keeps the disk from filling. A log that was trimmed
-    // within a segment waits all the same, because a program has probably saved its state there.
-    const localStart = log.segments()[0]?.baseOffset ?? offset;
-    if (thrown.code === "UNAVAILABLE" && !isTrimmed && offset < localStart) return localStart;
-    throw thrown;
+    if (!(thrown instanceof LogError && (isLost || thrown.code === "CORRUPT"))) throw thrown;
   }
 }
 

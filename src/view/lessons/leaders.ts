@@ -83,10 +83,7 @@ export const KILL_THE_LEADER: Lesson = {
   text:
     "The leader is a program like any other, and programs end. Everything that was committed is " +
     "on the disks of a majority. So at least one of the other nodes has it, and can continue.",
-  watchFor: [
-    "Does any filled box disappear?",
-    "The new leader's circle shows a higher term.",
-  ],
+  watchFor: ["Does any filled box disappear?", "The new leader's circle shows a higher term."],
   question: {
     text: "You kill the leader. What happens to the records that were committed?",
     choices: [

@@ -32,7 +32,7 @@ async function withLogs(count: number) {
   await cluster.simulation.runFor(10_000);
   const leaders: LogApi[] = [];
   for (const id of ids) leaders.push(await cluster.leaderOf(id));
-  const { nodeId: leader } = await cluster.leaderOf(ids[0] as string);
+  const { nodeId: leader } = await cluster.leaderOf(ids[0]);
   const follower = logOn(cluster.host(leader === "n1" ? "n2" : "n1").node, ids[0] as string);
   /** Calls `look` after exactly this time. */
   const after = <T>(ms: number, look: () => T) =>

@@ -38,6 +38,7 @@ const PREPARING = [
 
 const LINES = [
   "get 2",
+  "kv get tea --log prices",
   "kv ls --log prices",
   "kv del tea --log prices",
   "kv watch --log prices -o 0 -n 2",

@@ -21,6 +21,9 @@ const TOOL_VARIABLES = [
 /** Matches the variables that Kubernetes sets for every service whose name begins with `balsa`. */
 const OF_KUBERNETES = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp):/;
 
+/** Released nodes ignore this name, so its value may be one with which they could not start. */
+const STILL_IGNORED = "BALSA_MESSAGE_MAX_BYTES";
+
 const KEY_BY_FLAG = new Map(CONFIG_KEYS.map(({ key, flag }) => [environmentName(flag), key]));
 
 /** A `BALSA_*` variable that is set, and that is either meant for a node or unknown. */
@@ -49,7 +52,9 @@ export function variablesIn(
     if (OF_KUBERNETES.test(`${name}=${value.slice(0, 5)}`)) return [];
     const key = KEY_BY_FLAG.get(name);
     if (key !== undefined) return [{ name, value, meaning: { type: "setting", key } }];
-    return [{ name, value, meaning: meaningOf(name.slice(PREFIX.length)) ?? unknown(name, value) }];
+
+    const meaning = name === STILL_IGNORED ? undefined : meaningOf(name.slice(PREFIX.length));
+    return [{ name, value, meaning: meaning ?? unknown(name, value) }];
   });
 }
 

@@ -226,6 +226,7 @@ describe("a variable", () => {
   it("gets a notice when it is unknown, unless Kubernetes set it", () => {
     const { notices } = resolve("", {
       BALSA_LOG_RETENTION_HOURS: "1",
+      BALSA_MESSAGE_MAX_BYTES: "5000000",
       BALSA_PORT: "7101",
       BALSA_PEERS_PORT: "tcp://10.0.0.1:7201",
       BALSA_PEERS_PORT_7201_TCP_ADDR: "10.0.0.1",
@@ -233,6 +234,7 @@ describe("a variable", () => {
     });
     expect(notices).toEqual([
       expect.stringMatching(/^BALSA_LOG_RETENTION_HOURS: is ignored: .*"log.retention.ms"/),
+      expect.stringMatching(/^BALSA_MESSAGE_MAX_BYTES: is ignored: /),
       "BALSA_PORT: is ignored: unknown variable",
     ]);
   });

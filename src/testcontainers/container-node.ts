@@ -17,6 +17,8 @@ const POLL_MS = 200;
 const CALL_TIMEOUT_MS = 5000;
 /** An error about a node that has ended shows this many lines of its output. */
 const LAST_LINES = 5;
+/** The engine has one status for all failures, so only runc's words tell this one from others. */
+const NOT_FROZEN_IN_TIME = /unable to freeze/;
 
 /** The ports at which a node listens elsewhere, and which users therefore ask for. */
 const USUAL_PORTS: Readonly<Record<string, keyof Ports>> = {
@@ -217,8 +219,22 @@ export class ContainerNode extends library.AbstractStartedContainer {
 
   async setPaused(isPaused: boolean): Promise<void> {
     if (isPaused === this.#isPaused) return;
-    await (isPaused ? this.#container.pause() : this.#container.unpause());
+    await (isPaused ? this.#freeze() : this.#container.unpause());
     this.#isPaused = isPaused;
+  }
+
+  /** The engine soon gives up on a process that is in a slow sync, and lets it run on. */
+  async #freeze(): Promise<void> {
+    const timeout = AbortSignal.timeout(this.#timeoutMs);
+    for (;;) {
+      try {
+        await this.#container.pause();
+        return;
+      } catch (thrown) {
+        if (timeout.aborted || !NOT_FROZEN_IN_TIME.test(String(thrown))) throw thrown;
+      }
+      await sleep(POLL_MS);
+    }
   }
 
   async #ending<Result>(end: () => Promise<Result>): Promise<Result> {

@@ -11,7 +11,9 @@ export const KEEP_ALIVE_MS = 620_000;
 /** How many requests may wait behind the one that is being served (pipelining). */
 const MAX_PIPELINED = 32;
 
-const SIGNS_OF_A_LIBRARY = ["connection", "user-agent", "accept-encoding", "x-forwarded-for"];
+const SIGNS_OF_A_LIBRARY = ["connection", "accept-encoding", "x-forwarded-for"];
+/** These libraries may send none of those headers. Any other `User-Agent` may be a script's own. */
+const LIBRARY_AGENTS = /^(?:curl|Go-http-client|Java-http-client)\//;
 
 /** A connection of the HTTP port, which carries one request after the other (RFC 9112, 9.3). */
 export class PersistentConnection {
@@ -76,7 +78,9 @@ export class PersistentConnection {
  * plain socket do, and they lack the headers that libraries and proxies send.
  */
 function mayAwaitClose({ headers, httpVersion }: IncomingMessage): boolean {
-  return httpVersion === "1.0" || !SIGNS_OF_A_LIBRARY.some((name) => name in headers);
+  if (httpVersion === "1.0") return true;
+  if (LIBRARY_AGENTS.test(headers["user-agent"] ?? "")) return false;
+  return !SIGNS_OF_A_LIBRARY.some((name) => name in headers);
 }
 
 /** Announces that the connection ends with this response. No later request on it is served. */

@@ -71,6 +71,10 @@ class RawCaller {
   }
 }
 
+function probeWith(headers: string): string {
+  return `GET /livez HTTP/1.1\r\nhost: localhost\r\n${headers}\r\n\r\n`;
+}
+
 describe("A connection of the HTTP port", () => {
   it("carries appends, reads and probes, and announces its idle time", async () => {
     const { send } = await serve();
@@ -100,6 +104,7 @@ describe("A connection of the HTTP port", () => {
     ["HTTP/1.0", `GET /livez HTTP/1.0\r\n${KEPT}\r\n`],
     ["Connection: close", "GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"],
     ["the bare request of a script", "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n"],
+    ["a script that gives its name", probeWith("user-agent: my-check/1.0\r\naccept: */*")],
   ])("ends after one answer to %s", async (_, text) => {
     const { send } = await serve();
 
@@ -108,6 +113,21 @@ describe("A connection of the HTTP port", () => {
 
     expect(caller.statuses).toEqual([200]);
     expect(caller.received).toMatch(/connection: close/i);
+  });
+
+  it.each([
+    "user-agent: curl/7.88.1",
+    "user-agent: Go-http-client/1.1",
+    "user-agent: Java-http-client/17.0.15",
+    "accept-encoding: gzip",
+    "x-forwarded-for: 127.0.0.1",
+  ])("stays open for a library or a proxy that sends %s", async (header) => {
+    const { send } = await serve();
+
+    const caller = send(probeWith(header));
+    await caller.answered();
+
+    expect(caller.received).toMatch(/connection: keep-alive/i);
   });
 
   it("stores pipelined appends in their order, although the first one takes longer", async () => {

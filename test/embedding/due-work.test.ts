@@ -8,6 +8,7 @@ import type { Client, Log } from "../../src/index.ts";
 import { Replica } from "../../src/runtime/replica/replica.ts";
 
 const DAY_MS = 86_400_000;
+const A_YEAR = 365;
 const TEN_YEARS = 3650;
 const FOR_A_MONTH = { settings: { retentionMs: 30 * DAY_MS } };
 
@@ -45,6 +46,36 @@ function appendOn(day: number, options: OpenOptions = FOR_A_MONTH) {
     return valuesOf(log);
   });
 }
+
+/** Opens the folder as a service, whose `valuesLater` lets eleven seconds pass before it reads. */
+async function serveOn(day: number, work: (valuesLater: () => Promise<string[]>) => Promise<void>) {
+  const start = vi.spyOn(Replica.prototype, "start");
+
+  await runOn(day, {}, (log) => {
+    let passedMs = 0;
+    vi.spyOn(systemClock, "wallMs").mockImplementation(() => Date.now() + day * DAY_MS + passedMs);
+    vi.spyOn(systemClock, "nowMs").mockImplementation(() => performance.now() + passedMs);
+
+    return work(async () => {
+      passedMs += 11_000;
+      (start.mock.contexts.at(-1) as Replica).check();
+      // This entry is applied after those of the check.
+      await log.admin.changeSettings({ segmentBytes: (1 << 20) + passedMs });
+      return valuesOf(log);
+    });
+  });
+}
+
+describe("a service that opens its folder after a downtime", () => {
+  it("expires the records that became too old meanwhile, and keeps the others", async () => {
+    const options = { settings: { ...FOR_A_MONTH.settings, segmentMs: DAY_MS } };
+    for (const day of [0, 20]) await appendOn(day, options);
+
+    await serveOn(40, async (valuesLater) => {
+      await expect.poll(valuesLater, { timeout: 10_000 }).toEqual(["20"]);
+    });
+  });
+});
 
 describe("runs of open() that end at once", () => {
   it.each([
@@ -89,43 +120,66 @@ describe("runs of open() that end at once", () => {
   );
 });
 
-describe.each([TEN_YEARS, -TEN_YEARS])("one run whose clock is off by %i days", (off) => {
-  it("leaves the right time and all records to later runs, until they are due", async () => {
-    for (const day of [0, 8, 8 + off, 9, 10]) await appendOn(day);
+describe.each([TEN_YEARS, -TEN_YEARS])("a clock that is off by %i days", (off) => {
+  it("deletes nothing in several runs", async () => {
+    const days = [0, 8, 8 + off, 9 + off, 10 + off, 11];
 
-    const records = await runOn(11, FOR_A_MONTH, recordsOf);
-    const days = records.map(({ timestamp }) => Math.ceil((+timestamp - Date.now()) / DAY_MS) + 0);
-    expect(days).toEqual([0, 8, 8 + off, 9, 10]);
+    for (const day of days) await appendOn(day);
 
-    await appendOn(60);
-    expect(await appendOn(61)).toEqual(["60", "61"]);
+    expect(await runOn(12, FOR_A_MONTH, valuesOf)).toEqual(days.map(String));
   });
 
-  it("deletes nothing at its periodic checks either", async () => {
-    const start = vi.spyOn(Replica.prototype, "start");
+  it("deletes nothing in a long run", async () => {
     for (const day of [0, 8]) await appendOn(day);
 
-    const values = await runOn(8 + off, FOR_A_MONTH, async (log) => {
-      for (const value of ["a", "b"]) {
-        (start.mock.contexts.at(-1) as Replica).check();
-        await log.producer().append({ value });
-      }
-      return valuesOf(log);
+    await serveOn(8 + off, async (valuesLater) => {
+      for (let checks = 0; checks < 4; checks++) expect(await valuesLater()).toEqual(["0", "8"]);
     });
-
-    expect(values).toEqual(["0", "8", "a", "b"]);
-  });
-
-  it("leaves a young tombstone in a compacted log", async () => {
-    const settings = { deleteRetentionMs: 30 * DAY_MS, maxCompactionLagMs: DAY_MS };
-    const options = { settings: { cleanupPolicy: "compact", ...settings } } as const;
-    await runOn(0, options, (log) => log.producer().append({ key: "gone", value: null }));
-
-    for (const day of [1, 2, 2 + off, 3, 4]) await appendOn(day, options);
-
-    expect(await runOn(5, options, valuesOf)).toContain("null");
   });
 });
+
+describe.each([A_YEAR, TEN_YEARS, -TEN_YEARS])(
+  "a short run whose clock is off by %i days",
+  (off) => {
+    it("leaves the right time and all records to later runs, until they are due", async () => {
+      for (const day of [0, 8, 8 + off, 9, 10]) await appendOn(day);
+
+      const records = await runOn(11, FOR_A_MONTH, recordsOf);
+      const days = records.map(
+        ({ timestamp }) => Math.ceil((+timestamp - Date.now()) / DAY_MS) + 0,
+      );
+      expect(days).toEqual([0, 8, 8 + off, 9, 10]);
+
+      await appendOn(60);
+      expect(await appendOn(61)).toEqual(["60", "61"]);
+    });
+
+    it("deletes nothing at its periodic checks either", async () => {
+      const start = vi.spyOn(Replica.prototype, "start");
+      for (const day of [0, 8]) await appendOn(day);
+
+      const values = await runOn(8 + off, FOR_A_MONTH, async (log) => {
+        for (const value of ["a", "b"]) {
+          (start.mock.contexts.at(-1) as Replica).check();
+          await log.producer().append({ value });
+        }
+        return valuesOf(log);
+      });
+
+      expect(values).toEqual(["0", "8", "a", "b"]);
+    });
+
+    it("leaves a young tombstone in a compacted log", async () => {
+      const settings = { deleteRetentionMs: 30 * DAY_MS, maxCompactionLagMs: DAY_MS };
+      const options = { settings: { cleanupPolicy: "compact", ...settings } } as const;
+      await runOn(0, options, (log) => log.producer().append({ key: "gone", value: null }));
+
+      for (const day of [1, 2, 2 + off, 3, 4]) await appendOn(day, options);
+
+      expect(await runOn(5, options, valuesOf)).toContain("null");
+    });
+  },
+);
 
 it("goes on compacting by time in a service whose clock was ahead only at its start", async () => {
   const start = vi.spyOn(Replica.prototype, "start");
@@ -133,7 +187,7 @@ it("goes on compacting by time in a service whose clock was ahead only at its st
   const options = { settings: { cleanupPolicy: "compact", ...settings } } as const;
   await appendOn(0, options);
 
-  await runOn(TEN_YEARS, options, async (log) => {
+  await runOn(A_YEAR, options, async (log) => {
     let passedMs = 0;
     vi.spyOn(systemClock, "wallMs").mockImplementation(() => Date.now() + passedMs);
     vi.spyOn(systemClock, "nowMs").mockImplementation(() => performance.now() + passedMs);

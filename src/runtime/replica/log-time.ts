@@ -25,6 +25,8 @@ const CALM_MS = 600_000;
 /** How often the leader asks voters that do not send their time, and how long it waits for each. */
 const ASK_EVERY_MS = 10_000;
 const ASK_TIMEOUT_MS = 1000;
+/** A guest takes a longer downtime for a wrong clock. Two years leave room for a yearly job. */
+const MAX_DOWNTIME_MS = 2 * 365 * 86_400_000;
 
 /**
  * A reading of another voter's wall clock. The origin of a clock is the time that it shows when
@@ -49,7 +51,7 @@ export interface Downtime {
  * the log follows that time in a new time period (docs/internals/log-maintenance.md).
  *
  * A guest has no other clocks to compare, and may not live long enough to wait. It follows its
- * clock at its start, but only the next run counts the downtime as age.
+ * clock at its start, but a short run leaves it to the next one to count the downtime as age.
  */
 export class LogTime {
   readonly #context: LogContext;
@@ -166,7 +168,7 @@ export class LogTime {
     return nowMs - sinceMs >= STEADY_MS ? Math.round(nowMs + originMs) : undefined;
   }
 
-  /** Returns the log time for retention. A guest does not wait, because of {@link downtime}. */
+  /** Returns the log time for retention. A guest does not wait, but leaves out its downtime. */
   retentionMs(lastMs: number): number | undefined {
     if (this.#context.isGuest !== true) return this.confirmedMs(lastMs);
     const originMs = this.#compare(lastMs);
@@ -174,9 +176,14 @@ export class LogTime {
     return isKnown ? Math.round(this.#context.clock.nowMs() + originMs) : undefined;
   }
 
-  /** The downtime of a guest, which must not count as age in this run. */
+  /** The downtime that a guest has skipped. */
   get downtime(): Downtime | undefined {
     return this.#downtime;
+  }
+
+  /** Returns the downtime until a guest has run as long as any node needs to trust its clock. */
+  unconfirmedDowntime(lastMs: number): Downtime | undefined {
+    return this.#downtime && this.confirmedMs(lastMs) === undefined ? this.#downtime : undefined;
   }
 
   /** Whether the log time of a guest still continues from where its previous run ended. */
@@ -186,15 +193,7 @@ export class LogTime {
 
   /** Moves the log time of a guest forward to its clock, unless it is there already. */
   skipDowntime(): void {
-    const beforeMs = this.#originMs;
-    if (!this.isBeforeDowntime || beforeMs === undefined) return;
-
-    this.follow();
-    const skippedMs = Math.max(0, (this.#originMs ?? 0) - beforeMs);
-    this.#downtime = {
-      fromMs: Math.ceil(this.#context.clock.nowMs() + beforeMs),
-      lengthMs: Math.round(skippedMs) + (this.#downtime?.lengthMs ?? 0),
-    };
+    if (this.isBeforeDowntime) this.follow();
   }
 
   /**
@@ -234,7 +233,7 @@ export class LogTime {
   /** Starts a time period and returns its first timestamp, the majority's time. */
   startPeriod(): number {
     const beforeMs = this.#originMs ?? 0;
-    this.follow();
+    this.#adoptAgreed();
     this.#wentForward = (this.#originMs ?? 0) > beforeMs;
     // All ages begin again after a jump backward. The downtime would move them into the future.
     if (!this.#wentForward) this.#downtime = undefined;
@@ -244,10 +243,22 @@ export class LogTime {
   }
 
   /**
-   * Adopts the majority's time. If the last timestamp is later, timestamps stand still until the
-   * time catches up.
+   * Adopts the majority's time without a new period. If the last timestamp is later, timestamps
+   * stand still until the time catches up. What a guest skips at its start is its downtime.
    */
   follow(): void {
+    const beforeMs = this.#apartBy && this.#originMs;
+    this.#adoptAgreed();
+    if (beforeMs === undefined) return;
+
+    const skippedMs = Math.max(0, (this.#originMs ?? 0) - beforeMs);
+    this.#downtime = {
+      fromMs: Math.ceil(this.#context.clock.nowMs() + beforeMs),
+      lengthMs: Math.round(skippedMs) + (this.#downtime?.lengthMs ?? 0),
+    };
+  }
+
+  #adoptAgreed(): void {
     this.#originMs = this.#agreed() ?? this.#other?.originMs ?? this.#originMs;
     this.#apartBy = undefined;
   }
@@ -294,12 +305,15 @@ export class LogTime {
   }
 
   /**
-   * Whether a clock has jumped since the last entry. It has if it shows an earlier time. It also
-   * has if it is back at a time that the log had before, because the previous run was then behind.
+   * Whether a clock has jumped since the last entry. It has if it shows an earlier time, or one
+   * years later. It also has if it is back at a time that the log had before, because the previous
+   * run was then behind.
    */
   #isJump(lastMs: number, wallMs: number): boolean {
+    if (wallMs < lastMs || wallMs - lastMs > MAX_DOWNTIME_MS) return true;
+
     const isPassedAgain = (ms: number): boolean => lastMs < ms && ms <= wallMs + MAX_SKEW_MS;
-    return wallMs < lastMs || this.#files().some((file) => isPassedAgain(file.lastTimestamp));
+    return this.#files().some((file) => isPassedAgain(file.lastTimestamp));
   }
 
   #ownMs(): number {

@@ -214,7 +214,7 @@ export class LogMaintenance implements MaintenanceApi {
       logStartOffset: state.logStartOffset,
       appliedIndex: state.appliedIndex,
       nowMs: leads ? time.retentionMs(log.tail.timestamp) : clock.wallMs(),
-      downtime: time.downtime,
+      downtime: leads ? time.unconfirmedDowntime(log.tail.timestamp) : time.downtime,
       followers: this.#followers(),
       unprocessed: () => this.#watch.unprocessed(),
       recordBytes: (segment) => this.#recordBytes(segment),

@@ -13,11 +13,11 @@ import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
 import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
+import { DIVERGENCE_FILE, STATE_MARK_FILE } from "../storage/disk/layout.ts";
+import { MarkFile } from "../storage/disk/mark-file.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
-import { DivergenceFile } from "./divergence-file.ts";
 import { checkMachine } from "./machine-check.ts";
 import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
-import { markState } from "./state-mark.ts";
 import { versionOf } from "./state-versions.ts";
 
 export { type AppendInput, type Codec, codecs, type LogRecord } from "../client/record.ts";
@@ -131,11 +131,11 @@ export async function createNode<Result>(
     halt: onFatal,
     embedded,
   });
-  const { node, config } = running;
+  const { node, config, fileSystem } = running;
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
 
   try {
-    await markState(config.node.dataDirectory);
+    await new MarkFile(fileSystem, config.node.dataDirectory, STATE_MARK_FILE).setIfRoom();
     const client = await connectThrough(
       (access) => new InProcessConnections(access, running.service),
       {
@@ -157,7 +157,7 @@ export async function createNode<Result>(
       snapshotEveryBytes: options.snapshotEveryBytes ?? SNAPSHOT_EVERY_BYTES,
       pieceBytes: PIECE_BYTES,
       fail: onFatal,
-      divergenceFile: new DivergenceFile(running.fileSystem, config.node.dataDirectory),
+      divergenceFile: new MarkFile(fileSystem, config.node.dataDirectory, DIVERGENCE_FILE),
     });
 
     const close = async () => {

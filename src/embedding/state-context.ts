@@ -3,7 +3,7 @@ import type { AppendInput, LogRecord } from "../client/record.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { EmbeddedState } from "../runtime/replica/embedded-state.ts";
-import type { DivergenceFile } from "./divergence-file.ts";
+import type { MarkFile } from "../storage/disk/mark-file.ts";
 import type { MachineCalls } from "./machine-calls.ts";
 import type { StateLog } from "./state-log.ts";
 import type { AnyStateMachine } from "./state-machine.ts";
@@ -61,7 +61,7 @@ export interface ReplicatedStateOptions<Result> {
   /** Called when the state machine has thrown, so that the node cannot continue. */
   readonly fail: (error: Error) => void;
   /** If omitted, a restart forgets that a state on disk has diverged. */
-  readonly divergenceFile?: DivergenceFile;
+  readonly divergenceFile?: MarkFile;
   readonly observer?: StateObserver | undefined;
 }
 

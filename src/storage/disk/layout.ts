@@ -24,12 +24,17 @@ export const REMOTE_CACHE_DIRECTORY = "remote-cache";
 export const KEYS_DIRECTORY = "keys";
 /** This file reserves disk space, and is deleted when the disk is nearly full. */
 export const RESERVE_FILE = "RESERVE";
-/** This empty file exists while a program's state on disk is known to have diverged. */
+/**
+ * This empty file exists while a program's state on disk is known to have diverged. Such a state
+ * cannot repeat the comparison after a restart, because it already includes later records.
+ */
 export const DIVERGENCE_FILE = "state-diverged";
 /** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
 export const CUT_FILE = "rescue-cut";
 /** This empty file says that a program builds its state from the default log. */
 export const STATE_MARK_FILE = "has-state-machine";
+/** This empty file says that a search of the default log and its remote store found no state. */
+export const NO_STATE_FILE = "no-state-found";
 
 /** The two files of a paired record, in the order in which they are written. */
 export function pairOf(name: string): readonly [string, string] {
@@ -51,6 +56,7 @@ const OURS: ReadonlySet<string> = new Set([
   RESERVE_FILE,
   DIVERGENCE_FILE,
   STATE_MARK_FILE,
+  NO_STATE_FILE,
   // This name exists if the directory is a mount point.
   "lost+found",
 ]);

@@ -2,7 +2,8 @@ import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { payloadOf } from "../../../common/frame.ts";
 import { isDefaultLog } from "../../../common/log-id.ts";
-import { join, STATE_MARK_FILE } from "../../../storage/disk/layout.ts";
+import { NO_STATE_FILE, STATE_MARK_FILE } from "../../../storage/disk/layout.ts";
+import { MarkFile } from "../../../storage/disk/mark-file.ts";
 import { iterateFrames } from "../../../wire/records/frame-records.ts";
 import { stateHeadersIn } from "../../../wire/records/state-pieces.ts";
 import { deletesRecords } from "../embedded-state.ts";
@@ -90,10 +91,26 @@ export class StoppedState {
   }
 
   async #hasState(): Promise<boolean> {
-    const { fileSystem, log, options, remote, state } = this.#context;
-    if (await fileSystem.exists(join(options.dataDirectory, STATE_MARK_FILE))) return true;
+    const { fileSystem, options, state } = this.#context;
+    if (await new MarkFile(fileSystem, options.dataDirectory, STATE_MARK_FILE).exists())
+      return true;
 
     // A directory of an older release has no mark, and neither has a restored one.
+    if (state.remote === undefined) return this.#searchLog();
+
+    // While the store is down, only retention keeps the disk from filling. So the result of an
+    // earlier search counts then.
+    const noState = new MarkFile(fileSystem, options.dataDirectory, NO_STATE_FILE);
+    const isFound = await this.#searchLog().catch(async (thrown: unknown) => {
+      if (thrown instanceof LogError && (await noState.exists())) return false;
+      throw thrown;
+    });
+    await (isFound ? noState.set(false) : noState.setIfRoom());
+    return isFound;
+  }
+
+  async #searchLog(): Promise<boolean> {
+    const { log, remote, state } = this.#context;
     let next: Offset = state.logStartOffset;
     const starts = [...remote.segments(), ...log.segments()].map(({ baseOffset }) => baseOffset);
     const maxBytes = starts.includes(next) ? SHORT_SEARCH_BYTES : SEARCH_BYTES;
@@ -119,7 +136,7 @@ export class StoppedState {
 
   /**
    * A corrupt or lost segment must not stop retention for ever. An outage of the remote store does
-   * stop it for its duration, because the state may be in the segments that cannot be read.
+   * end the search, because the state may be in the segments that cannot be read.
    */
   #unlessGone(thrown: unknown, offset: Offset): undefined {
     const isLost = this.#context.remote.lost

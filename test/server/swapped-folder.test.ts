@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { open } from "../../src/embedding/open.ts";
 import type { Log } from "../../src/index.ts";
+import { LogNode } from "../../src/runtime/node.ts";
 import { setMomentHook } from "../../src/server/moment-hook.ts";
 import { nodeFileSystem } from "../../src/storage/node-file-system.ts";
 import { isCorruption, noCounts, verifyDataDirectory } from "../../src/storage/recovery/verify.ts";
@@ -199,6 +200,18 @@ describe("A node whose folder is swapped for another one", () => {
 
     expect(contentsOf(folder)).toEqual(successor);
     expect(await corruptionIn(moved)).toEqual([]);
+  });
+
+  it.runIf(FOLLOWS)("marks its own folder if the swap comes while createNode starts", async () => {
+    const start = LogNode.start.bind(LogNode);
+    vi.spyOn(LogNode, "start").mockImplementation((...args) => start(...args).finally(swap));
+    const stateMachine = { apply() {}, snapshot: () => Uint8Array.of(7), restore() {} };
+    const settings = { "data-dir": folder, "listen-client": "127.0.0.1:0" };
+
+    await (await createNode({ stateMachine, settings })).close();
+
+    expect(contentsOf(folder)).toEqual(successor);
+    expect(readdirSync(moved)).toContain("has-state-machine");
   });
 
   it.runIf(FOLLOWS)("keeps to a remote store that lies in its own folder", async () => {

@@ -282,10 +282,10 @@ describe("tail", () => {
     const shell = spawn("/bin/bash", ["-c", `( ${command} ) | head -n 1`], {
       env: { ...process.env, BALSA_ENDPOINTS: single.address },
     });
-    let told = "";
-    shell.stderr.on("data", (chunk: Buffer) => (told += chunk.toString()));
+    let printed = "";
+    shell.stderr.on("data", (chunk: Buffer) => (printed += chunk.toString()));
     await once(shell, "close");
-    expect(told).toBe("code 0\n");
+    expect(printed).toBe("code 0\n");
   });
 
   it.each(["tail -o start", "kv watch -o 0", "status --watch"])(

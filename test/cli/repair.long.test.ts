@@ -83,9 +83,9 @@ describe("repair", () => {
     expect(report).toMatchObject({ applied: true, remaining: report.findings.length });
     expect(new Set(report.findings.map(({ kind }) => kind))).toEqual(new Set(["peers"]));
     for (const command of ["repair", "verify"]) {
-      const told = await balsa([command, copy]);
-      expect(told.stderr).toContain("replace the file by its copy in a backup");
-      expect(told.stdout.toString() + told.stderr).not.toContain("the other");
+      const advice = await balsa([command, copy]);
+      expect(advice.stderr).toContain("replace the file by its copy in a backup");
+      expect(advice.stdout.toString() + advice.stderr).not.toContain("the other");
     }
   });
 

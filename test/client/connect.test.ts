@@ -169,13 +169,13 @@ describe("A client", () => {
     const reading = (async () => {
       for await (const _ of tail);
     })();
-    const told = reading.then(
+    const outcome = reading.then(
       () => undefined,
       (thrown: unknown) => thrown,
     );
     await until(() => cluster.node("n1").waiting === 1);
     await client.close();
-    expect(await told).toMatchObject({ code: "CLOSED" });
+    expect(await outcome).toMatchObject({ code: "CLOSED" });
     expect(() => client.producer()).toThrow("the client is closed");
     await expect(client.offsets()).rejects.toMatchObject({ code: "CLOSED" });
   });

@@ -113,9 +113,9 @@ export class KafkaLoad extends Load {
     const body = { type: "list_committed_offsets", keys: [key] };
     const { answer, outcome } = await this.exchange(client, body);
     if (outcome !== "ok" || known === undefined) return;
-    const told = (answer?.["offsets"] as Record<string, number> | undefined)?.[key];
-    if (told === undefined || told < known) {
-      this.wentBack.push(`${key}: ${known} was committed, and ${told} is told`);
+    const listed = (answer?.["offsets"] as Record<string, number> | undefined)?.[key];
+    if (listed === undefined || listed < known) {
+      this.wentBack.push(`${key}: ${known} was committed, and ${listed} is listed`);
     }
   }
 

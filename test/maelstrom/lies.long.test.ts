@@ -45,7 +45,7 @@ const LIES: readonly (readonly [lie: string, falsify: (answer: Body) => Body, fo
     "committed offsets that are forgotten",
     (answer) =>
       answer["type"] === "list_committed_offsets_ok" ? { ...answer, offsets: {} } : answer,
-    /was committed, and undefined is told/,
+    /was committed, and undefined is listed/,
   ],
 ];
 

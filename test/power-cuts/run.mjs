@@ -24,7 +24,7 @@ const HANGS_AFTER_MS = 240_000;
 const RECORDS_BEFORE_CUT = 300;
 const KEYS = 500;
 /** A power cut explains none of these events, and a repair by the peers would hide the loss. */
-const HARM = /^(\w+\.(damaged|forgot)|log\.(closed|conflict)|error\.unexpected)$/;
+const FAILURE_EVENTS = /^(\w+\.(damaged|forgot)|log\.(closed|conflict)|error\.unexpected)$/;
 
 const oracles = new Map(LOGS.map((name) => [name, new Oracle(compacts(name))]));
 /** The folder of each log in `logs/`. The default log has none. */
@@ -44,8 +44,8 @@ const isCut = () => existsSync(HITS);
 
 async function checkNodes() {
   const events = (await cluster.trace()).slice(earlierEvents);
-  const harm = cluster.casualties()[0] ?? events.find(({ event }) => HARM.test(event));
-  if (harm && !isCut()) throw new Error(`a node is harmed: ${JSON.stringify(harm)}`);
+  const failure = cluster.casualties()[0] ?? events.find(({ event }) => FAILURE_EVENTS.test(event));
+  if (failure && !isCut()) throw new Error(`a node has failed: ${JSON.stringify(failure)}`);
 }
 
 /** Waits for a condition, or for the cut. */

@@ -238,8 +238,8 @@ describe("tails that select keys", () => {
     compactUpTo(Offset(4));
     await tails.append("other");
     await tails.reach(own, 4);
-    const told = own[0]?.messages.map((one) => [one.nextOffset, one.deletionsDroppedTo]);
-    expect(told).toEqual([
+    const positions = own[0]?.messages.map((one) => [one.nextOffset, one.deletionsDroppedTo]);
+    expect(positions).toEqual([
       [2, undefined],
       [3, 2],
       [4, 4],

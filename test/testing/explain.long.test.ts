@@ -117,10 +117,12 @@ describe("explain() of a simulated cluster", () => {
       timesMs.push(cluster.nowMs);
       await cluster.sleep(20);
     }
-    const told = steps.map(([, line]) => line);
-    expect(linesOf(cluster.explain()).filter((line) => told.includes(line))).toEqual(told);
+    const expected = steps.map(([, line]) => line);
+    expect(linesOf(cluster.explain()).filter((line) => expected.includes(line))).toEqual(expected);
     const { history, story } = await onlyReplay();
-    expect(story).toEqual(expect.arrayContaining(told.map((line) => line.replace(/^n\d /, ""))));
+    expect(story).toEqual(
+      expect.arrayContaining(expected.map((line) => line.replace(/^n\d /, ""))),
+    );
     const after = (step: number): number => timesMs[step] ?? 0;
     expect([0, 1].map((step) => history.at("n1", after(step))?.process)).toEqual(["paused", "up"]);
     expect([6, 7, 9].map((step) => history.cutLinksAt(after(step)).size)).toEqual([4, 5, 0]);

@@ -80,12 +80,12 @@ describe("failpoints and verbs on real nodes", () => {
   });
 
   it("replaces a leader that its followers cannot hear, or hear too late", async () => {
-    for (const harm of [
+    for (const breakLink of [
       (from: string, to: string) => cluster.cut(from, to),
       (from: string, to: string) => cluster.delay(from, to, 600_000),
     ]) {
       const old = await cluster.leader();
-      for (const other of cluster.nodes) if (other !== old) harm(old, other);
+      for (const other of cluster.nodes) if (other !== old) breakLink(old, other);
       await cluster.until(async () => (await cluster.leader()) !== old, { timeoutMs });
       cluster.heal();
     }

@@ -45,8 +45,8 @@ describe("an encoded AppendEntries", () => {
             traced: [],
             ...(all.length > 0 ? { frames: all } : {}),
           };
-          const told = { ...request, ...(clockMs > 0 ? { logTimeMs: clockMs } : {}) };
-          const expected = requestSerialize(told as Parameters<typeof requestSerialize>[0]);
+          const withTime = { ...request, ...(clockMs > 0 ? { logTimeMs: clockMs } : {}) };
+          const expected = requestSerialize(withTime as Parameters<typeof requestSerialize>[0]);
           expect(encodeAppendEntries(message, frames, prevChain, clockMs).equals(expected)).toBe(
             true,
           );

@@ -52,13 +52,13 @@ describe("the records of the entries in the picture", () => {
     ] as const;
     await new Sandbox({ seed: 1, nodes: 3, actions }, (record) => history.add(record)).runTo(5500);
     expect(history.events.map(({ event }) => event)).toContain("log.truncated");
-    const told = history.appends.filter(
+    const acknowledged = history.appends.filter(
       ({ outcome, timeMs }) => outcome === "acknowledged" && timeMs < 5200,
     );
-    expect(told.length).toBeGreaterThan(5);
+    expect(acknowledged.length).toBeGreaterThan(5);
     for (const node of ["n1", "n2", "n3"]) {
       const { batches, terms = [] } = history.at(node, Infinity) ?? {};
-      for (const { index = 0, offset } of told) {
+      for (const { index = 0, offset } of acknowledged) {
         expect(batchAt(batches, index), `${node} ${index}`).toEqual({ offset, records: 1 });
       }
       expect(terms.map(([first]) => batchAt(batches, first)?.records)).toEqual([0, 0]);

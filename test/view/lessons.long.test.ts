@@ -94,7 +94,7 @@ describe("lessons", () => {
         }
         if (run.stepsDone === number) await learner.solve();
       }
-      expect([run.isFinished, ...learner.told]).toEqual([true]);
+      expect([run.isFinished, ...learner.wrongTurns]).toEqual([true]);
       expectLargeSnapshot(learner);
       expect(storyOf(history).filter(({ text }) => HOLE.test(text))).toEqual([]);
       // No lesson encrypts its log.
@@ -113,7 +113,7 @@ describe("lessons", () => {
       if (solution !== undefined) await learner.wait(SLOW_READING_MS / (number === 0 ? 5 : 1));
       if (run.stepsDone === number) await learner.solve(SLOW_READING_MS / 5);
     }
-    expect([run.isFinished, ...learner.told]).toEqual([true]);
+    expect([run.isFinished, ...learner.wrongTurns]).toEqual([true]);
     expectLargeSnapshot(learner);
   });
 

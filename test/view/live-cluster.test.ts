@@ -181,10 +181,10 @@ describe("the scene of running nodes", () => {
     await until(() => now("n1")?.process === "up");
     live.stop();
     await until(() => cluster.services[0]?.port !== undefined);
-    const told = records.length;
+    const countBefore = records.length;
     cluster.node("n1").lead(9);
     live.start();
     await until(() => now("n1")?.term === 9);
-    expect(records.length).toBeGreaterThan(told);
+    expect(records.length).toBeGreaterThan(countBefore);
   });
 });

@@ -90,8 +90,8 @@ describe("the changes of a picture", () => {
   });
 
   it("have only the segments that are new, and give the whole list again", () => {
-    const told: SceneRecord[] = [];
-    const pictures = new NodePictures((record) => told.push(record));
+    const recorded: SceneRecord[] = [];
+    const pictures = new NodePictures((record) => recorded.push(record));
     const versions = [
       [segment(1, 5), segment(6, 7)],
       [segment(1, 5), segment(6, 9), segment(10, 10)],
@@ -102,8 +102,11 @@ describe("the changes of a picture", () => {
     for (const [timeMs, segments] of versions.entries()) {
       pictures.change("n1", timeMs, { term: 1, segments });
     }
-    expect(told[1]).toMatchObject({ segmentsKept: 1, change: { segments: versions[1]?.slice(1) } });
-    const history = historyOf(told);
+    expect(recorded[1]).toMatchObject({
+      segmentsKept: 1,
+      change: { segments: versions[1]?.slice(1) },
+    });
+    const history = historyOf(recorded);
     expect(versions.map((_, timeMs) => history.at("n1", timeMs)?.segments)).toEqual(versions);
   });
 });

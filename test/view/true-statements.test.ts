@@ -8,7 +8,7 @@ import { why } from "../../src/view/why.ts";
 type Happened = readonly [node: string, event: string, term?: number, facts?: EventRecord["facts"]];
 
 /** Returns the story of events that are 10 ms apart. */
-function told(...events: readonly Happened[]): readonly string[] {
+function sentencesFor(...events: readonly Happened[]): readonly string[] {
   const history = new SceneHistory();
   for (const [at, [node, event, term, facts = {}]] of events.entries()) {
     history.add({ kind: "event", timeMs: 10 * at, node, event, term, facts });
@@ -37,18 +37,18 @@ const DOWN = { process: "down" } as const;
 describe("the story", () => {
   it("names the term that a node led, not the one that it enters", () => {
     const stops = (term: number) =>
-      told(["n1", "election.won", 2], ["n1", "leader.steppedDown", term]);
+      sentencesFor(["n1", "election.won", 2], ["n1", "leader.steppedDown", term]);
     expect(stops(3)[1]).toBe("n1 stops leading term 2: term 3 has begun");
     expect(stops(2)[1]).toBe("n1 stops leading term 2");
   });
 
   it("names no term if it has not seen the election", () => {
-    expect(told(["n1", "leader.steppedDown", 3])).toEqual(["n1 stops leading"]);
+    expect(sentencesFor(["n1", "leader.steppedDown", 3])).toEqual(["n1 stops leading"]);
   });
 
   it("keeps the order of quick actions on one node", () => {
     const kill = ["n1", "world.kill"] as const;
-    expect(told(kill, ["n1", "world.process started"], kill)).toEqual([
+    expect(sentencesFor(kill, ["n1", "world.process started"], kill)).toEqual([
       "n1 is killed",
       "n1 starts",
       "n1 is killed",
@@ -62,7 +62,7 @@ describe("the story", () => {
     ["world.resumed", {}, "go on, and receive everything late"],
     ["entries.refused", { prevLogIndex: 4 }, "refuse what follows entry 4: they have no such"],
   ])("tells %s of two nodes with the right subject", (event, facts, words) => {
-    const [line] = told(["n1", event, 1, facts], ["n2", event, 1, facts]);
+    const [line] = sentencesFor(["n1", event, 1, facts], ["n2", event, 1, facts]);
     expect(line).toContain(`n1 and n2 ${words}`);
   });
 });

@@ -76,7 +76,7 @@ describe("a lesson", () => {
       const again = await learner.goBack();
       expect(again.run.stepsDone).toBe(back);
       await again.solveUntil(learner.run.stepsDone + 1);
-      expect([...again.told]).toEqual([]);
+      expect([...again.wrongTurns]).toEqual([]);
     },
   );
 
@@ -85,7 +85,7 @@ describe("a lesson", () => {
     await learner.solveUntil(right);
     await learner.play(moves);
     await learner.solveUntil();
-    expect([learner.run.isFinished, ...learner.told]).toEqual([true]);
+    expect([learner.run.isFinished, ...learner.wrongTurns]).toEqual([true]);
   });
 
   it("does only the rest of a step that is half done", async () => {

@@ -21,11 +21,11 @@ import {
 import { isBalsaFile } from "../../../src/storage/disk/layout.ts";
 
 let directory: string;
-let told: string[];
+let warnings: string[];
 
 beforeEach(() => {
   directory = join(mkdtempSync(join(tmpdir(), "balsa-node-log-")), "n1");
-  told = [];
+  warnings = [];
 });
 afterEach(() => rmSync(join(directory, ".."), { recursive: true }));
 
@@ -38,7 +38,11 @@ function lines(from: number, to: number): readonly string[] {
 }
 
 function openLog(path: string, maxBytes = 100): NodeLog {
-  return new NodeLog(path, new WriteErrorReporter("its log", (text) => told.push(text)), maxBytes);
+  return new NodeLog(
+    path,
+    new WriteErrorReporter("its log", (text) => warnings.push(text)),
+    maxBytes,
+  );
 }
 
 async function write(all: readonly string[], maxBytes = 100): Promise<void> {
@@ -111,7 +115,7 @@ describe("a node's log file", () => {
       rmSync(nodeLogPath(directory));
       for (const line of lines(3, 5)) log.write(line);
       await log.close();
-      expect(told).toEqual([
+      expect(warnings).toEqual([
         "cannot write its log (ENOSPC: no space left on device, write); the nodes go on without it",
         "its log is written again",
       ]);

@@ -20,7 +20,7 @@ async function atWork(image: ClusterImage, seed: number): Promise<RestartedClust
   return cluster;
 }
 
-function told(cluster: RestartedCluster, nodeId: string, event: string): boolean {
+function hasTraced(cluster: RestartedCluster, nodeId: string, event: string): boolean {
   return cluster.simulation.trace.some((one) => one.node === nodeId && one.event === event);
 }
 
@@ -47,9 +47,12 @@ describe("corruption that is found in a running cluster", () => {
       const { disk } = cluster.host(nodeId);
       for (const { file, position } of entriesOf(image, "sealed")) disk.flip(file, position + 100);
       const before = cluster.acknowledged.length;
-      await cluster.simulation.runUntil(() => told(cluster, nodeId, "segment.rebuilt"), 10_000);
-      expect(told(cluster, nodeId, "entry.damaged")).toBe(true);
-      expect(told(cluster, nodeId, "entry.repaired")).toBe(true);
+      await cluster.simulation.runUntil(
+        () => hasTraced(cluster, nodeId, "segment.rebuilt"),
+        10_000,
+      );
+      expect(hasTraced(cluster, nodeId, "entry.damaged")).toBe(true);
+      expect(hasTraced(cluster, nodeId, "entry.repaired")).toBe(true);
       expect(cluster.acknowledged.length).toBeGreaterThan(before);
       expect(await whyNotWhole(cluster)).toBeUndefined();
     }
@@ -134,7 +137,7 @@ describe("corruption in the log of a leader", () => {
       simulation.network.restoreAll();
       for (const host of simulation.hosts) simulation.start(host);
       expect(await whyNotWhole(cluster)).toBeUndefined();
-      if (told(cluster, leader.nodeId, "leader.repairing")) cutByLeader++;
+      if (hasTraced(cluster, leader.nodeId, "leader.repairing")) cutByLeader++;
     }
   });
 });

@@ -44,8 +44,10 @@ export async function judgeKafkaCommit(site: Site, log: ToldLog): Promise<void> 
     const answer = await askAny(site, OFFSET_FETCH, request);
     const { error, metadata, offset } = partitionOf(answer) ?? {};
     if (answer?.error !== "NONE" || error !== "NONE") return false;
-    const [found, told] = [{ offset, metadata }, log.kafkaCommit].map((one) => JSON.stringify(one));
-    demand(found === told, `the Kafka commit in ${log.name} is ${found}, not ${told}`);
+    const [found, expected] = [{ offset, metadata }, log.kafkaCommit].map((one) =>
+      JSON.stringify(one),
+    );
+    demand(found === expected, `the Kafka commit in ${log.name} is ${found}, not ${expected}`);
     return true;
   });
 }

@@ -82,10 +82,11 @@ export function keepOnly(log: ToldLog, firstOffset: number, nextOffset: number):
 /** Compares all records that a reader has got with those that it must get, and may get. */
 export function judgeRecords(log: ToldLog, read: readonly ReadRecord[]): void {
   const { name, records, trimmedTo } = log;
-  const told = new Map(records.map((record) => [record.offset, record]));
+  const byOffset = new Map(records.map((record) => [record.offset, record]));
   for (const { key, offset, value } of read) {
-    const isTold = told.get(offset)?.key === key && told.get(offset)?.value === value;
-    demand(isTold, `${name} has an unknown record at offset ${offset}: ${key}=${value}`);
+    const isAcknowledged =
+      byOffset.get(offset)?.key === key && byOffset.get(offset)?.value === value;
+    demand(isAcknowledged, `${name} has an unknown record at offset ${offset}: ${key}=${value}`);
     demand(offset >= trimmedTo, `${name} serves offset ${offset}, which was trimmed`);
   }
   const newest = newestByKey(records);

@@ -58,9 +58,11 @@ describe("a lookup", () => {
     sandbox.act(find(4001, "300"));
     await sandbox.runTo(4050);
     const [lookup] = history.lookups;
-    const told = lookup?.steps.filter(({ readBytes }) => readBytes > 0).map(({ text }) => text);
-    expect(told).toEqual([expect.stringContaining(".index"), expect.stringContaining(".log")]);
-    expect(seen).toEqual(told);
+    const readSteps = lookup?.steps
+      .filter(({ readBytes }) => readBytes > 0)
+      .map(({ text }) => text);
+    expect(readSteps).toEqual([expect.stringContaining(".index"), expect.stringContaining(".log")]);
+    expect(seen).toEqual(readSteps);
   });
 
   it.each([

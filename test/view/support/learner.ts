@@ -21,7 +21,7 @@ export class Learner {
   readonly run: LessonRun;
   readonly sandbox: Sandbox;
   /** Every wrong turn that the lesson has shown. */
-  readonly told = new Set<string>();
+  readonly wrongTurns = new Set<string>();
   #scenario: Scenario;
 
   private constructor(lesson: Lesson, scenario: Scenario) {
@@ -70,7 +70,7 @@ export class Learner {
     for (let passedMs = 0; passedMs < ms; passedMs += LOOK_EVERY_MS) {
       run.judge(fromMs + Math.min(ms, passedMs + LOOK_EVERY_MS));
       const { wrongTurn } = run;
-      if (wrongTurn !== undefined) this.told.add(wrongTurn);
+      if (wrongTurn !== undefined) this.wrongTurns.add(wrongTurn);
     }
   }
 

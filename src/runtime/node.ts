@@ -291,7 +291,7 @@ export class LogNode implements NodeApi {
   }
 
   get reportPace(): Pace {
-    return (this.#reportPace ??= new Pace(this.#ports.scheduler));
+    return (this.#reportPace ??= new Pace(this.#ports.scheduler, this.#ports.clock));
   }
 
   *metricsByLog(prefixes?: readonly string[]): Iterable<LogMetrics> {

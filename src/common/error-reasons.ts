@@ -18,11 +18,14 @@ export type ErrorReason =
   /** The error wraps an unexpected exception, for example from a bug. `LogError.from` sets this. */
   | "unexpected";
 
-const reasons = new WeakMap<Error, ErrorReason>();
+/** The symbol is registered, because Jest may load this module twice. */
+const REASON = Symbol.for("balsa.errorReason");
 
 /** Attaches `reason` to `error`, and returns the error. */
 export function withReason<E extends Error>(reason: ErrorReason | undefined, error: E): E {
-  if (reason !== undefined) reasons.set(error, reason);
+  if (reason !== undefined) {
+    Reflect.defineProperty(error, REASON, { value: reason, writable: true });
+  }
   return error;
 }
 
@@ -31,7 +34,7 @@ export function reasonOf(thrown: unknown): ErrorReason | undefined {
   // An application's error can be its own cause.
   const seen = new Set<Error>();
   for (let error = thrown; isError(error) && !seen.has(error); error = error.cause) {
-    const reason = reasons.get(error);
+    const reason = Reflect.get(error, REASON) as ErrorReason | undefined;
     if (reason !== undefined) return reason;
     seen.add(error);
   }

@@ -1,5 +1,5 @@
 import { reasonOf, withReason } from "./error-reasons.ts";
-import { isError, messageOf } from "./realms.ts";
+import { isError, messageOf, recognizeCopies } from "./realms.ts";
 
 /** All error codes; each tells the caller what to do next. */
 export const ERROR_CODES = [
@@ -119,6 +119,7 @@ export class LogError extends Error {
     return withReason(reasonOf(thrown) ?? "unexpected", error);
   }
 }
+recognizeCopies(LogError, "LogError");
 
 export function invalid(message: string, hint?: string): LogError {
   return new LogError("INVALID_ARGUMENT", message, { hint });
@@ -240,6 +241,7 @@ export class FatalError extends Error {
     return FATAL_EXIT_CODES[this.kind];
   }
 }
+recognizeCopies(FatalError, "FatalError");
 
 /** Another process, or another part of this one, has the lock of a directory. */
 export class InUseError extends FatalError {

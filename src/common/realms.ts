@@ -38,3 +38,22 @@ export function isPromise(value: unknown): value is Promise<unknown> {
 export function isObjectLiteral(value: unknown): value is object {
   return typeof value === "object" && value?.constructor?.name === "Object";
 }
+
+/**
+ * Lets `instanceof` accept the instances of other copies of a class. After Jest's `resetModules`,
+ * a part of Balsa that is loaded on demand brings its own copy of each class that it imports.
+ */
+export function recognizeCopies(type: { readonly prototype: object }, name: string): void {
+  const mark = Symbol.for(`balsa.${name}`);
+
+  function hasInstance(this: unknown, value: unknown): boolean {
+    // Subclasses inherit this function, but must not accept every instance of their base.
+    if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+    if (typeof value !== "object" || value === null) return false;
+    const prototype = Reflect.getPrototypeOf(value);
+    return prototype !== null && mark in prototype;
+  }
+
+  Object.defineProperty(type.prototype, mark, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, { value: hasInstance });
+}

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { recognizeCopies } from "../common/realms.ts";
 
 const EXPLANATIONS = {
   notAppliedYet: "this node has not applied it yet",
@@ -22,3 +23,4 @@ export class NotAppliedError extends LogError {
     this.offset = offset;
   }
 }
+recognizeCopies(NotAppliedError, "NotAppliedError");

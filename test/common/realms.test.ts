@@ -26,3 +26,28 @@ describe("a value of another realm", () => {
     expect(LogError.from(runInNewContext(timeout)).code).toBe("TIMEOUT");
   });
 });
+
+describe("a class that recognizes its copies", () => {
+  function load() {
+    class Refusal extends Error {}
+    realms.recognizeCopies(Refusal, "Refusal");
+    return Refusal;
+  }
+
+  it("accepts the instances of a copy, and nothing else", () => {
+    const [First, Second] = [load(), load()];
+    const others: unknown[] = [new LogError("CLOSED", "no"), Object.create(null), null, "text"];
+
+    expect(new Second()).toBeInstanceOf(First);
+    expect(others.filter((other) => other instanceof First)).toEqual([]);
+  });
+
+  it("leaves its subclasses distinct", () => {
+    const Base = load();
+    class Special extends Base {}
+
+    expect(new Special()).toBeInstanceOf(Special);
+    expect(new Special()).toBeInstanceOf(Base);
+    expect(new Base()).not.toBeInstanceOf(Special);
+  });
+});

@@ -299,7 +299,7 @@ describe("a project with the package of a checkout that was not built", () => {
 
     it.each([
       ...byTier([], REPEATED),
-      ["Jest with jsdom", `${JEST} ${PATIENTLY} --env=jsdom`],
+      ["Jest with jsdom and resetModules", `${JEST} ${PATIENTLY} --env=jsdom --resetModules`],
       [
         "Vitest's vmThreads with happy-dom",
         `${VITEST} ${PATIENTLY} --pool=vmThreads --environment=happy-dom`,

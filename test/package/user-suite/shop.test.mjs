@@ -4,7 +4,7 @@ import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TextEncoder } from "node:util";
-import { codecs, connect } from "balsa";
+import { codecs, connect, LogError } from "balsa";
 import { createNode } from "balsa/node";
 import { createTestCluster, startCluster } from "balsa/testing";
 
@@ -81,6 +81,11 @@ test("an embedded node keeps its state over a restart", async () => {
       await remote.producer().append("1", PATIENT);
       await remote.close();
       assert.equal(await node.append(new TextEncoder().encode("2"), PATIENT), total);
+
+      const unmet = { ...PATIENT, expect: { nextOffset: 77 } };
+      const refusal = await node.append("9", unmet).catch((error) => error);
+      assert.equal(refusal.code, "EXPECTATION_FAILED");
+      assert.ok(refusal instanceof LogError);
     } finally {
       await node.close();
     }

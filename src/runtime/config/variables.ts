@@ -23,6 +23,8 @@ const OF_KUBERNETES = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|
 
 /** Released nodes ignore this name, so its value may be one with which they could not start. */
 const STILL_IGNORED = "BALSA_MESSAGE_MAX_BYTES";
+/** Released nodes lack these settings, and start with a variable that resembles one of them. */
+const NEWER_SETTINGS = /SEGMENT_RECORDS|COMPACTION_WINDOW/;
 
 const KEY_BY_FLAG = new Map(CONFIG_KEYS.map(({ key, flag }) => [environmentName(flag), key]));
 
@@ -73,7 +75,8 @@ function unknown(name: string, value: string): UnknownVariable {
   const guess = near ?? (meant && PREFIX + meant);
   const help = advice ?? (guess && `did you mean ${guess}?`);
   const message = help === undefined ? "unknown variable" : `unknown variable, ${help}`;
-  return { type: "unknown", isMistyped: near !== undefined, message };
+  const isMistyped = near !== undefined && !NEWER_SETTINGS.test(near);
+  return { type: "unknown", isMistyped, message };
 }
 
 /**

@@ -223,6 +223,15 @@ describe("a variable", () => {
     );
   });
 
+  it.each(["BALSA_SEGMENT_SECONDS", "BALSA_LOG_SEGMENT_SECONDS"])(
+    "gets only a notice if it resembles a setting that released nodes lack: %s",
+    (name) => {
+      const { notices } = resolve("", { [name]: "3600" });
+
+      expect(notices).toEqual([expect.stringMatching(/is ignored: .* \w+SEGMENT_RECORDS\?/)]);
+    },
+  );
+
   it("gets a notice when it is unknown, unless Kubernetes set it", () => {
     const { notices } = resolve("", {
       BALSA_LOG_RETENTION_HOURS: "1",

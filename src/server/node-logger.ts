@@ -1,6 +1,4 @@
-import { write } from "node:fs";
 import { createRequire } from "node:module";
-import { isMainThread } from "node:worker_threads";
 import type * as pinoLibrary from "pino";
 import { printableLines } from "../common/printable.ts";
 import { guardStderr } from "../common/system-stderr.ts";
@@ -36,12 +34,8 @@ export function openNodeLogger(
 /** Writes only warnings and unexpected errors, to stderr. */
 export function quietLogger(nodeId: string): NodeLogger {
   const warn = (message: string): void => {
-    const line = `balsa: ${nodeId}: ${printableLines(message)}\n`;
-    // A worker's stderr passes through the main thread, where a failure would end the process.
-    if (!isMainThread) return write(2, line, () => undefined);
-
     guardStderr();
-    process.stderr.write(line);
+    process.stderr.write(`balsa: ${nodeId}: ${printableLines(message)}\n`);
   };
   return {
     trace: (event) => {

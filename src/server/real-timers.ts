@@ -13,12 +13,13 @@ export async function checkTimers(caller: string): Promise<void> {
   // can fake all others, even `AbortSignal.timeout`. A socket's timeout does not keep the process
   // alive, so a message port is held open during the check.
   const limit = new Socket();
-  const { port1 } = new MessageChannel();
-  port1.ref();
+  const { port1, port2 } = new MessageChannel();
 
   const doRun = await new Promise<boolean>((answer) => {
     setTimeout(() => answer(true));
-    limit.setTimeout(TIMER_TIMEOUT_MS, () => answer(false));
+    // After a blocked thread, overdue timers may run out of order. A message comes after them all.
+    limit.setTimeout(TIMER_TIMEOUT_MS, () => port2.postMessage("late"));
+    port1.once("message", () => answer(false));
   });
   limit.destroy();
   port1.close();

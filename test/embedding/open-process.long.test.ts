@@ -57,6 +57,39 @@ describe("The process of a program that calls open()", () => {
     expect(await log.offsets()).toMatchObject({ highWatermark: 4 });
   });
 
+  it("is not taken for one with fake timers if it blocks its thread", async () => {
+    const ended = await run(`import { checkTimers } from "./dist/server/real-timers.js";
+      const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600);
+      // Node.js runs all timers of one duration together, and this one is overdue first.
+      setTimeout(() => {}, 500);
+      block();
+      const checked = checkTimers("open()");
+      block();
+      await checked;
+      console.log("accepted");`);
+
+    expect(ended).toEqual({ printed: "accepted", status: 0 });
+  });
+
+  it("can capture the warnings of a node in a worker", async () => {
+    const ended = await run(`import { Worker } from "node:worker_threads";
+      const program = \`import("\${import.meta.resolve("balsa/node")}").then(({ open }) =>
+        open("\${root}", { settings: { compactionStrategy: "merge" } }))\`;
+      const worker = new Worker(program, { eval: true, execArgv: [], stderr: true });
+      worker.stderr.pipe(process.stdout);`);
+
+    expect(ended.printed).toMatch(/^balsa: .*strategy/);
+  });
+
+  it("has one listener for its end, however many folders wait for that", async () => {
+    const ended = await run(`import { onScriptEnd } from "./dist/server/script-end.js";
+      const cancels = ["a", "b", "c"].map((name) => onScriptEnd(() => console.log(name)));
+      cancels[1]();
+      console.log(process.listenerCount("beforeExit"));`);
+
+    expect(ended).toEqual({ printed: "1\na\nc", status: 0 });
+  });
+
   describe.each(["a closed pipe", ...(existsSync("/dev/full") ? ["a full disk"] : [])])(
     "whose stderr is %s",
     (kind) => {
@@ -65,7 +98,7 @@ describe("The process of a program that calls open()", () => {
       it.each([
         ["the node", `await (await open(root + "/" + i, ${NOTED})).close();`],
         ["the client", `await using(root, (log) => log.offsets({ ["wrong" + i]: 1 }));`],
-        ["a node in a worker", `await inWorker(root + "/" + i);`],
+        ["a node in a worker, if it handles the error", `await inWorker(root + "/" + i);`],
       ])("outlives the warnings of %s", async (_, warn) => {
         const stderr = kind === "a full disk" ? openSync("/dev/full", "w") : "pipe";
 
@@ -76,7 +109,7 @@ describe("The process of a program that calls open()", () => {
           const inWorker = (path) => new Promise((resolve) => new Worker(
             \`import("\${entry}").then(({ open }) => open("\${path}", ${NOTED}))\`,
             { eval: true, execArgv: [] },
-          ).on("exit", resolve));
+          ).on("online", () => process.stderr.on("error", () => {})).on("exit", resolve));
           for (let i = 0; i < 2; i++) { ${warn} }
           console.log("alive");`,
           stderr,

@@ -14,7 +14,7 @@ function nodeOnMockEngine(pause: () => Promise<void>, timeoutMs = 600_000) {
 
 describe("the pause of a container", () => {
   it("is tried again if the engine cannot freeze a busy node", async () => {
-    const pause = vi.fn(async () => {}).mockRejectedValueOnce(CANNOT_FREEZE);
+    const pause = vi.fn<() => Promise<void>>(async () => {}).mockRejectedValueOnce(CANNOT_FREEZE);
     const node = nodeOnMockEngine(pause);
 
     await node.setPaused(true);
@@ -33,7 +33,7 @@ describe("the pause of a container", () => {
 
   it("fails at once if the engine has another reason", async () => {
     const refusal = Object.assign(new Error("pause is not supported"), { statusCode: 500 });
-    const pause = vi.fn(() => Promise.reject(refusal));
+    const pause = vi.fn<() => Promise<void>>(() => Promise.reject(refusal));
 
     await expect(nodeOnMockEngine(pause).setPaused(true)).rejects.toBe(refusal);
 

@@ -13,7 +13,7 @@ import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
 import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
-import { DIVERGENCE_FILE, STATE_MARK_FILE } from "../storage/disk/layout.ts";
+import { DIVERGENCE_FILE, NO_STATE_FILE, STATE_MARK_FILE } from "../storage/disk/layout.ts";
 import { MarkFile } from "../storage/disk/mark-file.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
 import { checkMachine } from "./machine-check.ts";
@@ -98,13 +98,7 @@ export async function createNode<Result>(
   checkArgument(options);
   const { config: file, settings = {}, stateMachine } = options;
   const onFatal = typeof options.onFatal === "function" ? options.onFatal : throwUncaught;
-  for (const name of Object.keys(settings)) {
-    if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name)) {
-      throw new LogError("INVALID_ARGUMENT", `there is no setting ${JSON.stringify(name)}`, {
-        hint: "the names are the flags of `balsa start --help`, without dashes",
-      });
-    }
-  }
+  checkSettingNames(settings);
 
   const resolved = await loadConfig(file === undefined ? settings : { config: file, ...settings });
   const { nodeId } = resolved.config.node;
@@ -133,9 +127,12 @@ export async function createNode<Result>(
   });
   const { node, config, fileSystem } = running;
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
+  const mark = (name: string) => new MarkFile(fileSystem, config.node.dataDirectory, name);
 
   try {
-    await new MarkFile(fileSystem, config.node.dataDirectory, STATE_MARK_FILE).setIfRoom();
+    await mark(NO_STATE_FILE).set(false);
+    await mark(STATE_MARK_FILE).setIfRoom();
+
     const client = await connectThrough(
       (access) => new InProcessConnections(access, running.service),
       {
@@ -157,7 +154,7 @@ export async function createNode<Result>(
       snapshotEveryBytes: options.snapshotEveryBytes ?? SNAPSHOT_EVERY_BYTES,
       pieceBytes: PIECE_BYTES,
       fail: onFatal,
-      divergenceFile: new MarkFile(fileSystem, config.node.dataDirectory, DIVERGENCE_FILE),
+      divergenceFile: mark(DIVERGENCE_FILE),
     });
 
     const close = async () => {
@@ -244,5 +241,15 @@ function checkArgument(options: NodeOptions<unknown, Saved>): void {
         `it is the format of the node's messages: ${LOG_FORMATS.join(", ")}; ` +
         "a state machine follows the default log",
     });
+  }
+}
+
+function checkSettingNames(settings: object): void {
+  for (const name of Object.keys(settings)) {
+    if (name !== "config" && !CONFIG_KEYS.some(({ flag }) => flag === name)) {
+      throw new LogError("INVALID_ARGUMENT", `there is no setting ${JSON.stringify(name)}`, {
+        hint: "the names are the flags of `balsa start --help`, without dashes",
+      });
+    }
   }
 }

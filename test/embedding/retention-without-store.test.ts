@@ -4,13 +4,15 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { open } from "../../src/embedding/open.ts";
 import type { Log } from "../../src/index.ts";
-import { StoppedState } from "../../src/runtime/replica/maintenance/stopped-state.ts";
 import { eventually } from "../support/until.ts";
 
 let folder: string;
+let warnings: () => string;
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "balsa-no-store-"));
-  vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  mkdirSync(store());
+  const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  warnings = () => stderr.mock.calls.join();
 });
 afterEach(() => {
   vi.restoreAllMocks();
@@ -21,23 +23,27 @@ const store = () => join(folder, "store");
 const data = () => join(folder, "data");
 const config = () => ({ "remote.storage.location": store() });
 
+async function appendTwelve(log: Log): Promise<void> {
+  const producer = log.producer();
+  for (let done = 0; done < 12; done++) await producer.append({ value: "x".repeat(1500) });
+}
+
 /** Writes twelve records, of which only the store has the oldest. */
 async function fill(trimBefore?: number, retention = {}): Promise<void> {
-  mkdirSync(store());
   const remote = { remoteStorageEnable: true, localRetentionBytes: 4096 };
   const settings = { segmentBytes: 4096, ...remote, ...retention };
   await using log = await open(data(), { config: config(), settings });
-  const producer = log.producer();
-  for (let done = 0; done < 12; done++) await producer.append({ value: "x".repeat(1500) });
+  await appendTwelve(log);
   if (trimBefore !== undefined) await log.admin.trim(trimBefore);
 
   const segments = () => readdirSync(join(data(), "log")).filter((name) => name.endsWith(".log"));
   await eventually("the old segments have left the disk", () => segments().length <= 3);
 }
 
-function loseObjects(): void {
+function loseObjects(count = Infinity): void {
   const files = readdirSync(store(), { recursive: true, encoding: "utf8" });
-  for (const name of files.filter((one) => /^\w+\/\d{20}-/.test(one))) rmSync(join(store(), name));
+  const objects = files.filter((one) => /^\w+\/\d{20}-/.test(one)).sort();
+  for (const name of objects.slice(0, count)) rmSync(join(store(), name));
 }
 
 function breakStore(): void {
@@ -58,31 +64,65 @@ describe("retention on a single node", () => {
     ["the oldest objects of a trimmed log", 2],
   ])("goes on if the remote store has lost %s", async (_, trimBefore) => {
     await fill(trimBefore);
-    loseObjects();
+    loseObjects(2);
 
     await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
 
     expect(await startAfterRetention(log)).toBeGreaterThan(4);
   });
 
-  it("goes on if the remote store is down at a restart", async () => {
+  it("goes on without a store that came into use after its first deletion", async () => {
+    const settings = { segmentBytes: 4096, retentionBytes: 4096 };
+    const first = await open(data(), { config: config(), settings });
+    await appendTwelve(first);
+    await startAfterRetention(first);
+    await first.close();
+    await fill(undefined, { retentionBytes: null });
+    breakStore();
+
+    await using log = await open(data(), { config: config(), settings });
+
+    await eventually("a deletion", async () => (await log.offsets()).logStartOffset > 12);
+  });
+});
+
+describe.each([
+  ["is down", breakStore],
+  ["is empty", loseObjects],
+])("a single node whose remote store %s at a restart", (_, damage) => {
+  const settings = { retentionBytes: 8192 };
+
+  it("goes on with the retention that it had before", async () => {
     await fill(undefined, { retentionBytes: 1 << 20 });
-    breakStore();
+    damage();
 
-    await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
+    await using log = await open(data(), { config: config(), settings });
 
     expect(await startAfterRetention(log)).toBeGreaterThan(4);
   });
 
-  it("does not begin while the store is down, because a program's state may be there", async () => {
+  it("warns that a first retention waits, because the store may have a state", async () => {
     await fill();
-    breakStore();
-    const search = vi.spyOn(StoppedState.prototype, "find");
+    damage();
 
-    await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
-    await eventually("a search for the state", () => search.mock.calls.length > 0);
+    await using log = await open(data(), { config: config(), settings });
 
-    await expect(search.mock.results[0]?.value).rejects.toMatchObject({ code: "UNAVAILABLE" });
+    await eventually("the warning", () => warnings().includes("retention and compaction wait"));
     expect((await log.offsets()).logStartOffset).toBe(0);
+  });
+
+  it("serves a new group of another log while its retention waits", async () => {
+    await fill(undefined, { retentionKeepUnprocessed: true });
+    damage();
+    await using log = await open(data(), { config: config(), settings });
+    const from = await log
+      .producer()
+      .append({ value: "new" })
+      .then(({ offset }) => ({ offset }));
+    await log.group("first", { from })[Symbol.asyncIterator]().next();
+
+    const group = (await log.logs.create("results")).group("second", { source: "default", from });
+
+    expect((await group[Symbol.asyncIterator]().next()).value).toMatchObject(from);
   });
 });

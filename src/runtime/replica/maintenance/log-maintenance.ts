@@ -160,9 +160,10 @@ export class LogMaintenance implements MaintenanceApi {
 
     const deletes = decision.trim !== undefined || decision.snapshot !== undefined;
     const isUnchecked = deletes && deletesRecords(input.settings);
-    if (isUnchecked && !this.#stoppedState.allowsDeletion()) return;
+    const mustWait = isUnchecked && !this.#stoppedState.allowsDeletion();
 
-    const entries = this.#entriesToPropose(input, decision);
+    const decided = mustWait ? [] : this.#entriesToPropose(input, decision);
+    const entries = [...this.#consumers.endedHolds(), ...this.#watch.review(), ...decided];
     if (entries.length > 0) this.#propose(entries);
   }
 
@@ -231,7 +232,7 @@ export class LogMaintenance implements MaintenanceApi {
     }));
   }
 
-  /** Adapts the decision to large states and purges, and adds the entries about consumers. */
+  /** Adapts the decision to large states and purges. */
   #entriesToPropose(
     input: RetentionInput,
     decision: RetentionDecision,
@@ -242,11 +243,7 @@ export class LogMaintenance implements MaintenanceApi {
     const snapshot = this.#purges.reserves(decision.snapshot ?? 0) ? undefined : decision.snapshot;
     const trim = decision.trim ?? this.#emptyTrim(snapshot ?? input.snapshotMark.index);
 
-    return [
-      ...this.#consumers.endedHolds(),
-      ...this.#watch.review(),
-      ...entriesFor({ ...decision, roll, snapshot, trim }),
-    ];
+    return entriesFor({ ...decision, roll, snapshot, trim });
   }
 
   /**

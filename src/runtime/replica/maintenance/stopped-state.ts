@@ -26,6 +26,10 @@ const IGNORED =
   "this node ignores retention and compaction, because a program of createNode builds its state " +
   "from the log: unset them, or give up the state as docs/reference/embedding.md shows";
 
+const WAITING =
+  "retention and compaction wait in the default log, because the remote store cannot be read and " +
+  "may have a program's state: repair the store, or trim the log to give up the records there";
+
 /**
  * Finds out whether a node that is alone runs on the directory of a program with a state machine,
  * without that program. Retention and compaction would then destroy the state.
@@ -36,7 +40,7 @@ export class StoppedState {
   readonly #searched: () => void;
   #search: Promise<boolean> | undefined;
   #isFound: boolean | undefined;
-  #hasWarned = false;
+  #lastWarning: string | undefined;
 
   constructor(context: ReplicaContext, reader: ReadApi, searched: () => void) {
     this.#context = context;
@@ -54,9 +58,12 @@ export class StoppedState {
 
   /** Warns once if the log has settings that the node ignores for the sake of the state. */
   warnOfSettings(): void {
-    if (!this.isFound || this.#hasWarned || !deletesRecords(settingsInForce(this.#context))) return;
-    this.#hasWarned = true;
-    this.#context.warn?.(IGNORED);
+    if (this.isFound && deletesRecords(settingsInForce(this.#context))) this.#warnOnce(IGNORED);
+  }
+
+  #warnOnce(warning: string): void {
+    if (warning !== this.#lastWarning) this.#context.warn?.(warning);
+    this.#lastWarning = warning;
   }
 
   /** Whether the log is known to have no such state. If that is unknown, the search begins. */
@@ -91,18 +98,20 @@ export class StoppedState {
   }
 
   async #hasState(): Promise<boolean> {
-    const { fileSystem, options, state } = this.#context;
-    if (await new MarkFile(fileSystem, options.dataDirectory, STATE_MARK_FILE).exists())
-      return true;
+    const { fileSystem, options, remoteStore } = this.#context;
+    const mark = (name: string) => new MarkFile(fileSystem, options.dataDirectory, name);
+    if (await mark(STATE_MARK_FILE).exists()) return true;
 
     // A directory of an older release has no mark, and neither has a restored one.
-    if (state.remote === undefined) return this.#searchLog();
+    if (remoteStore === undefined) return this.#searchLog();
 
     // While the store is down, only retention keeps the disk from filling. So the result of an
     // earlier search counts then.
-    const noState = new MarkFile(fileSystem, options.dataDirectory, NO_STATE_FILE);
+    const noState = mark(NO_STATE_FILE);
     const isFound = await this.#searchLog().catch(async (thrown: unknown) => {
-      if (thrown instanceof LogError && (await noState.exists())) return false;
+      if (!(thrown instanceof LogError)) throw thrown;
+      if (await noState.exists()) return false;
+      if (thrown.code === "UNAVAILABLE") this.#warnOnce(WAITING);
       throw thrown;
     });
     await (isFound ? noState.set(false) : noState.setIfRoom());
@@ -139,9 +148,15 @@ export class StoppedState {
    * end the search, because the state may be in the segments that cannot be read.
    */
   #unlessGone(thrown: unknown, offset: Offset): undefined {
-    const isLost = this.#context.remote.lost
-      .list()
-      .some(({ baseOffset, nextOffset }) => baseOffset <= offset && offset < nextOffset);
+    const { log, remote, state } = this.#context;
+    const lost = remote.lost.list();
+    const isLostAt = (at: number): boolean =>
+      lost.some(({ baseOffset, nextOffset }) => baseOffset <= at && at < nextOffset);
+
+    // A store that lacks its first and its last object may only be unmounted.
+    const localStart = log.segments()[0]?.baseOffset ?? 0;
+    const isEmpty = isLostAt(state.logStartOffset) && isLostAt(localStart - 1);
+    const isLost = isLostAt(offset) && !isEmpty;
     if (!(thrown instanceof LogError && (isLost || thrown.code === "CORRUPT"))) throw thrown;
   }
 }

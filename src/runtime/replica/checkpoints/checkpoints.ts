@@ -89,6 +89,7 @@ export async function restoreState(
   const captured: { index: LogIndex; image: StateImage }[] = [];
   for (const { index } of corrupt) {
     if (index >= state.appliedIndex || log.segmentEndingAt(index)?.state !== "sealed") continue;
+    // A corrupt entry does not stop the start, which uses a newer checkpoint.
     const image = await deriveImage(log, store, origin, index).catch(unlessCorrupt);
     if (image !== undefined) captured.push({ index, image });
   }
@@ -132,10 +133,6 @@ export async function deriveImage(
   throw new LogError("CORRUPT", `entry ${torn} is corrupt, and may change the state`);
 }
 
-/**
- * Ignores a corrupt entry that is found while an old checkpoint is being recomputed. The node can
- * start anyway, because it starts from a newer checkpoint.
- */
 function unlessCorrupt(thrown: unknown): undefined {
   if (thrown instanceof LogError && thrown.code === "CORRUPT") return undefined;
   throw thrown;
@@ -195,13 +192,18 @@ export async function checkpointBefore(
   }
 
   const { start: logStart } = log;
-  const image = await deriveImage(log, checkpoints, originOf(identity.current), index);
-  // The cleaner may have deleted segments meanwhile, whose entries would be missing in the image.
+  const gone = () => new LogError("UNAVAILABLE", `entry ${index} has left the log`);
+  if (index < logStart.last.index) throw gone();
+
+  // The cleaner may delete segments meanwhile, whose entries are then missing or look corrupt.
+  const deriving = deriveImage(log, checkpoints, originOf(identity.current), index);
+  await deriving.catch(unlessCorrupt);
   if (log.start !== logStart) return checkpointBefore(context, segment);
+  const image = await deriving;
 
   const before = log.segmentEndingAt(index);
   const start = before && startAfter(log, before);
-  if (start === undefined) throw new LogError("UNAVAILABLE", `entry ${index} has left the log`);
+  if (start === undefined) throw gone();
   checkpoints.derived = { start, state: encodeStateImage(image) };
   return encodeCheckpoint(checkpoints.derived);
 }

@@ -96,6 +96,25 @@ describe("the state at the end of a segment", () => {
     expect(state?.logStartOffset).toBe(trimBy(9));
   });
 
+  it.each([
+    { deletedTo: 6, outcome: "valid" },
+    { deletedTo: 12, outcome: "UNAVAILABLE" },
+  ])(
+    "takes no entry for corrupt that was deleted meanwhile: %j",
+    async ({ deletedTo, outcome }) => {
+      // The log leaves out a deleted entry just as it does a corrupt one.
+      const log = new ControlLog(14, 5);
+      const directory = { checkpoints: checkpointsAt([3]), identity: { current: {} } };
+
+      const computing = checkpointBefore({ directory, log } as never, { firstIndex: 10 } as never);
+      log.start = { last: { index: LogIndex(deletedTo), term: Term(1) } };
+      directory.checkpoints = checkpointsAt([deletedTo]);
+
+      const found = computing.then((bytes) => decodeCheckpoint(bytes).kind);
+      expect(await found.catch(({ code }) => code)).toBe(outcome);
+    },
+  );
+
   it("is computed without reading later entries", async () => {
     const log = new ControlLog(12, 10);
     const image = await deriveImage(log.store, checkpointsAt([3]), FIRST_ORIGIN, LogIndex(9));

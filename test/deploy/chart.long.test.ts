@@ -100,6 +100,9 @@ describe("the Helm chart", () => {
 
     expect(podsOf(values)[0]).toHaveProperty("spec.securityContext.runAsNonRoot", false);
     expect(notesOf("--set=podAnnotations=text")).toContain("podAnnotations is not a map");
+
+    const odd = "resources.limits.memory=1288490188800m,backup.schedule=@daily,backup.folder=null";
+    expect(podsOf(`--set=${odd}`)).toHaveLength(3);
   });
 
   it("warns a cluster that has grown of a rollback", () => {

@@ -81,8 +81,11 @@ export class ControlLog {
   }
 
   async *nonDataFrames(from: LogIndex, leftOut?: (index: LogIndex) => void, upTo = Infinity) {
-    // Where a deleted segment is looked for, nothing is found.
-    if (from <= this.start.last.index) return;
+    // Nothing is found in a deleted segment, but a read that had begun may fail.
+    if (from <= this.start.last.index) {
+      if (this.corruptIndex !== undefined) leftOut?.(LogIndex(this.corruptIndex));
+      return;
+    }
     for (let at: number = from; at <= Math.min(upTo, this.tail.last.index); at++) {
       await Promise.resolve();
       if (at !== this.corruptIndex) yield trimFrame(at);

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { open } from "../../src/embedding/open.ts";
 import type { Log } from "../../src/index.ts";
+import { Replica } from "../../src/runtime/replica/replica.ts";
 import { eventually } from "../support/until.ts";
 
 let folder: string;
@@ -65,6 +66,18 @@ describe("retention on a single node", () => {
   ])("goes on if the remote store has lost %s", async (_, trimBefore) => {
     await fill(trimBefore);
     loseObjects(2);
+
+    await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
+
+    expect(await startAfterRetention(log)).toBeGreaterThan(4);
+  });
+
+  it("goes on if the remote store has kept only its newest object", async () => {
+    const start = vi.spyOn(Replica.prototype, "start");
+    await fill();
+    // The store may also have the object of an upload that the close has interrupted.
+    const confirmed = (start.mock.contexts[0] as Replica).state.remote!.segments;
+    loseObjects(confirmed.length - 1);
 
     await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
 

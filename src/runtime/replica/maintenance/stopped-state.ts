@@ -147,17 +147,19 @@ export class StoppedState {
    * A corrupt or lost segment must not stop retention for ever. An outage of the remote store does
    * end the search, because the state may be in the segments that cannot be read.
    */
-  #unlessGone(thrown: unknown, offset: Offset): undefined {
-    const { log, remote, state } = this.#context;
-    const lost = remote.lost.list();
-    const isLostAt = (at: number): boolean =>
-      lost.some(({ baseOffset, nextOffset }) => baseOffset <= at && at < nextOffset);
+  async #unlessGone(thrown: unknown, offset: Offset): Promise<undefined> {
+    if (!(thrown instanceof LogError)) throw thrown;
+    if (thrown.code === "CORRUPT") return;
 
-    // A store that lacks its first and its last object may only be unmounted.
-    const localStart = log.segments()[0]?.baseOffset ?? 0;
-    const isEmpty = isLostAt(state.logStartOffset) && isLostAt(localStart - 1);
-    const isLost = isLostAt(offset) && !isEmpty;
-    if (!(thrown instanceof LogError && (isLost || thrown.code === "CORRUPT"))) throw thrown;
+    const { remote, state } = this.#context;
+    const isLost = remote.lost
+      .list()
+      .some(({ baseOffset, nextOffset }) => baseOffset <= offset && offset < nextOffset);
+    if (!isLost) throw thrown;
+
+    // A store that also lacks the newest object may only be unmounted.
+    const newest = state.remote?.segments.at(-1);
+    if (newest && (await remote.store?.get(newest.object, 0, 1)) === undefined) throw thrown;
   }
 }
 

@@ -22,6 +22,14 @@ const WRONG_TURNS: readonly [what: string, ...Way, why: RegExp, back: number][] 
     /^n4 was started before/,
     1,
   ],
+  [
+    "adds a node without a majority",
+    "membership",
+    0,
+    [on("isolate", "n1"), on("kill", "leader"), 100, on("add"), 1800],
+    /^No majority/,
+    0,
+  ],
   ["removes a node that runs", "membership", 3, [on("remove", "n1"), 900], /still a voter/, 3],
   [
     "has paused a node one step earlier",

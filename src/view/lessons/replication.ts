@@ -289,7 +289,10 @@ export const MEMBERSHIP: Lesson = {
     {
       text: "Add a node. Wait until it votes.",
       hint: "Click Add a node, above the nodes, once.",
-      solution: (now, begin) => (now.nodes.length > begin.nodes.length ? [] : [{ verb: "add" }]),
+      solution: (now, begin) =>
+        now.nodes.length > begin.nodes.length || now.readyLeader === undefined
+          ? []
+          : [{ verb: "add" }],
       wrongTurn: (now) =>
         now.nodes.length <= 4
           ? undefined

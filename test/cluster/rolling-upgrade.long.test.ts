@@ -104,7 +104,7 @@ async function expectNoQueues(cluster: ProcessCluster, hasNamedLogs: boolean): P
 }
 
 /** Checks that the client notices when an old leader ignores the settings of version 13. */
-async function expectNoCounting({ admin, logs }: present.Client, hasNamedLogs: boolean) {
+async function expectNoCounting({ admin, logs }: present.Client, clusterVersion: number) {
   const tooOld = "too old for compaction.window.ms";
   await expect(admin.changeSettings(COUNTED)).rejects.toThrow("too old for segment.records");
   await expect(admin.changeSettings({ compactionWindowMs: 1000 })).rejects.toThrow(tooOld);
@@ -113,11 +113,13 @@ async function expectNoCounting({ admin, logs }: present.Client, hasNamedLogs: b
   const { compactionWindowMs, segmentRecords } = await admin.settings();
   await admin.changeSettings({ compactionWindowMs, segmentRecords });
 
-  if (!hasNamedLogs) return;
+  if (clusterVersion < SINCE_VERSION.logs) return;
   await expect(logs.create("counted", COUNTED)).rejects.toThrow("too old for segment.records");
   await logs.delete("counted");
 
-  await logs.create("copy", await admin.settings());
+  // A leader that has no purges refuses an unlimited `maxCompactionLagMs`.
+  const unknown = clusterVersion < SINCE_VERSION.purges && { maxCompactionLagMs: undefined };
+  await logs.create("copy", { ...(await admin.settings()), ...unknown });
   await logs.delete("copy");
 }
 
@@ -212,7 +214,7 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
     await using client = await present.connect({ endpoints: cluster.endpoints });
     if (!hasQueues) await expectNoQueues(cluster, hasNamedLogs);
 
-    await expectNoCounting(client, hasNamedLogs);
+    await expectNoCounting(client, clusterVersion);
 
     const restart = async (nodeId: string, { program = BALSA, hasRound = false } = {}) => {
       await underLoad(clients, () => cluster.kill(nodeId, "SIGTERM"));

@@ -35,6 +35,11 @@ beforeAll(async () => {
   const input = Array.from({ length: 3_000 }, (_, at) => `${at}:${"x".repeat(90)}\n`).join("");
   await single.balsa(["append", "-q", "-K", ":"], { input });
   await single.balsa(["append", "last"]);
+  await eventually("the last record has moved from the journal to its segment", async () => {
+    const { code, stdout } = await balsa(["verify", single.dataDirectory]);
+    return code === 0 && !stdout.includes("only in the journal");
+  });
+
   sealed =
     readdirSync(log)
       .sort()

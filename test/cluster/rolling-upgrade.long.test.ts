@@ -117,8 +117,9 @@ async function expectNoCounting({ admin, logs }: present.Client, clusterVersion:
   await expect(logs.create("counted", COUNTED)).rejects.toThrow("too old for segment.records");
   await logs.delete("counted");
 
-  // A leader that has no purges refuses an unlimited `maxCompactionLagMs`.
-  const unknown = clusterVersion < SINCE_VERSION.purges && { maxCompactionLagMs: undefined };
+  // A leader refuses these two as unlimited if it does not know them.
+  const ofVersion9 = { maxCompactionLagMs: undefined, maxMessageBytes: undefined };
+  const unknown = clusterVersion < 9 && ofVersion9;
   await logs.create("copy", { ...(await admin.settings()), ...unknown });
   await logs.delete("copy");
 }

@@ -68,7 +68,7 @@ imagePullPolicy: IfNotPresent
 {{ include "balsa.context" (list (include "balsa.containerDefaults" .) .Values.securityContext) }}
 {{- end -}}
 
-{{/* Lists the values that no template reads. Refusing them would break values files that work. */}}
+{{/* Lists the values that the chart ignores, or that YAML may have changed. A refusal would break values files that work. */}}
 {{- define "balsa.warnings" -}}
 {{- $unknown := omit .Values "global" "enabled" "image" "imagePullSecrets" "founders" "replicas" "separateMachines"
   "storage" "storageClass" "resources" "env" "volumes" "volumeMounts" "podAnnotations" "topologySpreadConstraints"
@@ -85,6 +85,23 @@ imagePullPolicy: IfNotPresent
 {{- range $name, $value := pick .Values "podAnnotations" "podSecurityContext" "securityContext" -}}
 {{- if and $value (not (kindIs "map" $value)) }}
 # WARNING: {{ $name }} is not a map of fields, so the chart ignores it.
+{{- end -}}
+{{- end -}}
+{{- $texts := dict "storageClass" .Values.storageClass -}}
+{{- if .Values.backup.schedule -}}
+{{- $_ := set $texts "backup.folder" .Values.backup.folder -}}
+{{- $_ := set $texts "backup.storageClass" .Values.backup.storageClass -}}
+{{- end -}}
+{{- range $name, $value := $texts -}}
+{{- if and (not (kindIs "string" $value)) (or $value (eq $name "backup.folder")) }}
+# WARNING: {{ $name }} is not text, so the chart uses {{ printf "%v" $value | quote }}. Write the name that you want in quotes, or use --set-string.
+{{- end -}}
+{{- end -}}
+{{- if kindIs "map" .Values.podAnnotations -}}
+{{- range $name, $value := .Values.podAnnotations -}}
+{{- if and (kindIs "float64" $value) (regexMatch "[.e]|[0-9]{16}" (toJson $value)) }}
+# WARNING: the annotation {{ quote $name }} is a number, so the chart uses {{ toJson $value | quote }}. Write it in quotes to keep each digit.
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -105,6 +105,23 @@ describe("the Helm chart", () => {
     expect(podsOf(`--set=${odd}`)).toHaveLength(3);
   });
 
+  it.each([
+    ["backup.folder=20270103", 'backup.folder is not text, so the chart uses "2.0270103e+07"'],
+    ["backup.folder=null", 'backup.folder is not text, so the chart uses "<nil>"'],
+    ["backup.storageClass=1.10", 'backup.storageClass is not text, so the chart uses "1.1"'],
+    ["storageClass=1e3", 'storageClass is not text, so the chart uses "1000"'],
+    ["podAnnotations.version=1.10", '"version" is a number, so the chart uses "1.1"'],
+  ])("warns that %s is not used as it was written", (value, warning) => {
+    expect(notesOf(ALL, `--set-json=${value}`)).toContain(warning);
+  });
+
+  it("keeps the folder that a number has always given, and does not warn of text", () => {
+    const [, , backup] = podsOf(ALL, "--set-json=backup.folder=20270103");
+    expect(JSON.stringify(backup)).toContain('"/backups/2.0270103e+07"');
+
+    expect(notesOf(ALL, "--set-string=backup.folder=20270103")).not.toContain("WARNING");
+  });
+
   it("warns a cluster that has grown of a rollback", () => {
     expect(notesOf("--set=replicas=5")).toContain("A rollback");
     expect(notesOf()).not.toContain("A rollback");
